@@ -18,8 +18,13 @@ const (
 	endMark   = "<!-- bench: end -->"
 )
 
+// marks are two such lines.
+type marks struct{ begin, end string }
+
+var proxyMarks = marks{beginMark, endMark}
+
 // errNoMarks says that a document has no place for the tables.
-var errNoMarks = errors.New("the document has no pair of lines " + beginMark + " and " + endMark)
+var errNoMarks = errors.New("the document has no place for the tables")
 
 // reporter turns results into Markdown.
 type reporter struct {
@@ -265,14 +270,14 @@ func (r *reporter) list() string {
 }
 
 // replaceReport puts the report between the marks of a document.
-func replaceReport(file, report string) error {
+func (m marks) replaceReport(file, report string) error {
 	doc, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	out, err := splice(doc, report)
+	out, err := m.splice(doc, report)
 	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+		return fmt.Errorf("%s: %w: it needs the lines %s and %s", file, err, m.begin, m.end)
 	}
 	tmp := filepath.Join(filepath.Dir(file), ".bench-"+filepath.Base(file))
 	if err := os.WriteFile(tmp, out, 0o644); err != nil {
@@ -281,14 +286,14 @@ func replaceReport(file, report string) error {
 	return os.Rename(tmp, file)
 }
 
-func splice(doc []byte, report string) ([]byte, error) {
-	head, rest, ok := bytes.Cut(doc, []byte(beginMark))
+func (m marks) splice(doc []byte, report string) ([]byte, error) {
+	head, rest, ok := bytes.Cut(doc, []byte(m.begin))
 	if !ok {
 		return nil, errNoMarks
 	}
-	_, tail, ok := bytes.Cut(rest, []byte(endMark))
+	_, tail, ok := bytes.Cut(rest, []byte(m.end))
 	if !ok {
 		return nil, errNoMarks
 	}
-	return slices.Concat(head, []byte(beginMark+"\n"+report), []byte(endMark), tail), nil
+	return slices.Concat(head, []byte(m.begin+"\n"+report), []byte(m.end), tail), nil
 }

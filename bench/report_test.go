@@ -102,15 +102,15 @@ func TestSplice(t *testing.T) {
 	t.Parallel()
 	doc := "# Title\n\n" + beginMark + "\nold\n" + endMark + "\nafter\n"
 	want := "# Title\n\n" + beginMark + "\nnew\n" + endMark + "\nafter\n"
-	once, err := splice([]byte(doc), "new\n")
+	once, err := proxyMarks.splice([]byte(doc), "new\n")
 	if err != nil || string(once) != want {
 		t.Fatalf("splice() = %q, %v, want %q", once, err, want)
 	}
-	if twice, err := splice(once, "new\n"); err != nil || string(twice) != want {
+	if twice, err := proxyMarks.splice(once, "new\n"); err != nil || string(twice) != want {
 		t.Errorf("splice() again = %q, %v, want no change", twice, err)
 	}
 	for _, bad := range []string{"", beginMark, endMark, endMark + beginMark} {
-		if _, err := splice([]byte(bad), "new"); !errors.Is(err, errNoMarks) {
+		if _, err := proxyMarks.splice([]byte(bad), "new"); !errors.Is(err, errNoMarks) {
 			t.Errorf("splice(%q) = %v, want %v", bad, err, errNoMarks)
 		}
 	}

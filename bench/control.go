@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+)
+
+// controlMarks are the lines between which the tables of the control plane stand in the document.
+var controlMarks = marks{"<!-- control: begin, written by make bench -->", "<!-- control: end -->"}
+
+// controlLab measures the control plane: writes beside etcd's, and what large configurations cost. Nothing is pinned.
+type controlLab struct {
+	cfg   Config
+	dir   string // for data and logs
+	log   io.Writer
+	notes []string
+}
+
+// measureControl returns the tables of the control plane.
+func measureControl(ctx context.Context, cfg Config, host machine, log io.Writer) (string, error) {
+	if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(cfg.Dir, "control")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+	l, began := &controlLab{cfg: cfg, dir: dir, log: log}, time.Now()
+	var body strings.Builder
+	for _, part := range []func(context.Context) (string, error){l.writes, l.inForce, l.sizes} {
+		text, err := part(ctx)
+		if err != nil {
+			return "", err
+		}
+		body.WriteString(text)
+	}
+	if body.Len() == 0 {
+		return "", nil
+	}
+	if host.Load > 0.5 {
+		l.notes = append(l.notes, fmt.Sprintf("The machine's load average was %.1f before the run began", host.Load))
+	}
+	head := fmt.Sprintf("- Machine: %s.\n- Command: `%s`, begun %s.\n", host, command(cfg), began.UTC().Format("2006-01-02 15:04 UTC"))
+	for _, note := range l.notes {
+		head += "- " + note + ".\n"
+	}
+	return head + body.String(), nil
+}
+
+// wants says whether a measurement is asked for, and announces it.
+func (l *controlLab) wants(id string) bool {
+	if !l.cfg.Only.MatchString(id) {
+		return false
+	}
+	fmt.Fprintln(l.log, "measuring", id)
+	return true
+}

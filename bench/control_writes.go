@@ -1,0 +1,216 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// maxWriters is the most clients at a time. Each writes an object of its own.
+const maxWriters = 64
+
+// writeLoad is one row of the table of writes.
+type writeLoad struct {
+	clients int
+	through string // leader or follower
+}
+
+// written is what one turn has measured.
+type written struct{ perSecond, p50, cpu float64 }
+
+// writes compares clusters of three. They run side by side and take turns.
+func (l *controlLab) writes(ctx context.Context) (string, error) {
+	loads := slices.DeleteFunc([]writeLoad{{1, "leader"}, {1, "follower"}, {16, "follower"}, {maxWriters, "leader"}, {maxWriters, "follower"}},
+		func(w writeLoad) bool { return !l.wants(fmt.Sprintf("writes-%d-%s", w.clients, w.through)) })
+	if len(loads) == 0 {
+		return "", nil
+	}
+	all, err := l.writers(ctx)
+	for _, q := range all {
+		defer q.stop()
+	}
+	if err != nil {
+		return "", err
+	}
+	t := table{head: []string{"clients, through", "of"}}
+	for _, q := range all {
+		t.head = append(t.head, q.name)
+	}
+	for _, w := range loads {
+		turns := make([][]written, len(all))
+		for range l.cfg.Rounds {
+			for i, q := range all {
+				got, err := q.turn(ctx, w, l.cfg.Time)
+				if err != nil {
+					return "", fmt.Errorf("%s: %w", q.name, err)
+				}
+				turns[i] = append(turns[i], got)
+			}
+		}
+		t.rows = append(t.rows,
+			append([]string{fmt.Sprintf("%d, %s", w.clients, w.through), "writes/s"}, ratios(turns, func(w written) float64 { return w.perSecond })...),
+			append([]string{"", "p50 ms"}, ratios(turns, func(w written) float64 { return w.p50 })...),
+			append([]string{"", "CPU µs"}, ratios(turns, func(w written) float64 { return w.cpu })...))
+	}
+	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s. Brackets: ratio to the first column. CPU is that of all three nodes for one write.\n\n%s", l.cfg.Rounds, l.cfg.Time, t), nil
+}
+
+// writers starts the clusters that are compared.
+func (l *controlLab) writers(ctx context.Context) (all []*quorum, _ error) {
+	if version, err := exec.CommandContext(ctx, "etcd", "--version").Output(); err != nil {
+		l.notes = append(l.notes, "Not measured: etcd is not there (etcd-server)")
+	} else {
+		first, _, _ := strings.Cut(string(version), "\n")
+		l.notes = append(l.notes, first)
+		q, err := l.startEtcd(ctx)
+		if all = append(all, q); err != nil {
+			return all, err
+		}
+	}
+	for _, c := range []struct {
+		name, binary string
+		backends     int
+	}{{"lbnode", l.cfg.Node, maxWriters}, {"lbnode, 10,000 backends", l.cfg.Node, 10_000}, {before, l.cfg.Before, maxWriters}} {
+		if c.binary == "" || l.cfg.Short && c.backends > maxWriters {
+			continue
+		}
+		q, err := l.startNodes(ctx, c.binary, 3)
+		if all, q.name = append(all, q), c.name; err != nil {
+			return all, err
+		}
+		if err := q.members[0].do(ctx, http.MethodPost, "/apply", document(c.backends, 1), nil); err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// ratios has the median of each cluster's turns, with its ratio to the first one's.
+func ratios(turns [][]written, of func(written) float64) (cells []string) {
+	var first float64
+	for i, list := range turns {
+		var x []float64
+		for _, w := range list {
+			x = append(x, of(w))
+		}
+		cell := short(median(x))
+		if i == 0 {
+			first = median(x)
+		} else {
+			cell += fmt.Sprintf(" (%.2f)", median(x)/first)
+		}
+		cells = append(cells, cell)
+	}
+	return cells
+}
+
+// turn has clients write for a while, each as soon as it has its answer.
+func (q *quorum) turn(ctx context.Context, w writeLoad, length time.Duration) (written, error) {
+	leader, m, err := q.roles(ctx)
+	if err != nil {
+		return written{}, err
+	}
+	if w.through == "leader" {
+		m = leader
+	}
+	spent, err := q.cpuTime()
+	if err != nil {
+		return written{}, err
+	}
+	took, errs, began := make([][]float64, w.clients), make([]error, w.clients), time.Now()
+	var clients sync.WaitGroup
+	for i := range w.clients {
+		clients.Go(func() {
+			for n := 0; errs[i] == nil && time.Since(began) < length; n++ {
+				sent := time.Now()
+				errs[i] = q.write(ctx, m, i, n)
+				took[i] = append(took[i], time.Since(sent).Seconds()*1e3)
+			}
+		})
+	}
+	clients.Wait()
+	all, elapsed := slices.Concat(took...), time.Since(began)
+	now, err := q.cpuTime()
+	n := float64(len(all))
+	return written{n / elapsed.Seconds(), median(all), float64((now - spent).Microseconds()) / n}, errors.Join(append(errs, err)...)
+}
+
+// inForce measures from the answer to a write until the proxies of all nodes act on it.
+func (l *controlLab) inForce(ctx context.Context) (string, error) {
+	t := table{head: []string{"backends", "routes", "p50 ms", "p99 ms"}}
+	for _, s := range []size{{maxWriters, 1}, {10_000, 1}, {10_000, 50_000}} {
+		if !l.wants(fmt.Sprintf("in-force-%d-%d", s.backends, s.routes)) {
+			continue
+		}
+		took, err := l.delays(ctx, s)
+		if err != nil {
+			return "", err
+		}
+		slices.Sort(took)
+		t.rows = append(t.rows, []string{thousands(s.backends), thousands(s.routes), short(median(took)), short(took[len(took)*99/100])})
+	}
+	if len(t.rows) == 0 {
+		return "", nil
+	}
+	return "\n### Until a change is in force\n\nFrom the leader's answer until all three proxies have answered by it; 1,000 changes of a backend and a route.\n\n" + t.String(), nil
+}
+
+func (l *controlLab) delays(ctx context.Context, s size) (took []float64, _ error) {
+	q, err := l.startNodes(ctx, l.cfg.Node, 3)
+	defer q.stop()
+	if err != nil {
+		return nil, err
+	}
+	if err := q.members[0].do(ctx, http.MethodPost, "/apply", document(s.backends, s.routes), nil); err != nil {
+		return nil, err
+	}
+	leader, _, err := q.roles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for n := range 1000 {
+		to := "/to/" + strconv.Itoa(n)
+		ops := []object{
+			{"patch", "backend", backendID(0), map[string]any{"weight": 1 + n%100}},
+			{"put", "route", "probe", map[string]any{"match": map[string]any{"path": "/probe"}, "redirect": map[string]any{"status": 302, "path": to}}},
+		}
+		if err := leader.do(ctx, http.MethodPost, "/txn", map[string]any{"ops": ops}, nil); err != nil {
+			return nil, err
+		}
+		answered := time.Now()
+		for _, m := range q.members {
+			if err := m.awaitRedirect(ctx, to); err != nil {
+				return nil, err
+			}
+		}
+		took = append(took, time.Since(answered).Seconds()*1e3)
+	}
+	return took, nil
+}
+
+// awaitRedirect asks a node's proxy until it redirects to a path.
+func (m *member) awaitRedirect(ctx context.Context, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, nodeUp)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, m.proxy+"/probe", nil)
+	if err != nil {
+		return err
+	}
+	for {
+		resp, err := m.http.Transport.RoundTrip(req)
+		if err != nil {
+			return err
+		}
+		resp.Body.Close()
+		if strings.HasSuffix(resp.Header.Get("Location"), to) {
+			return nil
+		}
+	}
+}
