@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
@@ -75,7 +75,7 @@ func refsOf(ops []state.Op) []ref {
 // advise warns of what does not work of the objects that a change is about. before and after are the state without it
 // and with it.
 func (c *call) advise(before, after *state.View, refs []ref) {
-	a := adviser{warnings: &c.warnings, before: before, after: after, usable: map[string]bool{}, members: c.s.cfg.Cluster.Members, listeners: c.s.cfg.Listeners}
+	a := adviser{warnings: &c.warnings, before: before, after: after, usable: map[string]bool{}, members: sync.OnceValue(c.s.cfg.Cluster.Members), listeners: c.s.cfg.Listeners}
 	for _, r := range refs {
 		switch o := after.Get(r.kind, r.id).(type) {
 		case *state.Route:
@@ -192,19 +192,6 @@ func (a *adviser) backend(b *state.Backend) {
 	}
 }
 
-// emptied warns when a change has taken the last backend out of a pool that routes need.
-func (a *adviser) emptied(pool string) {
-	if a.isUsable(pool) || !usable(a.before, pool) {
-		return
-	}
-	for r := range a.after.Routes() {
-		if slices.Contains(r.Pools(), pool) && r.Mirror.Pool != pool {
-			a.add("pool %q now has %s, and route %q sends requests to it: they get 503", pool, missing(a.after, pool), r.ID)
-			return
-		}
-	}
-}
-
 func (a *adviser) isUsable(pool string) bool {
 	u, known := a.usable[pool]
 	if !known {
@@ -291,27 +278,6 @@ func hostIn(address string) string {
 		return ": write a name such as app.example.org, or leave it out for the backend's own"
 	}
 	return fmt.Sprintf(": write %q", addr.Host)
-}
-
-// rivals warns of another route that matches the same requests: one of them never gets any.
-func (a *adviser) rivals(r *state.Route) {
-	if a.byPath == nil {
-		a.byPath = map[string][]*state.Route{}
-		for o := range a.after.Routes() {
-			a.byPath[o.Match.Path] = append(a.byPath[o.Match.Path], o)
-		}
-	}
-	for _, o := range a.byPath[r.Match.Path] {
-		if o.ID == r.ID || !reflect.DeepEqual(o.Match, r.Match) {
-			continue
-		}
-		first, second := r.ID, o.ID
-		if o.Priority > r.Priority || o.Priority == r.Priority && o.ID < r.ID {
-			first, second = second, first
-		}
-		a.add("routes %q and %q match the same requests: %q gets all of them, and %q none; change a match, or delete one", min(r.ID, o.ID), max(r.ID, o.ID), first, second)
-		return
-	}
 }
 
 func (a *adviser) certificate(cert *state.Certificate, c *call) {

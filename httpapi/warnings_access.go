@@ -55,61 +55,6 @@ func (a *adviser) weakHashes(o state.Object, auth *state.Auth) {
 	}
 }
 
-// sharers are routes to the same pool: those that tell its backends who has come in, and those that ask nobody.
-type sharers struct{ telling, open []*state.Route }
-
-// identity warns of ways to the same backends by which clients can say themselves who they are.
-func (a *adviser) identity(r *state.Route) {
-	if a.sharers == nil {
-		a.shareOut()
-	}
-	for _, pool := range r.Destinations() {
-		s := a.sharers[pool]
-		if s == nil || len(s.telling) == 0 || len(s.open) == 0 {
-			continue
-		}
-		open, telling := s.open[0], s.telling[0]
-		if !r.Auth.Asks() {
-			open = r
-		} else if len(r.Auth.Identity()) > 0 {
-			telling = r
-		}
-		for _, name := range telling.Auth.Identity() {
-			if !slices.ContainsFunc(open.RequestHeaders.Remove, func(s string) bool { return strings.EqualFold(s, name) }) {
-				a.add("route %q leads to the backends of %q without auth, and passes %s on as clients send it: remove it there, with --remove-request-header", open.ID, telling.ID, name)
-				return
-			}
-		}
-	}
-}
-
-func (a *adviser) shareOut() {
-	a.sharers = map[string]*sharers{}
-	for f := range a.after.Frontends() {
-		if f.Auth.Asks() { // which may hold for any of the routes
-			return
-		}
-	}
-	for r := range a.after.Routes() {
-		asks, tells := r.Auth.Asks(), len(r.Auth.Identity()) > 0
-		if asks && !tells {
-			continue
-		}
-		for _, pool := range r.Destinations() {
-			s := a.sharers[pool]
-			if s == nil {
-				s = &sharers{}
-				a.sharers[pool] = s
-			}
-			if tells {
-				s.telling = append(s.telling, r)
-			} else {
-				s.open = append(s.open, r)
-			}
-		}
-	}
-}
-
 // maintenance warns of one that is over before it has begun.
 func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	if m != nil && m.On && m.Over(time.Now()) {

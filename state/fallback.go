@@ -47,3 +47,27 @@ func (a *applier) fallbackRefs(pool string) []string {
 
 // ChainText names pools in the order in which they get requests.
 func ChainText(pools []string) string { return strings.Join(pools, " → ") }
+
+// poolRefs lists what names a pool, as kind/id.
+func (a *applier) poolRefs(p *Pool) []string {
+	pool := p.ID
+	var refs []string
+	a.t.tree(KindRoute).Root().Walk(func(_ []byte, o Object) bool {
+		if r := o.(*Route); slices.Contains(r.Pools(), pool) {
+			refs = append(refs, "route/"+r.ID)
+		}
+		return false
+	})
+	a.t.tree(KindFrontend).Root().Walk(func(_ []byte, o Object) bool {
+		if f := o.(*Frontend); slices.Contains(f.Pools(), pool) {
+			refs = append(refs, "frontend/"+f.ID)
+		}
+		return false
+	})
+	for _, id := range a.t.poolMembers(pool) {
+		if b, ok := a.t.get(KindBackend, id).(*Backend); !ok || !p.Finds(b) {
+			refs = append(refs, "backend/"+id)
+		}
+	}
+	return refs
+}

@@ -1,0 +1,133 @@
+package state
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+)
+
+// Requires is the lowest protocol of which a program understands an encoded command.
+func Requires(cmd []byte) uint8 {
+	if len(cmd) < envelopeLen {
+		return 1
+	}
+	needs := max(cmd[2], 1)
+	switch TypeOf(cmd) {
+	case TypeReseal, TypeBBB: // which came without another version
+		needs = max(needs, 2)
+	}
+	return needs
+}
+
+// needs is the protocol that the newest of what a command says came with, 1 if all of it is old. payload is the
+// command in JSON.
+func (c Command) needs(payload []byte, newer map[string]uint8) uint8 {
+	s := search{newer, max(c.oldVersion(), c.Protocol, newer["command="+strconv.Itoa(int(c.Type))])}
+	if c.Type == TypeBBB && c.Note != "" { // the field is old, its entry in the history is not
+		s.needs = max(s.needs, 3)
+	}
+	if c.Part != nil { // whose piece is not worth looking at
+		return max(s.needs, c.Part.needs)
+	}
+	if c.Restore != nil {
+		s.needs = max(s.needs, c.Restore.needs)
+	}
+	if mentions(payload, newer) {
+		s.value("command", payload)
+		for _, op := range c.Ops {
+			s.object(op.Kind, op.Value)
+		}
+	}
+	return s.needs
+}
+
+// objectNeeds is needs for a single object.
+func objectNeeds(k Kind, raw []byte, newer map[string]uint8) uint8 {
+	s := search{newer, newer[string(k)]}
+	if mentions(raw, newer) {
+		s.object(k, raw)
+	}
+	return s.needs
+}
+
+// mentions reports whether any of the names occurs in JSON at all, so that hardly any is read twice.
+func mentions(raw []byte, newer map[string]uint8) bool {
+	for path := range newer {
+		name := path[strings.LastIndexAny(path, ".=")+1:]
+		if name[0] != '{' {
+			name = `"` + name + `"`
+		}
+		if bytes.Contains(raw, []byte(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// search looks for what is newer.
+type search struct {
+	newer map[string]uint8
+	needs uint8
+}
+
+func (s *search) object(k Kind, raw []byte) {
+	s.needs = max(s.needs, s.newer[string(k)])
+	s.value(string(k), raw)
+}
+
+func (s *search) value(path string, raw []byte) {
+	var v any
+	if json.Unmarshal(raw, &v) == nil { // an operation without a value has none
+		s.fields(path, v)
+	}
+}
+
+// fields goes through a value.
+func (s *search) fields(path string, v any) {
+	switch v := v.(type) {
+	case map[string]any:
+		for name, inner := range v {
+			if at := path + "." + name; at != "command.ops.value" && !blank(inner) {
+				s.needs = max(s.needs, s.newer[at])
+				s.fields(at, inner)
+			}
+		}
+	case []any:
+		for _, inner := range v {
+			s.fields(path, inner)
+		}
+	case string:
+		s.needs = max(s.needs, s.newer[path+"="+v])
+		for _, rest, more := strings.Cut(v, "{"); more; _, rest, more = strings.Cut(rest, "{") {
+			name, _, _ := strings.Cut(rest, "}")
+			s.needs = max(s.needs, s.newer[path+"={"+name+"}"], s.newer[actionOf(path)+"={"+name+"}"])
+		}
+	}
+}
+
+// actionOf is the path of the action that a field of a route belongs to: "route.request_headers" for "route.request_headers.set.X-A".
+func actionOf(path string) string {
+	if parts := strings.SplitN(path, ".", 3); len(parts) == 3 {
+		return parts[0] + "." + parts[1]
+	}
+	return path
+}
+
+// blank says of a value that it says no more than what is left out. Answers show fields that nobody uses, and what was read on a new
+// node can be written back while there are old ones. An object in an object is not blank: {"basic":{"users":[]}} wants a password of nobody.
+// Only a map, such as the pages for errors, is.
+func blank(v any) bool {
+	switch v := v.(type) {
+	case map[string]any:
+		for name, inner := range v {
+			if object, deeper := inner.(map[string]any); deeper && (name != "pages" || len(object) > 0) || !deeper && !blank(inner) {
+				return false
+			}
+		}
+		return true
+	case []any:
+		return len(v) == 0
+	}
+	return v == nil || v == "" || v == false || v == 0.0 || v == "0s"
+}
