@@ -17,12 +17,16 @@ type BackendBBBInput struct {
 	MaxAttendees int      `json:"max_attendees,omitempty"`
 }
 
+// IsBBB says that the pool's backends are BigBlueButton servers.
+func (p Pool) IsBBB() bool { return p.Type == "bbb" || p.Health.Type == "bbb" }
+
 // PoolBBB says how meetings are placed in a pool of BigBlueButton servers.
 type PoolBBB struct {
 	MoveAfter      string `json:"move_after"` // how long a server must have been failing until its meetings can be created elsewhere
 	Poll           string `json:"poll"`       // how often each server is asked for its meetings
 	YoungAttendees int    `json:"young_attendees"`
 	YoungFor       string `json:"young_for"` // until then a meeting counts as one of at least young_attendees
+	Watching       bool   `json:"watching"`  // another balancer is in charge of the servers, until a tenant calls
 }
 
 // PoolBBBInput is what a client says about that. Empty fields are left out.
@@ -31,6 +35,7 @@ type PoolBBBInput struct {
 	Poll           string `json:"poll,omitempty"`
 	YoungAttendees int    `json:"young_attendees,omitempty"`
 	YoungFor       string `json:"young_for,omitempty"`
+	Watching       bool   `json:"watching,omitempty"`
 }
 
 // Presentation is a document that meetings begin with.

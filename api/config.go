@@ -29,6 +29,8 @@ type Pool struct {
 	KeepAlive     KeepAlive     `json:"keep_alive"`
 	RequestBuffer RequestBuffer `json:"request_buffer"`
 
+	Type string `json:"type"` // bbb = BigBlueButton servers; "" = HTTP servers, unless health.type is bbb
+
 	Discover  Discover   `json:"discover"`
 	Discovery *Discovery `json:"discovery"` // how that goes; null = operators name the backends
 
@@ -97,6 +99,8 @@ type PoolInput struct {
 	RequestBuffer *RequestBuffer  `json:"request_buffer,omitempty"`
 
 	Discover *Discover `json:"discover,omitempty"`
+
+	Type string `json:"type,omitempty"` // bbb
 }
 
 // Discover has the leader look up in the DNS which backends a pool has.

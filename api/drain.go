@@ -35,6 +35,8 @@ type Settings struct {
 	PublicURL   string      `json:"public_url"`  // where BigBlueButton servers and browsers reach the cluster; "" = as they call it
 	// OldSecretsFor is how long secrets that tenants or BigBlueButton servers had are taken for recordings and callbacks of before.
 	OldSecretsFor string `json:"old_secrets_for"`
+	PlaybackURL   string `json:"playback_url"` // the host that plays recordings whose files are elsewhere; "" = the one in their metadata
+	PlayerURL     string `json:"player_url"`   // BigBlueButton's player for uploaded recordings; "" = the one beside their files
 
 	CreateIndex uint64 `json:"create_index"` // 0 = never written: all defaults hold
 	ModifyIndex uint64 `json:"modify_index"`
@@ -49,4 +51,6 @@ type SettingsInput struct {
 	PublicURL   string            `json:"public_url,omitempty"`
 
 	OldSecretsFor string `json:"old_secrets_for,omitempty"`
+	PlaybackURL   string `json:"playback_url,omitempty"`
+	PlayerURL     string `json:"player_url,omitempty"`
 }

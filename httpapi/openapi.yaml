@@ -2343,13 +2343,15 @@ components:
       properties: *issuerInput
     Settings:
       type: object
-      required: [id, fence_after, maintenance, public_url, old_secrets_for, create_index, modify_index]
+      required: [id, fence_after, maintenance, public_url, playback_url, player_url, old_secrets_for, create_index, modify_index]
       additionalProperties: false
       properties:
         id: {type: string, enum: [cluster]}
         fence_after: {type: string, example: 5s, description: "how long a node that no leader confirms goes on sending new requests to backends: 0s (for ever) or from 1s to 24h"}
         maintenance: {$ref: "#/components/schemas/Maintenance"}
         public_url: {type: string, example: "https://bbb.example.org", description: "where tenants, browsers and BigBlueButton servers reach the cluster, for addresses that it gives them; empty: as they call it"}
+        playback_url: {type: string, example: "https://play.example.org", description: "the host that plays recordings whose files the cluster does not have; empty: the one in their metadata"}
+        player_url: {type: string, example: "https://play.example.org/playback/presentation/2.3", description: "BigBlueButton's player for uploaded recordings, whose id is appended; empty: the one beside their files"}
         old_secrets_for: {type: string, example: 720h0m0s, description: "how long secrets that tenants or BigBlueButton servers had are taken for recordings and callbacks of before"}
         create_index: {type: integer, format: int64, minimum: 0, description: "0: never written, all defaults hold"}
         modify_index: {type: integer, format: int64, minimum: 0}
@@ -2360,6 +2362,8 @@ components:
         id: {type: string, enum: [cluster]}
         fence_after: {type: string}
         public_url: {type: string}
+        playback_url: {type: string}
+        player_url: {type: string}
         old_secrets_for: {type: string}
         maintenance: {$ref: "#/components/schemas/MaintenanceInput"}
     SettingsPatch:
@@ -2369,6 +2373,8 @@ components:
         id: {type: string, enum: [cluster], nullable: true}
         fence_after: {type: string, nullable: true}
         public_url: {type: string, nullable: true}
+        playback_url: {type: string, nullable: true}
+        player_url: {type: string, nullable: true}
         old_secrets_for: {type: string, nullable: true}
         maintenance: {allOf: [{$ref: "#/components/schemas/MaintenanceInput"}], nullable: true}
     HashKey:
@@ -2566,7 +2572,7 @@ components:
         missing: {type: integer, minimum: 0, description: those of them that the DNS has no more}
     Pool:
       type: object
-      required: [id, algorithm, hash, protocol, health, on_empty, initial, tls, slow_start, max_connections, queue, retry, outlier, sticky, proxy_protocol, bbb, fallback, secret_set, answers, keep_alive, discover, discovery, create_index, modify_index]
+      required: [id, algorithm, hash, protocol, health, on_empty, initial, tls, slow_start, max_connections, queue, retry, outlier, sticky, proxy_protocol, bbb, fallback, secret_set, type, answers, keep_alive, discover, discovery, create_index, modify_index]
       additionalProperties: false
       properties:
         id: {$ref: "#/components/schemas/ObjectID"}
@@ -2587,6 +2593,7 @@ components:
         bbb: {$ref: "#/components/schemas/PoolBBB"}
         secret_set: {type: boolean, description: "health.authorization is set; it is never shown"}
         fallback: {type: string, description: "the pool that gets the requests while no backend of this one is usable; empty: none"}
+        type: {type: string, enum: ["", bbb], description: "bbb: BigBlueButton servers, with the health check bbb by default; empty: HTTP servers, unless health.type is bbb"}
         answers: {type: string, enum: ["", strict], description: "what is done with answers that break HTTP; empty: lenient, what can be read in one way only is taken"}
         keep_alive: {$ref: "#/components/schemas/KeepAlive"}
         request_buffer: {$ref: "#/components/schemas/RequestBuffer"}
@@ -2615,6 +2622,7 @@ components:
         proxy_protocol: {type: string, enum: ["", none, v1, v2]}
         bbb: {$ref: "#/components/schemas/PoolBBBInput"}
         fallback: {type: string}
+        type: {type: string, enum: ["", bbb]}
         answers: {type: string, enum: ["", lenient, strict]}
         keep_alive: {$ref: "#/components/schemas/KeepAliveInput"}
         request_buffer: {$ref: "#/components/schemas/RequestBufferInput"}
@@ -2640,6 +2648,7 @@ components:
         proxy_protocol: {type: string, enum: ["", none, v1, v2], nullable: true}
         bbb: {allOf: [{$ref: "#/components/schemas/PoolBBBInput"}], nullable: true}
         fallback: {type: string, nullable: true}
+        type: {type: string, enum: ["", bbb], nullable: true}
         answers: {type: string, enum: ["", lenient, strict], nullable: true}
         keep_alive: {allOf: [{$ref: "#/components/schemas/KeepAliveInput"}], nullable: true}
         request_buffer: {allOf: [{$ref: "#/components/schemas/RequestBufferInput"}], nullable: true}
@@ -3137,14 +3146,15 @@ components:
         max_attendees: {type: integer, minimum: 0, maximum: 1000000, nullable: true}
     PoolBBB:
       type: object
-      description: how meetings are placed, in a pool whose health check has the type bbb
-      required: [move_after, poll, young_attendees, young_for]
+      description: how meetings are placed, in a pool of BigBlueButton servers
+      required: [move_after, poll, young_attendees, young_for, watching]
       additionalProperties: false
       properties:
         move_after: {allOf: [{$ref: "#/components/schemas/Duration"}], description: "how long a server must have been failing until its meetings can be created elsewhere"}
         poll: {allOf: [{$ref: "#/components/schemas/Duration"}], description: "how often each node asks each server for its meetings"}
         young_attendees: {type: integer, minimum: 1}
         young_for: {allOf: [{$ref: "#/components/schemas/Duration"}], description: "until then a meeting counts as one of at least young_attendees"}
+        watching: {type: boolean, description: "another balancer is in charge of the servers: the cluster changes nothing on them by itself; the first call of a tenant ends it"}
     PoolBBBInput:
       type: object
       additionalProperties: false
@@ -3153,6 +3163,7 @@ components:
         poll: {allOf: [{$ref: "#/components/schemas/Duration"}], nullable: true}
         young_attendees: {type: integer, minimum: 0, maximum: 1000000, nullable: true}
         young_for: {allOf: [{$ref: "#/components/schemas/Duration"}], nullable: true}
+        watching: {type: boolean, nullable: true}
     FrontendBBB:
       type: object
       description: what the frontend has as a tenant of BigBlueButton servers

@@ -39,7 +39,7 @@ func (c *converter) pool(p *state.Pool) api.Pool {
 func poolAnswer(p *state.Pool) api.Pool {
 	h := p.Health
 	return api.Pool{
-		ID: p.ID, Algorithm: string(p.Algorithm), Hash: hashAnswer(p.Hash), Protocol: string(p.Protocol),
+		ID: p.ID, Type: string(p.Type), Algorithm: string(p.Algorithm), Hash: hashAnswer(p.Hash), Protocol: string(p.Protocol),
 		Health: api.HealthCheck{
 			Type: string(h.Type), Method: h.Method, Path: h.Path, Host: h.Host, Statuses: h.Statuses,
 			Interval: h.Interval.String(), Timeout: h.Timeout.String(), Rise: h.Rise, Fall: h.Fall, Service: h.Service,

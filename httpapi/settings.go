@@ -37,7 +37,10 @@ func getSettings(c *call) (answer, error) {
 }
 
 func settingsAnswer(s *state.Settings) api.Settings {
-	return api.Settings{ID: s.ID, FenceAfter: s.FenceAfter.String(), Maintenance: maintenanceAnswer(s.Maintenance), PublicURL: s.PublicURL, OldSecretsFor: s.KeepsSecrets().String(), CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex}
+	return api.Settings{
+		ID: s.ID, FenceAfter: s.FenceAfter.String(), Maintenance: maintenanceAnswer(s.Maintenance), PublicURL: s.PublicURL, OldSecretsFor: s.KeepsSecrets().String(),
+		PlaybackURL: s.PlaybackURL, PlayerURL: s.PlayerURL, CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,
+	}
 }
 
 func drainAnswer(d state.DrainSpec) api.Drain {

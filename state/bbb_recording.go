@@ -78,6 +78,30 @@ func (r *Recording) Protected() bool {
 	return r.Visibility == VisibilityProtected || r.Visibility == VisibilityPublicProtected
 }
 
+// Listed says that the tenant's application shows it to everybody.
+func (r *Recording) Listed() bool {
+	return r.Visibility == VisibilityPublic || r.Visibility == VisibilityPublicProtected
+}
+
+// The metadata in which b3scale and Greenlight keep a recording's visibility.
+const (
+	MetaProtect = "protect"
+	MetaListed  = "gl-listed"
+)
+
+// VisibilityOf is the visibility that metadata give a published recording.
+func VisibilityOf(metadata map[string]string) string {
+	switch listed, protected := metadata[MetaListed] == "true", metadata[MetaProtect] == "true"; {
+	case listed && protected:
+		return VisibilityPublicProtected
+	case listed:
+		return VisibilityPublic
+	case protected:
+		return VisibilityProtected
+	}
+	return VisibilityPublished
+}
+
 // Format returns the format of a type.
 func (r *Recording) Format(kind string) (RecordingFormat, bool) {
 	for _, f := range r.Formats {
@@ -102,8 +126,8 @@ func (r *Recording) size() int {
 	return n
 }
 
-// check says what is wrong with a recording, or "".
-func (r *Recording) check() string {
+// Check says what is wrong with a recording, or "".
+func (r *Recording) Check() string {
 	switch {
 	case CheckRecordingID(r.ID) != "":
 		return "id " + CheckRecordingID(r.ID)
@@ -238,7 +262,7 @@ func (a *applier) putRecordings(op *PutRecordings) (BBBResult, *Refusal) {
 		} else {
 			next.Formats = mergeFormats(nil, in.Formats)
 		}
-		if msg := next.check(); msg != "" {
+		if msg := next.Check(); msg != "" {
 			return BBBResult{}, &Refusal{Code: CodeInvalid, Message: "the recording's " + msg}
 		}
 		if a.t.get(KindFrontend, in.Frontend) == nil {
@@ -311,7 +335,7 @@ func (a *applier) patchRecordings(op *PatchRecordings) (BBBResult, *Refusal) {
 			}
 		}
 		next.Index = a.index
-		if msg := next.check(); msg != "" {
+		if msg := next.Check(); msg != "" {
 			return BBBResult{}, &Refusal{Code: CodeInvalid, Message: "the recording's " + msg}
 		}
 		a.t.v.bbb.recordings.put(&next)

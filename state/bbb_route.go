@@ -14,7 +14,7 @@ func (s *RouteSpec) IsBuiltIn() bool { return strings.HasPrefix(s.ID, builtIn) }
 func (v *View) BuiltInRoutes() []*Route {
 	pool := ""
 	for p := range v.Pools() {
-		if p.Health.Type == CheckBBB {
+		if p.IsBBB() {
 			pool = p.ID
 			break
 		}

@@ -52,7 +52,7 @@ func (v *View) loadBBB(rec snapshotRecord) (known bool, err error) {
 		v.bbb.callbacks.put(rec.Callback)
 		return true, nil
 	case rec.Recording != nil:
-		if msg := rec.Recording.check(); msg != "" {
+		if msg := rec.Recording.Check(); msg != "" {
 			return true, fmt.Errorf("recording: %s", msg)
 		}
 		v.bbb.recordings.put(rec.Recording)

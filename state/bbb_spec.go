@@ -10,9 +10,24 @@ import (
 // This file is what operators say about BigBlueButton servers, their pools and tenants. The zero value of each
 // type says nothing.
 
-// CheckBBB makes a pool one of BigBlueButton servers: the check calls the server's API by its secret, and tenants'
-// meetings are placed on the pool's backends.
+// CheckBBB calls the API of a BigBlueButton server with its secret.
 const CheckBBB CheckType = "bbb"
+
+// PoolType says what a pool's backends are. The zero value is for HTTP servers that get proxied requests.
+type PoolType string
+
+// PoolTypeBBB is for BigBlueButton servers, on which tenants' meetings are placed.
+const PoolTypeBBB PoolType = "bbb"
+
+// IsBBB says that the backends are BigBlueButton servers. Protocol 3 has no type, and says so by the check alone.
+func (s *PoolSpec) IsBBB() bool { return s.Type == PoolTypeBBB || s.Health.Type == CheckBBB }
+
+func (s *PoolSpec) defaultCheck() CheckType {
+	if s.Type == PoolTypeBBB {
+		return CheckBBB
+	}
+	return CheckHTTP
+}
 
 // Bounds of the settings for BigBlueButton.
 const (
@@ -55,6 +70,9 @@ type PoolBBB struct {
 	// A meeting counts as one with at least YoungAttendees until it is YoungFor old. 0 = [DefaultYoungAttendees], [DefaultYoungFor].
 	YoungAttendees int      `json:"young_attendees,omitzero"`
 	YoungFor       Duration `json:"young_for,omitzero"`
+	// Watching says that another balancer is in charge of the servers: the cluster follows their meetings, and changes nothing
+	// on them by itself. The first call of a tenant ends it.
+	Watching bool `json:"watching,omitzero"`
 }
 
 // The defaults of a pool of BigBlueButton servers.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/pem"
 	"fmt"
 	"net/url"
@@ -141,6 +142,8 @@ type PoolSpec struct {
 	RequestBuffer RequestBuffer `json:"request_buffer,omitzero"`
 
 	Discover Discover `json:"discover,omitzero"`
+
+	Type PoolType `json:"type,omitzero"` // see [PoolSpec.IsBBB]
 }
 
 // Pool is a stored pool.
@@ -164,7 +167,7 @@ func (p *Pool) Spec() Spec { s := p.PoolSpec; return &s }
 
 // Inherit implements [Spec]: as with a frontend's secret. A check that is none by HTTP any more has no use for it.
 func (s *PoolSpec) Inherit(old Object) {
-	if p, ok := old.(*Pool); ok && s.Health.Authorization == "" && (s.Health.Type == "" || s.Health.Type == CheckHTTP) {
+	if p, ok := old.(*Pool); ok && s.Health.Authorization == "" && cmp.Or(s.Health.Type, s.defaultCheck()) == CheckHTTP {
 		s.Health.Authorization = p.Health.Authorization
 	}
 }
@@ -177,7 +180,7 @@ func (s *PoolSpec) Normalize() {
 	setDefault(&s.OnEmpty, OnEmptyPanic)
 	setDefault(&s.Initial, InitialDown)
 	h := &s.Health
-	setDefault(&h.Type, CheckHTTP)
+	setDefault(&h.Type, s.defaultCheck())
 	setDefault(&h.Method, "GET")
 	setDefault(&h.Path, "/")
 	setDefault(&h.Interval, Duration(2*time.Second))
@@ -205,6 +208,9 @@ func (s *PoolSpec) Validate() []FieldError {
 	c.health(s.Health)
 	c.protection(s)
 	c.transfer(s)
+	if s.Type != "" {
+		oneOf(&c, "/type", s.Type, []PoolType{PoolTypeBBB})
+	}
 	c.poolBBB(s.BBB)
 	c.fallback(s)
 	c.discover(s)

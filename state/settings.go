@@ -30,6 +30,10 @@ type SettingsSpec struct {
 	// OldSecretsFor is how long secrets that tenants or BigBlueButton servers had are taken for recordings and callbacks of before.
 	// 0 = [DefaultOldSecretsFor].
 	OldSecretsFor Duration `json:"old_secrets_for,omitzero"`
+	// PlaybackURL is the host that plays recordings whose files the cluster does not have. "" = the one in their metadata.
+	PlaybackURL string `json:"playback_url,omitempty"`
+	// PlayerURL is BigBlueButton's player for uploaded recordings, whose id is appended. "" = the one beside their files.
+	PlayerURL string `json:"player_url,omitempty"`
 }
 
 // DefaultOldSecretsFor is longer than servers need for recordings.
@@ -82,6 +86,8 @@ func (s *SettingsSpec) Normalize() {
 	setDefault(&s.ID, SettingsID)
 	s.Maintenance = s.Maintenance.normal()
 	s.PublicURL = strings.TrimSuffix(s.PublicURL, "/")
+	s.PlaybackURL = strings.TrimSuffix(s.PlaybackURL, "/")
+	s.PlayerURL = strings.TrimRight(s.PlayerURL, "/")
 }
 
 // Validate implements [Spec].
@@ -96,14 +102,29 @@ func (s *SettingsSpec) Validate() []FieldError {
 	if s.OldSecretsFor < 0 {
 		c.add("/old_secrets_for", "must not be negative, got %s", s.OldSecretsFor)
 	}
-	if s.PublicURL != "" {
-		u, err := url.Parse(s.PublicURL)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || s.PublicURL != u.Scheme+"://"+u.Host {
-			c.add("/public_url", "must be a scheme and a host, such as https://bbb.example.org, got %q", s.PublicURL)
-		}
+	c.origin("/public_url", s.PublicURL)
+	c.origin("/playback_url", s.PlaybackURL)
+	if _, ok := webPath(s.PlayerURL); s.PlayerURL != "" && !ok {
+		c.add("/player_url", "must be a URL without a query, such as https://play.example.org/playback/presentation/2.3, got %q", s.PlayerURL)
 	}
 	maintaining{&s.Maintenance}.check(&c, "/maintenance", nil)
 	return c.errs
+}
+
+// origin checks a URL without a path, if there is one.
+func (c *checks) origin(pointer, s string) {
+	if path, ok := webPath(s); s != "" && (!ok || path != "") {
+		c.add(pointer, "must be a scheme and a host, such as https://bbb.example.org, got %q", s)
+	}
+}
+
+// webPath is the path of an http or https URL that has nothing but scheme, host and path.
+func webPath(s string) (path string, ok bool) {
+	u, err := url.Parse(s)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return "", false
+	}
+	return u.Path, s == u.Scheme+"://"+u.Host+u.EscapedPath()
 }
 
 func (s *SettingsSpec) accessLists() []accessList { return s.Maintenance.lists() }

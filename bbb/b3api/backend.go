@@ -46,7 +46,7 @@ func adminStates() []string {
 // isServer says that a backend is a BigBlueButton server.
 func isServer(v *state.View, b *state.Backend) bool {
 	p, ok := v.Pool(b.Pool)
-	return ok && p.Health.Type == state.CheckBBB || len(b.BBB.Secrets) > 0
+	return ok && p.IsBBB() || len(b.BBB.Secrets) > 0
 }
 
 // hostURL is the URL of a backend's API as operators of b3scale write it: their own text, if that was one.

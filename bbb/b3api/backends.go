@@ -169,16 +169,16 @@ func taken(v *state.View, host, id string) error {
 // serverPool is the pool that a new backend gets into: the first one of BigBlueButton servers, or one that is made by
 // the operations that are returned.
 func serverPool(v *state.View) (ops []state.Op, pool string, _ error) {
-	if p, ok := v.Pool(newPool); ok && p.Health.Type == state.CheckBBB {
+	if p, ok := v.Pool(newPool); ok && p.IsBBB() {
 		return nil, newPool, nil
 	}
 	for p := range v.Pools() {
-		if p.Health.Type == state.CheckBBB {
+		if p.IsBBB() {
 			return nil, p.ID, nil
 		}
 	}
 	if _, ok := v.Pool(newPool); ok {
-		return nil, "", fail(http.StatusConflict, fmt.Sprintf("pool %q is not one of BigBlueButton servers, and there is no other: set its health check to type bbb", newPool))
+		return nil, "", fail(http.StatusConflict, fmt.Sprintf("pool %q is not one of BigBlueButton servers, and there is no other: set its type to bbb", newPool))
 	}
 	return []state.Op{{Verb: state.VerbCreate, Kind: state.KindPool, ID: newPool, Value: json.RawMessage(`{"health":{"type":"bbb"}}`)}}, newPool, nil
 }

@@ -16,7 +16,7 @@ type Known interface {
 }
 
 // IsBBB says that a pool is one of BigBlueButton servers.
-func IsBBB(p *state.Pool) bool { return p != nil && p.Health.Type == state.CheckBBB }
+func IsBBB(p *state.Pool) bool { return p != nil && p.IsBBB() }
 
 // Pools goes through the pools of BigBlueButton servers; only the one with the id if it is not "".
 func Pools(v *state.View, id string) iter.Seq[*state.Pool] {

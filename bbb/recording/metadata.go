@@ -88,15 +88,7 @@ func Parse(doc []byte) (state.Recording, error) {
 	r.Name = firstOf(r.Metadata["meetingName"], m.Meeting.Name)
 	r.Start, r.End = millis(m.Start), millis(m.End)
 	r.Participants = int(number(m.Participants))
-	r.Visibility = state.VisibilityPublished
-	switch {
-	case r.Metadata["gl-listed"] == "true" && r.Metadata["protect"] == "true":
-		r.Visibility = state.VisibilityPublicProtected
-	case r.Metadata["gl-listed"] == "true":
-		r.Visibility = state.VisibilityPublic
-	case r.Metadata["protect"] == "true":
-		r.Visibility = state.VisibilityProtected
-	}
+	r.Visibility = state.VisibilityOf(r.Metadata)
 	r.Published = (m.State == "" || m.State == "published") && m.Published != "false" // others are unpublished, deleted, …
 	for _, p := range m.Playback {
 		f, err := p.format()

@@ -43,10 +43,15 @@ func bbbVersion(b api.Backend) string {
 
 // poolBBBFacts says how meetings are placed, in a pool that has them.
 func poolBBBFacts(p api.Pool) []fact {
-	if p.Health.Type != "bbb" {
+	if !p.IsBBB() {
 		return nil
 	}
+	kind := "BigBlueButton servers"
+	if p.BBB.Watching {
+		kind += ", only watched until a tenant calls"
+	}
 	return []fact{
+		{"Type", kind},
 		{"Meetings", fmt.Sprintf("polled every %s; at least %d attendees for %s; created elsewhere after %s of failure", p.BBB.Poll, p.BBB.YoungAttendees, p.BBB.YoungFor, p.BBB.MoveAfter)},
 	}
 }

@@ -15,6 +15,7 @@ func poolResource() *resource {
 	return &resource{
 		name: "pool", path: "pools", args: "ID", needs: []string{"id"}, input: reflect.TypeFor[api.PoolInput](),
 		fields: []field{
+			{flag: "type", path: "type", usage: "bbb for BigBlueButton servers (default HTTP servers)"},
 			{flag: "algorithm", path: "algorithm", usage: "round_robin, least_connections, random, ip_hash, consistent_hash, least_latency or least_load"},
 			{flag: "hash-source", path: "hash.source", usage: "what consistent_hash hashes: client_ip, header, cookie, query or path"},
 			{flag: "hash-name", path: "hash.name", usage: "name of the header, cookie or query parameter to hash"},
@@ -69,6 +70,7 @@ func poolResource() *resource {
 			{flag: "poll", path: "bbb.poll", usage: "how often BigBlueButton servers are asked for their meetings (default 10s)"},
 			{flag: "young-attendees", path: "bbb.young_attendees", typ: numberField, usage: "a young meeting counts as one of at least so many attendees (default 15)"},
 			{flag: "young-for", path: "bbb.young_for", usage: "how long a meeting is young (default 15m)"},
+			{flag: "watching", path: "bbb.watching", typ: toggleField, usage: "change nothing on the BigBlueButton servers until a tenant calls: another balancer is in charge"},
 			{flag: "tls-skip-verify", path: "tls.skip_verify", typ: toggleField, usage: "do not verify certificates of https backends"},
 			{flag: "tls-server-name", path: "tls.server_name", usage: "name in the certificates of https backends"},
 			{flag: "tls-ca-file", path: "tls.ca", typ: fileField, usage: "PEM file with the authorities of https backends"},

@@ -18,6 +18,8 @@ func settingsResource() *resource {
 		fields: []field{
 			{flag: "fence-after", path: "fence_after", usage: "how long a node that no leader confirms goes on sending new requests to backends, from 1s; 0s = for ever"},
 			{flag: "public-url", path: "public_url", usage: "where BigBlueButton servers and browsers reach the cluster, such as https://bbb.example.org"},
+			{flag: "playback-url", path: "playback_url", usage: "host that plays recordings whose files the cluster does not have, such as https://play.example.org"},
+			{flag: "player-url", path: "player_url", usage: "BigBlueButton's player for uploaded recordings, such as https://play.example.org/playback/presentation/2.3"},
 			{flag: "old-secrets-for", path: "old_secrets_for", usage: "how long secrets that tenants or BigBlueButton servers had are taken for recordings and callbacks of before (default 720h)"},
 		},
 		describe: textOf(describeSettings),
@@ -91,6 +93,8 @@ func describeSettings(a *app, s api.Settings) {
 	printFacts(a.stdout, []fact{
 		{"Fence after", fenceText(s)},
 		{"Public URL", firstOf(s.PublicURL, "as clients call it")},
+		{"Playback URL", s.PlaybackURL},
+		{"Player URL", s.PlayerURL},
 		{"Old secrets", "taken for " + s.OldSecretsFor},
 		{"Maintenance", maintenanceText(s.Maintenance)},
 		{"Modified at", strconv.FormatUint(s.ModifyIndex, 10)},
