@@ -50,6 +50,13 @@ func (n *Node) AddState(key string, st gossip.State) (broadcast func([]byte)) {
 	}
 }
 
+// SendToVoters sends a delta of a state to the voters only; see gossip.SendToVoters.
+func (n *Node) SendToVoters(key string, delta []byte) {
+	if g := n.gossip.Load(); g != nil {
+		g.SendToVoters(key, delta)
+	}
+}
+
 // SetMeta changes what the others know about this node. Voter is ignored: it
 // follows Raft's configuration.
 func (n *Node) SetMeta(m gossip.Meta) error {

@@ -144,6 +144,14 @@ func (n *Node) Live() []string {
 // MemberIDs lists the ids of all members, sorted.
 func (n *Node) MemberIDs() []string { return n.ids(func(raft.Server) bool { return true }) }
 
+// UpTo lists the other members that have said that they understand no command protocol above this one, sorted.
+func (n *Node) UpTo(protocol uint8) []string {
+	return n.ids(func(s raft.Server) bool {
+		has, version := n.speaks(string(s.ID))
+		return string(s.ID) != n.ID() && has <= protocol && (version != "" || has > oldestProtocol)
+	})
+}
+
 func (n *Node) ids(keep func(raft.Server) bool) []string {
 	var ids []string
 	for _, s := range n.servers() {

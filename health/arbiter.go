@@ -31,18 +31,11 @@ type arbiter struct {
 	pending map[string]pending // committed here, not yet seen in a view
 	sick    []string
 	backoff time.Duration
-	settled *basis // of the last decision, if there was nothing to decide; else nil
-}
 
-// basis is all that a decision follows from.
-type basis struct {
-	view         *state.View
-	voters, live []string
-	reports      []standing
-}
-
-func (b *basis) equal(o *basis) bool {
-	return b.view == o.view && slices.Equal(b.voters, o.voters) && slices.Equal(b.live, o.live) && slices.Equal(b.reports, o.reports)
+	tally  *tally
+	view   *state.View // that the tally is of
+	voters []standing  // likewise
+	quiet  bool        // the last pass wanted no verdict changed
 }
 
 type pending struct {
@@ -51,11 +44,14 @@ type pending struct {
 }
 
 // Lead decides and commits verdicts and completed drains until ctx ends, and then returns nil. It is to be
-// called on the leader only, once its view holds everything committed before its term, and not twice at
-// the same time. After Close it returns [ErrClosed]. A failed commit is tried again for as long as it is
+// called on the leader only, once its view holds everything committed before its term; it waits for that of
+// an earlier term to return. After Close it returns [ErrClosed]. A failed commit is tried again for as long as it is
 // needed; every change is compare-and-set, so that a leader that has lost its office unknowingly does no harm.
 func (h *Health) Lead(ctx context.Context) error {
 	a := &arbiter{h: h, damper: newDamper(h.cfg.Timing, time.Now()), pending: map[string]pending{}}
+	h.leadMu.Lock()
+	defer h.leadMu.Unlock()
+	defer h.table.unwatch()
 	next := time.Now()
 	for {
 		if err := a.wait(ctx, next); err != nil {
@@ -109,25 +105,16 @@ func (a *arbiter) pass(ctx context.Context) time.Time {
 	if v == nil {
 		return next
 	}
-	// With thousands of backends, deciding that all stays as it is would be most of what an idle leader does.
-	on := &basis{view: v, voters: slices.Clone(a.h.cfg.Electorate.Voters()), live: slices.Clone(a.h.cfg.Electorate.Live())}
-	var firm bool
-	on.reports, firm = a.h.table.standing(now, a.h.cfg.Timing.Fresh)
-	if firm && a.settled != nil && on.equal(a.settled) {
-		return next
-	}
-	a.settled = nil
 	changes, again := a.decide(v, now)
-	if firm && len(changes) == 0 && len(a.pending) == 0 && again.IsZero() {
-		a.settled = on
-	}
 	if !again.IsZero() && again.Before(next) {
 		next = again
 	}
 	for batch := range slices.Chunk(changes, maxBatch) {
-		ok, again := a.damper.take(now)
-		if !ok {
-			return earlier(next, again)
+		// Full batches of first verdicts are no flapping: each backend has only one.
+		if len(batch) < maxBatch || slices.ContainsFunc(batch, func(ch state.StateChange) bool { return ch.From != state.VerdictUnknown }) {
+			if ok, again := a.damper.take(now); !ok {
+				return earlier(next, again)
+			}
 		}
 		if err := a.commit(ctx, batch); err != nil {
 			if ctx.Err() == nil && a.h.ctx.Err() == nil {
@@ -148,24 +135,67 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
+// recount brings the tally up to date. It looks at every backend only when a voter comes, goes, falls silent or is heard again.
+func (a *arbiter) recount(v *state.View, voters []string, now time.Time) {
+	touched, stand := a.h.table.news(voters, now, a.h.cfg.Timing.Fresh)
+	if a.tally == nil || !slices.Equal(stand, a.voters) {
+		a.tally, a.view, a.voters = newTally(len(voters)), state.NewView(), stand
+	}
+	ids := slices.AppendSeq(v.Changed(a.view, state.KindBackend), maps.Keys(touched))
+	for _, id := range v.Changed(a.view, state.KindPool) {
+		was, _ := a.view.Pool(id)
+		if p, _ := v.Pool(id); was != nil && p != nil && was.Health.Type != p.Health.Type {
+			for b := range v.PoolBackends(id) {
+				ids = append(ids, b.ID)
+			}
+		}
+	}
+	a.view = v
+	for some := range slices.Chunk(ids, maxBatch) { // probes wait for the table meanwhile
+		reports := a.h.table.reports(voters, some, now, a.h.cfg.Timing.Fresh)
+		for _, id := range some {
+			a.tally.count(v, id, reports)
+		}
+	}
+}
+
+// drained returns the drains that are complete.
+func (a *arbiter) drained(v *state.View, now time.Time) []state.StateChange {
+	var ids []string
+	for _, b := range a.h.drainingNow() {
+		ids = append(ids, b.ID)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	return drained(v, ids, a.h.table.reports(a.h.cfg.Electorate.Live(), ids, now, a.h.cfg.Timing.Fresh))
+}
+
 // decide returns the changes to commit now, by backend id.
 func (a *arbiter) decide(v *state.View, now time.Time) ([]state.StateChange, time.Time) {
-	reports := a.h.table.reports(now, a.h.cfg.Timing.Fresh)
-	tally := Merge(v, a.h.cfg.Electorate.Voters(), reports)
-	if !slices.Equal(tally.Sick, a.sick) {
-		a.sick = tally.Sick
+	voters := a.h.cfg.Electorate.Voters()
+	a.recount(v, voters, now)
+	disputed := a.tally.disputed()
+	changes, sick := a.tally.changes(v, disputed, a.h.table.reports(voters, disputed, now, a.h.cfg.Timing.Fresh))
+	if !slices.Equal(sick, a.sick) {
+		a.sick = sick
 		if len(a.sick) > 0 {
 			a.h.log.Warn("reports left out: these nodes find nearly every backend down while others do not", "nodes", a.sick)
 		} else {
 			a.h.log.Info("all nodes' reports count again")
 		}
 	}
-	changes, again := a.damper.filter(v, tally.Changes, now)
+	var again time.Time
+	if len(changes) > 0 || !a.quiet {
+		a.quiet = len(changes) == 0
+		changes, again = a.damper.filter(v, changes, now)
+	}
 	at := make(map[string]int, len(changes))
 	for i, ch := range changes {
 		at[ch.ID] = i
 	}
-	for _, d := range Drained(v, a.h.cfg.Electorate.Live(), reports) {
+	for _, d := range a.drained(v, now) {
 		if i, ok := at[d.ID]; ok {
 			changes[i].Drained = d.Drained
 		} else {
@@ -173,6 +203,9 @@ func (a *arbiter) decide(v *state.View, now time.Time) ([]state.StateChange, tim
 		}
 	}
 	maps.DeleteFunc(a.pending, func(_ string, p pending) bool { return v.Index >= p.index || now.After(p.until) })
+	if len(a.pending) == 0 {
+		a.pending = map[string]pending{} // a map keeps the size that it once had
+	}
 	return slices.DeleteFunc(changes, func(ch state.StateChange) bool {
 		_, committed := a.pending[ch.ID]
 		return committed

@@ -131,6 +131,7 @@ func FuzzTableMerge(f *testing.F) {
 			}
 			return
 		}
+		tab.legacy = true
 		first, err := tab.MarshalBinary()
 		if err != nil {
 			t.Fatal(err)

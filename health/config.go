@@ -26,6 +26,19 @@ type Electorate interface {
 	Live() []string
 }
 
+// Peers reaches the other members. Only Pull may block.
+type Peers interface {
+	// Members returns the ids of all members, alive or not, this node included.
+	Members() []string
+	// Legacy returns the ids of the members that are known to run the first release, which neither pulls nor answers pulls.
+	Legacy() []string
+	// Gossip spreads a message to every member's [Table.Merge], SendToVoters sends it straight to the voters'. Either may lose it.
+	Gossip(message []byte)
+	SendToVoters(message []byte)
+	// Pull calls a member's [Health.ServePull].
+	Pull(ctx context.Context, node string, request []byte) ([]byte, error)
+}
+
 // Overlay takes this node's own veto of a backend. SetLocal must not block and must not call back into
 // this package; calls about one backend come one after the other. An unknown id is to be ignored.
 type Overlay interface {
@@ -40,6 +53,7 @@ type Config struct {
 	Voter      func() bool // whether this node votes: only voters probe
 	Committer  Committer
 	Electorate Electorate
+	Peers      Peers
 	Overlay    Overlay
 
 	// InFlight counts the requests that this node has running on a backend.
@@ -114,6 +128,8 @@ func (c Config) Validate() error {
 			return "Committer"
 		case c.Electorate == nil:
 			return "Electorate"
+		case c.Peers == nil:
+			return "Peers"
 		case c.Overlay == nil:
 			return "Overlay"
 		case c.InFlight == nil:

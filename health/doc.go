@@ -6,8 +6,8 @@
 //   - a check is one probe of one backend (HTTP, TCP, gRPC, BigBlueButton or none); step is the pure rise/fall rule over its
 //     outcomes, and over failures of live traffic that the proxy reports through [Health.Passive].
 //   - [Observation] is one node's own opinion of one backend. [Table] holds every node's observations: a
-//     CRDT that is spread as deltas and heartbeats and repaired by exchanging whole states.
-//   - [Merge] is the pure quorum rule, [Drained] the pure end of a drain.
+//     CRDT that is spread as deltas and heartbeats and repaired by pulling what is missing.
+//   - tally is the quorum rule, drained the pure end of a drain.
 //   - [Health.Lead] is the arbiter. It runs on the leader only and commits changes of verdicts in batches,
 //     damped, so that the number of log entries stays bounded however many backends flap.
 //   - an [Overlay] receives this node's own veto at once: a node sends no new traffic to a backend that it

@@ -36,12 +36,15 @@ type Health struct {
 	dirty chan struct{} // cap 1: own changes wait to be published
 	drain chan struct{} // cap 1: the set of draining backends changed
 
-	view atomic.Pointer[state.View]
+	view    atomic.Pointer[state.View]
+	members atomic.Int64 // how many there are
+	plans   sync.Map     // *plan by pool; written under mu
+	counted busyList
+	leadMu  sync.Mutex // held over Lead: the table keeps news for one reader
 
 	mu       sync.Mutex // guards what follows; taken before a shard's mu
-	voter    bool
-	mark     uint64
-	draining []*state.Backend
+	role     role
+	draining map[string]*state.Backend
 	started  bool
 	closed   bool
 }
@@ -55,6 +58,7 @@ func New(cfg Config) (*Health, error) {
 		cfg: cfg, log: cfg.Logger, seed: maphash.MakeSeed(), newCheck: withBBB(withCertificate(withDial(newCheck, cfg.Dial), cfg.ClientCertificate), cfg.BBB),
 		table: newTable(cfg.NodeID, uint64(max(time.Now().UnixNano(), 1))),
 		wake:  make(chan struct{}, 1), dirty: make(chan struct{}, 1), drain: make(chan struct{}, 1),
+		draining: map[string]*state.Backend{},
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	n := min(max(runtime.GOMAXPROCS(0), 1), 8, cfg.Concurrency)
@@ -63,7 +67,7 @@ func New(cfg Config) (*Health, error) {
 	}
 	h.table.wake = func() { notify(h.wake) }
 	h.table.dirty = func() { notify(h.dirty) }
-	h.table.fresh = h.refresh
+	h.table.fresh, h.table.broadcast, h.table.relay = h.refresh, h.send, h.relay
 	return h, nil
 }
 
@@ -80,7 +84,9 @@ func (h *Health) Start() {
 	}
 	h.wg.Go(h.publish)
 	h.wg.Go(h.watchDrains)
-	h.wg.Go(h.watchVote)
+	h.wg.Go(h.watchMembers)
+	h.wg.Go(h.pulls)
+	h.wg.Go(h.pullDetails)
 }
 
 // Close ends all probes and waits for everything that Start began. Lead returns soon after. It may be
@@ -99,7 +105,13 @@ func (h *Health) Table() *Table { return h.table }
 
 // Observations returns what every node says about a backend, by node id.
 func (h *Health) Observations(backendID string) []Observation {
-	return h.table.about(backendID, time.Now())
+	all := h.table.about(backendID, time.Now())
+	for i := range all {
+		if all[i].Node == h.cfg.NodeID {
+			all[i].InFlight = h.cfg.InFlight(backendID)
+		}
+	}
+	return all
 }
 
 // NodeGone drops the observations of a node that is dead or has left. Should it come back, it is heard
@@ -119,35 +131,72 @@ func (h *Health) Update(v *state.View) {
 		return
 	}
 	h.view.Store(v)
-	if old == nil || old.ConfigGen != v.ConfigGen || old.StateGen != v.StateGen || h.voter != h.cfg.Voter() {
-		h.reconcile(v)
+	if old == nil || h.role.voter != h.cfg.Voter() {
+		h.followMembers(old)
+	}
+	if old == nil {
+		old = state.NewView()
+	}
+	changed := v.Changed(old, state.KindBackend)
+	h.table.setView(v, changed)
+	for _, id := range v.Changed(old, state.KindPool) {
+		if p, ok := v.Pool(id); !ok {
+			h.plans.Delete(id)
+		} else if was := h.plan(id); was == nil || !was.fits(p) {
+			h.replan(v, p)
+		}
+	}
+	for _, id := range changed {
+		h.follow(v, id)
 	}
 	notify(h.wake)
 }
 
-// reconcile makes the targets what the view wants. It is called with mu held.
-func (h *Health) reconcile(v *state.View) {
-	h.voter = h.cfg.Voter()
-	h.mark++
-	h.table.setView(v)
-	h.draining = nil
-	for b := range v.Backends() {
-		p, ok := v.Pool(b.Pool)
-		if !ok { // a forced deletion of a pool takes its backends along; this only guards against damage
-			continue
-		}
-		h.shard(b.ID).ensure(wanted{
-			backend: b, policy: policyOf(p.Health), mark: h.mark,
-			source: source{pool: p, address: b.Address, voter: h.voter},
-		})
-		if b.Draining() {
-			h.draining = append(h.draining, b)
+// plan is that of a pool, nil if there is no such pool.
+func (h *Health) plan(pool string) *plan {
+	found, _ := h.plans.Load(pool)
+	p, _ := found.(*plan)
+	return p
+}
+
+// replan gives the backends of a pool a new plan. It is called with mu held, as are follow and followMembers.
+func (h *Health) replan(v *state.View, pool *state.Pool) {
+	p := newPlan(pool, h.role)
+	h.plans.Store(pool.ID, p)
+	for b := range v.PoolBackends(pool.ID) {
+		h.shard(b.ID).ensure(b, p)
+	}
+}
+
+// follow takes in a backend that is new, changed or gone.
+func (h *Health) follow(v *state.View, id string) {
+	delete(h.draining, id)
+	b, ok := v.Backend(id)
+	if !ok || h.plan(b.Pool) == nil { // a pool takes its backends along; this only guards against damage
+		h.shard(id).remove(id)
+		return
+	}
+	h.shard(id).ensure(b, h.plan(b.Pool))
+	if b.Draining() {
+		h.draining[id] = b
+		notify(h.drain)
+	}
+}
+
+// followMembers takes in who the members are. If that changes this node's role, the pools of v, which may be nil, get new plans.
+func (h *Health) followMembers(v *state.View) {
+	was, members := h.role, h.cfg.Peers.Members()
+	h.role = role{voter: h.cfg.Voter(), legacy: len(h.cfg.Peers.Legacy()) > 0}
+	h.members.Store(int64(len(members)))
+	h.table.setMembers(members, h.cfg.Electorate.Voters(), h.role)
+	if v == nil || h.role == was {
+		return
+	}
+	for p := range v.Pools() {
+		if h.role.voter != was.voter || p.Health.Type == state.CheckNone {
+			h.replan(v, p)
 		}
 	}
-	for _, s := range h.shards {
-		s.sweep(h.mark)
-	}
-	notify(h.drain)
 }
 
 func (h *Health) shard(id string) *shard {
@@ -171,8 +220,8 @@ func (h *Health) Passive(backendID string, connectFailed bool, status int, err s
 	h.shard(backendID).passive(backendID, connectFailed, status, err)
 }
 
-// watchVote notices when this node becomes a voter, or ceases to be one.
-func (h *Health) watchVote() {
+// watchMembers notices when members come and go, and when this node becomes a voter or ceases to be one.
+func (h *Health) watchMembers() {
 	t := time.NewTicker(voterPoll)
 	defer t.Stop()
 	for {
@@ -182,9 +231,7 @@ func (h *Health) watchVote() {
 		case <-t.C:
 		}
 		h.mu.Lock()
-		if v := h.view.Load(); v != nil && h.voter != h.cfg.Voter() {
-			h.reconcile(v)
-		}
+		h.followMembers(h.view.Load())
 		h.mu.Unlock()
 	}
 }

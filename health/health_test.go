@@ -20,7 +20,7 @@ func TestConfig_validate(t *testing.T) {
 		w := &world{}
 		c := DefaultConfig()
 		c.NodeID, c.Logger, c.Voter = "n", quiet(), func() bool { return true }
-		c.Committer, c.Electorate, c.Overlay = w, w, &node{}
+		c.Committer, c.Electorate, c.Overlay, c.Peers = w, w, &node{}, &node{}
 		c.InFlight, c.Applied, c.Score = func(string) int64 { return 0 }, func() uint64 { return 0 }, func() int { return 0 }
 		return c
 	}
@@ -32,6 +32,7 @@ func TestConfig_validate(t *testing.T) {
 		"Voter":             func(c *Config) { c.Voter = nil },
 		"Committer":         func(c *Config) { c.Committer = nil },
 		"Electorate":        func(c *Config) { c.Electorate = nil },
+		"Peers":             func(c *Config) { c.Peers = nil },
 		"Overlay":           func(c *Config) { c.Overlay = nil },
 		"InFlight":          func(c *Config) { c.InFlight = nil },
 		"Applied":           func(c *Config) { c.Applied = nil },
@@ -93,25 +94,5 @@ func TestLoopback_firstVerdict(t *testing.T) {
 	}
 	if took := time.Since(begin); took > 30*time.Second {
 		t.Errorf("Close took %s while a probe was under way", took)
-	}
-}
-
-func BenchmarkUpdate_10k(b *testing.B) {
-	w := newWorld(b, 1, nil)
-	defer w.close()
-	w.set(func(_, _ string) outcome { return outcome{ok: true, latency: time.Hour} })
-	var ops []state.Op
-	for i := range 10_000 {
-		ops = append(ops, backendOp(b, "backend-"+string(rune('a'+i/1000))+string(rune('a'+i/100%10))+string(rune('a'+i/10%10))+string(rune('a'+i%10))))
-	}
-	w.ops(ops...)
-	v := *w.view
-	b.ReportAllocs()
-	for b.Loop() {
-		next := v
-		next.Index++
-		next.StateGen++
-		v = next
-		w.nodes[0].Update(&next)
 	}
 }

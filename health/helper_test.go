@@ -3,11 +3,14 @@ package health
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,6 +51,8 @@ type world struct {
 	nodes    []*node
 	voters   []string
 	live     []string
+	members  []string
+	legacy   []string
 	loss     float64
 	latency  time.Duration
 	cut      map[[2]string]bool
@@ -64,6 +69,8 @@ type node struct {
 	*Health
 	w  *world
 	id string
+
+	sent atomic.Int64 // bytes, with what packets and calls add
 
 	mu       sync.Mutex
 	voter    bool
@@ -100,7 +107,7 @@ func (w *world) add(id string, voter bool, tune func(*Config)) *node {
 	cfg.Score = func() int { return locked(&n.mu, func() int { return n.score }) }
 	cfg.Applied = func() uint64 { return locked(&n.mu, func() uint64 { return n.applied }) }
 	cfg.InFlight = func(b string) int64 { return locked(&n.mu, func() int64 { return n.inFlight[b] }) }
-	cfg.Committer, cfg.Electorate, cfg.Overlay = w, w, n
+	cfg.Committer, cfg.Electorate, cfg.Overlay, cfg.Peers = w, w, n, n
 	if tune != nil {
 		tune(&cfg)
 	}
@@ -115,10 +122,9 @@ func (w *world) add(id string, voter bool, tune func(*Config)) *node {
 		return &scripted{n, b.ID}
 	}
 	n.Health = h
-	h.Table().SetBroadcast(func(m []byte) { w.send(id, m) })
 	w.mu.Lock()
 	w.nodes = append(w.nodes, n)
-	w.live = append(w.live, id)
+	w.live, w.members = append(w.live, id), append(w.members, id)
 	if voter {
 		w.voters = append(w.voters, id)
 	}
@@ -172,18 +178,8 @@ func (w *world) pushPull(every time.Duration) {
 }
 
 func exchange(t testing.TB, a, b *Table) {
-	sa, err := a.MarshalBinary()
-	if err != nil {
-		t.Error(err)
-	}
-	sb, err := b.MarshalBinary()
-	if err != nil {
-		t.Error(err)
-	}
-	if err := a.Merge(sb); err != nil {
-		t.Error(err)
-	}
-	if err := b.Merge(sa); err != nil {
+	sa, sb := a.encode(), b.encode()
+	if err := errors.Join(a.Merge(sb), b.Merge(sa)); err != nil {
 		t.Error(err)
 	}
 }
@@ -198,11 +194,56 @@ func (w *world) close() {
 	}
 }
 
-// send delivers a broadcast. Large messages are reliable, as gossip sends them.
-func (w *world) send(from string, m []byte) {
+// overhead is what IP, UDP or TCP, sealing and framing add to a message.
+const overhead = 120
+
+func (n *node) Members() []string { return locked(&n.w.mu, func() []string { return n.w.members }) }
+func (n *node) Legacy() []string  { return locked(&n.w.mu, func() []string { return n.w.legacy }) }
+
+// Gossip reaches 8 members at random, as memberlist does with what nobody passes on.
+func (n *node) Gossip(m []byte) {
+	to := slices.Clone(n.Members())
+	if len(to) > 8 && len(m) <= maxDelta {
+		rand.Shuffle(len(to), func(i, j int) { to[i], to[j] = to[j], to[i] })
+		to = to[:8]
+	}
+	n.w.send(n, to, m)
+}
+
+// SendToVoters gossips on a node that stands for the first release.
+func (n *node) SendToVoters(m []byte) {
+	if slices.Contains(n.Legacy(), n.id) {
+		n.Gossip(m)
+		return
+	}
+	n.w.send(n, n.w.Voters(), m)
+}
+
+func (n *node) Pull(_ context.Context, id string, request []byte) ([]byte, error) {
+	w := n.w
+	w.mu.Lock()
+	peer := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.id == id })]
+	cut := w.cut[[2]string{n.id, id}] || slices.Contains(w.legacy, n.id) || slices.Contains(w.legacy, id)
+	w.mu.Unlock()
+	if cut {
+		return nil, errors.New("no answer")
+	}
+	answer, err := peer.ServePull(request)
+	n.sent.Add(int64(len(request) + overhead))
+	peer.sent.Add(int64(len(answer) + overhead))
+	return answer, err
+}
+
+// send delivers a message. Large ones are reliable, as gossip sends them.
+func (w *world) send(sender *node, to []string, m []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	from := sender.id
+	sender.sent.Add(int64(len(to) * (len(m) + overhead)))
 	for _, n := range w.nodes {
+		if !slices.Contains(to, n.id) {
+			continue
+		}
 		lost := len(m) <= maxDelta && w.rng.Float64() < w.loss
 		if n.id == from || lost || w.cut[[2]string{from, n.id}] || w.ctx.Err() != nil {
 			continue

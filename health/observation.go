@@ -11,7 +11,7 @@ const (
 	maxNodeID    = 128
 	maxBackendID = 63
 	maxNodes     = 256
-	maxPerNode   = 1 << 16 // backends that one node may report on
+	maxPerNode   = 1 << 20 // backends that one node may report on
 )
 
 // Observation is one node's own opinion of one backend, and the last it said about its traffic to it.
@@ -26,7 +26,7 @@ type Observation struct {
 	// next number of the reporter's one sequence, so that no two observations of a node share one.
 	Seq uint64
 	// Rev counts refreshes of what only people read (latency, texts, in-flight of a backend that is not
-	// draining); they travel with whole states only.
+	// draining); they are pulled, not announced.
 	Rev uint32
 
 	LatencyMS float64 // of the last probe, to the microsecond
@@ -37,8 +37,6 @@ type Observation struct {
 	// Age is how long ago the reporter was last heard to stand by this, by the reader's clock. Only
 	// [Health.Observations] fills it.
 	Age time.Duration
-
-	at time.Time // when the reporter itself last sent it, by the receiver's clock; zero when relayed
 }
 
 // newer says that o replaces old. Versions decide; the contents only break the tie of a reporter that used

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
@@ -32,6 +34,33 @@ func (h *Health) publish() {
 	}
 }
 
+// large says that there are too many members for all to hear all.
+func (h *Health) large() bool { return h.members.Load() > echo }
+
+// send sends an own message.
+func (h *Health) send(message []byte) {
+	if h.large() {
+		h.cfg.Peers.SendToVoters(message)
+	} else {
+		h.cfg.Peers.Gossip(message)
+	}
+}
+
+// relay passes on news of another node. What reaches a non-voter of a large cluster was gossiped by the first release, to a few
+// members at random.
+func (h *Health) relay(message []byte) {
+	if !h.large() || !h.cfg.Voter() {
+		h.send(message)
+	}
+}
+
+// drainingNow lists the backends that drain.
+func (h *Health) drainingNow() []*state.Backend {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Values(h.draining))
+}
+
 // refresh brings the traffic counts of backends that are not draining up to date before a whole state is
 // sent. Draining ones are counted on their own schedule, since decisions depend on them.
 func (h *Health) refresh() {
@@ -39,14 +68,15 @@ func (h *Health) refresh() {
 	if v == nil {
 		return
 	}
-	applied := h.cfg.Applied() // before the counts
+	// Read before the counts. Not beyond the view: a drain that begins there must find its first count still unannounced.
+	applied := min(h.cfg.Applied(), v.Index)
 	h.table.each(func(id string) {
 		if b, ok := v.Backend(id); !ok || b.Draining() {
 			return
 		}
 		n := h.cfg.InFlight(id)
 		h.table.update(id, func(o *Observation) (weight, bool) {
-			if o.InFlight == n && o.Applied != 0 {
+			if o.Seq == 0 || o.Applied > applied || o.InFlight == n && o.Applied != 0 {
 				return soft, false
 			}
 			o.InFlight, o.Applied = n, applied
@@ -61,6 +91,7 @@ func (h *Health) watchDrains() {
 	defer t.Stop()
 	t.Stop()
 	busy := false
+	var exact time.Time // when counts were last published for people
 	for {
 		select {
 		case <-h.ctx.Done():
@@ -68,9 +99,7 @@ func (h *Health) watchDrains() {
 		case <-h.drain:
 		case <-t.C:
 		}
-		h.mu.Lock()
-		draining := h.draining
-		h.mu.Unlock()
+		draining := h.drainingNow()
 		switch {
 		case len(draining) == 0 && busy:
 			t.Stop()
@@ -78,13 +107,17 @@ func (h *Health) watchDrains() {
 			t.Reset(h.cfg.Timing.DrainPoll)
 		}
 		busy = len(draining) > 0
-		h.countDrains(draining)
+		sc := changesOnly
+		if time.Since(exact) >= h.cfg.Timing.Fresh {
+			sc, exact = withDetails, time.Now()
+		}
+		h.countDrains(draining, sc)
 	}
 }
 
 // countDrains publishes what has changed for the end of a drain: whether requests are left, and whether
-// the count was made with the operator's stop in force. In between the number is for people only.
-func (h *Health) countDrains(draining []*state.Backend) {
+// the count was made with the operator's stop in force. In between the number is a detail, for people only.
+func (h *Health) countDrains(draining []*state.Backend, sc scope) {
 	if len(draining) == 0 {
 		return
 	}
@@ -94,19 +127,15 @@ func (h *Health) countDrains(draining []*state.Backend) {
 	for _, b := range draining {
 		n := h.cfg.InFlight(b.ID)
 		h.table.update(b.ID, func(o *Observation) (weight, bool) {
-			w := soft
 			passed := o.Applied < b.AdminIndex && applied >= b.AdminIndex
-			if passed || (o.InFlight == 0) != (n == 0) {
-				w = hard
-			}
-			if w == soft && o.InFlight == n {
+			if !passed && (o.InFlight == 0) == (n == 0) && (sc == changesOnly || o.InFlight == n) {
 				return soft, false
 			}
 			if o.Gen < b.Gen { // what was found of the older generation is no vote on this one
 				o.Gen, o.Status = b.Gen, StatusUnknown
 			}
 			o.InFlight, o.Applied = n, applied
-			return w, true
+			return hard, true
 		})
 	}
 }

@@ -2,7 +2,9 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"unique"
 
 	"github.com/lbnode/lbnode/state"
 )
@@ -13,113 +15,138 @@ const (
 	sickLeast = 3
 	// passing is what a verdict of up says; checks have no more to tell.
 	passing = "passing"
+	// notChecked is what it says in a pool without checks.
+	notChecked = "the pool has no health check"
 )
 
-// Tally is what the quorum rule found.
-type Tally struct {
-	Changes []state.StateChange // new verdicts, by backend id
-	Sick    []string            // voters whose reports were left out as their own trouble
+// tally is the quorum rule, kept up to date backend by backend. A verdict changes when a majority of all voters, not just of those
+// heard, freshly says so of the backend's present generation; missing votes change nothing. Left out are reporters that are sick and,
+// as far as a majority of others has spoken at all, reporters whose own gossip is unwell. Its methods take one report for each voter,
+// always in the same order.
+type tally struct {
+	ballots map[string]unique.Handle[string] // by backend that is checked: the code of each voter's vote
+	counts  []voteCount                      // by voter: the sum of the ballots
+	open    map[string]struct{}              // backends whose verdict would change if nobody were left out
 }
 
-// Merge is the quorum rule. A verdict changes when a majority of all voters, not just of those heard,
-// freshly says so of the backend's present generation; missing votes change nothing. Left out are
-// reporters that are sick (see sick) and, as far as a majority of others has spoken at all, reporters whose
-// own gossip is unwell. Reports must hold fresh observations only and be in a fixed order.
-func Merge(v *state.View, voters []string, reports []Report) Tally {
-	var t Tally
-	need := len(voters)/2 + 1
-	var reporters []Report
-	for _, r := range reports {
-		if slices.Contains(voters, r.Node) && len(r.Observations) > 0 {
-			reporters = append(reporters, r)
+// voteCount is on how many backends a voter has an opinion, how many of them it finds down, and on how many of those most of the
+// others who speak say up.
+type voteCount struct{ said, down, alone int }
+
+// sick says that a voter finds nearly every backend down, half of them against the others: its own network or processor is in trouble.
+func (c voteCount) sick() bool {
+	return c.said >= sickLeast && c.down*10 >= c.said*9 && c.alone*2 >= c.down
+}
+
+func newTally(voters int) *tally {
+	return &tally{ballots: map[string]unique.Handle[string]{}, counts: make([]voteCount, voters), open: map[string]struct{}{}}
+}
+
+// count takes in a backend that has changed or is gone, or on which votes have changed.
+func (t *tally) count(v *state.View, id string, reports []report) {
+	if old, ok := t.ballots[id]; ok {
+		t.add(old.Value(), -1)
+		delete(t.ballots, id)
+	}
+	delete(t.open, id)
+	b, ok := v.Backend(id)
+	if !ok {
+		return
+	}
+	if _, ok := decide(v, b, reports, len(reports)); ok {
+		t.open[b.ID] = struct{}{}
+	}
+	if unchecked(v, b) {
+		return
+	}
+	codes := make([]byte, len(reports))
+	for i := range reports {
+		s, _ := reports[i].vote(b)
+		codes[i] = statusCode(s)
+	}
+	ballot := unique.Make(string(codes))
+	t.ballots[b.ID] = ballot
+	t.add(ballot.Value(), 1)
+}
+
+// add counts a ballot n times.
+func (t *tally) add(ballot string, n int) {
+	lead := 0 // of up over down
+	for _, code := range []byte(ballot) {
+		switch statusCodes[code] {
+		case StatusUp, StatusDrain:
+			lead++
+		case StatusDown:
+			lead--
 		}
 	}
-	if len(voters) == 0 || len(reporters) < need {
-		return t
-	}
-	reporters, t.Sick = dismiss(v, reporters, need)
-	for b := range v.Backends() {
-		if ch, ok := decide(b, reporters, len(voters)); ok {
-			t.Changes = append(t.Changes, ch)
+	for i, code := range []byte(ballot) {
+		c, s := &t.counts[i], statusCodes[code]
+		if s != StatusUnknown {
+			c.said += n
+		}
+		if s == StatusDown {
+			c.down += n
+			if lead >= 0 {
+				c.alone += n
+			}
 		}
 	}
-	return t
+}
+
+// disputed lists the backends that changes needs reports on, sorted.
+func (t *tally) disputed() []string {
+	if len(t.open) == 0 {
+		t.open = map[string]struct{}{} // a map keeps the size that it once had
+	}
+	return slices.Sorted(maps.Keys(t.open))
+}
+
+// changes returns the new verdicts on the disputed backends, and the voters that were left out as sick.
+func (t *tally) changes(v *state.View, disputed []string, reports []report) (changes []state.StateChange, sick []string) {
+	fit, sick := t.dismiss(reports)
+	for _, id := range disputed {
+		b, _ := v.Backend(id)
+		if ch, ok := decide(v, b, fit, len(reports)); ok {
+			changes = append(changes, ch)
+		}
+	}
+	return changes, sick
 }
 
 // vote is what a report says of a backend as it is now.
-func (r *Report) vote(b *state.Backend) (Status, string) {
-	if o := r.Observations[b.ID]; o != nil && o.Gen == b.Gen {
-		return o.Status, o.LastError
+func (r *report) vote(b *state.Backend) (Status, string) {
+	if o := r.obs[b.ID]; o != nil && o.gen == b.Gen {
+		return o.status(), o.lastError()
 	}
 	return StatusUnknown, ""
 }
 
 // dismiss leaves out those who should not be asked.
-func dismiss(v *state.View, reporters []Report, need int) ([]Report, []string) {
-	sick := unhealthyReporters(v, reporters)
-	var (
-		fit    []Report
-		names  []string
-		scores []int
-	)
-	for i, r := range reporters {
-		if sick[i] {
-			names = append(names, r.Node)
-			continue
+func (t *tally) dismiss(reports []report) (fit []report, sick []string) {
+	var scores []int
+	for i, r := range reports {
+		switch c := t.counts[i]; {
+		case c.sick():
+			sick = append(sick, r.node)
+		case c.said > 0:
+			fit, scores = append(fit, r), append(scores, r.score)
 		}
-		fit = append(fit, r)
-		scores = append(scores, r.Score)
 	}
+	need := len(reports)/2 + 1
 	if len(fit) < need {
-		return fit, names
+		return fit, sick
 	}
 	slices.Sort(scores)
 	worst := max(scores[need-1], 0) // the best majority, and all who are as well as its worst
-	return slices.DeleteFunc(fit, func(r Report) bool { return r.Score > worst }), names
-}
-
-// unhealthyReporters says which reporters find nearly every backend (nine of ten) down while, for half of those or
-// more, most of the others who speak say up: their own network or processor is in trouble, not the backends.
-func unhealthyReporters(v *state.View, reporters []Report) []bool {
-	sick := make([]bool, len(reporters))
-	if len(reporters) < 2 {
-		return sick
-	}
-	type count struct{ said, down, alone int }
-	counts := make([]count, len(reporters))
-	votes := make([]Status, len(reporters))
-	for b := range v.Backends() {
-		ups, downs := 0, 0
-		for i := range reporters {
-			votes[i], _ = reporters[i].vote(b)
-			switch votes[i] {
-			case StatusUp, StatusDrain:
-				ups++
-			case StatusDown:
-				downs++
-			}
-		}
-		for i, s := range votes {
-			switch s {
-			case StatusUp, StatusDrain:
-				counts[i].said++
-			case StatusDown:
-				counts[i].said++
-				counts[i].down++
-				if ups > downs-1 {
-					counts[i].alone++
-				}
-			}
-		}
-	}
-	for i, c := range counts {
-		sick[i] = c.said >= sickLeast && c.down*10 >= c.said*9 && c.alone*2 >= c.down
-	}
-	return sick
+	return slices.DeleteFunc(fit, func(r report) bool { return r.score > worst }), sick
 }
 
 // decide gives the new verdict on one backend, if there is one.
-func decide(b *state.Backend, reporters []Report, voters int) (state.StateChange, bool) {
+func decide(v *state.View, b *state.Backend, reporters []report, voters int) (state.StateChange, bool) {
+	if unchecked(v, b) {
+		return state.StateChange{ID: b.ID, Gen: b.Gen, From: b.Verdict, To: state.VerdictUp, Text: notChecked}, b.Verdict != state.VerdictUp
+	}
 	ups, downs, drains := 0, 0, 0
 	for i := range reporters {
 		switch s, _ := reporters[i].vote(b); s {
@@ -150,7 +177,7 @@ func decide(b *state.Backend, reporters []Report, voters int) (state.StateChange
 }
 
 // commonReason is what most of those say who say down; among equals, the first.
-func commonReason(b *state.Backend, reporters []Report) string {
+func commonReason(b *state.Backend, reporters []report) string {
 	var reasons []string
 	for i := range reporters {
 		if s, why := reporters[i].vote(b); s == StatusDown {
@@ -175,36 +202,24 @@ func commonReason(b *state.Backend, reporters []Report) string {
 	return best
 }
 
-// Drained names the drains that are complete: every live member has freshly said that the operator's stop
+// drained names the drains that are complete: every live member has freshly said that the operator's stop
 // is in force in its proxy and that it has no request left on the backend, counted in this order. A live
 // member that said nothing keeps the drain open, and so do meetings, whose people talk to the server directly.
-func Drained(v *state.View, live []string, reports []Report) []state.StateChange {
-	if len(live) == 0 {
-		return nil
-	}
-	by := make(map[string]*Report, len(reports))
-	for i := range reports {
-		by[reports[i].Node] = &reports[i]
-	}
+func drained(v *state.View, backends []string, live []report) []state.StateChange {
 	var out []state.StateChange
-	for b := range v.Backends() {
-		if b.Draining() && !v.HasMeetings(b.ID) && idleOn(b, live, by) {
-			out = append(out, state.StateChange{ID: b.ID, Drained: b.AdminIndex})
+	for _, id := range backends {
+		if b, ok := v.Backend(id); ok && b.Draining() && !v.HasMeetings(id) && idleOn(b, live) {
+			out = append(out, state.StateChange{ID: id, Drained: b.AdminIndex})
 		}
 	}
 	return out
 }
 
-func idleOn(b *state.Backend, live []string, by map[string]*Report) bool {
-	for _, node := range live {
-		r := by[node]
-		if r == nil {
-			return false
-		}
-		o := r.Observations[b.ID]
-		if o == nil || o.InFlight != 0 || o.Applied < b.AdminIndex {
+func idleOn(b *state.Backend, live []report) bool {
+	for _, r := range live {
+		if o := r.obs[b.ID]; o == nil || o.inFlight != 0 || o.applied < b.AdminIndex {
 			return false
 		}
 	}
-	return true
+	return len(live) > 0
 }

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,15 +26,15 @@ func viewOf(t testing.TB, words string) *state.View {
 	return v
 }
 
-// report reads "n1: a=up b=down/reason c@9=down" with "n1*2:" for a score of 2. @ is another generation.
-func report(t testing.TB, v *state.View, s string) Report {
+// reportOf reads "n1: a=up b=down/reason c@9=down" with "n1*2:" for a score of 2. @ is another generation.
+func reportOf(t testing.TB, v *state.View, s string) report {
 	t.Helper()
 	name, votes, _ := strings.Cut(s, ":")
-	r := Report{Observations: map[string]*Observation{}}
+	r := report{obs: map[string]*record{}}
 	name, score, _ := strings.Cut(name, "*")
-	r.Node = name
+	r.node = name
 	if score != "" {
-		if _, err := fmt.Sscan(score, &r.Score); err != nil {
+		if _, err := fmt.Sscan(score, &r.score); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,12 +52,12 @@ func report(t testing.TB, v *state.View, s string) Report {
 		}
 		status, why, _ := strings.Cut(says, "/")
 		o.Status, o.LastError = Status(status), why
-		r.Observations[id] = o
+		r.obs[id] = recordOf(o)
 	}
 	return r
 }
 
-func TestMerge(t *testing.T) {
+func TestTally(t *testing.T) {
 	t.Parallel()
 	all := func(s string) string { // nodes that say the same of a, b, c and d
 		return "a=" + s + " b=" + s + " c=" + s + " d=" + s
@@ -154,13 +155,22 @@ func TestMerge(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			v := viewOf(t, tc.view)
-			var reports []Report
-			for _, r := range tc.reports {
-				reports = append(reports, report(t, v, r))
+			voters := strings.Fields(tc.voters)
+			reports, before := make([]report, len(voters)), make([]report, len(voters))
+			for _, s := range tc.reports {
+				r := reportOf(t, v, s)
+				if i := slices.Index(voters, r.node); i >= 0 {
+					reports[i], before[len(voters)-1-i] = r, r
+				}
 			}
-			got := Merge(v, strings.Fields(tc.voters), reports)
+			tally := newTally(len(voters))
+			for b := range v.Backends() {
+				tally.count(v, b.ID, before) // must leave no trace
+				tally.count(v, b.ID, reports)
+			}
+			changes, sick := tally.changes(v, tally.disputed(), reports)
 			var words []string
-			for _, ch := range got.Changes {
+			for _, ch := range changes {
 				words = append(words, fmt.Sprintf("%s→%s (%s)", ch.ID, ch.To, ch.Text))
 				b, _ := v.Backend(ch.ID)
 				if ch.From != b.Verdict || ch.Gen != b.Gen {
@@ -170,7 +180,7 @@ func TestMerge(t *testing.T) {
 			if d := cmp.Diff(tc.want, strings.Join(words, "; ")); d != "" {
 				t.Errorf("changes: %s", d)
 			}
-			if got := strings.Join(got.Sick, " "); got != tc.sick {
+			if got := strings.Join(sick, " "); got != tc.sick {
 				t.Errorf("sick: %q, want %q", got, tc.sick)
 			}
 		})
@@ -185,7 +195,7 @@ func TestDrained(t *testing.T) {
 	}})
 	type obs struct {
 		node     string
-		inFlight int64
+		inFlight uint32
 		applied  uint64
 	}
 	for _, tc := range []struct {
@@ -201,13 +211,13 @@ func TestDrained(t *testing.T) {
 		{"one says nothing", []string{"n1", "n2"}, []obs{{"n1", 0, 10}}, false},
 		{"the dead do not count", []string{"n1"}, []obs{{"n1", 0, 10}, {"n2", 5, 3}}, true},
 	} {
-		var reports []Report
+		reports := make([]report, len(tc.live))
 		for _, o := range tc.obs {
-			reports = append(reports, Report{Node: o.node, Observations: map[string]*Observation{
-				"a": {InFlight: o.inFlight, Applied: o.applied}, "b": {InFlight: 0, Applied: 99},
-			}})
+			if i := slices.Index(tc.live, o.node); i >= 0 {
+				reports[i].obs = map[string]*record{"a": {inFlight: o.inFlight, applied: o.applied}, "b": {applied: 99}}
+			}
 		}
-		got := Drained(v, tc.live, reports)
+		got := drained(v, []string{"a", "b"}, reports)
 		var want []state.StateChange
 		if tc.want {
 			want = []state.StateChange{{ID: "a", Drained: 10}}
@@ -232,35 +242,12 @@ func TestDrained_meetings(t *testing.T) {
 	apply(state.Command{Type: state.TypeTxn, Ops: []state.Op{op(t, state.VerbPut, state.KindFrontend, "uni", map[string]any{})}})
 	apply(state.BBB(state.BBBOp{Bind: &state.BindMeeting{Frontend: "uni", ID: "m", BackendID: "a"}}))
 	apply(state.Command{Type: state.TypeTxn, Ops: []state.Op{op(t, state.VerbPatch, state.KindBackend, "a", map[string]any{"admin_state": "stopped"})}})
-	reports := []Report{{Node: "n1", Observations: map[string]*Observation{"a": {Applied: 99}}}}
-	if got := Drained(v, []string{"n1"}, reports); len(got) != 0 {
+	reports := []report{{obs: map[string]*record{"a": {applied: 99}}}}
+	if got := drained(v, []string{"a"}, reports); len(got) != 0 {
 		t.Errorf("drained with a meeting on it: %+v", got)
 	}
 	apply(state.BBB(state.BBBOp{End: &state.EndMeetings{Keys: []state.MeetingKey{{Frontend: "uni", ID: "m"}}}}))
-	if got := Drained(v, []string{"n1"}, reports); len(got) != 1 {
+	if got := drained(v, []string{"a"}, reports); len(got) != 1 {
 		t.Errorf("not drained after the last meeting: %+v", got)
-	}
-}
-
-func BenchmarkMerge_10k(b *testing.B) {
-	v := state.NewView()
-	var ops []state.Op
-	for i := range 10_000 {
-		ops = append(ops, backendOp(b, fmt.Sprintf("backend-%05d", i)))
-	}
-	v, _ = state.Apply(v, 1, 1, state.Command{Type: state.TypeTxn, Ops: ops})
-	var reports []Report
-	for _, n := range []string{"n1", "n2", "n3"} {
-		r := Report{Node: n, Observations: map[string]*Observation{}}
-		for x := range v.Backends() {
-			r.Observations[x.ID] = &Observation{Gen: 1, Status: StatusUnknown}
-		}
-		reports = append(reports, r)
-	}
-	b.ReportAllocs()
-	for b.Loop() {
-		if got := Merge(v, []string{"n1", "n2", "n3"}, reports); len(got.Changes) != 0 {
-			b.Fatal("changes")
-		}
 	}
 }

@@ -70,22 +70,22 @@ func (s *shard) launch(ctx context.Context) time.Duration {
 		if wait := t.due.Sub(now); wait > t.ahead(begun) {
 			return wait
 		}
-		if t.check != nil && s.running >= s.limit {
+		if t.plan.probes && s.running >= s.limit {
 			return time.Hour // whoever finishes wakes the shard
 		}
 		heap.Pop(&s.queue)
-		if t.check == nil {
+		if !t.plan.probes {
 			s.lift(t)
 			continue
 		}
 		done := s.start(ctx, t, now)
 		begun++
-		if p := plain(t.check); p != nil {
+		c, timeout := s.h.checkOf(t), t.plan.timeout
+		if p := plain(c); p != nil {
 			p.done = done
 			together = append(together, p)
 			continue
 		}
-		c, timeout := t.check, t.policy.timeout
 		s.h.wg.Go(func() {
 			probe, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
@@ -104,7 +104,7 @@ func (s *shard) schedule(t *target, due time.Time) {
 	if t.index < 0 {
 		heap.Push(&s.queue, t)
 	} else {
-		heap.Fix(&s.queue, t.index)
+		heap.Fix(&s.queue, int(t.index))
 	}
 	if s.queue[0] == t {
 		notify(s.wake)
@@ -113,15 +113,15 @@ func (s *shard) schedule(t *target, due time.Time) {
 
 func (s *shard) unschedule(t *target) {
 	if t.index >= 0 {
-		heap.Remove(&s.queue, t.index)
+		heap.Remove(&s.queue, int(t.index))
 	}
 }
 
 // start notes that a probe begins, and gives what is to be called when it is over.
 func (s *shard) start(ctx context.Context, t *target, now time.Time) (done func(outcome)) {
-	t.probing = true
+	t.probing, t.vetoed = true, false
 	s.running++
-	c, seq := t.check, t.vetoSeq
+	b, p := t.backend, t.plan
 	return func(o outcome) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -132,15 +132,15 @@ func (s *shard) start(ctx context.Context, t *target, now time.Time) (done func(
 		if ctx.Err() != nil || t.gone {
 			return
 		}
-		if t.check != c { // other settings by now: what was found says nothing
+		if t.plan != p || !sameServer(t.backend, b) { // other settings by now: what was found says nothing
 			s.begin(t)
 			return
 		}
 		if o.unasked { // nothing speaks for the backend or against it
-			s.schedule(t, time.Now().Add(t.policy.fast()))
+			s.schedule(t, time.Now().Add(t.plan.fast()))
 			return
 		}
-		s.record(t, o, seq == t.vetoSeq && !now.Before(t.holdUntil))
+		s.record(t, o, t.passive && !t.vetoed && !now.Before(t.holdUntil))
 	}
 }
 
@@ -148,18 +148,15 @@ func (s *shard) start(ctx context.Context, t *target, now time.Time) (done func(
 func (s *shard) record(t *target, o outcome, lifts bool) {
 	now := time.Now()
 	was := t.counters.status
-	t.counters = t.counters.after(o, t.policy)
+	t.counters = t.counters.after(o, t.plan.policy)
 	first := was == "" || was == StatusUnknown
-	if t.counters.status != was || !t.reported {
-		t.since = now
-	}
 	if o.ok && lifts {
 		t.passive = false
 	}
 	s.publish(t, o)
 	s.tell(t, o.reason)
 
-	switch pause := t.counters.pause(t.policy); {
+	switch pause := t.counters.pause(t.plan.policy); {
 	case t.passive && t.holdUntil.After(now):
 		s.schedule(t, t.holdUntil)
 	case t.passive && o.ok: // the probe began before the veto
@@ -176,13 +173,12 @@ func scale(d time.Duration, f float64) time.Duration { return time.Duration(floa
 
 // publish puts the target's status into the table.
 func (s *shard) publish(t *target, o outcome) {
-	t.reported = true
-	s.h.table.update(t.id, func(obs *Observation) (weight, bool) {
+	s.h.table.update(t.backend.ID, func(obs *Observation) (weight, bool) {
 		w := soft
-		if obs.Status != t.counters.status || obs.Gen != t.gen {
-			w = hard
+		if obs.Status != t.counters.status || obs.Gen != t.backend.Gen {
+			w, obs.Since = hard, time.Now()
 		}
-		obs.Gen, obs.Status, obs.Since = t.gen, t.counters.status, t.since
+		obs.Gen, obs.Status = t.backend.Gen, t.counters.status
 		obs.LatencyMS = float64(o.latency.Microseconds()) / 1000
 		obs.LastError = o.reason
 		return w, true
@@ -192,11 +188,14 @@ func (s *shard) publish(t *target, o outcome) {
 // tell gives the overlay this node's veto, if it changed.
 func (s *shard) tell(t *target, lastError string) {
 	down, why := t.verdict(lastError)
-	if down == t.told && why == t.toldWhy {
+	if t.trouble == nil && down {
+		t.trouble = &trouble{}
+	}
+	if t.trouble == nil || why == t.told {
 		return
 	}
-	t.told, t.toldWhy = down, why
-	s.h.cfg.Overlay.SetLocal(t.id, down, why)
+	t.told = why
+	s.h.cfg.Overlay.SetLocal(t.backend.ID, down, why)
 }
 
 // lift ends a veto by live traffic whose time is up.
@@ -217,107 +216,107 @@ func (s *shard) turn() time.Time {
 // begin probes a target at once, or, where there is no check, sees to the end of its veto.
 func (s *shard) begin(t *target) {
 	switch {
-	case t.check != nil:
+	case t.plan.probes:
 		s.schedule(t, s.turn())
 	case t.passive:
 		s.schedule(t, t.holdUntil)
 	}
 }
 
-// wanted is what the view says about one backend.
-type wanted struct {
-	backend *state.Backend
-	policy  policy
-	source  source
-	mark    uint64
-}
+func sameServer(a, b *state.Backend) bool { return a.Gen == b.Gen && a.Address == b.Address }
 
-// source is what a check is built from: a changed pool or address needs another check.
-type source struct {
-	pool    *state.Pool
-	address string
-	voter   bool
-}
-
-// ensure makes the target of a backend what the view wants.
-func (s *shard) ensure(w wanted) {
+// ensure makes the target of a backend what the view wants. One that is not probed gets none.
+func (s *shard) ensure(b *state.Backend, p *plan) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := w.backend
+	if !p.probes {
+		s.abstain(b, p)
+	}
 	t := s.targets[b.ID]
-	if t == nil {
-		t = &target{id: b.ID, index: -1}
-		s.targets[b.ID] = t
-	}
-	t.mark = w.mark
-	if t.gen == b.Gen && t.source == w.source {
+	switch {
+	case t == nil && !p.probes:
 		return
-	}
-	fresh := t.gen != b.Gen
-	if fresh { // another server: nothing that was known holds
+	case t == nil:
+		t = s.add(b, p)
+	case t.plan == p && sameServer(t.backend, b):
+		t.backend = b
+		return
+	case t.backend.Gen != b.Gen: // another server: nothing that was known holds
 		s.clear(t)
 	}
-	voted := t.source != nil && t.source.(source).voter
-	t.gen, t.policy, t.source = b.Gen, w.policy, w.source
-	t.check = nil
+	t.backend, t.plan = b, p
 	s.unschedule(t)
-	if !w.source.voter {
-		s.abstain(t, voted)
-		return
+	if !p.probes {
+		t.counters = counters{}
+		s.tell(t, "")
 	}
-	if t.check = s.h.newCheck(b, w.source.pool, s.h.cfg.Version); t.check != nil {
-		s.begin(t)
-		return
-	}
-	// Without a check a backend is up for this node until live traffic says otherwise.
-	t.counters, t.since = counters{status: StatusUp}, time.Now()
-	s.publish(t, outcome{ok: true})
-	s.tell(t, "")
 	s.begin(t)
 }
 
-// abstain makes a target that this node does not probe: it has no vote.
-func (s *shard) abstain(t *target, voted bool) {
-	t.counters = counters{}
-	if voted {
-		t.since = time.Now()
-		t.counters.status = StatusUnknown
-		s.publish(t, outcome{})
+func (s *shard) add(b *state.Backend, p *plan) *target {
+	t := &target{backend: b, plan: p, index: -1}
+	s.targets[b.ID] = t
+	return t
+}
+
+// abstain takes back what probes have found of a backend that is probed no more: a voter says up, others have no vote. Where
+// nothing was said, only the first release needs to hear that.
+func (s *shard) abstain(b *state.Backend, p *plan) {
+	status := StatusUnknown
+	if p.voter {
+		status = StatusUp
 	}
-	t.reported = false
-	s.tell(t, "")
-	s.begin(t)
+	s.h.table.update(b.ID, func(o *Observation) (weight, bool) {
+		if o.Seq == 0 && !(p.voter && p.legacy) || o.Gen == b.Gen && o.Status == status {
+			return soft, false
+		}
+		o.Gen, o.Status, o.Since, o.LatencyMS, o.LastError = b.Gen, status, time.Now(), 0, ""
+		return hard, true
+	})
 }
 
 // clear takes back everything that was said about a target.
 func (s *shard) clear(t *target) {
-	t.counters, t.reported, t.errorRun = counters{}, false, 0
-	t.passive, t.vetoes, t.vetoAt, t.holdUntil = false, 0, time.Time{}, time.Time{}
-	t.vetoSeq++
+	t.counters, t.passive = counters{}, false
 	s.tell(t, "")
+	t.trouble = nil
 }
 
-// sweep removes the targets that the last update did not mark.
-func (s *shard) sweep(mark uint64) {
+// remove forgets a backend.
+func (s *shard) remove(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, t := range s.targets {
-		if t.mark == mark {
-			continue
-		}
+	if t := s.targets[id]; t != nil {
 		s.unschedule(t)
 		s.clear(t)
 		t.gone = true
 		delete(s.targets, id)
-		s.h.table.forget(id)
 	}
+	s.h.table.forget(id)
+}
+
+// troubled returns the target of a backend that live traffic reports on, nil for an unknown one. Update stores its view and plans
+// before it comes to the shards, so it corrects a target that was made from older ones.
+func (s *shard) troubled(id string) *target {
+	t := s.targets[id]
+	if v := s.h.view.Load(); t == nil && v != nil {
+		if b, ok := v.Backend(id); ok {
+			if p := s.h.plan(b.Pool); p != nil && !p.probes {
+				t = s.add(b, p)
+			}
+		}
+	}
+	if t != nil && t.trouble == nil {
+		t.trouble = &trouble{}
+	}
+	return t
 }
 
 // passive takes in a failure of live traffic; see Health.Passive.
 func (s *shard) passive(id string, connectFailed bool, status int, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := s.targets[id]
+	t := s.troubled(id)
 	if t == nil {
 		return
 	}
@@ -336,7 +335,7 @@ func (s *shard) passive(id string, connectFailed bool, status int, why string) {
 		return
 	default:
 		// A connection broke later on. That is no veto, but a reason to look soon.
-		if t.check != nil && now.Sub(t.asked) >= askEvery {
+		if t.plan.probes && now.Sub(t.asked) >= askEvery {
 			t.asked = now
 			s.schedule(t, now)
 		}
@@ -347,10 +346,9 @@ func (s *shard) passive(id string, connectFailed bool, status int, why string) {
 		return
 	}
 	t.veto(why, now)
-	if t.check != nil && t.counters.status == StatusUp {
-		t.counters = step(t.counters, false, t.policy)
+	if t.plan.probes && t.counters.status == StatusUp {
+		t.counters = step(t.counters, false, t.plan.policy)
 		if t.counters.status == StatusDown {
-			t.since = now
 			s.publish(t, outcome{reason: t.passiveWhy})
 		}
 	}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -23,13 +24,13 @@ const fastest = 100 * time.Millisecond
 
 // policy is how the outcomes of a pool's checks become a status.
 type policy struct {
-	rise, fall        int
+	rise, fall        int16
 	interval, timeout time.Duration
 }
 
 func policyOf(h state.HealthCheck) policy {
 	return policy{
-		rise: max(h.Rise, 1), fall: max(h.Fall, 1),
+		rise: int16(min(max(h.Rise, 1), math.MaxInt16)), fall: int16(min(max(h.Fall, 1), math.MaxInt16)),
 		interval: max(time.Duration(h.Interval), fastest),
 		timeout:  max(time.Duration(h.Timeout), time.Millisecond),
 	}
@@ -38,9 +39,9 @@ func policyOf(h state.HealthCheck) policy {
 // counters are what is known of one backend from its outcomes so far. The zero value has no status.
 type counters struct {
 	status Status
-	passes int // in a row, while they speak against the status
-	fails  int // in a row, while they speak against the status
-	drains int // the same for passes that ask for nothing new
+	passes int16 // in a row, while they speak against the status
+	fails  int16 // in a row, while they speak against the status
+	drains int16 // the same for passes that ask for nothing new
 }
 
 // after is the counters after one more probe. A backend that asks for nothing new is believed after as many answers as one that

@@ -84,7 +84,7 @@ func TestTarget_ahead(t *testing.T) {
 		{"with too many: in time", groupMost, false, 0},
 		{"a veto lasts its time", 1, true, 0},
 	} {
-		x := target{policy: policy{interval: 2 * time.Second}, passive: tc.vetoed}
+		x := target{plan: &plan{policy: policy{interval: 2 * time.Second}}, passive: tc.vetoed}
 		if got := x.ahead(tc.begun); got != tc.want {
 			t.Errorf("%s: %v ahead, want %v", tc.name, got, tc.want)
 		}

@@ -12,19 +12,24 @@ import (
 )
 
 // Table is every node's observations: a CRDT in which each node writes only its own, and newer versions
-// win. It is one piece of gossip state. All methods may be called by any goroutine; none blocks on anything
-// but the function given to [Table.SetBroadcast].
+// win. It is one piece of gossip state. All methods may be called by any goroutine; none waits for other nodes.
 type Table struct {
-	self  string
-	wake  func() // something that decisions depend on has changed; must not block
-	dirty func() // this node has something to publish; must not block
-	fresh func() // refreshes what travels with whole states only; takes mu itself through update
+	self      string
+	wake      func()       // something that decisions depend on has changed; must not block
+	dirty     func()       // this node has something to publish; must not block
+	fresh     func()       // refreshes what travels with whole states only; takes mu itself through update
+	broadcast func([]byte) // sends an own message; must not block
+	relay     func([]byte) // passes on a small one of another node that was news; must not block
+	began     time.Time    // see clock
 
-	mu        sync.Mutex // taken after a shard's mu; nothing is called under it
-	nodes     map[string]*reporter
-	gone      map[string]head // last head of nodes that were dropped: what they said until then stays unheard
-	view      *state.View     // tells whether a backend exists; nil = not known yet
-	broadcast func([]byte)
+	mu      sync.Mutex // taken after a shard's mu; nothing is called under it
+	nodes   map[string]*reporter
+	gone    map[string]head     // last head of nodes that were dropped: what they said until then stays unheard
+	view    *state.View         // tells whether a backend exists; nil = not known yet
+	early   map[string]struct{} // backends with observations that the view does not have yet
+	touched map[string]struct{} // see news; nil while this node does not lead
+	voters  []string            // sorted
+	legacy  bool                // a member runs the first release, which is repaired by whole states only
 
 	// The own part.
 	log    []change // own versions in order; only those that are still current count
@@ -33,8 +38,8 @@ type Table struct {
 	failed int      // observations that were dropped because of a bound
 }
 
-// echo is up to how many nodes heartbeats without news are passed on too: a broken link between two nodes
-// should not cost a vote, and a hundred nodes should not echo each other every second.
+// echo is up to how many members all hear all by gossip, and pass on what is news to them. That costs the square of their number,
+// so that more members send straight to the voters.
 const echo = 16
 
 // change is one entry of the own log.
@@ -48,32 +53,64 @@ type reporter struct {
 	head    head
 	headAt  time.Time // when the newest head came in
 	known   spans
-	wholeAt time.Time               // headAt of the newest head with which nothing was missing
-	obs     map[string]*Observation // never changed once in here, only replaced
+	wholeAt time.Time          // headAt of the newest head with which nothing was missing
+	obs     map[string]*record // by backend
+	busy    map[string]int64   // its requests by backend, as last pulled; nil = never
 }
+
+// whole says that nothing is missing up to the newest head.
+func (r *reporter) whole() bool { return r.known.whole() >= r.head.seq }
 
 // newTable makes a table for a node that started as incarnation inc.
 func newTable(self string, inc uint64) *Table {
 	none := func() {}
 	t := &Table{
-		self: self, wake: none, dirty: none, fresh: none,
+		self: self, wake: none, dirty: none, fresh: none, broadcast: func([]byte) {}, relay: func([]byte) {},
+		began: time.Now().Add(-1), early: map[string]struct{}{},
 		nodes: map[string]*reporter{}, gone: map[string]head{},
 	}
-	t.nodes[self] = &reporter{head: head{inc: inc}, obs: map[string]*Observation{}}
+	t.nodes[self] = &reporter{head: head{inc: inc}, obs: map[string]*record{}}
 	return t
 }
 
-// SetBroadcast sets where messages to all nodes go: small ones (at most 900 bytes) are to be gossiped, large
-// ones to be sent to each member reliably. It must not wait for other nodes. Merge calls it with small ones only.
-func (t *Table) SetBroadcast(broadcast func([]byte)) {
+// clock is a time in 8 bytes, monotonic and never 0.
+func (t *Table) clock(now time.Time) time.Duration { return now.Sub(t.began) }
+
+// setMembers takes who votes and what this node's role is, and forgets nodes that are no members.
+func (t *Table) setMembers(members, voters []string, r role) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.broadcast = broadcast
+	t.voters, t.legacy = slices.Sorted(slices.Values(voters)), r.legacy
+	for node := range t.nodes {
+		if len(members) > 0 && !slices.Contains(members, node) {
+			t.remove(node)
+		}
+	}
 }
 
-// MarshalBinary returns the whole table for an exchange of states. A table is cut into frames of at most
-// 16 KiB which the receiver takes in any order and number.
+// setBusy takes a node's counts of requests.
+func (t *Table) setBusy(node string, busy map[string]int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.nodes[node]; r != nil {
+		r.busy = busy
+	}
+}
+
+// MarshalBinary returns what gossip exchanges as the whole state: nothing, as nodes pull what they lack, unless a member runs the
+// first release.
 func (t *Table) MarshalBinary() ([]byte, error) {
+	t.mu.Lock()
+	legacy := t.legacy
+	t.mu.Unlock()
+	if !legacy {
+		return []byte{messageFormat}, nil
+	}
+	return t.encode(), nil
+}
+
+// encode cuts the whole table into frames of at most 16 KiB, which the receiver takes in any order and number.
+func (t *Table) encode() []byte {
 	t.fresh()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,12 +125,16 @@ func (t *Table) MarshalBinary() ([]byte, error) {
 			out = append(out, f...)
 		}
 	}
-	return out, nil
+	return out
 }
 
 // frames encodes one node's part.
 func (r *reporter) frames(node string) [][]byte {
-	obs := slices.SortedFunc(maps.Values(r.obs), bySeq)
+	obs := make([]*Observation, 0, len(r.obs))
+	for id, rec := range r.obs {
+		obs = append(obs, rec.observation(node, id))
+	}
+	slices.SortFunc(obs, bySeq)
 	var out [][]byte
 	rest := obs[:0:0]
 	i := 0
@@ -136,16 +177,15 @@ func (t *Table) Merge(b []byte) error {
 	for i := range frames {
 		f := &frames[i]
 		if f.node == t.self {
-			again = t.refute(f) || again
+			again = t.refute(f.inc) || again
 			continue
 		}
 		updates, heard := t.merge(f, now)
 		changed = changed || updates
-		if f.kind == kindDelta && (updates || heard && len(t.nodes) <= echo) {
+		if f.kind == kindDelta && (updates || heard) && len(b) <= maxDelta {
 			pass = append(pass, append([]byte{messageFormat}, raw[i]...))
 		}
 	}
-	broadcast := t.broadcast
 	t.mu.Unlock()
 	if changed {
 		t.wake()
@@ -153,27 +193,20 @@ func (t *Table) Merge(b []byte) error {
 	if again {
 		t.dirty()
 	}
-	if broadcast != nil && len(b) <= maxDelta {
-		for _, p := range pass {
-			broadcast(p)
-		}
+	for _, p := range pass {
+		t.relay(p)
 	}
 	return nil
 }
 
 // refute notices that others know a later process of this node than this one: the clock went back before
 // this start, and nobody would listen. It takes the next incarnation, and what was said is said again.
-func (t *Table) refute(f *frame) bool {
+func (t *Table) refute(inc uint64) bool {
 	own := t.nodes[t.self]
-	if f.inc <= own.head.inc {
+	if inc <= own.head.inc {
 		return false
 	}
-	own.head.inc = f.inc + 1
-	t.sent = 0
-	t.log = t.log[:0]
-	for _, o := range slices.SortedFunc(maps.Values(own.obs), bySeq) {
-		t.log = append(t.log, change{o.Seq, o.Backend})
-	}
+	own.head.inc, t.sent = inc+1, 0
 	return true
 }
 
@@ -195,7 +228,7 @@ func (t *Table) merge(f *frame, now time.Time) (updates, heard bool) {
 		}
 		fallthrough
 	case f.inc > r.head.inc:
-		r = &reporter{head: head{inc: f.inc}, obs: map[string]*Observation{}}
+		r = &reporter{head: head{inc: f.inc}, obs: map[string]*record{}}
 		t.nodes[f.node] = r
 	case f.inc < r.head.inc:
 		return false, false
@@ -203,25 +236,33 @@ func (t *Table) merge(f *frame, now time.Time) (updates, heard bool) {
 	direct := f.kind == kindDelta && f.head.compare(r.head) >= 0
 	lost := false
 	for i := range f.obs {
-		o := f.obs[i] // a copy: frames are not kept
-		old := r.obs[o.Backend]
-		switch {
-		case !t.exists(o.Backend, o.Gen):
+		o := &f.obs[i]
+		id := o.Backend
+		if b := t.backend(id); b != nil {
+			id = b.ID // the view's string, not one more
+		} else if t.ahead(o.Gen) {
+			t.early[id] = struct{}{}
+		} else {
 			continue
+		}
+		old, rec := r.obs[id], recordOf(o)
+		switch {
 		case old == nil && len(r.obs) >= maxPerNode:
 			t.failed++
 			lost = true
 			continue
-		case old != nil && !o.newer(old) && (o.Seq != old.Seq || !direct):
+		case old == nil || rec.observation(f.node, id).newer(old.observation(f.node, id)):
+		case o.Seq == old.seq && direct:
+			*rec = *old // the reporter repeats itself: only its sign of life is new
+		default:
 			continue
-		case old != nil && !o.newer(old):
-			o = *old // the reporter repeats itself: only its sign of life is new
 		}
-		updates = updates || old == nil || o.Seq != old.Seq
+		updates = updates || old == nil || o.Seq != old.seq
 		if direct {
-			o.at = now
+			rec.at = t.clock(now)
 		}
-		r.obs[o.Backend] = &o
+		r.obs[id] = rec
+		t.touch(id)
 	}
 	if !lost {
 		r.known, _ = r.known.add(f.cover)
@@ -230,31 +271,34 @@ func (t *Table) merge(f *frame, now time.Time) (updates, heard bool) {
 		heard = heard || f.beat > r.head.beat
 		r.head, r.headAt = f.head, now
 	}
-	if r.known.whole() >= r.head.seq {
+	if r.whole() {
 		updates = updates || r.wholeAt.IsZero()
 		r.wholeAt = r.headAt
 	}
 	return updates, heard
 }
 
-// exists says whether an observation can be about a backend that is or will be there. Generations are log
-// indexes: one that this node has not reached yet may belong to a backend that is still to come.
-func (t *Table) exists(backend string, gen uint64) bool {
-	if t.view == nil || gen > t.view.Index {
-		return true
-	}
-	_, ok := t.view.Backend(backend)
-	return ok
-}
+// ahead says that a log index, as generations are, lies beyond the view: what has it may be still to come.
+func (t *Table) ahead(index uint64) bool { return t.view == nil || index > t.view.Index }
 
-// setView drops what is about backends that are no more, and remembers the view for what comes in.
-func (t *Table) setView(v *state.View) {
+// setView takes a view and the backends that differ from the last one. It drops what is about backends that are no more, and
+// what was said only for a drain that is over.
+func (t *Table) setView(v *state.View, changed []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.view = v
-	for _, r := range t.nodes {
-		for id, o := range r.obs {
-			if !t.exists(id, o.Gen) {
+	if len(t.early) > 0 {
+		changed = slices.AppendSeq(slices.Clip(changed), maps.Keys(t.early))
+		t.early = map[string]struct{}{}
+	}
+	for _, id := range changed {
+		b := t.backend(id)
+		for _, r := range t.nodes {
+			switch o := r.obs[id]; {
+			case o == nil:
+			case b == nil && t.ahead(o.gen):
+				t.early[id] = struct{}{}
+			case b == nil, !t.legacy && !b.Draining() && o.status() == StatusUnknown && o.applied != 0 && !t.ahead(o.applied):
 				delete(r.obs, id)
 			}
 		}
@@ -263,13 +307,14 @@ func (t *Table) setView(v *state.View) {
 
 // drop forgets a node. What it had said comes back from others only when it says something new itself.
 func (t *Table) drop(node string) {
-	if node == t.self {
-		return
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.remove(node)
+}
+
+func (t *Table) remove(node string) {
 	r := t.nodes[node]
-	if r == nil {
+	if r == nil || node == t.self {
 		return
 	}
 	delete(t.nodes, node)
@@ -282,94 +327,10 @@ func (t *Table) drop(node string) {
 // dropSilent forgets nodes that have not been heard of for so long that they must be gone.
 func (t *Table) dropSilent(now time.Time, after time.Duration) {
 	t.mu.Lock()
-	var silent []string
+	defer t.mu.Unlock()
 	for node, r := range t.nodes {
-		if node != t.self && now.Sub(r.headAt) > after {
-			silent = append(silent, node)
+		if now.Sub(r.headAt) > after {
+			t.remove(node)
 		}
 	}
-	t.mu.Unlock()
-	for _, node := range silent {
-		t.drop(node)
-	}
-}
-
-// lastHeard is when a node was last known to stand by an observation: with its newest head if nothing of
-// it is missing here, else when it last sent this one.
-func (r *reporter) lastHeard(o *Observation) time.Time {
-	if o.at.After(r.wholeAt) {
-		return o.at
-	}
-	return r.wholeAt
-}
-
-// Report is what one node says, as far as it counts now.
-type Report struct {
-	Node         string
-	Score        int                     // how unwell its gossip finds itself; 0 = well
-	Observations map[string]*Observation // by backend; only fresh ones; not to be changed
-}
-
-// reports returns the fresh observations of every node, in the order of node ids.
-func (t *Table) reports(now time.Time, fresh time.Duration) []Report {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	out := make([]Report, 0, len(t.nodes))
-	for _, node := range slices.Sorted(maps.Keys(t.nodes)) {
-		r := t.nodes[node]
-		rep := Report{Node: node, Score: int(r.head.score)}
-		if node == t.self || !r.wholeAt.IsZero() && now.Sub(r.wholeAt) <= fresh {
-			rep.Observations = maps.Clone(r.obs)
-		} else {
-			rep.Observations = map[string]*Observation{}
-			for id, o := range r.obs {
-				if !o.at.IsZero() && now.Sub(o.at) <= fresh {
-					rep.Observations[id] = o
-				}
-			}
-		}
-		out = append(out, rep)
-	}
-	return out
-}
-
-// standing gives the newest version that each node has published, with its score, in the order of node ids. While it stays the same, so
-// do reports, as far as decisions depend on them. false: something of a node is missing or old, and time alone may change them.
-func (t *Table) standing(now time.Time, fresh time.Duration) ([]standing, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	out := make([]standing, 0, len(t.nodes))
-	for _, node := range slices.Sorted(maps.Keys(t.nodes)) {
-		r := t.nodes[node]
-		if node != t.self && (!r.wholeAt.Equal(r.headAt) || now.Sub(r.wholeAt) > fresh) {
-			return nil, false
-		}
-		out = append(out, standing{node, r.head.inc, r.head.seq, r.head.score})
-	}
-	return out, true
-}
-
-type standing struct {
-	node            string
-	inc, seq, score uint64
-}
-
-// about returns every node's observation of one backend, in the order of node ids.
-func (t *Table) about(backend string, now time.Time) []Observation {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var out []Observation
-	for _, node := range slices.Sorted(maps.Keys(t.nodes)) {
-		r := t.nodes[node]
-		p := r.obs[backend]
-		if p == nil {
-			continue
-		}
-		o := *p
-		if node != t.self {
-			o.Age = max(now.Sub(r.lastHeard(p)), 0)
-		}
-		out = append(out, o)
-	}
-	return out
 }

@@ -10,13 +10,13 @@ import (
 type weight int
 
 const (
-	soft weight = iota // only people read it: with whole states
+	soft weight = iota // only people read it: when it is pulled
 	hard               // decisions depend on it: at once
 )
 
 const (
 	// repeats is how many heartbeats say a change again. A lost packet then costs no more than a
-	// heartbeat, without waiting for an exchange of states.
+	// heartbeat, without waiting for a pull.
 	repeats = 3
 	// smallBurst is how many small messages may go out at once. More changes than fit are sent as one
 	// large message, reliably: gossip moves only a few packets each round.
@@ -31,7 +31,7 @@ func (t *Table) update(backend string, fn func(*Observation) (weight, bool)) {
 	o := Observation{Node: t.self, Backend: backend, Status: StatusUnknown}
 	old := own.obs[backend]
 	if old != nil {
-		o = *old
+		o = *old.observation(t.self, backend)
 	}
 	w, changed := fn(&o)
 	if !changed || old == nil && len(own.obs) >= maxPerNode {
@@ -43,10 +43,11 @@ func (t *Table) update(backend string, fn func(*Observation) (weight, bool)) {
 		own.head.seq++
 		o.Seq, o.Rev = own.head.seq, 0
 		t.log = append(t.log, change{o.Seq, backend})
+		t.touch(backend)
 	} else {
 		o.Rev++
 	}
-	own.obs[backend] = &o
+	own.obs[backend] = recordOf(&o)
 	t.mu.Unlock()
 	if w == hard {
 		t.wake()
@@ -108,21 +109,17 @@ func (t *Table) send(score int, from uint64, updates bool) {
 	own.head.score = uint64(max(score, 0))
 	own.headAt = time.Now()
 	h := own.head
-	obs := t.since(from)
+	obs := t.since(from, maxPerNode)
 	frames := cutFrames(kindDelta, t.self, h, span{from, h.seq}, obs, maxDelta-1)
 	t.sent = h.seq
 	t.trim()
-	broadcast := t.broadcast
 	t.mu.Unlock()
-	if broadcast == nil {
-		return
-	}
 	large := len(frames) > smallBurst && updates
 	if !large && len(frames) > smallBurst {
 		frames = frames[len(frames)-smallBurst:]
 	}
 	for _, m := range messages(frames, large) {
-		broadcast(m)
+		t.broadcast(m)
 	}
 }
 
@@ -139,32 +136,58 @@ func messages(frames [][]byte, large bool) [][]byte {
 	return out
 }
 
-// since returns the own observations with versions above from, by version.
-func (t *Table) since(from uint64) []*Observation {
+// since returns up to limit own observations with versions above from, by version.
+func (t *Table) since(from uint64, limit int) []*Observation {
 	own := t.nodes[t.self].obs
 	first, _ := slices.BinarySearchFunc(t.log, from+1, func(c change, seq uint64) int {
 		return cmp.Compare(c.seq, seq)
 	})
 	var out []*Observation
 	for _, c := range t.log[first:] {
-		if o := own[c.backend]; o != nil && o.Seq == c.seq {
-			out = append(out, o)
+		if o := own[c.backend]; o != nil && o.seq == c.seq {
+			if out = append(out, o.observation(t.self, c.backend)); len(out) == limit {
+				break
+			}
 		}
 	}
 	return out
 }
 
-// trim cuts off the part of the own log that will not be repeated.
+// trim takes outdated versions out of the own log once they are a third of it.
 func (t *Table) trim() {
-	keep := t.sent
-	if len(t.marks) > 0 {
-		keep = min(keep, t.marks[0])
+	own := t.nodes[t.self].obs
+	if 2*len(t.log) > 3*len(own) {
+		t.log = slices.Clone(slices.DeleteFunc(t.log, func(c change) bool { return own[c.backend] == nil || own[c.backend].seq != c.seq }))
 	}
-	i := 0
-	for i < len(t.log) && t.log[i].seq <= keep {
-		i++
+}
+
+// above is the message for a node that has this one's versions up to seq, of the incarnation inc.
+func (t *Table) above(inc, seq uint64, sc scope) []byte {
+	t.mu.Lock()
+	refuted := t.refute(inc)
+	own := t.nodes[t.self]
+	h := own.head
+	if inc != h.inc || seq > h.seq {
+		seq = 0
 	}
-	if i > 0 {
-		t.log = slices.Delete(t.log, 0, i)
+	obs, cover := t.since(seq, maxPulled), span{seq, h.seq}
+	var sample []*Observation
+	for id, o := range own.obs { // from a random place on
+		if sc == changesOnly || len(sample) == sampleSize {
+			break
+		}
+		sample = append(sample, o.observation(t.self, id))
 	}
+	t.mu.Unlock()
+	if refuted {
+		t.dirty()
+	}
+	if len(obs) == maxPulled {
+		cover.to = obs[maxPulled-1].Seq
+	}
+	frames := cutFrames(kindState, t.self, h, cover, obs, maxFrame)
+	if len(sample) > 0 {
+		frames = append(frames, cutFrames(kindState, t.self, h, span{}, sample, maxFrame)...)
+	}
+	return append([]byte{messageFormat}, slices.Concat(frames...)...)
 }

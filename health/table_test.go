@@ -25,9 +25,7 @@ func content(t *Table) map[string]any {
 		r := t.nodes[id]
 		obs := map[string]string{}
 		for b, o := range r.obs {
-			c := *o
-			c.at = time.Time{}
-			obs[b] = fmt.Sprint(c)
+			obs[b] = fmt.Sprint(*o.observation(id, b))
 		}
 		out[id] = map[string]any{"head": fmt.Sprint(r.head), "known": fmt.Sprint(r.known), "obs": obs}
 	}
@@ -73,6 +71,7 @@ func merged(t *rapid.T, msgs ...[]byte) *Table {
 }
 
 func stateOf(t *rapid.T, tab *Table) []byte {
+	tab.legacy = true
 	b, err := tab.MarshalBinary()
 	if err != nil {
 		t.Fatal(err)
@@ -141,12 +140,13 @@ func TestSpans(t *testing.T) {
 // wire joins tables with a lossless bus that keeps what was sent.
 func wire(from *Table, to ...*Table) *[][]byte {
 	var sent [][]byte
-	from.SetBroadcast(func(m []byte) {
+	from.broadcast = func(m []byte) {
 		sent = append(sent, m)
 		for _, x := range to {
 			_ = x.Merge(m)
 		}
-	})
+	}
+	from.relay = from.broadcast
 	return &sent
 }
 
@@ -159,12 +159,7 @@ func say(t *Table, backend string, s Status) {
 
 // counts says how many fresh observations of a node a table has.
 func counts(t *Table, node string) int {
-	for _, r := range t.reports(time.Now(), 5*time.Second) {
-		if r.Node == node {
-			return len(r.Observations)
-		}
-	}
-	return 0
+	return len(t.reports([]string{node}, slices.Collect(maps.Keys(t.nodes[node].obs)), time.Now(), 5*time.Second)[0].obs)
 }
 
 func TestTable_freshness(t *testing.T) {
@@ -195,7 +190,7 @@ func TestTable_freshness(t *testing.T) {
 		}
 
 		// A change is lost: heartbeats must not vouch for what it replaced.
-		a.SetBroadcast(func([]byte) {})
+		wire(a)
 		say(a, "x", StatusDown)
 		a.publish(0)
 		for range repeats + 1 {
@@ -218,66 +213,13 @@ func TestTable_freshness(t *testing.T) {
 	})
 }
 
-// TestTable_standing: it changes with what decisions depend on and with nothing else, and is not given while time alone may change them.
-func TestTable_standing(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a, b := newTable("a", 1), newTable("b", 1)
-		wire(a, b)
-		say(a, "x", StatusUp)
-		a.publish(0)
-		stand := func() []standing {
-			t.Helper()
-			got, firm := b.standing(time.Now(), 5*time.Second)
-			if !firm {
-				t.Fatal("what stands is not firm though all has come")
-			}
-			return got
-		}
-		first := stand()
-
-		a.update("x", func(o *Observation) (weight, bool) { o.LatencyMS = 12; return soft, true })
-		after(time.Second)
-		a.heartbeat(0)
-		if diff := cmp.Diff(first, stand(), cmp.AllowUnexported(standing{})); diff != "" {
-			t.Errorf("a latency and a heartbeat changed what stands: %s", diff)
-		}
-		a.heartbeat(3)
-		if slices.Equal(first, stand()) {
-			t.Error("the score of a node's gossip changed nothing")
-		}
-		a.heartbeat(0)
-		say(a, "x", StatusDown)
-		a.publish(0)
-		if slices.Equal(first, stand()) {
-			t.Error("a backend that went down changed nothing")
-		}
-
-		after(6 * time.Second)
-		if _, firm := b.standing(time.Now(), 5*time.Second); firm {
-			t.Error("firm after 6 s of silence")
-		}
-		a.SetBroadcast(func([]byte) {})
-		say(a, "x", StatusUp)
-		a.publish(0)
-		for range repeats + 1 {
-			a.heartbeat(0)
-		}
-		wire(a, b)
-		a.heartbeat(0)
-		if _, firm := b.standing(time.Now(), 5*time.Second); firm {
-			t.Error("firm though a change was lost")
-		}
-	})
-}
-
 func TestTable_heartbeatsRepeatChanges(t *testing.T) {
 	t.Parallel()
 	a, b := newTable("a", 1), newTable("b", 1)
 	wire(a, b)
 	say(a, "x", StatusUp)
 	a.heartbeat(0)
-	a.SetBroadcast(func([]byte) {})
+	wire(a)
 	say(a, "x", StatusDown)
 	a.publish(0)
 	wire(a, b)
@@ -319,11 +261,7 @@ func TestTable_manyChangesGoOutAsOne(t *testing.T) {
 			t.Errorf("a heartbeat of %d bytes", len(m))
 		}
 	}
-	whole, err := a.MarshalBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("whole state of 10,000 observations: %d bytes", len(whole))
+	t.Logf("whole state of 10,000 observations: %d bytes", len(a.encode()))
 }
 
 func TestTable_passesOnNewsOnce(t *testing.T) {
@@ -420,7 +358,7 @@ func TestTable_knowsOnlyBackendsThatAreOrWillBe(t *testing.T) {
 			return hard, true
 		})
 	}
-	b.setView(v)
+	b.setView(v, nil)
 	a.publish(0)
 	for id, want := range map[string]int{"here": 1, "past": 0, "future": 1} {
 		if got := len(b.about(id, time.Now())); got != want {
@@ -432,7 +370,7 @@ func TestTable_knowsOnlyBackendsThatAreOrWillBe(t *testing.T) {
 	}
 	later := *v
 	later.Index = 10
-	b.setView(&later)
+	b.setView(&later, nil)
 	if got := b.about("future", time.Now()); len(got) != 0 {
 		t.Errorf("an observation of a backend that never came is still there: %+v", got)
 	}
@@ -467,17 +405,4 @@ func TestTable_bounds(t *testing.T) {
 			t.Error("a node that was silent for an hour is still there")
 		}
 	})
-}
-
-func BenchmarkTable_marshal10k(b *testing.B) {
-	tab := newTable("n", 1)
-	for i := range 10_000 {
-		say(tab, fmt.Sprintf("backend-%05d", i), StatusUp)
-	}
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := tab.MarshalBinary(); err != nil {
-			b.Fatal(err)
-		}
-	}
 }

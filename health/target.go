@@ -2,6 +2,8 @@ package health
 
 import (
 	"time"
+
+	"github.com/lbnode/lbnode/state"
 )
 
 // maxVeto bounds how long a veto by live traffic is held against probes that pass.
@@ -10,38 +12,32 @@ const maxVeto = 30 * time.Second
 // askEvery bounds how often connections that break ask for a probe of one backend.
 const askEvery = time.Second
 
-// target is what a node does about one backend. Its shard's mutex guards it.
+// target is what a node does about one backend that it probes, or on which live traffic has failed. Its shard's mutex guards it.
 type target struct {
-	id     string
-	gen    uint64
-	policy policy
-	check  check // nil: not probed here, by the pool's setting or because this node does not vote
-	source any   // what the check was built from, for comparison
-	mark   uint64
+	backend  *state.Backend
+	plan     *plan
+	*trouble // nil until something fails
 
 	counters counters
-	since    time.Time // of the status
-	reported bool      // has an own observation of this generation
+	due      time.Time
+	index    int32 // in the queue; -1 = not in it
 	probing  bool
 	gone     bool // not in the view any more
-
 	// A veto by live traffic: the proxy could not connect. It holds until a probe that began afterwards
 	// passes, or, where nothing probes, until its time is up.
-	passive    bool
+	passive bool
+	vetoed  bool // such a veto has begun since the last probe did
+}
+
+// trouble is the part of a target that a sound backend does not need.
+type trouble struct {
 	passiveWhy string
-	vetoSeq    int       // counts vetoes, to tell probes that began before one
 	vetoes     int       // how often lately
 	vetoAt     time.Time // of the last
 	holdUntil  time.Time // probes that begin before do not lift it
 	asked      time.Time // when a connection that broke last asked for a probe
 	errorRun   int       // answers of 500 and above in a row
-
-	// What the overlay was last told.
-	told    bool
-	toldWhy string
-
-	due   time.Time
-	index int // in the queue; -1 = not in it
+	told       string    // the veto that the overlay has; "" = none
 }
 
 // verdict is this node's own veto and its reason.
@@ -66,7 +62,7 @@ func (t *target) ahead(begun int) time.Duration {
 	if begun == 0 || begun >= groupMost || t.passive { // a veto has to last its time
 		return 0
 	}
-	return t.policy.interval / 50
+	return t.plan.interval / 50
 }
 
 // veto begins or renews a veto by live traffic. Vetoes in quick succession mean that probes pass where
@@ -76,7 +72,7 @@ func (t *target) veto(why string, now time.Time) {
 		t.vetoes = 0
 	}
 	t.vetoes = min(t.vetoes+1, 16)
-	t.vetoSeq++
+	t.vetoed = true
 	t.passive, t.passiveWhy, t.vetoAt = true, clip(why), now
 	t.holdUntil = now.Add(t.vetoHold())
 }
@@ -84,12 +80,12 @@ func (t *target) veto(why string, now time.Time) {
 // vetoHold is how long the present veto holds at least. With probes the first one ends as soon as one
 // passes.
 func (t *target) vetoHold() time.Duration {
-	n, d := t.vetoes-1, t.policy.interval
-	if t.check != nil {
+	n, d := t.vetoes-1, t.plan.interval
+	if t.plan.probes {
 		if n == 0 {
 			return 0
 		}
-		n, d = n-1, t.policy.fast()
+		n, d = n-1, t.plan.fast()
 	}
 	for range n {
 		if d *= 2; d >= maxVeto {
@@ -106,13 +102,13 @@ func (q queue) Len() int           { return len(q) }
 func (q queue) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
 func (q queue) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i, j
+	q[i].index, q[j].index = int32(i), int32(j)
 }
 
 // Push implements heap.Interface.
 func (q *queue) Push(x any) {
 	t := x.(*target)
-	t.index = len(*q)
+	t.index = int32(len(*q))
 	*q = append(*q, t)
 }
 

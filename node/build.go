@@ -182,12 +182,13 @@ func (n *Node) buildHealth() (err error) {
 	cfg.ClientCertificate, cfg.BBB = n.certs.ByID, n.bbb.Check
 	cfg.Dial = n.names.Dialer(health.Dialer())
 	cfg.InFlight, cfg.Applied = traffic{n}.InFlight, traffic{n}.Applied
+	peers := &healthPeers{c: n.cluster}
+	cfg.Peers = peers
 	if n.health, err = health.New(cfg); err != nil {
 		return err
 	}
 	n.cleanup.push(n.health.Close)
-	table := n.health.Table()
-	table.SetBroadcast(n.cluster.AddState("health", table))
+	peers.connect(n.health)
 	return nil
 }
 

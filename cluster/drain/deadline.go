@@ -2,6 +2,7 @@ package drain
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
@@ -13,52 +14,62 @@ const cutOffPause = 100 * time.Millisecond
 // Deadlines closes what runs on backends whose drain has reached its deadline. Nothing of it goes through the
 // log: each node goes by its own clock, and what it closes shows as requests that have ended.
 type Deadlines struct {
-	updates  chan map[string]time.Time // cap 1, the latest wins
-	gen      uint64                    // ConfigGen of the last view
-	seen     bool
+	updates  chan map[string]time.Time // cap 1: changed deadlines by backend, the zero time for none
+	view     *state.View               // the last one
 	closeAll func(backendID string) (left bool)
 }
 
 // NewDeadlines takes what ends everything that runs on a backend, as far as it can be reached at that moment, and says
 // whether anything is left.
 func NewDeadlines(closeAll func(backendID string) (left bool)) *Deadlines {
-	return &Deadlines{updates: make(chan map[string]time.Time, 1), closeAll: closeAll}
+	return &Deadlines{updates: make(chan map[string]time.Time, 1), view: state.NewView(), closeAll: closeAll}
 }
 
 // Update takes a view that the proxy has in force. It is called by one goroutine.
 func (d *Deadlines) Update(v *state.View) {
-	if d.seen && v.ConfigGen == d.gen {
+	changed := closings(d.view, v)
+	d.view = v
+	if len(changed) == 0 {
 		return
 	}
-	d.seen, d.gen = true, v.ConfigGen
 	select {
-	case <-d.updates:
+	case unread := <-d.updates:
+		maps.Copy(unread, changed)
+		changed = unread
 	default:
 	}
-	d.updates <- closings(v)
+	d.updates <- changed
 }
 
-// closings is when which backends' requests are to be closed.
-func closings(v *state.View) map[string]time.Time {
+// closings is when the requests of backends that have changed are to be closed; the zero time takes a deadline back.
+func closings(old, v *state.View) map[string]time.Time {
 	out := map[string]time.Time{}
-	for b := range v.Backends() {
-		if b.AdminState.OutOfUse() && b.Drain.Closes() {
-			out[b.ID] = b.Drain.When()
+	for _, id := range v.Changed(old, state.KindBackend) {
+		if at := closing(v, id); !at.IsZero() || !closing(old, id).IsZero() {
+			out[id] = at
 		}
 	}
 	return out
 }
 
+func closing(v *state.View, id string) time.Time {
+	if b, ok := v.Backend(id); ok && b.AdminState.OutOfUse() && b.Drain.Closes() {
+		return b.Drain.When()
+	}
+	return time.Time{}
+}
+
 // Run closes what is due until ctx ends.
 func (d *Deadlines) Run(ctx context.Context) {
-	var pending map[string]time.Time
+	pending := map[string]time.Time{}
 	due := time.NewTimer(time.Hour)
 	defer due.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case pending = <-d.updates:
+		case changed := <-d.updates:
+			maps.Copy(pending, changed)
 		case <-due.C:
 		}
 		if pause, ok := d.close(pending, time.Now()); ok {
@@ -72,7 +83,7 @@ func (d *Deadlines) close(pending map[string]time.Time, now time.Time) (pause ti
 	for id, at := range pending {
 		wait := at.Sub(now)
 		if wait <= 0 {
-			if !d.closeAll(id) {
+			if at.IsZero() || !d.closeAll(id) {
 				delete(pending, id)
 				continue
 			}

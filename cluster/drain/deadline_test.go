@@ -31,8 +31,14 @@ func TestClosings(t *testing.T) {
 		t.Fatal(res.Refusal)
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	if got, want := closings(v), map[string]time.Time{"close": at, "remove": at.Add(time.Second)}; !maps.Equal(got, want) {
+	if got, want := closings(state.NewView(), v), map[string]time.Time{"close": at, "remove": at.Add(time.Second)}; !maps.Equal(got, want) {
 		t.Errorf("closings = %v, want %v", got, want)
+	}
+	next, _ := state.Apply(v, 2, 1, state.Command{Type: state.TypeTxn, Ops: []state.Op{
+		{Verb: state.VerbPut, Kind: state.KindBackend, ID: "close", Value: []byte(`{"address":"h:1","admin_state":"ready"}`)},
+	}})
+	if got, want := closings(v, next), (map[string]time.Time{"close": {}}); !maps.Equal(got, want) {
+		t.Errorf("closings after one is taken back = %v, want %v", got, want)
 	}
 }
 
@@ -60,7 +66,8 @@ func TestDeadlines_run(t *testing.T) {
 		done := make(chan struct{})
 		go func() { defer close(done); d.Run(ctx) }()
 		now := time.Now()
-		d.updates <- map[string]time.Time{"a": now.Add(time.Second), "b": now.Add(time.Hour)}
+		d.updates <- map[string]time.Time{"a": now.Add(time.Second), "b": now.Add(time.Hour), "c": now.Add(time.Second)}
+		d.updates <- map[string]time.Time{"c": {}}
 		time.Sleep(time.Second - 1)
 		if got := seen(); len(got) > 0 {
 			t.Errorf("before the deadline: %v", got)

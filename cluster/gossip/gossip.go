@@ -39,10 +39,11 @@ type Gossip struct {
 	keyring  *memberlist.Keyring
 	table    *table
 
-	packets memberlist.TransmitLimitedQueue // small messages, to be sent
-	large   *queue                          // big messages, to be sent
-	inbound *queue                          // messages that came
-	counts  counts
+	packets       memberlist.TransmitLimitedQueue // small messages, to be sent
+	large         *queue                          // big messages, to be sent
+	largeToVoters *queue                          // the same for voters only
+	inbound       *queue                          // messages that came
+	counts        counts
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -93,14 +94,15 @@ func New(cfg Config) (*Gossip, error) {
 	var instance [8]byte
 	_, _ = rand.Read(instance[:])
 	g := &Gossip{
-		cfg:      cfg,
-		log:      cfg.Logger,
-		instance: binary.BigEndian.Uint64(instance[:]),
-		keyring:  mc.Keyring,
-		table:    newTable(cfg.Logger, cfg.DeadRetention, cfg.suspicion),
-		large:    newQueue(maxLargeQueued, maxInboundBytes),
-		inbound:  newQueue(cfg.MaxQueued, maxInboundBytes),
-		states:   make(map[stateKey]*registered),
+		cfg:           cfg,
+		log:           cfg.Logger,
+		instance:      binary.BigEndian.Uint64(instance[:]),
+		keyring:       mc.Keyring,
+		table:         newTable(cfg.Logger, cfg.DeadRetention, cfg.suspicion),
+		large:         newQueue(maxLargeQueued, maxInboundBytes),
+		largeToVoters: newQueue(maxLargeQueued, maxInboundBytes),
+		inbound:       newQueue(cfg.MaxQueued, maxInboundBytes),
+		states:        make(map[stateKey]*registered),
 	}
 	g.current.Store(&cfg.Meta)
 	g.logs = newLogWriter(cfg.Logger, func(id string) { g.table.suspected(id, time.Now()) })
@@ -127,7 +129,8 @@ func New(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	g.wg.Go(g.mergeLoop)
-	g.wg.Go(g.largeLoop)
+	g.wg.Go(func() { g.largeLoop(g.large, g.others) })
+	g.wg.Go(func() { g.largeLoop(g.largeToVoters, g.voters) })
 	g.wg.Go(g.sweepLoop)
 	return g, nil
 }
@@ -226,7 +229,7 @@ func (g *Gossip) Stats() Stats {
 	return Stats{
 		InboundDropped: g.inbound.drops(),
 		PacketsDropped: g.counts.packetsDropped.Load(),
-		LargeDropped:   g.large.drops(),
+		LargeDropped:   g.large.drops() + g.largeToVoters.drops(),
 		SendFailed:     g.counts.sendFailed.Load(),
 		Malformed:      g.counts.malformed.Load(),
 		UnknownState:   g.counts.unknownState.Load(),
@@ -323,7 +326,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	msg := encodeMessage(stateKey{kind: kindLeave}, appendDeparture(nil, bye))
 	g.spread(msg)
 	told := make(chan struct{})
-	g.wg.Go(func() { defer close(told); g.sendAll(msg) })
+	g.wg.Go(func() { defer close(told); g.sendAll(g.others(), msg) })
 	if err := g.list.Leave(max(time.Until(deadline), 1)); err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}

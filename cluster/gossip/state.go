@@ -3,6 +3,7 @@ package gossip
 import (
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/memberlist"
@@ -81,6 +82,27 @@ func (g *Gossip) spread(msg []byte) {
 	}
 }
 
+// SendToVoters sends a delta of the state under key straight to each voter, once. It never blocks, copies delta and may lose it.
+func (g *Gossip) SendToVoters(key string, delta []byte) {
+	msg := encodeMessage(stateKey{kindState, key}, delta)
+	if len(msg) > maxDatagram {
+		g.largeToVoters.push(msg)
+		return
+	}
+	for _, m := range g.voters() {
+		if to, err := nodeOf(m); err != nil || g.list.SendBestEffort(to, msg) != nil {
+			g.counts.packetsDropped.Add(1)
+		}
+	}
+}
+
+// others lists the members that are worth sending to, voters those of them that say they vote.
+func (g *Gossip) others() []Member { return g.table.reachable(g.cfg.NodeID) }
+
+func (g *Gossip) voters() []Member {
+	return slices.DeleteFunc(g.others(), func(m Member) bool { return !m.Meta.Voter })
+}
+
 // mergeLoop works off what arrived by message.
 func (g *Gossip) mergeLoop() {
 	for {
@@ -148,29 +170,29 @@ func (g *Gossip) mergeAll(b []byte) {
 	}
 }
 
-// largeLoop sends big messages by stream, to all members, a few at a time.
-func (g *Gossip) largeLoop() {
+// largeLoop sends big messages by stream, to a few members at a time.
+func (g *Gossip) largeLoop(q *queue, to func() []Member) {
 	for {
 		select {
-		case <-g.large.ready:
+		case <-q.ready:
 		case <-g.ctx.Done():
 			return
 		}
 		for g.ctx.Err() == nil {
-			msg, ok := g.large.pop()
+			msg, ok := q.pop()
 			if !ok {
 				break
 			}
-			g.sendAll(msg)
+			g.sendAll(to(), msg)
 		}
 	}
 }
 
-// sendAll delivers msg to every reachable member and waits for it.
-func (g *Gossip) sendAll(msg []byte) {
+// sendAll delivers msg to members and waits for it.
+func (g *Gossip) sendAll(to []Member, msg []byte) {
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, fanOut)
-	for _, m := range g.table.reachable(g.cfg.NodeID) {
+	for _, m := range to {
 		turns <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turns }()
@@ -184,9 +206,17 @@ func (g *Gossip) sendAll(msg []byte) {
 }
 
 func (g *Gossip) sendTo(m Member, msg []byte) error {
-	a, err := net.ResolveUDPAddr("udp", m.Addr) // ip:port, nothing is looked up
+	to, err := nodeOf(m)
 	if err != nil {
 		return err
 	}
-	return g.list.SendReliable(&memberlist.Node{Name: m.ID, Addr: a.IP, Port: uint16(a.Port)}, msg)
+	return g.list.SendReliable(to, msg)
+}
+
+func nodeOf(m Member) (*memberlist.Node, error) {
+	a, err := net.ResolveUDPAddr("udp", m.Addr) // ip:port, nothing is looked up
+	if err != nil {
+		return nil, err
+	}
+	return &memberlist.Node{Name: m.ID, Addr: a.IP, Port: uint16(a.Port)}, nil
 }
