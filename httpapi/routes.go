@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"iter"
-	"slices"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
@@ -19,12 +18,11 @@ func routes() resource {
 
 func filterRoutes(v *state.View, p params) (iter.Seq[state.Object], error) {
 	pool := p.get(paramPool)
+	if pool == "" {
+		return v.All(state.KindRoute), nil
+	}
 	return func(yield func(state.Object) bool) {
-		for r := range v.Routes() {
-			if (pool == "" || slices.Contains(r.Pools(), pool)) && !yield(r) {
-				return
-			}
-		}
+		v.PoolRoutes(pool)(func(r *state.Route) bool { return yield(r) })
 	}, nil
 }
 

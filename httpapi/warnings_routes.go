@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"iter"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,8 +16,8 @@ func (a *adviser) emptied(pool string) {
 	if a.isUsable(pool) || !usable(a.before, pool) {
 		return
 	}
-	for r := range a.after.Routes() {
-		if slices.Contains(r.Pools(), pool) && r.Mirror.Pool != pool {
+	for r := range a.after.PoolRoutes(pool) {
+		if r.Mirror.Pool != pool {
 			a.add("pool %q now has %s, and route %q sends requests to it: they get 503", pool, missing(a.after, pool), r.ID)
 			return
 		}
@@ -25,13 +26,7 @@ func (a *adviser) emptied(pool string) {
 
 // rivals warns of another route that matches the same requests: one of them never gets any.
 func (a *adviser) rivals(r *state.Route) {
-	if a.byPath == nil {
-		a.byPath = map[string][]*state.Route{}
-		for o := range a.after.Routes() {
-			a.byPath[o.Match.Path] = append(a.byPath[o.Match.Path], o)
-		}
-	}
-	for _, o := range a.byPath[r.Match.Path] {
+	for o := range a.after.RoutesAt(r.Match) {
 		if o.ID == r.ID || !reflect.DeepEqual(o.Match, r.Match) {
 			continue
 		}
@@ -44,20 +39,20 @@ func (a *adviser) rivals(r *state.Route) {
 	}
 }
 
-// sharers are routes to the same pool: those that tell its backends who has come in, and those that ask nobody.
-type sharers struct{ telling, open []*state.Route }
+// sharers are routes to the same pool: one that tells its backends who has come in, and one that asks nobody.
+type sharers struct{ telling, open *state.Route }
 
 // identity warns of ways to the same backends by which clients can say themselves who they are.
 func (a *adviser) identity(r *state.Route) {
-	if a.sharers == nil {
-		a.shareOut()
+	if a.after.HasFrontendAuth() { // which may hold for any of the routes
+		return
 	}
 	for _, pool := range r.Destinations() {
-		s := a.sharers[pool]
-		if s == nil || len(s.telling) == 0 || len(s.open) == 0 {
+		s := a.sharersOf(pool)
+		if s.open == nil {
 			continue
 		}
-		open, telling := s.open[0], s.telling[0]
+		open, telling := s.open, s.telling
 		if !r.Auth.Asks() {
 			open = r
 		} else if len(r.Auth.Identity()) > 0 {
@@ -72,29 +67,26 @@ func (a *adviser) identity(r *state.Route) {
 	}
 }
 
-func (a *adviser) shareOut() {
-	a.sharers = map[string]*sharers{}
-	for f := range a.after.Frontends() {
-		if f.Auth.Asks() { // which may hold for any of the routes
-			return
-		}
+// sharersOf finds the first route of each sort, once for each answer.
+func (a *adviser) sharersOf(pool string) *sharers {
+	if s := a.sharers[pool]; s != nil {
+		return s
 	}
-	for r := range a.after.Routes() {
-		asks, tells := r.Auth.Asks(), len(r.Auth.Identity()) > 0
-		if asks && !tells {
-			continue
-		}
-		for _, pool := range r.Destinations() {
-			s := a.sharers[pool]
-			if s == nil {
-				s = &sharers{}
-				a.sharers[pool] = s
-			}
-			if tells {
-				s.telling = append(s.telling, r)
-			} else {
-				s.open = append(s.open, r)
+	first := func(routes iter.Seq[*state.Route], is func(*state.Auth) bool) *state.Route {
+		for r := range routes {
+			if is(&r.Auth) && slices.Contains(r.Destinations(), pool) {
+				return r
 			}
 		}
+		return nil
 	}
+	s := &sharers{telling: first(a.after.PoolRoutesWithAuth(pool), func(auth *state.Auth) bool { return len(auth.Identity()) > 0 })}
+	if s.telling != nil {
+		s.open = first(a.after.PoolRoutes(pool), func(auth *state.Auth) bool { return !auth.Asks() })
+	}
+	if a.sharers == nil {
+		a.sharers = map[string]*sharers{}
+	}
+	a.sharers[pool] = s
+	return s
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -89,8 +90,8 @@ func (n *Node) sealedWith(k transport.Key) []string {
 
 // toReencrypt is what is sealed with another key than the one in use, and can be opened. secrets has what is tried, in
 // the same order; lost those that no key opens.
-func toReencrypt(v *state.View, keyring *seal.Keyring) (list []state.Reseal, secrets, lost []state.Secret, err error) {
-	for s := range v.Secrets() {
+func toReencrypt(all iter.Seq[state.Secret], keyring *seal.Keyring) (list []state.Reseal, secrets, lost []state.Secret, err error) {
+	for s := range all {
 		id, err := seal.KeyOf(s.Sealed)
 		if err != nil || id == keyring.KeyID() {
 			continue // what is no sealed text is not ours to touch
@@ -116,8 +117,8 @@ func (n *Node) reencryptAll(ctx context.Context) {
 	again := time.NewTimer(0)
 	defer again.Stop()
 	var clean struct { // nothing was to be done for these
-		key string
-		gen uint64
+		key  string
+		view *state.View
 	}
 	told := map[string]bool{} // secrets that were reported as lost
 	for {
@@ -133,24 +134,24 @@ func (n *Node) reencryptAll(ctx context.Context) {
 		}
 		keyring, _ := n.box()
 		v := n.store.View()
-		if clean.key == keyring.KeyID() && clean.gen == v.ConfigGen {
-			continue
+		if clean.key != keyring.KeyID() {
+			clean.key, clean.view = keyring.KeyID(), state.NewView()
 		}
-		done, err := n.reencrypt(ctx, v, keyring, told)
+		done, err := n.reencrypt(ctx, v.SecretsSince(clean.view), keyring, told)
 		if err != nil && ctx.Err() == nil {
 			n.log.Warn("secrets are not sealed with the cluster key in use yet", "error", err)
 		}
 		if done {
-			clean.key, clean.gen = keyring.KeyID(), v.ConfigGen
+			clean.view = v
 			continue
 		}
 		again.Reset(resealAgain)
 	}
 }
 
-// reencrypt makes one attempt, and says whether the view has nothing more to be sealed again.
-func (n *Node) reencrypt(ctx context.Context, v *state.View, keyring *seal.Keyring, told map[string]bool) (done bool, err error) {
-	list, secrets, lost, err := toReencrypt(v, keyring)
+// reencrypt makes one attempt, and says whether none of the secrets has to be sealed again.
+func (n *Node) reencrypt(ctx context.Context, all iter.Seq[state.Secret], keyring *seal.Keyring, told map[string]bool) (done bool, err error) {
+	list, secrets, lost, err := toReencrypt(all, keyring)
 	if err != nil {
 		return false, err
 	}
@@ -192,7 +193,7 @@ func (n *Node) awaitReencrypted(ctx context.Context) {
 	defer cancel()
 	for v := range n.store.Watch(ctx) {
 		keyring, _ := n.box()
-		if list, _, _, err := toReencrypt(v, keyring); err != nil || len(list) == 0 {
+		if list, _, _, err := toReencrypt(v.Secrets(), keyring); err != nil || len(list) == 0 {
 			return
 		}
 	}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -25,7 +24,7 @@ func Apply(v *View, index, term uint64, c Command) (next *View, res Result) {
 
 // repeated answers a command whose request id is known.
 func repeated(v *View, index, term uint64, requestID, fingerprint string) (*View, Result, bool) {
-	k, ok := v.results.Get([]byte(requestID))
+	k, ok := v.results.Get(requestID)
 	if !ok || requestID == "" {
 		return nil, Result{}, false
 	}
@@ -396,49 +395,4 @@ func (a *applier) states(changes []StateChange) {
 		next.StateSince, next.StateIndex = a.at, a.index
 		a.t.put(&next)
 	}
-}
-
-// mergePatch is RFC 7396 on a spec's JSON form.
-func mergePatch(target Spec, patch json.RawMessage) (json.RawMessage, error) {
-	cur, err := json.Marshal(target)
-	if err != nil {
-		return nil, err
-	}
-	var doc, p any
-	if err := decodeExact(cur, &doc); err != nil {
-		return nil, err
-	}
-	if err := decodeExact(patch, &p); err != nil {
-		return nil, err
-	}
-	if _, ok := p.(map[string]any); !ok {
-		return nil, fmt.Errorf("a patch must be a JSON object")
-	}
-	return json.Marshal(merge(doc, p))
-}
-
-// decodeExact keeps numbers as written.
-func decodeExact(b []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
-	return d.Decode(v)
-}
-
-func merge(target, patch any) any {
-	p, ok := patch.(map[string]any)
-	if !ok {
-		return patch
-	}
-	t, ok := target.(map[string]any)
-	if !ok {
-		t = map[string]any{}
-	}
-	for k, v := range p {
-		if v == nil {
-			delete(t, k)
-		} else {
-			t[k] = merge(t[k], v)
-		}
-	}
-	return t
 }

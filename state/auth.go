@@ -145,15 +145,7 @@ func (s *RouteSpec) check(a *applier, _ Object) *Refusal {
 
 // checkUser refuses {user} where nobody is asked who he is.
 func (s *RouteSpec) checkUser(a *applier) *Refusal {
-	if s.Auth.Asks() || a.protocol < 4 {
-		return nil
-	}
-	asked := false
-	a.t.tree(KindFrontend).Root().Walk(func(_ []byte, o Object) bool {
-		asked = o.(*Frontend).Auth.Asks()
-		return asked
-	})
-	if asked {
+	if s.Auth.Asks() || a.protocol < 4 || a.t.index.has(authFrontends) {
 		return nil
 	}
 	var c checks

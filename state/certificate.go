@@ -154,12 +154,11 @@ func (c *Certificate) Spec() Spec { s := c.CertificateSpec; return &s }
 // certificateRefs lists the pools that show a certificate to their backends, as kind/id.
 func (a *applier) certificateRefs(id string) []string {
 	var refs []string
-	a.t.tree(KindPool).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(KindPool) {
 		if p := o.(*Pool); p.TLS.ClientCertificate == id {
 			refs = append(refs, "pool/"+p.ID)
 		}
-		return false
-	})
+	}
 	return refs
 }
 

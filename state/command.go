@@ -140,7 +140,7 @@ func Encode(c Command) ([]byte, error) {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}
 	b := make([]byte, envelopeLen, envelopeLen+len(payload))
-	b[0], b[1], b[2] = envelopeFormat, byte(c.Type), c.needs(payload, newer())
+	b[0], b[1], b[2] = envelopeFormat, byte(c.Type), c.needs(payload, newerFields())
 	if c.Type == TypeEvent {
 		b[1] |= ignorable
 	}

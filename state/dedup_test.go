@@ -77,7 +77,7 @@ func TestApply_dedupWindow(t *testing.T) {
 	if Hash(v) != Hash(other) {
 		t.Error("a replica that was restored in between forgets differently")
 	}
-	if _, ok := v.results.Get([]byte("r99")); ok {
+	if _, ok := v.results.Get("r99"); ok {
 		t.Error("r99 is still known, want the hundred oldest forgotten")
 	}
 	if _, res := Apply(v, v.Index+1, 1, cmd(100)); res.Index != 201 {

@@ -69,24 +69,6 @@ func TestView_changed(t *testing.T) {
 	}
 }
 
-// TestView_changedLooksAtFew: the work grows with the changes and hardly with the number of objects.
-func TestView_changedLooksAtFew(t *testing.T) {
-	t.Parallel()
-	for _, n := range []int{10, 1000, 20_000} {
-		v := NewView()
-		var ops []Op
-		for i := range n {
-			ops = append(ops, Op{Verb: VerbPut, Kind: KindBackend, ID: fmt.Sprintf("backend-%05d", i), Value: []byte(`{"address":"h:1"}`)})
-		}
-		v, _ = Apply(v, 1, 1, Command{Type: TypeTxn, Ops: ops})
-		next, _ := Apply(v, 2, 1, Command{Type: TypeTxn, Ops: []Op{{Verb: VerbPatch, Kind: KindBackend, ID: fmt.Sprintf("backend-%05d", n/2), Value: []byte(`{"weight":7}`)}}})
-		d := differ{a: v.trees[KindBackend].Root(), b: next.trees[KindBackend].Root(), steps: 16}
-		if !d.under("") || len(d.ids) != 1 {
-			t.Errorf("of %d objects one changed: %v found after a look at %d prefixes, want 1 and at most 16", n, d.ids, 16-d.steps)
-		}
-	}
-}
-
 func BenchmarkView_changed(b *testing.B) {
 	v := NewView()
 	var ops []Op

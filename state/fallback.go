@@ -36,12 +36,11 @@ func (v *View) Fallbacks(pool string) (pools []string, loops bool) {
 // fallbackRefs lists the pools that fall back on a pool, as kind/id, but for those that the same command deletes.
 func (a *applier) fallbackRefs(pool string) []string {
 	var refs []string
-	a.t.tree(KindPool).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(KindPool) {
 		if p := o.(*Pool); p.Fallback == pool && !slices.Contains(a.leaving, p.ID) {
 			refs = append(refs, "pool/"+p.ID)
 		}
-		return false
-	})
+	}
 	return refs
 }
 
@@ -52,18 +51,14 @@ func ChainText(pools []string) string { return strings.Join(pools, " → ") }
 func (a *applier) poolRefs(p *Pool) []string {
 	pool := p.ID
 	var refs []string
-	a.t.tree(KindRoute).Root().Walk(func(_ []byte, o Object) bool {
-		if r := o.(*Route); slices.Contains(r.Pools(), pool) {
-			refs = append(refs, "route/"+r.ID)
-		}
-		return false
-	})
-	a.t.tree(KindFrontend).Root().Walk(func(_ []byte, o Object) bool {
+	for id := range a.t.index.ids(routesByPool + pool + "\x00") {
+		refs = append(refs, "route/"+id)
+	}
+	for o := range a.t.all(KindFrontend) {
 		if f := o.(*Frontend); slices.Contains(f.Pools(), pool) {
 			refs = append(refs, "frontend/"+f.ID)
 		}
-		return false
-	})
+	}
 	for _, id := range a.t.poolMembers(pool) {
 		if b, ok := a.t.get(KindBackend, id).(*Backend); !ok || !p.Finds(b) {
 			refs = append(refs, "backend/"+id)

@@ -192,10 +192,15 @@ func (s *FrontendSpec) check(a *applier, _ Object) *Refusal {
 	if refusal != nil {
 		return refusal
 	}
-	a.t.tree(KindFrontend).Root().Walk(func(_ []byte, o Object) bool {
-		other := o.(*Frontend)
+	rivals := slices.Collect(a.t.index.ids(frontendsByKey + s.Key + "\x00"))
+	for _, h := range s.Hosts {
+		rivals = slices.AppendSeq(rivals, a.t.index.ids(frontendsByHost+h+"\x00"))
+	}
+	slices.Sort(rivals)
+	for _, id := range rivals {
+		other := a.t.get(KindFrontend, id).(*Frontend)
 		if other.ID == s.ID {
-			return false
+			continue
 		}
 		var errs []FieldError
 		for i, h := range s.Hosts {
@@ -207,11 +212,10 @@ func (s *FrontendSpec) check(a *applier, _ Object) *Refusal {
 			errs = append(errs, FieldError{"/key", fmt.Sprintf("belongs to frontend %q", other.ID)})
 		}
 		if len(errs) > 0 {
-			refusal = &Refusal{Code: CodeInUse, Message: "another frontend has the same host or key", Errors: errs, Refs: []string{"frontend/" + other.ID}}
+			return &Refusal{Code: CodeInUse, Message: "another frontend has the same host or key", Errors: errs, Refs: []string{"frontend/" + other.ID}}
 		}
-		return refusal != nil
-	})
-	return refusal
+	}
+	return nil
 }
 
 // delete refuses to remove a frontend that has meetings or recordings, unless forced.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // FuzzDecode: no bytes make Decode or Apply panic, and what was read can be written and read again.
@@ -81,8 +83,8 @@ func check(t *testing.T, a, b Command) {
 	if Hash(restored(t, three)) != Hash(three) {
 		t.Fatal("snapshot and restore change the hash after a repeat")
 	}
-	if one.byAddr.Len() != one.Len(KindBackend) || one.byPool.Len() != one.Len(KindBackend) {
-		t.Fatalf("%d backends, %d addresses, %d members", one.Len(KindBackend), one.byAddr.Len(), one.byPool.Len())
+	if keys := btree.Diff(one.index.Map, restored(t, one).index.Map); len(keys) > 0 {
+		t.Fatalf("the index differs from one made of the objects in %q", keys)
 	}
 }
 

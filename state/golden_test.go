@@ -124,7 +124,7 @@ func TestGolden_snapshotOfOldCanBeRead(t *testing.T) {
 	}
 	// All but the history is the same.
 	for _, c := range slices.Collect(current.ChangesAfter(0)) {
-		current.history, _, _ = current.history.Delete(indexKey(c.Index))
+		current.history.Delete(nil, c.Index)
 	}
 	current.historyBase = old.historyBase
 	if Hash(current) != Hash(old) {

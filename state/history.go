@@ -2,15 +2,17 @@ package state
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // Bounds of the history: by position and size, so that every node forgets alike.
@@ -67,7 +69,7 @@ func (c *Change) Cause() (part, why string) {
 
 // Change returns the entry of the history at a log index.
 func (v *View) Change(index uint64) (*Change, bool) {
-	return v.history.Get(indexKey(index))
+	return v.history.Get(index)
 }
 
 // HistoryBase is the index after which the history is complete: changes up to it have been forgotten.
@@ -75,38 +77,20 @@ func (v *View) HistoryBase() uint64 { return v.historyBase }
 
 // ChangesBefore goes through the history from the newest entry below an index; 0 = from the newest.
 func (v *View) ChangesBefore(index uint64) iter.Seq[*Change] {
-	return func(yield func(*Change) bool) {
-		it := v.history.Root().ReverseIterator()
-		if index != 0 {
-			it.SeekReverseLowerBound(indexKey(index - 1))
-		}
-		for _, c, ok := it.Previous(); ok; _, c, ok = it.Previous() {
-			if !yield(c) {
-				return
-			}
-		}
-	}
+	return btree.Values(v.history.Descend(index - 1)) // 0 wraps around
 }
 
 // ChangesAfter goes through the history from the oldest entry above an index.
 func (v *View) ChangesAfter(index uint64) iter.Seq[*Change] {
-	return func(yield func(*Change) bool) {
-		if index == 1<<64-1 {
-			return
-		}
-		it := v.history.Root().Iterator()
-		it.SeekLowerBound(indexKey(index + 1))
-		for _, c, ok := it.Next(); ok; _, c, ok = it.Next() {
-			if !yield(c) {
-				return
-			}
-		}
+	if index == math.MaxUint64 {
+		return func(func(*Change) bool) {}
 	}
+	return btree.Values(v.history.Ascend(index + 1))
 }
 
 // ResultOf returns what came of the command with a request id, as far as it is remembered.
 func (v *View) ResultOf(requestID string) (Result, bool) {
-	k, ok := v.results.Get([]byte(requestID))
+	k, ok := v.results.Get(requestID)
 	if !ok {
 		return Result{}, false
 	}
@@ -156,13 +140,11 @@ type ref struct {
 }
 
 func (r ref) compare(o ref) int {
-	if a, b := slices.Index(Kinds(), r.kind), slices.Index(Kinds(), o.kind); a != b {
-		return a - b
+	if r.kind != o.kind {
+		return position(r.kind) - position(o.kind)
 	}
-	return bytes.Compare([]byte(r.id), []byte(o.id))
+	return strings.Compare(r.id, o.id)
 }
-
-func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
 
 // journal notes what a command touches.
 type journal struct {
@@ -183,7 +165,7 @@ func (j *journal) touch(t *txn, k Kind, id string) {
 
 // change is what was touched and is different now, or nil.
 func (j *journal) change(t *txn, index uint64, c Command) *Change {
-	out := &Change{Index: index, At: c.At, Actor: c.Actor, RequestID: c.RequestID, Note: c.Note, Objects: []ObjectChange{}}
+	out := &Change{Index: index, At: c.At, Actor: c.Actor, RequestID: c.RequestID, Note: c.Note, Objects: make([]ObjectChange, 0, len(j.before))}
 	for _, r := range slices.SortedFunc(maps.Keys(j.before), ref.compare) {
 		before, after := j.before[r], t.get(r.kind, r.id)
 		if before == nil && after == nil || before != nil && after != nil && reflect.DeepEqual(before.Spec(), after.Spec()) {
@@ -281,7 +263,7 @@ func (v *View) cutLarge() {
 		return
 	}
 	b := c.Brief()
-	v.history, _, _ = v.history.Insert(indexKey(b.Index), b)
+	v.history.Set(nil, b.Index, b)
 	v.historySize += b.weight()
 }
 
@@ -298,7 +280,10 @@ func summarize(note string, objects []ObjectChange) string {
 			s += ", "
 		}
 		s += fmt.Sprintf("%s %s %s", o.Effect, o.Kind, o.ID)
-		if fields := o.Fields(); i < most && len(objects) == 1 && len(fields) > 0 {
+		if len(objects) > 1 {
+			continue
+		}
+		if fields := o.Fields(); len(fields) > 0 {
 			s += ": " + joinSome(fields)
 		}
 	}
@@ -326,34 +311,6 @@ func joinSome(fields []string) string {
 	return s
 }
 
-// Fields lists the pointers (RFC 6901) of what differs between Before and After, when both are there. Lists
-// are compared as a whole.
-func (o ObjectChange) Fields() []string {
-	var before, after any
-	if o.Before == nil || o.After == nil || decodeExact(o.Before, &before) != nil || decodeExact(o.After, &after) != nil {
-		return nil
-	}
-	return differing("", before, after)
-}
-
-func differing(at string, a, b any) []string {
-	am, aok := a.(map[string]any)
-	bm, bok := b.(map[string]any)
-	if !aok || !bok {
-		if reflect.DeepEqual(a, b) {
-			return nil
-		}
-		return []string{at}
-	}
-	var out []string
-	names := maps.Clone(am)
-	maps.Copy(names, bm)
-	for _, name := range sortedKeys(names) {
-		out = append(out, differing(at+"/"+escapePointer(name), am[name], bm[name])...)
-	}
-	return out
-}
-
 // record adds an entry to the history, and forgets the oldest ones beyond the bounds.
 func (v *View) record(c *Change) {
 	if c == nil {
@@ -366,14 +323,11 @@ func (v *View) record(c *Change) {
 		v.cutLarge()
 		v.largeChange = c.Index
 	}
-	v.history, _, _ = v.history.Insert(indexKey(c.Index), c)
+	v.history.Set(nil, c.Index, c)
 	v.historySize += c.weight()
-	for v.history.Len() > maxHistory || v.historySize > maxHistoryBytes {
-		at, oldest, ok := v.history.Root().Minimum()
-		if !ok {
-			return
-		}
-		v.history, _, _ = v.history.Delete(at)
+	for v.history.Len() > maxHistory || v.historySize > maxHistoryBytes && v.history.Len() > 0 {
+		at, oldest := v.history.Min()
+		v.history.Delete(nil, at)
 		v.historySize -= oldest.weight()
 		v.historyBase = max(v.historyBase, oldest.Index)
 	}

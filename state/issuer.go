@@ -215,12 +215,11 @@ func (s *IssuerSpec) SecretFields() []SecretField {
 // delete refuses to remove an issuer that certificates name, even with force: they would expire.
 func (i *Issuer) delete(a *applier, op Op) (*OpResult, *Refusal) {
 	var refs []string
-	a.t.tree(KindCertificate).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(KindCertificate) {
 		if c := o.(*Certificate); slices.Contains(c.Issuers, op.ID) {
 			refs = append(refs, "certificate/"+c.ID)
 		}
-		return false
-	})
+	}
 	if len(refs) == 0 {
 		return nil, nil
 	}

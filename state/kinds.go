@@ -52,8 +52,13 @@ var kinds = []kindRow{
 // unset marks a number that the operator left out where zero means something else. Normalize replaces it.
 const unset = -1 << 31
 
+// position is that of a kind in the table; -1 = there is no such kind.
+func position(k Kind) int {
+	return slices.IndexFunc(kinds, func(r kindRow) bool { return r.kind == k })
+}
+
 func rowOf(k Kind) (kindRow, bool) {
-	i := slices.IndexFunc(kinds, func(r kindRow) bool { return r.kind == k })
+	i := position(k)
 	if i < 0 {
 		return kindRow{}, false
 	}

@@ -1,11 +1,14 @@
 package state
 
 import (
-	"bytes"
 	"encoding/json"
 	"strconv"
 	"strings"
+	"sync"
 )
+
+// newerFields is what newer returns, made once. It must not be changed.
+var newerFields = sync.OnceValue(newer)
 
 // Requires is the lowest protocol of which a program understands an encoded command.
 func Requires(cmd []byte) uint8 {
@@ -33,36 +36,18 @@ func (c Command) needs(payload []byte, newer map[string]uint8) uint8 {
 	if c.Restore != nil {
 		s.needs = max(s.needs, c.Restore.needs)
 	}
-	if mentions(payload, newer) {
-		s.value("command", payload)
-		for _, op := range c.Ops {
-			s.object(op.Kind, op.Value)
-		}
+	for _, op := range c.Ops {
+		s.object(op.Kind, op.Value)
 	}
+	s.value("command", payload)
 	return s.needs
 }
 
 // objectNeeds is needs for a single object.
 func objectNeeds(k Kind, raw []byte, newer map[string]uint8) uint8 {
-	s := search{newer, newer[string(k)]}
-	if mentions(raw, newer) {
-		s.object(k, raw)
-	}
+	s := search{newer: newer}
+	s.object(k, raw)
 	return s.needs
-}
-
-// mentions reports whether any of the names occurs in JSON at all, so that hardly any is read twice.
-func mentions(raw []byte, newer map[string]uint8) bool {
-	for path := range newer {
-		name := path[strings.LastIndexAny(path, ".=")+1:]
-		if name[0] != '{' {
-			name = `"` + name + `"`
-		}
-		if bytes.Contains(raw, []byte(name)) {
-			return true
-		}
-	}
-	return false
 }
 
 // search looks for what is newer.

@@ -106,14 +106,13 @@ func (s *NetworkSpec) Lists() map[string][]string {
 func (n *Network) delete(a *applier, _ Op) (*OpResult, *Refusal) {
 	var refs []string
 	for _, k := range Kinds() {
-		a.t.tree(k).Root().Walk(func(_ []byte, o Object) bool {
+		for o := range a.t.all(k) {
 			if s, ok := o.Spec().(guarded); !ok {
-				return true // none of the kind has any
+				break // none of the kind has any
 			} else if slices.Contains(networksOf(s.accessLists()), n.ID) {
 				refs = append(refs, string(k)+"/"+o.ObjectID())
 			}
-			return false
-		})
+		}
 	}
 	if len(refs) == 0 {
 		return nil, nil

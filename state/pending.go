@@ -5,6 +5,8 @@ import (
 	"iter"
 	"strings"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // maxPending bounds the changes that wait for a confirmation at the same time: they hold what was before.
@@ -30,19 +32,10 @@ type Confirmation struct {
 }
 
 // Pending returns the change at a log index if it waits for a confirmation.
-func (v *View) Pending(index uint64) (*Pending, bool) { return v.pending.Get(indexKey(index)) }
+func (v *View) Pending(index uint64) (*Pending, bool) { return v.pending.Get(index) }
 
 // Pendings goes through the changes that wait for a confirmation, in the order of their indexes.
-func (v *View) Pendings() iter.Seq[*Pending] {
-	return func(yield func(*Pending) bool) {
-		it := v.pending.Root().Iterator()
-		for _, p, ok := it.Next(); ok; _, p, ok = it.Next() {
-			if !yield(p) {
-				return
-			}
-		}
-	}
-}
+func (v *View) Pendings() iter.Seq[*Pending] { return btree.Values(v.pending.Ascend(0)) }
 
 // loadPending puts what a snapshot holds in place.
 func (v *View) loadPending(p *Pending) error {
@@ -52,7 +45,7 @@ func (v *View) loadPending(p *Pending) error {
 	if err := p.Change.loaded(); err != nil {
 		return err
 	}
-	v.pending, _, _ = v.pending.Insert(indexKey(p.Index), p)
+	v.pending.Set(nil, p.Index, p)
 	return nil
 }
 
@@ -89,7 +82,7 @@ func (a *applier) pend(c Command, change *Change) *Refusal {
 		}
 	}
 	p := &Pending{Index: a.index, Deadline: deadline, Change: change}
-	a.t.v.pending, _, _ = a.t.v.pending.Insert(indexKey(a.index), p)
+	a.t.v.pending.Set(nil, a.index, p)
 	return nil
 }
 
@@ -118,7 +111,7 @@ func (a *applier) confirm(s Confirmation, c Command) (string, *Refusal) {
 	if len(c.Scope) > 0 && p.Change.Actor != c.Actor {
 		return "", &Refusal{Code: CodeForbidden, Message: fmt.Sprintf("the token is bound to pools and may settle only its own changes; %d is one of %s", s.Index, p.Change.Actor)}
 	}
-	a.t.v.pending, _, _ = a.t.v.pending.Delete(indexKey(s.Index))
+	a.t.v.pending.Delete(nil, s.Index)
 	switch {
 	case s.Revert:
 		return a.revert(p), nil

@@ -6,6 +6,9 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // TypeReseal is the type of commands that put secrets which were sealed again in the place of what they were:
@@ -37,7 +40,10 @@ type Secret struct {
 
 // Secrets goes through all sealed secrets: those of the objects, and then those that only the history has, or a
 // change that waits for its confirmation. A text comes once.
-func (v *View) Secrets() iter.Seq[Secret] {
+func (v *View) Secrets() iter.Seq[Secret] { return v.SecretsSince(NewView()) }
+
+// SecretsSince is Secrets for what an older view does not have in the same form. It costs as much as has changed.
+func (v *View) SecretsSince(old *View) iter.Seq[Secret] {
 	return func(yield func(Secret) bool) {
 		seen := map[string]bool{}
 		each := func(s Spec, past uint64) bool {
@@ -55,13 +61,13 @@ func (v *View) Secrets() iter.Seq[Secret] {
 			return true
 		}
 		for _, k := range sealingKinds() {
-			for o := range v.All(k) {
-				if !each(o.Spec(), 0) {
+			for _, id := range v.Changed(old, k) {
+				if o := v.Get(k, id); o != nil && !each(o.Spec(), 0) {
 					return
 				}
 			}
 		}
-		for c := range v.pastChanges() {
+		for c := range v.pastChanges(old) {
 			for _, o := range c.Objects {
 				for _, raw := range []json.RawMessage{o.Before, o.After} {
 					if s := sealerIn(o.Kind, raw); s != nil && !each(s, c.Index) {
@@ -74,30 +80,33 @@ func (v *View) Secrets() iter.Seq[Secret] {
 }
 
 // sealingKinds are the kinds of objects that have sealed secrets.
-func sealingKinds() []Kind {
+var sealingKinds = sync.OnceValue(func() []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool { return len(sealedFields(NewSpec(k))) == 0 })
-}
+})
 
 // sealerIn reads what the history has of an object; nil if it has no sealed secrets.
 func sealerIn(k Kind, raw json.RawMessage) Spec {
+	if raw == nil || !slices.Contains(sealingKinds(), k) {
+		return nil
+	}
 	s := NewSpec(k)
-	if raw == nil || len(sealedFields(s)) == 0 || json.Unmarshal(raw, s) != nil {
+	if json.Unmarshal(raw, s) != nil {
 		return nil
 	}
 	return s
 }
 
 // pastChanges goes through the changes of the history and those that wait for their confirmation, which the history
-// may have forgotten.
-func (v *View) pastChanges() iter.Seq[*Change] {
+// may have forgotten. It leaves out what an older view has.
+func (v *View) pastChanges(old *View) iter.Seq[*Change] {
 	return func(yield func(*Change) bool) {
-		for c := range v.ChangesAfter(0) {
-			if !yield(c) {
+		for _, index := range btree.Diff(old.history, v.history) {
+			if c, ok := v.Change(index); ok && !yield(c) {
 				return
 			}
 		}
-		for p := range v.Pendings() {
-			if !yield(p.Change) {
+		for _, index := range btree.Diff(old.pending, v.pending) {
+			if p, ok := v.Pending(index); ok && !yield(p.Change) {
 				return
 			}
 		}
@@ -121,12 +130,12 @@ func (a *applier) reseal(list []Reseal) *Refusal {
 	for c := range a.t.v.ChangesAfter(0) {
 		if next := c.resealed(to); next != c {
 			v.historySize += next.size - c.size
-			v.history, _, _ = v.history.Insert(indexKey(c.Index), next)
+			v.history.Set(nil, c.Index, next)
 		}
 	}
 	for p := range a.t.v.Pendings() {
 		if next := p.Change.resealed(to); next != p.Change {
-			v.pending, _, _ = v.pending.Insert(indexKey(p.Index), &Pending{Index: p.Index, Deadline: p.Deadline, Change: next})
+			v.pending.Set(nil, p.Index, &Pending{Index: p.Index, Deadline: p.Deadline, Change: next})
 		}
 	}
 	return nil
@@ -142,7 +151,7 @@ func sealedText(s string) bool {
 // resealed lists the objects of a kind that have one of the texts, with the others in their place.
 func (a *applier) resealed(k Kind, to map[string]string) []Object {
 	var out []Object
-	a.t.tree(k).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(k) {
 		spec, changed := o.Spec(), false
 		for _, f := range sealedFields(spec) {
 			for _, text := range f.Texts {
@@ -154,8 +163,7 @@ func (a *applier) resealed(k Kind, to map[string]string) []Object {
 		if changed {
 			out = append(out, spec.stored(a, o.Stamps(), o))
 		}
-		return false
-	})
+	}
 	return out
 }
 

@@ -44,7 +44,7 @@ func NewRestoration(objects iter.Seq[Spec]) (*Restoration, error) {
 	for o := range objects {
 		raw, err := json.Marshal(o)
 		if err == nil {
-			needs = max(needs, objectNeeds(o.Kind(), raw, newer()))
+			needs = max(needs, objectNeeds(o.Kind(), raw, newerFields()))
 			err = out.Encode(restoredObject{Kind: o.Kind(), Spec: raw})
 		}
 		if err != nil {
@@ -71,7 +71,7 @@ func (v *View) Specs() iter.Seq[Spec] {
 }
 
 // SpecsProtocol is the lowest command protocol of which a program understands everything that operators say.
-func (v *View) SpecsProtocol() uint8 { return v.specsProtocol(newer()) }
+func (v *View) SpecsProtocol() uint8 { return v.specsProtocol(newerFields()) }
 
 func (v *View) specsProtocol(newer map[string]uint8) uint8 {
 	needs := uint8(FirstProtocol)
@@ -179,12 +179,11 @@ func restoreRank(k Kind) int {
 
 func (a *applier) removeOthers(k Kind, wanted map[ref]Spec) {
 	var gone []string
-	a.t.tree(k).Root().Walk(func(id []byte, _ Object) bool {
-		if wanted[ref{k, string(id)}] == nil {
-			gone = append(gone, string(id))
+	for o := range a.t.all(k) {
+		if wanted[ref{k, o.ObjectID()}] == nil {
+			gone = append(gone, o.ObjectID())
 		}
-		return false
-	})
+	}
 	for _, id := range gone {
 		a.remove(k, id)
 	}
@@ -225,12 +224,11 @@ func distinct(wanted map[ref]Spec) *Refusal {
 // admins lists the tokens of admins, as kind/id.
 func (a *applier) admins() []string {
 	var out []string
-	a.t.tree(KindToken).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(KindToken) {
 		if t := o.(*Token); t.Role == RoleAdmin {
 			out = append(out, string(KindToken)+"/"+t.ID)
 		}
-		return false
-	})
+	}
 	return out
 }
 

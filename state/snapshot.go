@@ -139,9 +139,8 @@ func (s *snapshotWriter) body(v *View) error {
 			}
 		}
 	}
-	it := v.byResult.Root().Iterator()
-	for _, id, ok := it.Next(); ok; _, id, ok = it.Next() {
-		if k, found := v.results.Get([]byte(id)); found {
+	for _, id := range v.byResult.Ascend(0) {
+		if k, found := v.results.Get(id); found {
 			if s.mute {
 				k = k.muted()
 			}

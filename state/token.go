@@ -130,11 +130,13 @@ func (a *applier) keepAdmin(t *Token) *Refusal {
 		return nil
 	}
 	another := false
-	a.t.tree(KindToken).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(KindToken) {
 		other := o.(*Token)
 		another = other.ID != t.ID && other.Role == RoleAdmin
-		return another
-	})
+		if another {
+			break
+		}
+	}
 	if another {
 		return nil
 	}

@@ -180,5 +180,5 @@ func sortedKeys[V any](m map[string]V) []string {
 
 // escapePointer is RFC 6901 §3.
 func escapePointer(s string) string {
-	return strings.NewReplacer("~", "~0", "/", "~1").Replace(s)
+	return strings.ReplaceAll(strings.ReplaceAll(s, "~", "~0"), "/", "~1")
 }

@@ -115,8 +115,8 @@ func TestView_indexesFollowChanges(t *testing.T) {
 	if n := l.view.Len(KindBackend); n != 0 {
 		t.Errorf("%d backends left without their pool", n)
 	}
-	if l.view.byAddr.Len() != 0 || l.view.byPool.Len() != 0 {
-		t.Errorf("%d and %d entries left in the indexes", l.view.byAddr.Len(), l.view.byPool.Len())
+	if l.view.index.Len() != 0 {
+		t.Errorf("%d entries left in the index", l.view.index.Len())
 	}
 }
 

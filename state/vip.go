@@ -189,18 +189,18 @@ func (s *VIPSpec) stored(a *applier, stamp Stamp, old Object) Object {
 func (s *VIPSpec) check(a *applier, old Object) *Refusal {
 	var refusal *Refusal
 	n := 0
-	a.t.tree(KindVIP).Root().Walk(func(_ []byte, o Object) bool {
+	for o := range a.t.all(KindVIP) {
 		other := o.(*VIP)
 		n++
 		if other.ID == s.ID || other.Address != s.Address {
-			return false
+			continue
 		}
 		refusal = &Refusal{
 			Code: CodeInUse, Message: "another vip has the same address", Refs: []string{"vip/" + other.ID},
 			Errors: []FieldError{{"/address", fmt.Sprintf("%s belongs to vip %q", s.Address, other.ID)}},
 		}
-		return true
-	})
+		break
+	}
 	if refusal == nil && old == nil && n >= maxVIPs {
 		return &Refusal{Code: CodeInvalid, Message: fmt.Sprintf("there are %d vips already, which is as many as a node can hold", n)}
 	}

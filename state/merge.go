@@ -1,0 +1,172 @@
+package state
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Every node merges and compares JSON for every change. Most members of an object stay as they are, so only those that
+// differ are decoded.
+
+// mergePatch is RFC 7396 on a spec's JSON form. The members come in the order of their names, which decides between
+// names that differ only in case.
+func mergePatch(target Spec, patch json.RawMessage) (json.RawMessage, error) {
+	cur, err := json.Marshal(target)
+	if err != nil {
+		return nil, err
+	}
+	var p any
+	if err := decodeExact(patch, &p); err != nil {
+		return nil, err
+	}
+	changes, ok := p.(map[string]any)
+	if !ok {
+		return nil, errors.New("a patch must be a JSON object")
+	}
+	doc := membersOf(cur)
+	for _, name := range sortedKeys(changes) {
+		var old json.RawMessage
+		if i := doc.find(name); i >= 0 {
+			old = doc[i].value
+			doc = slices.Delete(doc, i, i+1)
+		}
+		value := changes[name]
+		if value == nil {
+			continue
+		}
+		if _, nested := value.(map[string]any); nested {
+			value = merge(decoded(old), value)
+		}
+		raw, err := json.Marshal(map[string]any{name: value})
+		if err != nil {
+			return nil, err
+		}
+		doc = append(doc, member{name: name, text: raw[1 : len(raw)-1]})
+	}
+	slices.SortFunc(doc, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	out := append(make([]byte, 0, len(cur)+len(patch)), '{')
+	for _, m := range doc {
+		out = append(append(out, m.text...), ',')
+	}
+	return append(bytes.TrimSuffix(out, []byte(",")), '}'), nil
+}
+
+func merge(target, patch any) any {
+	p, ok := patch.(map[string]any)
+	if !ok {
+		return patch
+	}
+	t, ok := target.(map[string]any)
+	if !ok {
+		t = map[string]any{}
+	}
+	for k, v := range p {
+		if v == nil {
+			delete(t, k)
+		} else {
+			t[k] = merge(t[k], v)
+		}
+	}
+	return t
+}
+
+// Fields lists the pointers (RFC 6901) of what differs between Before and After, when both are there. Lists
+// are compared as a whole.
+func (o ObjectChange) Fields() []string {
+	if o.Before == nil || o.After == nil {
+		return nil
+	}
+	before, after := membersOf(o.Before), membersOf(o.After)
+	return differing("", before.unlike(after), after.unlike(before))
+}
+
+func differing(at string, a, b any) []string {
+	am, aok := a.(map[string]any)
+	bm, bok := b.(map[string]any)
+	if !aok || !bok {
+		if reflect.DeepEqual(a, b) {
+			return nil
+		}
+		return []string{at}
+	}
+	var out []string
+	names := maps.Clone(am)
+	maps.Copy(names, bm)
+	for _, name := range sortedKeys(names) {
+		out = append(out, differing(at+"/"+escapePointer(name), am[name], bm[name])...)
+	}
+	return out
+}
+
+// member is a member of a JSON object as it is written.
+type member struct {
+	name  string
+	text  []byte // name and value
+	value json.RawMessage
+}
+
+type members []member
+
+// membersOf splits the JSON of a struct: it is valid, and the names at its top level have no escapes.
+func membersOf(object []byte) members {
+	out, text := make(members, 0, 12), string(object)
+	depth, start, colon := 0, strings.IndexByte(text, '{')+1, 0
+	for i := start; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			for i++; i < len(text) && text[i] != '"'; i++ {
+				if text[i] == '\\' {
+					i++
+				}
+			}
+		case c == '{' || c == '[':
+			depth++
+		case depth == 0 && c == ':':
+			colon = i
+		case depth == 0 && (c == ',' || c == '}') && colon > start:
+			out = append(out, member{strings.Trim(text[start:colon], "\" \t\r\n"), object[start:i], object[colon+1 : i]})
+			start = i + 1
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+	return out
+}
+
+func (ms members) find(name string) int {
+	return slices.IndexFunc(ms, func(m member) bool { return m.name == name })
+}
+
+// unlike decodes the members that another object does not have in the same spelling.
+func (ms members) unlike(other members) map[string]any {
+	out := map[string]any{}
+	for _, m := range ms {
+		if i := other.find(m.name); i < 0 || !bytes.Equal(m.value, other[i].value) {
+			out[m.name] = decoded(m.value)
+		}
+	}
+	return out
+}
+
+// decoded is the value of a member; nil = null, or none.
+func decoded(raw json.RawMessage) (v any) {
+	if raw = bytes.TrimSpace(raw); len(raw) > 0 && raw[0] >= '0' && raw[0] <= '9' {
+		return json.Number(raw)
+	}
+	if decodeExact(raw, &v) != nil {
+		return nil
+	}
+	return v
+}
+
+// decodeExact keeps numbers as written.
+func decodeExact(b []byte, v any) error {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	return d.Decode(v)
+}

@@ -1,0 +1,55 @@
+package state
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/lbnode/lbnode/internal/btree"
+)
+
+// txn collects the changes of one command. Nothing is seen until commit, in v neither.
+type txn struct {
+	v     *View // a private copy
+	trees map[Kind]btree.Map[string, Object]
+	index index
+	batch *btree.Batch
+}
+
+func (v *View) txn() *txn {
+	next := *v
+	return &txn{v: &next, trees: maps.Clone(v.trees), index: v.index, batch: new(btree.Batch)}
+}
+
+func (t *txn) get(k Kind, id string) Object {
+	o, _ := t.trees[k].Get(id)
+	return o
+}
+
+// all goes through the objects of a kind by id. None may be put or deleted meanwhile.
+func (t *txn) all(k Kind) iter.Seq[Object] { return btree.Values(t.trees[k].Ascend("")) }
+
+func (t *txn) put(o Object) {
+	t.index.replace(t.batch, t.get(o.Kind(), o.ObjectID()), o)
+	tree := t.trees[o.Kind()]
+	tree.Set(t.batch, o.ObjectID(), o)
+	t.trees[o.Kind()] = tree
+}
+
+func (t *txn) delete(k Kind, id string) {
+	t.index.replace(t.batch, t.get(k, id), nil)
+	tree := t.trees[k]
+	tree.Delete(t.batch, id)
+	t.trees[k] = tree
+}
+
+// poolMembers lists the ids of the backends in a pool.
+func (t *txn) poolMembers(pool string) []string {
+	return slices.Collect(t.index.ids(backendsByPool + pool + "\x00"))
+}
+
+// commit ends the transaction.
+func (t *txn) commit() *View {
+	t.v.trees, t.v.index = t.trees, t.index
+	return t.v
+}
