@@ -23,15 +23,15 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// FSM implements [raft.FSM]. Apply and Restore are called by Raft's one FSM goroutine; everything else may
+// FSM implements [raft.BatchingFSM]. ApplyBatch and Restore are called by Raft's one FSM goroutine; everything else may
 // be called concurrently.
 type FSM struct {
 	cfg  Config
 	view atomic.Pointer[state.View]
 
-	mu      sync.Mutex // guards what follows; view is stored under it, too
-	changed chan struct{}
-	awaited []awaited
+	mu       sync.Mutex // guards what follows; view is stored under it, too
+	watchers []watcher
+	awaited  []awaited
 }
 
 // awaited is somebody who wants the first view from an index on.
@@ -42,7 +42,7 @@ type awaited struct {
 
 // NewFSM returns an FSM with an empty view.
 func NewFSM(cfg Config) *FSM {
-	f := &FSM{cfg: cfg, changed: make(chan struct{})}
+	f := &FSM{cfg: cfg}
 	f.view.Store(state.NewView())
 	return f
 }
@@ -54,16 +54,20 @@ func (f *FSM) View() *state.View { return f.view.Load() }
 // snapshot replaces it.
 func (f *FSM) Seed(v *state.View) { f.publish(v) }
 
-func (f *FSM) publish(v *state.View) {
+// publish makes the last of some successive views the current one.
+func (f *FSM) publish(views ...*state.View) {
+	v := views[len(views)-1]
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.view.Store(v)
-	close(f.changed)
-	f.changed = make(chan struct{})
+	for _, w := range f.watchers {
+		w.clear()
+		w <- v
+	}
 	if len(f.awaited) > 0 {
 		f.awaited = slices.DeleteFunc(f.awaited, func(a awaited) bool {
 			if v.Index >= a.index {
-				a.view <- v
+				a.view <- views[slices.IndexFunc(views, func(v *state.View) bool { return v.Index >= a.index })]
 			}
 			return v.Index >= a.index
 		})
@@ -97,45 +101,57 @@ func (f *FSM) From(ctx context.Context, index uint64) *state.View {
 	}
 }
 
-// next returns a channel that is closed when a view newer than the one published now comes.
-func (f *FSM) next() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.changed
-}
-
 // Apply implements [raft.FSM]. The response is the encoded [state.Result].
+func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
+
+// ApplyBatch implements [raft.BatchingFSM]. Those who watch hear of entries that were committed together once.
 //
 // A view from the view file may be ahead of the snapshot that Raft restored. Entries up to its index are
 // committed and in it already, so they are skipped: the state never goes back.
-func (f *FSM) Apply(l *raft.Log) any {
-	cur := f.View()
-	if l.Index <= cur.Index {
-		return []byte(`{}`)
+func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
+	responses, views, v := make([]any, len(logs)), make([]*state.View, 0, len(logs)), f.View()
+	var err error
+	for i, l := range logs {
+		if l.Type != raft.LogCommand || l.Index <= v.Index {
+			responses[i] = []byte(`{}`)
+			continue
+		}
+		if v, responses[i], err = f.apply(v, l); err != nil {
+			err = fmt.Errorf("log entry %d: %w", l.Index, err)
+			break
+		}
+		views = append(views, v)
 	}
+	if len(views) > 0 {
+		f.publish(views...)
+	}
+	if err != nil {
+		f.halt(err)
+	}
+	return responses
+}
+
+// apply returns the view after an entry and the encoded result, or why this node must not go on.
+func (f *FSM) apply(v *state.View, l *raft.Log) (*state.View, []byte, error) {
 	cmd, err := state.Decode(l.Data)
 	if errors.Is(err, state.ErrIgnorable) {
 		f.cfg.Logger.Info("skipped a log entry of a newer version", "index", l.Index, "error", err)
 		cmd, err = state.Command{}, nil
 	}
 	if err != nil {
-		return f.halt(fmt.Errorf("log entry %d: %w", l.Index, err))
+		return nil, nil, err
 	}
-	next, res := state.Apply(cur, l.Index, l.Term, cmd)
+	next, res := state.Apply(v, l.Index, l.Term, cmd)
 	if res.Refusal != nil && res.Refusal.Code == state.CodeCluster {
-		return f.halt(fmt.Errorf("log entry %d: %w", l.Index, res.Refusal))
+		return nil, nil, res.Refusal
 	}
 	resp, err := state.EncodeResult(res)
-	if err != nil {
-		return f.halt(fmt.Errorf("log entry %d: %w", l.Index, err))
-	}
-	f.publish(next)
-	return resp
+	return next, resp, err
 }
 
 // halt reports and then holds Raft's FSM goroutine, so that the applied index never passes an entry that
 // was not applied. The process ends meanwhile.
-func (f *FSM) halt(err error) any {
+func (f *FSM) halt(err error) {
 	f.cfg.Fatal(err)
 	select {}
 }
@@ -181,15 +197,8 @@ func (s snapshot) Release() {}
 
 // Wait returns once this node has applied the log up to index.
 func (f *FSM) Wait(ctx context.Context, index uint64) error {
-	for {
-		ch := f.next()
-		if f.View().Index >= index {
-			return nil
-		}
-		select {
-		case <-ch:
-		case <-ctx.Done():
-			return fmt.Errorf("wait for index %d, at %d: %w", index, f.View().Index, ctx.Err())
-		}
+	if v := f.From(ctx, index); v.Index < index {
+		return fmt.Errorf("wait for index %d, at %d: %w", index, v.Index, ctx.Err())
 	}
+	return nil
 }

@@ -136,33 +136,3 @@ func (s *Store) propose(ctx context.Context, repeatable bool, cmd []byte) (resp 
 		}
 	}
 }
-
-// Watch sends the newest view whenever there is a newer one, the current one at once. Views that the
-// receiver is too slow for are left out. The channel is closed when ctx ends.
-func (s *Store) Watch(ctx context.Context) <-chan *state.View {
-	out := make(chan *state.View)
-	go func() {
-		defer close(out)
-		var sent *state.View
-		for {
-			changed := s.fsm.next()
-			v := s.fsm.View()
-			if v == sent {
-				select {
-				case <-changed:
-					continue
-				case <-ctx.Done():
-					return
-				}
-			}
-			select {
-			case out <- v:
-				sent = v
-			case <-changed:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return out
-}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+	"weak"
 
 	"github.com/lbnode/lbnode/state"
 )
@@ -57,34 +58,36 @@ func (f ViewFile) Save(v *state.View) (err error) {
 	return os.Rename(w.Name(), f.Path)
 }
 
+// bytesPerInterval bounds what is written on average: a large view that keeps changing is saved less often.
+const bytesPerInterval = 1 << 20
+
 // Follow saves the newest view at most once per interval until ctx ends, and then a last time. Errors go
-// to report; the next change tries again.
+// to report; the next interval tries again.
 func (f ViewFile) Follow(ctx context.Context, s *Store, interval time.Duration, report func(error)) {
-	var saved, newest *state.View
-	save := func() {
-		if newest == nil || newest == saved || newest.Index == 0 {
-			return
-		}
-		if err := f.Save(newest); err != nil {
-			report(fmt.Errorf("save %s: %w", f.Path, err))
-			return
-		}
-		saved = newest
-	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	views := s.Watch(ctx)
-	for {
+	var saved weak.Pointer[state.View]
+	t := time.NewTimer(interval)
+	defer t.Stop()
+	for last := false; !last; {
 		select {
-		case v, ok := <-views:
-			if !ok {
-				newest = s.View()
-				save()
-				return
-			}
-			newest = v
-		case <-tick.C:
-			save()
+		case <-t.C:
+		case <-ctx.Done():
+			last = true
+		}
+		t.Reset(interval)
+		v := s.View()
+		if v.Index == 0 || v == saved.Value() {
+			continue
+		}
+		if err := f.Save(v); err != nil {
+			report(fmt.Errorf("save %s: %w", f.Path, err))
+			continue
+		}
+		saved = weak.Make(v)
+		if info, err := os.Stat(f.Path); err == nil {
+			t.Reset(interval * time.Duration(min(1+info.Size()/bytesPerInterval, maxIntervals)))
 		}
 	}
 }
+
+// maxIntervals bounds how far the file is behind.
+const maxIntervals = 30
