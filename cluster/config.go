@@ -82,7 +82,7 @@ type Timing struct {
 	Heartbeat time.Duration // a follower stands for election after 1–2 of these without a leader
 	Election  time.Duration // a candidate tries again after 1–2 of these; ≥ Heartbeat
 	Lease     time.Duration // a leader without a quorum steps down after this; ≤ Heartbeat
-	Commit    time.Duration // followers hear of commits after 1–2 of these when nothing else is sent
+	Commit    time.Duration // followers that have missed the notice of a commit hear of it after 1–2 of these
 
 	SnapshotInterval time.Duration // how often to look whether a snapshot is due
 
@@ -103,7 +103,7 @@ func DefaultTiming() Timing {
 		Heartbeat:        350 * time.Millisecond,
 		Election:         350 * time.Millisecond,
 		Lease:            300 * time.Millisecond,
-		Commit:           5 * time.Millisecond,
+		Commit:           50 * time.Millisecond,
 		SnapshotInterval: 30 * time.Second,
 		NoLeaderWait:     3 * time.Second,
 		ApplyTimeout:     10 * time.Second,

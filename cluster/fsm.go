@@ -16,6 +16,8 @@ type fsm struct {
 	applied atomic.Uint64
 	moved   bell                                        // rings after applied has moved
 	onConf  func(index uint64, conf raft.Configuration) // must not block
+	// onCommit hears that entries are committed, before they are applied. It must not block.
+	onCommit func()
 
 	running atomic.Bool // Raft has started
 	refused error       // why the state machine refused the newest snapshot at the start
@@ -35,6 +37,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 
 // Apply implements raft.FSM.
 func (f *fsm) Apply(l *raft.Log) any {
+	f.onCommit()
 	resp := f.FSM.Apply(l)
 	f.applied.Store(l.Index)
 	f.moved.ring()
@@ -43,6 +46,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 
 // StoreConfiguration implements raft.ConfigurationStore.
 func (f *fsm) StoreConfiguration(index uint64, conf raft.Configuration) {
+	f.onCommit()
 	if cs, ok := f.FSM.(raft.ConfigurationStore); ok {
 		cs.StoreConfiguration(index, conf)
 	}
@@ -59,6 +63,7 @@ type batchFSM struct {
 
 // ApplyBatch implements raft.BatchingFSM.
 func (f *batchFSM) ApplyBatch(logs []*raft.Log) []any {
+	f.onCommit()
 	resp := f.batch.ApplyBatch(logs)
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {

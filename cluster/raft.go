@@ -86,7 +86,8 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 		// No pipelining: one stalled request would wedge it until the leader changes.
 		MaxRPCsInFlight: 1,
 	})
-	trans.lead = n.leadsWith
+	notices := &notifier{committed: n.committedIn, send: trans.NetworkTransport.AppendEntries, spawn: func(f func()) { n.spawn(f) }, followers: map[raft.ServerID]*follower{}}
+	trans.lead, trans.acknowledged, n.fsm.onCommit = n.leadsWith, notices.acknowledged, notices.commit
 	keyring := &inbox{
 		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.log, raft: n.raft.Load,
 		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(),
@@ -170,7 +171,10 @@ func (n *Node) applied() uint64 {
 		return 0
 	}
 	sent := r.AppliedIndex() // first: entries up to here are all known to the store
-	done := max(n.fsm.applied.Load(), lastSnapshot(r))
+	done := n.fsm.applied.Load()
+	if done < n.store.snaps.newest.Load() { // seldom, and asking Raft is dear
+		done = max(done, lastSnapshot(r))
+	}
 	if done >= n.store.last.Load() {
 		return max(done, sent) // what lies between the two the state machine never sees
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -199,6 +200,7 @@ func (s *store) checkLog(log boltStore, snap *raft.SnapshotMeta) error {
 	if snap != nil {
 		s.noteSnapshot(snap.ConfigurationIndex)
 		start = snap.Index
+		raise(&s.snaps.newest, start)
 	}
 	if last == 0 {
 		return nil
@@ -297,10 +299,12 @@ func (s *store) hasCommand() (bool, error) {
 type snapshotStore struct {
 	raft.SnapshotStore
 	installed func(confIndex uint64)
+	newest    atomic.Uint64 // no snapshot, finished or not, goes beyond this index
 }
 
 // Create implements raft.SnapshotStore.
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	raise(&s.newest, index)
 	sink, err := s.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
 	if err != nil {
 		return nil, err

@@ -171,6 +171,8 @@ type raftTransport struct {
 	// lead reports whether this node still leads in that term, with that peer in
 	// its configuration.
 	lead func(term uint64, peer raft.ServerID) bool
+	// acknowledged hears of each request but heartbeats that a peer has accepted; nil = nobody does.
+	acknowledged func(raft.ServerID, raft.ServerAddress, raft.AppendEntriesRequest)
 
 	mu    sync.Mutex
 	alive map[raft.ServerID]chan struct{} // closed by the next heartbeat that gets through
@@ -205,6 +207,9 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		switch {
 		case heartbeat && err == nil:
 			t.answered(id)
+			return nil
+		case err == nil && resp.Success && t.acknowledged != nil:
+			t.acknowledged(id, target, *req)
 			return nil
 		case heartbeat || err == nil:
 			return err

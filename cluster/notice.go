@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// notifier tells followers of commits at once. Raft does so only with the next entries, or after Timing.Commit; a write
+// through a follower waits for that, and so does the effect of any write on the other nodes.
+//
+// A notice is the request without entries that Raft would send later: nodes of every version take it. It commits no more
+// than what the follower has acknowledged in this term, so it may be lost, late or overtaken. Raft never sees its answer.
+type notifier struct {
+	// committed is the commit index if this node leads in that term with that peer, else 0.
+	committed func(term uint64, peer raft.ServerID) uint64
+	send      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
+	spawn     func(func())
+
+	mu        sync.Mutex
+	followers map[raft.ServerID]*follower
+}
+
+// follower is what the leader knows of another member in one term.
+type follower struct {
+	addr raft.ServerAddress
+	// last has the last entry that it has acknowledged as its previous one, and the highest commit index that it was sent.
+	last    raft.AppendEntriesRequest
+	sending bool
+}
+
+// acknowledged notes a request of Raft that a follower has accepted.
+func (n *notifier) acknowledged(id raft.ServerID, addr raft.ServerAddress, req raft.AppendEntriesRequest) {
+	if k := len(req.Entries); k > 0 {
+		req.PrevLogEntry, req.PrevLogTerm, req.Entries = req.Entries[k-1].Index, req.Entries[k-1].Term, nil
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f := n.followers[id]
+	if f == nil || f.last.Term != req.Term {
+		f = &follower{}
+		n.followers[id] = f
+	}
+	req.LeaderCommitIndex = max(req.LeaderCommitIndex, f.last.LeaderCommitIndex)
+	f.addr, f.last = addr, req
+	n.tell(id, f)
+}
+
+// commit is called when the commit index has moved. It does not block.
+func (n *notifier) commit() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id, f := range n.followers {
+		n.tell(id, f)
+	}
+}
+
+// tell sends a notice if there is news and none is on its way. The caller holds the lock.
+func (n *notifier) tell(id raft.ServerID, f *follower) {
+	committed := n.committed(f.last.Term, id)
+	if committed == 0 && n.followers[id] == f {
+		delete(n.followers, id)
+	}
+	index := min(committed, f.last.PrevLogEntry)
+	if f.sending || index <= f.last.LeaderCommitIndex {
+		return
+	}
+	f.last.LeaderCommitIndex, f.sending = index, true
+	addr, req := f.addr, f.last
+	n.spawn(func() {
+		_ = n.send(id, addr, &req, new(raft.AppendEntriesResponse)) // Raft's next request says the same
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		f.sending = false
+		n.tell(id, f)
+	})
+}
+
+// committedIn implements notifier.committed. The index is read first: one that a later leader has set may stand for other
+// entries than those that followers have of this term.
+func (n *Node) committedIn(term uint64, peer raft.ServerID) uint64 {
+	r := n.raft.Load()
+	if r == nil {
+		return 0
+	}
+	if index := r.CommitIndex(); n.leadsWith(term, peer) {
+		return index
+	}
+	return 0
+}
