@@ -37,7 +37,7 @@ func (p *Proxy) Route(x *Exchange, r *route.Request) *Refusal {
 	if x.Target.Retry.Any() {
 		x.Target.Runtime.Count()
 	}
-	x.Target.Stats.Begin(x.Shard)
+	x.Target.Stats().Begin(x.Shard)
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (x *Exchange) Finish(o stats.Outcome) {
 	if x.next.Upstream != nil {
 		x.next.Abandon()
 	}
-	x.Target.Stats.Record(o)
+	x.Target.Stats().Record(o)
 }
 
 // Copy is an exchange for a copy of the request, which is counted and tried by itself.

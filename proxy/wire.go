@@ -40,7 +40,7 @@ func (p *Proxy) Mounted(kind string) bool {
 }
 
 // Abandon takes a request back that Route has counted, because another engine is going to route it again.
-func (x *Exchange) Abandon() { x.Target.Stats.Abandon(x.Shard) }
+func (x *Exchange) Abandon() { x.Target.Stats().Abandon(x.Shard) }
 
 // Outcome is what is counted of a request in the end. Shard is 1 + the number of the event loop.
 func Outcome(status int, k stats.Kind, d time.Duration, in, out uint64, shard int) stats.Outcome {

@@ -65,10 +65,11 @@ type Registry struct {
 	now    func() time.Time
 	start  time.Time
 	shards int
-	total  *Handle
+	total  Slot
+	zeros  *Handle // see Slot.read
 
 	mu      sync.Mutex // guards the rest
-	handles map[Key]*Handle
+	handles map[Key]*Slot
 	list    []entry // all of them in order; nil = to be made again
 	changes uint64  // of handles
 }
@@ -78,27 +79,33 @@ func New(cfg Config) (*Registry, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Registry{now: cfg.Now, start: cfg.Now(), shards: cfg.Shards, handles: map[Key]*Handle{}}
+	r := &Registry{now: cfg.Now, start: cfg.Now(), shards: cfg.Shards, handles: map[Key]*Slot{}}
 	// Every request of every core writes to this one, so its histogram is copied as well.
-	r.total = newHandle(r)
+	r.total.handle.Store(newHandle(r))
+	r.total.reg, r.zeros = r, newSmallHandle(r)
 	return r, nil
 }
 
 // Total is the handle of the whole node.
-func (r *Registry) Total() *Handle { return r.total }
+func (r *Registry) Total() *Handle { return r.total.handle.Load() }
 
 // Route is the handle of a route; it is made when it is asked for first.
-func (r *Registry) Route(id string) *Handle { return r.handle(Key{Route, id}) }
+func (r *Registry) Route(id string) *Handle { return r.Slot(Route, id).Handle() }
 
 // Backend is the handle of a backend; it is made when it is asked for first.
-func (r *Registry) Backend(id string) *Handle { return r.handle(Key{Backend, id}) }
+func (r *Registry) Backend(id string) *Handle { return r.Slot(Backend, id).Handle() }
 
-func (r *Registry) handle(k Key) *Handle {
+// Slot announces a route or backend, and returns the place of its counters.
+func (r *Registry) Slot(s Scope, id string) *Slot {
+	if s == Total {
+		return &r.total
+	}
+	k := Key{s, id}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.handles[k]
 	if h == nil {
-		h = newSmallHandle(r)
+		h = &Slot{reg: r}
 		r.handles[k] = h
 		r.changed()
 	}
@@ -119,7 +126,7 @@ func (r *Registry) Prune(keep func(Key) bool) int {
 	defer r.mu.Unlock()
 	n := 0
 	for k, h := range r.handles {
-		if !keep(k) && h.Active() == 0 && h.Conns() == 0 {
+		if !keep(k) && h.read().Active() == 0 && h.read().Conns() == 0 {
 			delete(r.handles, k)
 			n++
 		}
@@ -132,8 +139,8 @@ func (r *Registry) Prune(keep func(Key) bool) int {
 
 // entry is one handle with its key.
 type entry struct {
-	key Key
-	h   *Handle
+	key  Key
+	slot *Slot
 }
 
 // sorted lists the total, then routes, then backends, each by rising id. The list is kept until there are other
@@ -146,7 +153,7 @@ func (r *Registry) sorted() []entry {
 		return list
 	}
 	list = make([]entry, 1, len(r.handles)+1)
-	list[0] = entry{Key{Scope: Total}, r.total}
+	list[0] = entry{Key{Scope: Total}, &r.total}
 	for k, h := range r.handles {
 		list = append(list, entry{k, h})
 	}
@@ -162,24 +169,24 @@ func (r *Registry) sorted() []entry {
 	return list
 }
 
-// Handles yields the handles of a scope by rising id, without copying anything and without a lock.
+// Handles yields the handles of a scope by rising id, without copying anything and without a lock. They are only to be read.
 func (r *Registry) Handles(s Scope) iter.Seq2[string, *Handle] {
 	return func(yield func(string, *Handle) bool) {
 		for _, e := range r.sorted() {
-			if e.key.Scope == s && !yield(e.key.ID, e.h) {
+			if e.key.Scope == s && !yield(e.key.ID, e.slot.read()) {
 				return
 			}
 		}
 	}
 }
 
-// All yields a copy of every series: the total, then routes, then backends, each by rising id. Series are
+// All yields a copy of every series in use: the total, then routes, then backends, each by rising id. Series are
 // copied one by one as they are yielded, and no lock is held meanwhile.
 func (r *Registry) All() iter.Seq2[Key, Series] {
 	return func(yield func(Key, Series) bool) {
 		now := r.now()
 		for _, e := range r.sorted() {
-			if !yield(e.key, e.h.snapshotAt(now)) {
+			if h := e.slot.read(); !h.Unused() && !yield(e.key, h.snapshotAt(now)) {
 				return
 			}
 		}

@@ -20,8 +20,8 @@ var classes = [...]string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"}
 // requests exports a [stats.Registry]: the counters of the node, of each route and of each backend.
 //
 // A counter that appears with its first event loses it: rate() needs a value before. But most series of thousands of
-// routes and backends would be zeros for ever. So a counter is there from the start if somebody may wait for its first
-// event; what measures requests comes with the first request; and what cannot happen to an object does not come at all.
+// routes and backends would be zeros for ever. So an object without any event has only the counter that alerts rest on, that
+// of 5xx; the others come with its first event; and what cannot happen to an object does not come at all.
 type requests struct {
 	reg *stats.Registry
 	le  []string // bounds, as Prometheus writes them
@@ -58,6 +58,9 @@ func (r requests) write(w *Writer, s scope) {
 			return
 		}
 		for id, h := range r.reg.Handles(s.Scope) {
+			if h.Unused() && name != "requests_total" {
+				continue
+			}
 			labels := []string{s.label, id}
 			if s.Scope == stats.Total {
 				labels = nil
@@ -72,7 +75,9 @@ func (r requests) write(w *Writer, s scope) {
 
 	family("requests_total", "Requests that ended, by class of the status", Counter, func(h *stats.Handle) {
 		for i, n := range h.Responses() {
-			w.Count(n, "class", classes[i])
+			if !h.Unused() || classes[i] == "5xx" {
+				w.Count(n, "class", classes[i])
+			}
 		}
 	})
 	kinds := stats.Kinds()

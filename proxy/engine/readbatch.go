@@ -55,7 +55,7 @@ func (l *loop) expected(ev *syscall.EpollEvent) *sock {
 		s = &at.u.sock
 	case at.u != nil && at.u.e != nil && !at.u.connecting:
 		at.u.e.at.Prefetch(l.shard, l.moment())
-		at.u.e.x.Target.Stats.Prefetch(l.shard, l.moment())
+		at.u.e.x.Target.Stats().Prefetch(l.shard, l.moment())
 		s = &at.u.sock
 	default:
 		return nil

@@ -377,10 +377,10 @@ func (c *Compiler) target(table *edit, v *state.View, r *state.Route, poolID str
 		Idle:      time.Duration(r.Timeouts.Idle),
 		Upgraded:  time.Duration(r.Timeouts.UpgradedIdle),
 		Runtime:   c.set.Pool(poolID),
-		total:     c.reg.Total(),
+		slot:      c.reg.Slot(stats.Total, ""),
 	}
 	if r.ID != "" { // else it is no route's
-		t.Stats = c.reg.Route(r.ID)
+		t.slot = c.reg.Slot(stats.Route, r.ID)
 	}
 	if c := (ClientTimeouts{time.Duration(r.Timeouts.Body), time.Duration(r.Timeouts.Write)}); c != (ClientTimeouts{}) {
 		t.client = &c

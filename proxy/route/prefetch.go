@@ -27,12 +27,14 @@ func (t *Table) Prefetch(heads [][]byte, shard int, now time.Time) {
 	t.walk(walks, heads)
 	for i := range walks {
 		if e := walks[i].found; e != nil {
-			prefetch.Line(unsafe.Pointer(e.target.Stats))
+			prefetch.Line(unsafe.Pointer(e.target.stats.Load()))
 		}
 	}
 	for i := range walks {
 		if e := walks[i].found; e != nil {
-			e.target.Stats.Prefetch(shard, now)
+			if h := e.target.stats.Load(); h != nil {
+				h.Prefetch(shard, now)
+			}
 		}
 	}
 }

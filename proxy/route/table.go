@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/action"
@@ -59,14 +60,14 @@ type Target struct {
 	Algorithm state.Algorithm
 	Retries   int
 	Retry     Retry
-	Runtime   *upstream.Pool // of the pool
-	Stats     *stats.Handle
-	Actions   *action.Plan  // nil = requests and answers go as they are
-	Mirror    *Mirror       // nil = none
-	Sticky    *Sticky       // nil = none
-	split     *split        // nil = one pool
-	balancer  int           // index in Table.balancers
-	FirstByte time.Duration // see state.Timeouts; 0 = none
+	Runtime   *upstream.Pool               // of the pool
+	stats     atomic.Pointer[stats.Handle] // what slot has, once it was needed
+	Actions   *action.Plan                 // nil = requests and answers go as they are
+	Mirror    *Mirror                      // nil = none
+	Sticky    *Sticky                      // nil = none
+	split     *split                       // nil = one pool
+	balancer  int                          // index in Table.balancers
+	FirstByte time.Duration                // see state.Timeouts; 0 = none
 	Total     time.Duration
 	Idle      time.Duration
 	client    *ClientTimeouts // nil = those of the node
@@ -78,7 +79,7 @@ type Target struct {
 	RouteID  string
 	Pool     string
 	Hash     state.HashKey
-	total    *stats.Handle
+	slot     *stats.Slot // that of the total for a service, which is no route's
 }
 
 // ClientTimeouts are how long clients may do nothing of what is due. 0 = as long as the node says.
@@ -139,12 +140,27 @@ type hostRoutes struct {
 	regex  node // by the literal text that they begin with
 }
 
+// Stats gives the counters of the route.
+func (t *Target) Stats() *stats.Handle {
+	if h := t.stats.Load(); h != nil {
+		return h
+	}
+	return t.firstStats()
+}
+
+//go:noinline
+func (t *Target) firstStats() *stats.Handle {
+	h := t.slot.Handle()
+	t.stats.Store(h)
+	return h
+}
+
 // Count counts an event on the way of a request, for the route and for the node.
 func (t *Target) Count(k stats.Kind) {
-	if t.Stats != nil { // a service is no route's
-		t.Stats.Count(k)
+	if t.RouteID != "" {
+		t.Stats().Count(k)
 	}
-	t.total.Count(k)
+	t.slot.Total().Count(k)
 }
 
 // Len is the number of routes.

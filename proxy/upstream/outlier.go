@@ -71,7 +71,7 @@ func (p *Pool) eject(u *Upstream) {
 	p.ejected.Add(1)
 	u.ejectedTimes++
 	u.flags.Or(bitEjected)
-	u.stats.Count(stats.Ejected)
+	u.Stats().Count(stats.Ejected)
 	s.cfg.Stats.Total().Count(stats.Ejected)
 	u.readmission = time.AfterFunc(d, func() { u.readmit(next.until) })
 	s.logs.Go(func() { // the caller may be an event loop, which must not wait for a log

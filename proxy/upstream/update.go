@@ -1,6 +1,9 @@
 package upstream
 
-import "github.com/lbnode/lbnode/state"
+import (
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
+)
 
 // Update brings the flags and endpoints in line with a view. When it returns they are in force: see
 // Upstream.Begin. A view older than the one applied is ignored. It looks at what differs from the view applied
@@ -66,8 +69,7 @@ func (s *Set) touch(v *state.View, id string) {
 	u := s.byID[id]
 	fresh := u == nil
 	if fresh {
-		u = &Upstream{HotState: s.newHotState(), id: id, set: s, number: s.newNumber(), stats: s.cfg.Stats.Backend(id), veto: s.early[id]}
-		u.stats.CountedBy(&u.inflight)
+		u = &Upstream{HotState: s.newHotState(), id: id, set: s, number: s.newNumber(), slot: s.cfg.Stats.Slot(stats.Backend, id), veto: s.early[id]}
 		delete(s.early, id)
 		s.byID[id] = u
 	}

@@ -30,7 +30,7 @@ const (
 // Upstream is the runtime of one backend. All methods may be called by any number of goroutines.
 type Upstream struct {
 	id    string
-	stats *stats.Handle
+	stats atomic.Pointer[stats.Handle] // what slot has, once it was needed
 	set   *Set
 	*HotState
 
@@ -59,6 +59,7 @@ type Upstream struct {
 	expired bool // see Set.Expire
 
 	running running
+	slot    *stats.Slot
 }
 
 // veto is this node's own opinion that a backend is dead.
@@ -123,7 +124,20 @@ func (u *Upstream) In(pool string) bool {
 func (u *Upstream) Number() int { return u.number }
 
 // Stats is the handle under which the backend is counted.
-func (u *Upstream) Stats() *stats.Handle { return u.stats }
+func (u *Upstream) Stats() *stats.Handle {
+	if h := u.stats.Load(); h != nil {
+		return h
+	}
+	return u.firstStats()
+}
+
+//go:noinline
+func (u *Upstream) firstStats() *stats.Handle {
+	h := u.slot.Handle()
+	h.CountedBy(&u.inflight)
+	u.stats.Store(h)
+	return h
+}
 
 // Endpoint is where a request that starts now goes; nil before the first Update that knows the backend.
 func (u *Upstream) Endpoint() *Endpoint { return u.endpoint.Load() }
@@ -168,8 +182,9 @@ func (u *Upstream) start(m Mode) (Attempt, bool) {
 	}
 	ep := u.endpoint.Load()
 	prefetch.Line(unsafe.Pointer(ep))
-	prefetch.Line(unsafe.Pointer(u.stats))
-	return Attempt{Upstream: u, Endpoint: ep, stats: u.stats, start: now}, true
+	counters := u.Stats()
+	prefetch.Line(unsafe.Pointer(counters))
+	return Attempt{Upstream: u, Endpoint: ep, stats: counters, start: now}, true
 }
 
 // Attempt is one request on one backend. It is a value; its owner calls End once.
@@ -256,7 +271,7 @@ func (e *lastError) String() string {
 // why a request has failed.
 func (u *Upstream) remember(o Outcome, now time.Duration) {
 	if o.Kind == OK {
-		u.stats.Count(stats.RepairedAnswer)
+		u.Stats().Count(stats.RepairedAnswer)
 		u.set.cfg.Stats.Total().Count(stats.RepairedAnswer)
 	}
 	last := u.lastError.Load()
