@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"log/slog"
 	"maps"
@@ -16,48 +17,44 @@ import (
 // answer is what a handler wants to be answered.
 type answer struct {
 	status      int         // 0 = 200
-	body        any         // nil = none; []byte = as it is
+	body        any         // nil = none; []byte = as it is; see also streamed
 	view        *state.View // what the body was read from; nil = the newest
 	contentType string      // "" = JSON
 	header      http.Header
 	stream      func() // instead of body: writes events for as long as it likes, after the head
 }
 
-// writeAnswer is the one place where answers are written. The body is complete before the status is sent.
+// writeAnswer is the one place where answers are written.
 func (s *Server) writeAnswer(w http.ResponseWriter, r *http.Request, a answer) {
-	var body []byte
-	if a.body != nil {
-		var err error
-		if body, err = encode(a.body); err != nil {
-			s.writeProblem(w, r, err)
-			return
-		}
-	}
-	h := w.Header()
+	h, status := w.Header(), cmp.Or(a.status, http.StatusOK)
 	maps.Copy(h, a.header)
 	s.describe(h, a.view)
-	if a.status == 0 {
-		a.status = http.StatusOK
-	}
-	if a.stream != nil {
+	switch {
+	case a.stream != nil:
 		h.Set("Content-Type", api.ContentEvents)
-		w.WriteHeader(a.status)
+		w.WriteHeader(status)
 		a.stream()
 		return
-	}
-	if a.body != nil {
-		if a.contentType == "" {
-			a.contentType = api.ContentJSON
-		}
-		h.Set("Content-Type", a.contentType)
-		h.Set("Content-Length", strconv.Itoa(len(body)))
-	}
-	w.WriteHeader(a.status)
-	if a.body == nil || r.Method == http.MethodHead {
+	case a.body == nil:
+		w.WriteHeader(status)
 		return
 	}
-	if _, err := w.Write(body); err != nil {
-		s.cfg.Logger.LogAttrs(r.Context(), slog.LevelDebug, "api client went away", slog.Any("error", err))
+	h.Set("Content-Type", cmp.Or(a.contentType, api.ContentJSON))
+	out := &output{w: w, r: r, status: status, zips: &s.zips}
+	if b, ok := a.body.([]byte); ok {
+		out.buf = *bytes.NewBuffer(b)
+	} else {
+		out.value(a.body)
+		out.text("\n") // for people with a terminal
+	}
+	switch out.end(); {
+	case out.err == nil:
+	case out.to == nil:
+		maps.DeleteFunc(h, func(name string, _ []string) bool { return a.header[name] != nil })
+		s.writeProblem(w, r, out.err)
+	default:
+		s.cfg.Logger.LogAttrs(r.Context(), slog.LevelDebug, "api answer was cut short", slog.Any("error", out.err))
+		panic(http.ErrAbortHandler) // only the end of the connection tells the client
 	}
 }
 

@@ -55,14 +55,6 @@ func summaryAnswer(s stats.Series) api.Summary {
 	}
 }
 
-func summariesAnswer(all map[string]stats.Series) map[string]api.Summary {
-	out := make(map[string]api.Summary, len(all))
-	for id, s := range all {
-		out[id] = summaryAnswer(s)
-	}
-	return out
-}
-
 func (c *call) nodeAnswer(m Member, st ClusterStatus) api.Node {
 	n := api.Node{
 		ID: m.ID, Address: m.Addr, API: m.API, Proxy: m.Proxy, Version: m.Version, Status: m.Status, Voter: m.Voter, Leader: m.Leader,

@@ -12,39 +12,38 @@ import (
 // exportDocument does GET /apply: the configuration as POST /apply takes it, without what has its default.
 func exportDocument(c *call) (answer, error) {
 	v := c.s.cfg.Store.View()
-	var out document
-	for _, k := range state.KindsByDependency() {
-		res := configured(k)
-		if !res.config {
-			continue
-		}
-		var objects []json.RawMessage
-		for o := range v.All(k) {
-			if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || found(v, b)) { // it is about to go, or comes by itself
-				continue
-			}
-			if res.holds != nil && !res.holds(o) {
-				continue
-			}
-			raw, err := res.export(o)
-			if err != nil {
-				return answer{}, err
-			}
-			objects = append(objects, raw)
-		}
-		if len(objects) == 0 {
-			continue
-		}
-		section := objects[0]
-		if res.only == "" {
-			var err error
-			if section, err = json.Marshal(objects); err != nil {
-				return answer{}, err
+	return answer{view: v, body: objectOf(func(yield func(string, any) bool) {
+		for _, k := range state.KindsByDependency() {
+			res := configured(k)
+			if section := res.exportAll(v); section != nil && !yield(res.path[1:], section) {
+				return
 			}
 		}
-		out = append(out, documentField{res.path[1:], section})
+	})}, nil
+}
+
+// exportAll is the part of the document about one kind; nil = none.
+func (res resource) exportAll(v *state.View) any {
+	objects := slices.DeleteFunc(slices.Collect(v.All(res.kind)), func(o state.Object) bool {
+		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || found(v, b)) { // it is about to go, or comes by itself
+			return true
+		}
+		return res.holds != nil && !res.holds(o)
+	})
+	one := func(o state.Object) any {
+		raw, err := res.export(o)
+		if err != nil {
+			return err
+		}
+		return []byte(raw)
 	}
-	return answer{body: out, view: v}, nil
+	switch {
+	case !res.config || len(objects) == 0:
+		return nil
+	case res.only != "":
+		return one(objects[0])
+	}
+	return listOf(objects, one)
 }
 
 // found says that the leader sees to a backend, by what the DNS has.

@@ -19,10 +19,7 @@ func (res resource) list(c *call) (answer, error) {
 		return answer{}, err
 	}
 	conv := c.s.converter(v)
-	out := make([]any, len(objects))
-	for i, o := range objects {
-		out[i] = res.object(conv, o)
-	}
+	out := listOf(objects, func(o state.Object) any { return res.object(conv, o) })
 	return answer{body: out, view: v, header: header}, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gorilla/mux"
@@ -20,6 +21,7 @@ type Server struct {
 	openAPI []byte
 	origin  http.CrossOriginProtection
 	streams *streams
+	zips    sync.Pool // of *gzip.Writer
 
 	largeBody chan struct{} // holds one value while a large body is being worked on
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,31 +22,31 @@ func backendsHealth(c *call) (answer, error) {
 		return answer{}, err
 	}
 	v := c.s.cfg.Store.View()
-	short, long := api.Health{}, api.VerboseHealth{}
-	for b := range backendsOf(v, c.params.get(paramPool)) {
-		short[b.ID] = healthAnswer(b.Verdict)
-		if !verbose {
-			continue
-		}
-		veto := c.s.cfg.Runtime.Backend(b.ID).Availability
-		obs := slices.Clone(c.s.cfg.Runtime.Observations(b.ID))
-		sortObservations(obs)
-		h := api.BackendHealth{
-			Health: short[b.ID], Text: b.VerdictText, Since: b.StateSince.UTC(), Vetoed: veto.Vetoed, VetoReason: veto.VetoReason, OldAddresses: veto.OldAddresses,
-			Observations: make([]api.Observation, len(obs)),
-		}
-		if veto.Vetoed {
-			h.VetoSince = moment(veto.VetoSince)
-		}
-		for i, o := range obs {
-			h.Observations[i] = observationAnswer(o)
-		}
-		long[b.ID] = h
+	return answer{view: v, body: objectOf(func(yield func(string, any) bool) {
+		backendsOf(v, c.params.get(paramPool))(func(b *state.Backend) bool {
+			if verbose {
+				return yield(b.ID, c.backendHealth(b))
+			}
+			return yield(b.ID, healthAnswer(b.Verdict))
+		})
+	})}, nil
+}
+
+func (c *call) backendHealth(b *state.Backend) api.BackendHealth {
+	veto := c.s.cfg.Runtime.Backend(b.ID).Availability
+	obs := slices.Clone(c.s.cfg.Runtime.Observations(b.ID))
+	sortObservations(obs)
+	h := api.BackendHealth{
+		Health: healthAnswer(b.Verdict), Text: b.VerdictText, Since: b.StateSince.UTC(), Vetoed: veto.Vetoed, VetoReason: veto.VetoReason, OldAddresses: veto.OldAddresses,
+		Observations: make([]api.Observation, len(obs)),
 	}
-	if verbose {
-		return answer{body: long, view: v}, nil
+	if veto.Vetoed {
+		h.VetoSince = moment(veto.VetoSince)
 	}
-	return answer{body: short, view: v}, nil
+	for i, o := range obs {
+		h.Observations[i] = observationAnswer(o)
+	}
+	return h
 }
 
 // getStats does GET /stats.
@@ -54,7 +55,7 @@ func getStats(c *call) (answer, error) {
 		return answer{}, err
 	}
 	out := api.Stats{Scope: api.ScopeNode}
-	snap, missing := c.s.cfg.Stats.Local(), []string(nil)
+	snap, missing := stats.Snapshot{}, []string(nil)
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.StatsTimeout)
 	defer cancel()
 	switch node := c.params.get(paramNode); {
@@ -70,12 +71,43 @@ func getStats(c *call) (answer, error) {
 		} else if err != nil {
 			snap, missing = stats.Snapshot{}, []string{node}
 		}
+	default:
+		snap = c.s.cfg.Stats.Local()
 	}
 	out.Nodes, out.Missing = list(slices.Sorted(slices.Values(snap.Nodes))), list(slices.Sorted(slices.Values(missing)))
 	out.Summary = summaryAnswer(snap.Total)
 	out.ActiveConnections, out.Connections = snap.Total.Conns, snap.Total.ConnsOpened
-	out.Backends, out.Pools, out.Routes = summariesAnswer(snap.Backends), summariesAnswer(byPool(c.s.cfg.Store.View(), snap.Backends)), summariesAnswer(snap.Routes)
-	return answer{body: out}, nil
+	v := c.s.cfg.Store.View()
+	var backends, pools, routes []string
+	if len(snap.Nodes) > 0 { // of a node that did not answer nothing is known
+		for b := range v.Backends() {
+			backends, pools = append(backends, b.ID), append(pools, b.Pool)
+		}
+		for _, r := range slices.AppendSeq(v.BuiltInRoutes(), v.Routes()) {
+			routes = append(routes, r.ID)
+		}
+	}
+	return answer{body: withMembers(out, map[string]streamed{
+		"backends": summaries(snap.Backends, backends), "pools": summaries(byPool(v, snap.Backends), pools), "routes": summaries(snap.Routes, routes),
+	})}, nil
+}
+
+// summaries has what was counted, by id, and zeros for the other ids.
+func summaries(counted map[string]stats.Series, ids []string) streamed {
+	return objectOf(func(yield func(string, any) bool) {
+		var zeros any = []byte(encoded(summaryAnswer(stats.Series{}), nil))
+		ids := slices.AppendSeq(ids, maps.Keys(counted))
+		slices.Sort(ids)
+		for _, id := range slices.Compact(ids) {
+			summary := zeros
+			if s, ok := counted[id]; ok {
+				summary = summaryAnswer(s)
+			}
+			if !yield(id, summary) {
+				return
+			}
+		}
+	})
 }
 
 // byPool adds up what the backends of each pool have counted.

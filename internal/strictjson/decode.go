@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Options say what Decode lets pass.
@@ -70,18 +71,18 @@ func (d *decoder) top(v value, rv reflect.Value) map[string]json.RawMessage {
 
 // object fills a struct.
 func (d *decoder) object(v value, rv reflect.Value, pointer string) {
-	fields := reflect.VisibleFields(rv.Type())
+	fields := fieldsOf(rv.Type())
 	for _, m := range v.members {
 		if d.full { // looking for suggestions is not free
 			return
 		}
 		at := pointer + "/" + Escape(m.name)
-		i := slices.IndexFunc(fields, func(f reflect.StructField) bool { return m.name != "" && jsonName(f) == m.name })
-		if i < 0 {
-			d.add(at, "unknown field %q%s", shorten(m.name), didYouMean(m.name, fields))
+		index, ok := fields[m.name]
+		if !ok {
+			d.add(at, "unknown field %q%s", shorten(m.name), didYouMean(m.name, reflect.VisibleFields(rv.Type())))
 			continue
 		}
-		field, err := rv.FieldByIndexErr(fields[i].Index)
+		field, err := rv.FieldByIndexErr(index)
 		if err != nil {
 			d.add(at, "cannot be set")
 			continue
@@ -91,6 +92,24 @@ func (d *decoder) object(v value, rv reflect.Value, pointer string) {
 		}
 		d.value(m.value, field, at)
 	}
+}
+
+// knownFields keeps what fieldsOf has found, by type: finding it costs more than decoding an object.
+var knownFields sync.Map
+
+// fieldsOf has the index of each field of a struct by its name in JSON.
+func fieldsOf(t reflect.Type) map[string][]int {
+	if fields, ok := knownFields.Load(t); ok {
+		return fields.(map[string][]int)
+	}
+	fields := map[string][]int{}
+	for _, f := range reflect.VisibleFields(t) {
+		if name := jsonName(f); name != "" && fields[name] == nil {
+			fields[name] = f.Index
+		}
+	}
+	knownFields.Store(t, fields)
+	return fields
 }
 
 // jsonName is the name of a field in JSON, "" for none.

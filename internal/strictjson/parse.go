@@ -84,11 +84,10 @@ func parse(data []byte, r *report) (value, bool) {
 
 // checkSyntax leaves the grammar to encoding/json, which checks all of it before it decodes anything.
 func checkSyntax(data []byte) error {
-	var skip json.RawMessage
-	err := json.Unmarshal(data, &skip)
-	if err == nil {
+	if json.Valid(data) {
 		return nil
 	}
+	err := json.Unmarshal(data, new(json.RawMessage))
 	var syntax *json.SyntaxError
 	if !errors.As(err, &syntax) {
 		return fmt.Errorf("malformed JSON: %w", err)
@@ -232,6 +231,9 @@ func (p *parser) text(pointer string) string {
 	}
 	p.at++
 	raw := p.data[start:p.at]
+	if bytes.IndexByte(raw, '\\') < 0 {
+		return string(raw[1 : len(raw)-1])
+	}
 	if loneSurrogate(raw) {
 		p.report.add(pointer, "holds half of a surrogate pair: %s", shorten(string(raw)))
 	}
