@@ -69,6 +69,8 @@ type Node struct {
 	memberMu  chan struct{} // held (by its one slot) over a membership change or a transfer
 	joinErrMu sync.Mutex
 	joinErr   error
+
+	forwards forwarder
 }
 
 // bell wakes everybody who waits for something to change.

@@ -175,9 +175,7 @@ func applyError(err error) error {
 // A propose request is the command; the answer is the index and the result.
 
 func (n *Node) forward(ctx context.Context, addr string, cmd []byte) ([]byte, uint64, error) {
-	ctx, stop := n.whileLeading(ctx, addr)
-	defer stop()
-	b, err := n.mux.Call(ctx, addr, methodPropose, cmd)
+	b, err := n.callPropose(ctx, addr, cmd)
 	var remote *transport.RemoteError
 	if errors.As(err, &remote) && remote.Code == codeApply {
 		ae := &ApplyError{Msg: remote.Msg}

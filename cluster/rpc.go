@@ -23,6 +23,8 @@ const (
 	methodRemoved  = "cluster.removed"  // tells a node that it is no member any more
 	methodTransfer = "cluster.transfer" // hand over leadership, to the leader
 
+	methodProposeBatch = "cluster.propose_batch" // several commands, to the leader
+
 	methodKeys      = "cluster.keys"        // the keys of a member
 	methodKeysSet   = "cluster.keys_set"    // newer keys, to a member
 	methodKeyChange = "cluster.keys_change" // a change of the keys, to the leader
@@ -110,6 +112,7 @@ func (n *Node) handleRPC() {
 	n.mux.HandleOpen(methodJoin, jsonHandler(n.serveJoin))
 	n.mux.HandleOpen(methodPrepare, jsonHandler(n.servePrepare))
 	n.mux.Handle(methodPropose, n.servePropose)
+	n.mux.Handle(methodProposeBatch, n.serveProposeBatch)
 	n.mux.Handle(methodRead, jsonHandler(n.serveRead))
 	n.mux.Handle(methodTerm, jsonHandler(n.serveTerm))
 	n.mux.Handle(methodApplied, jsonHandler(n.serveLeaderIndex))
