@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/fsm"
+	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -30,6 +31,9 @@ func (n *Node) startLoops(ctx context.Context) {
 	n.loops.Go(func() { n.vips.Run(ctx) })
 	n.loops.Go(func() { n.followZones(ctx) })
 	n.loops.Go(func() { n.serveDNS(ctx) })
+	if n.opts.Command != nil { // the process is this node's alone
+		n.loops.Go(func() { memory.Tune(ctx, memory.Limit(), func() uint64 { return n.fsm.View().Index }) })
+	}
 	n.loops.Go(func() {
 		report := func(err error) { n.log.Error("the last view could not be kept on disk", "error", err) }
 		fsm.ViewFile{Path: n.cfg.ViewFile()}.Follow(ctx, n.store, viewFileInterval, report)

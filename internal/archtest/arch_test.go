@@ -25,7 +25,9 @@ type rule struct{ ours, others []string }
 // rules is the import table of docs/architecture.md. A package that is not listed fails the test.
 var rules = map[string]rule{
 	"internal/outcome":        {},
-	"state":                   {ours: []string{"internal/outcome", "internal/password"}, others: []string{"github.com/hashicorp/go-immutable-radix/v2"}},
+	"state":                   {ours: []string{"internal/btree", "internal/outcome", "internal/password"}, others: []string{"github.com/hashicorp/go-immutable-radix/v2"}},
+	"internal/btree":          {},
+	"internal/memory":         {others: []string{"github.com/KimMachineGun/automemlimit"}},
 	"api":                     {},
 	"stats":                   {ours: []string{"internal/prefetch"}},
 	"fsm":                     {ours: []string{"state"}, others: []string{"github.com/hashicorp/raft"}},

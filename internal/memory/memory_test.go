@@ -1,0 +1,42 @@
+package memory
+
+import "testing"
+
+const mib = 1 << 20
+
+func TestTuner_percent(t *testing.T) {
+	t.Parallel()
+	for r, want := range map[reading]int{
+		{}:                              100,
+		{live: 8 * mib, changes: 1}:     100,
+		{live: 8 * mib, changes: 100}:   600,
+		{live: 60 * mib}:                80,
+		{live: 500 * mib}:               50,
+		{live: 500 * mib, changes: 100}: 50,
+	} {
+		if got, _ := new(tuner).next(r); got != want {
+			t.Errorf("next(%+v) = %d, want %d", r, got, want)
+		}
+	}
+}
+
+func TestTuner_releasesOnceAfterABurst(t *testing.T) {
+	t.Parallel()
+	var tu tuner
+	r := reading{live: 200 * mib}
+	for _, phase := range []struct {
+		name            string
+		allocates, want int64
+	}{{"burst", 50 * mib, 0}, {"quiet", mib, 1}, {"still quiet", mib, 0}, {"traffic", 10 * mib, 0}, {"quiet again", 0, 1}} {
+		got := int64(0)
+		for range 100 {
+			r.allocated += phase.allocates
+			if _, release := tu.next(r); release {
+				got++
+			}
+		}
+		if got != phase.want {
+			t.Errorf("%s: released %d times, want %d", phase.name, got, phase.want)
+		}
+	}
+}
