@@ -22,6 +22,9 @@ type Store struct {
 	fsm *FSM
 	p   Proposer
 	now func() time.Time
+
+	// Admit may refuse a command before it is proposed; nil = none is. It is set before the first use.
+	Admit func(*state.View, state.Command) error
 }
 
 // NewStore returns a store over an FSM and the way to propose. now stamps commands, for people to read.
@@ -38,6 +41,11 @@ func (s *Store) Wait(ctx context.Context, index uint64) error { return s.fsm.Wai
 // under its id. A refused command returns the result and its
 // [*state.Refusal] as error; otherwise the errors are those of [Proposer].
 func (s *Store) Do(ctx context.Context, c state.Command) (state.Result, error) {
+	if s.Admit != nil {
+		if err := s.Admit(s.View(), c); err != nil {
+			return state.Result{}, err
+		}
+	}
 	if c.RequestID == "" && (c.Type == state.TypeTxn || c.Type == state.TypeRestore) {
 		c.RequestID = rand.Text()
 	}

@@ -45,12 +45,16 @@ func applyDocument(c *call) (answer, error) {
 		}
 		defer func() { <-c.s.largeBody }()
 	}
+	if err := c.s.cfg.Room(len(body)); err != nil {
+		return answer{}, err
+	}
+	progress := c.progress(len(body))
 	var in api.ApplyInput
 	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
 		return answer{}, err
 	}
 	v := c.latest()
-	d := desired{c: c, v: v, wanted: map[string]bool{}, pools: map[string]bool{}, specs: map[string]*state.PoolSpec{}, kept: []string{}}
+	d := desired{c: c, v: v, progress: progress, wanted: map[string]bool{}, pools: map[string]bool{}, specs: map[string]*state.PoolSpec{}, kept: []string{}}
 	wanted := sections(in)
 	for _, res := range wanted {
 		d.want(res)
@@ -58,6 +62,7 @@ func applyDocument(c *call) (answer, error) {
 	if len(d.errs) > 0 {
 		return answer{}, d.errs
 	}
+	listed := len(d.ops)
 	if prune {
 		for _, res := range slices.Backward(wanted) {
 			d.prune(res)
@@ -72,6 +77,7 @@ func applyDocument(c *call) (answer, error) {
 		return answer{body: out, view: v}, nil
 	}
 	d.confirmWithin = within
+	progress("planning the change of %d objects", len(d.ops))
 	// What would happen is what Apply says on a copy; nothing of it is kept.
 	next, res := state.Apply(v, v.Index+1, v.Term, state.Command{
 		Type: state.TypeTxn, At: c.now(), Ops: d.ops, ConfirmWithin: state.Duration(within), Scope: c.who.pools, Undelete: true, Protocol: state.CommandProtocol,
@@ -88,15 +94,31 @@ func applyDocument(c *call) (answer, error) {
 		return answer{}, err
 	}
 	c.adviseMasks(d.ops)
-	c.advise(v, next, append(d.refs, refsOf(d.ops)...))
+	c.advise(v, next, append(d.refs, refsOf(d.ops[listed:])...))
 	if dry {
 		return answer{body: out, view: v}, nil
 	}
-	if res, err = c.propose(&d.batch, "apply"); err != nil {
+	progress("replicating the change of %d objects", len(d.ops))
+	if res, err = c.submit(&d.batch, "apply"); err != nil {
 		return answer{}, err
 	}
 	out.Applied, out.Index, out.ConfirmBy = true, res.Index, c.confirmBy(res.Index)
 	return answer{body: out}, nil
+}
+
+// progressStep is after how many objects a client hears how far they are checked.
+const progressStep = 10_000
+
+// progress returns what tells the client how far its document has come, if that is large and the client wants to know.
+func (c *call) progress(size int) func(format string, args ...any) {
+	wanted := size > api.MaxBody && c.r.ProtoAtLeast(1, 1) && strings.Contains(c.r.Header.Get("Prefer"), api.PreferProgress)
+	return func(format string, args ...any) {
+		if wanted {
+			c.w.Header().Set(api.HeaderProgress, fmt.Sprintf(format, args...))
+			c.w.WriteHeader(http.StatusProcessing)
+			c.w.Header().Del(api.HeaderProgress)
+		}
+	}
 }
 
 // waitLarge waits until no other large body is being worked on, and takes its place: what is made of one takes many times
@@ -144,6 +166,8 @@ type desired struct {
 	pools  map[string]bool            // that wanted backends and routes name
 	specs  map[string]*state.PoolSpec // of the wanted pools
 	kept   []string
+
+	progress func(format string, args ...any)
 }
 
 // finds says that a backend comes from the DNS, now and with the document.
@@ -191,6 +215,9 @@ func sections(in api.ApplyInput) []section {
 // want adds the objects of one kind.
 func (d *desired) want(s section) {
 	for i, raw := range s.objects {
+		if i > 0 && i%progressStep == 0 {
+			d.progress("checked %d of %d %s", i, len(s.objects), s.path[1:])
+		}
 		at := fmt.Sprintf("%s/%d", s.path, i)
 		if s.only != "" {
 			at = s.path
@@ -203,9 +230,9 @@ func (d *desired) want(s section) {
 		}
 		_ = json.Unmarshal(raw, &named) // what is wrong with it whole says
 		id := cmp.Or(s.only, named.ID)
-		value, l, errs := s.whole(raw, id)
+		o, errs := s.whole(raw, id)
 		if len(errs) == 0 {
-			value, errs = d.c.sealed(d.v, s.kind, id, value)
+			o.value, errs = d.c.sealed(d.v, s.kind, id, o.value)
 		}
 		for _, e := range errs {
 			bad(e.Pointer, e.Message)
@@ -218,15 +245,18 @@ func (d *desired) want(s section) {
 		d.wanted[name] = true
 		d.refs = append(d.refs, ref{s.kind, id})
 		if len(errs) == 0 {
-			d.change(s.resource, id, value, at, l)
+			d.change(s.resource, id, o, at)
 		}
 	}
 }
 
 // change adds an operation if an object is not already as it is wanted.
-func (d *desired) change(res resource, id string, value json.RawMessage, at string, l lists) {
+func (d *desired) change(res resource, id string, o checked, at string) {
 	old := d.v.Get(res.kind, id)
-	spec, errs := state.DecodeSpec(res.kind, value, old)
+	spec, errs := o.spec, []state.FieldError(nil)
+	if old != nil {
+		spec, errs = state.DecodeSpec(res.kind, o.value, old)
+	}
 	for _, e := range errs {
 		d.errs = append(d.errs, strictjson.Error{Pointer: at + e.Pointer, Message: e.Message})
 	}
@@ -238,7 +268,7 @@ func (d *desired) change(res resource, id string, value json.RawMessage, at stri
 	if p, ok := spec.(*state.PoolSpec); ok {
 		d.pools[p.Fallback], d.specs[p.ID] = true, p
 	}
-	op := state.Op{Verb: state.VerbCreate, Kind: res.kind, ID: id, Value: value}
+	op := state.Op{Verb: state.VerbCreate, Kind: res.kind, ID: id, Value: o.value}
 	if old == nil && res.only != "" { // which is there with its defaults before it is first written
 		if was, bad := state.DecodeSpec(res.kind, json.RawMessage(`{}`), nil); len(bad) == 0 && reflect.DeepEqual(was, spec) {
 			return
@@ -250,7 +280,7 @@ func (d *desired) change(res resource, id string, value json.RawMessage, at stri
 			return
 		}
 	}
-	d.push(op, at, at, l)
+	d.push(op, at, at, o.lists)
 }
 
 // prune adds the removal of what a list of the document does not name.

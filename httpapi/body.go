@@ -13,7 +13,13 @@ import (
 )
 
 // readBody reads the request's body, which must be JSON of at most api.MaxBody bytes.
-func (c *call) readBody() ([]byte, error) { return c.readBodyOf(api.MaxBody) }
+func (c *call) readBody() ([]byte, error) {
+	b, err := c.readBodyOf(api.MaxBody)
+	if err != nil {
+		return nil, err
+	}
+	return b, c.s.cfg.Room(len(b))
+}
 
 // readBodyOf reads a body of at most limit bytes.
 func (c *call) readBodyOf(limit int64) ([]byte, error) {
@@ -36,10 +42,11 @@ func (c *call) readBodyOf(limit int64) ([]byte, error) {
 }
 
 func tooLarge(limit int64) error {
-	return &failure{
-		status: http.StatusRequestEntityTooLarge, code: api.CodeTooLarge,
-		detail: fmt.Sprintf("the body must be at most %d bytes", limit),
+	f := &failure{status: http.StatusRequestEntityTooLarge, code: api.CodeTooLarge, detail: fmt.Sprintf("the body must be at most %d bytes", limit)}
+	if limit == api.MaxApply {
+		f.detail += ": apply the configuration in several documents without prune, pools before what names them"
 	}
+	return f
 }
 
 // noBody refuses a body where it would be ignored. An empty object is what some clients always send.

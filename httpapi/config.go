@@ -37,6 +37,8 @@ type Config struct {
 	Ready     Ready
 	Metrics   http.Handler // GET /metrics
 	Access    Access
+	// Room refuses a body of so many bytes that the node has not the memory for.
+	Room func(size int) error
 
 	Logger *slog.Logger
 	Now    func() time.Time // for the time in commands and in the log
@@ -52,6 +54,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID,
+		Room:         func(int) error { return nil },
 		WriteTimeout: 15 * time.Second, IndexTimeout: api.DefaultReadWait, StatsTimeout: 2 * time.Second, JoinWait: time.Second,
 	}
 }
@@ -85,6 +88,7 @@ func (c Config) Validate() error {
 	need(c.Metrics != nil, "Metrics")
 	need(c.Access.Bootstrap != nil, "Access.Bootstrap")
 	need(c.Access.Limiter != nil, "Access.Limiter")
+	need(c.Room != nil, "Room")
 	need(c.Logger != nil, "Logger")
 	need(c.Now != nil, "Now")
 	need(c.NewID != nil, "NewID")

@@ -120,7 +120,9 @@ func (b *batch) add(v *state.View, in api.TxnOp, at string) strictjson.Errors {
 	var found strictjson.Errors
 	switch op.Verb {
 	case state.VerbCreate, state.VerbPut:
-		op.Value, l, found = res.whole(in.Value, op.ID)
+		var o checked
+		o, found = res.whole(in.Value, op.ID)
+		op.Value, l = o.value, o.lists
 	case state.VerbPatch:
 		op.Value, l, found = res.part(in.Value)
 	case state.VerbDelete:
@@ -136,8 +138,15 @@ func (b *batch) push(op state.Op, at, value string, l lists) {
 	b.ops, b.at, b.value, b.lists = append(b.ops, op), append(b.at, at), append(b.value, value), append(b.lists, l)
 }
 
-// whole checks a whole object with the id that it must have, and returns it as the log has it.
-func (res resource) whole(raw json.RawMessage, id string) (json.RawMessage, lists, strictjson.Errors) {
+// checked is a whole object of a request.
+type checked struct {
+	value json.RawMessage // as the log has it
+	spec  state.Spec      // normalized, as if there were no stored object
+	lists lists
+}
+
+// whole checks a whole object with the id that it must have.
+func (res resource) whole(raw json.RawMessage, id string) (checked, strictjson.Errors) {
 	spec := state.NewSpec(res.kind)
 	if res.kind == state.KindCertificate {
 		raw, _ = orderedBody(raw, state.VerbPut, nil)
@@ -148,7 +157,7 @@ func (res resource) whole(raw json.RawMessage, id string) (json.RawMessage, list
 		errs = strictjson.Errors{{Message: err.Error()}}
 	}
 	if doc == nil {
-		return nil, nil, errs
+		return checked{}, errs
 	}
 	idWrong := slices.ContainsFunc(errs, func(e strictjson.Error) bool { return e.Pointer == "/id" })
 	if doc["id"] != nil && !idWrong && spec.ObjectID() != id {
@@ -157,7 +166,7 @@ func (res resource) whole(raw json.RawMessage, id string) (json.RawMessage, list
 	spec.SetID(id)
 	doc["id"] = quote(id)
 	if errs := foreignKey(spec); errs != nil {
-		return nil, nil, errs
+		return checked{}, errs
 	}
 	l := listsOf(spec)
 	spec.Normalize()
@@ -166,7 +175,7 @@ func (res resource) whole(raw json.RawMessage, id string) (json.RawMessage, list
 	if err != nil {
 		errs = append(errs, strictjson.Error{Message: err.Error()})
 	}
-	return value, l, errs
+	return checked{value, spec, l}, errs
 }
 
 // part checks a merge patch as far as it can be checked without the object.
@@ -196,13 +205,23 @@ func (s *Server) patience(objects int) time.Duration {
 // propose has the operations of a batch done in one command and waits until this node shows their effect.
 // part says in the history what they are part of.
 func (c *call) propose(b *batch, part string) (state.Result, error) {
-	c.readBy(time.Time{})
-	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.patience(len(b.ops)))
-	defer cancel()
 	if err := c.checkFallbacks(b.ops, b.value); err != nil {
 		return state.Result{}, err
 	}
 	before := c.s.cfg.Store.View()
+	res, err := c.submit(b, part)
+	if err == nil {
+		c.adviseMasks(b.ops)
+		c.advise(before, c.s.cfg.Store.View(), refsOf(b.ops))
+	}
+	return res, err
+}
+
+// submit is propose for operations that have had their checks and warnings.
+func (c *call) submit(b *batch, part string) (state.Result, error) {
+	c.readBy(time.Time{})
+	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.patience(len(b.ops)))
+	defer cancel()
 	cmd := c.command(b.ops)
 	cmd.ConfirmWithin, cmd.Confirm = state.Duration(b.confirmWithin), b.settle
 	if b.confirmWithin > 0 {
@@ -216,8 +235,6 @@ func (c *call) propose(b *batch, part string) (state.Result, error) {
 	if err != nil {
 		return res, b.explain(err)
 	}
-	c.adviseMasks(b.ops)
-	c.advise(before, c.s.cfg.Store.View(), refsOf(b.ops))
 	return res, nil
 }
 

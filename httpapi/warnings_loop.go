@@ -16,8 +16,9 @@ const nameWait = 300 * time.Millisecond
 // proxyAt is the node whose proxy listens at an address, by whatever name or address of the node; "" = none does, as far as can be told.
 func (a *adviser) proxyAt(addr state.Address) string {
 	self, members := "", a.members()
+	hostPort, wanted := addr.HostPort(), portOf(addr)
 	for _, m := range members {
-		if m.Proxy == addr.HostPort() {
+		if m.Proxy == hostPort {
 			return m.ID
 		}
 		if m.Self {
@@ -27,7 +28,7 @@ func (a *adviser) proxyAt(addr state.Address) string {
 	own := slices.DeleteFunc(a.listeners(), func(l netip.AddrPort) bool { return l.Port() != addr.Port })
 	others := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
 		_, port, err := net.SplitHostPort(m.Proxy)
-		return err != nil || port != portOf(addr)
+		return err != nil || port != wanted
 	})
 	if len(own)+len(others) == 0 {
 		return "" // nothing has to be looked up

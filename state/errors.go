@@ -20,6 +20,6 @@ var (
 	// ErrOldMember says that a member of the cluster does not understand the command. It was certainly not
 	// applied. What wraps it names the nodes to upgrade.
 	ErrOldMember = outcome.ErrOldMember
-	// ErrTooLarge says that a command is too large even for parts. It was not proposed.
+	// ErrTooLarge says that a command is too large even for parts, or for the limits of the node. It was not proposed.
 	ErrTooLarge = errors.New("change too large")
 )

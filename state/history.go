@@ -171,8 +171,12 @@ func (j *journal) change(t *txn, index uint64, c Command) *Change {
 		if before == nil && after == nil || before != nil && after != nil && reflect.DeepEqual(before.Spec(), after.Spec()) {
 			continue
 		}
-		o := ObjectChange{Kind: r.kind, ID: r.id, Before: specJSON(before), After: specJSON(after)}
-		o.Effect = effectOf(o.Before, o.After)
+		o := ObjectChange{Kind: r.kind, ID: r.id}
+		if out.size <= j.most || len(out.Objects) < maxTruncated { // else it is only counted, and then cut off
+			o.Before, o.After = specJSON(before), specJSON(after)
+			o.Effect = effectOf(o.Before, o.After)
+			out.size += o.size()
+		}
 		out.Objects = append(out.Objects, o)
 	}
 	if len(out.Objects) == 0 && c.Confirm == nil { // who confirmed a change is worth knowing
@@ -209,9 +213,11 @@ func (c *Change) measure() {
 	const fixed = 256
 	c.size = fixed + len(c.Actor) + len(c.RequestID) + len(c.Note) + len(c.Summary)
 	for _, o := range c.Objects {
-		c.size += 64 + len(o.ID) + len(o.Before) + len(o.After)
+		c.size += o.size()
 	}
 }
+
+func (o ObjectChange) size() int { return 64 + len(o.ID) + len(o.Before) + len(o.After) }
 
 // truncate keeps the names only.
 func (c *Change) truncate() {

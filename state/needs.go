@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/json"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,8 +40,25 @@ func (c Command) needs(payload []byte, newer map[string]uint8) uint8 {
 	for _, op := range c.Ops {
 		s.object(op.Kind, op.Value)
 	}
+	if len(c.Ops) > 1 {
+		payload = c.outline()
+	}
 	s.value("command", payload)
 	return s.needs
+}
+
+// outline is the command in JSON without the values of its operations, and with one operation for those that are alike.
+func (c Command) outline() []byte {
+	var ops []Op
+	for _, op := range c.Ops {
+		op.ID, op.Value, op.IfMatch = c.Ops[0].ID, nil, min(op.IfMatch, 1)
+		if len(ops) == 0 || !reflect.DeepEqual(&op, &ops[len(ops)-1]) {
+			ops = append(ops, op)
+		}
+	}
+	c.Ops = ops
+	b, _ := json.Marshal(c) // the whole of it was encoded
+	return b
 }
 
 // objectNeeds is needs for a single object.

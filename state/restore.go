@@ -25,6 +25,7 @@ type Restoration struct {
 	Data  []byte `json:"data"`            // lines of restoredObject, compressed with gzip
 
 	needs uint8 // the protocol that knows all of Data, for Encode
+	count int   // of the objects in Data, for View.Growth
 }
 
 type restoredObject struct {
@@ -40,8 +41,9 @@ func NewRestoration(objects iter.Seq[Spec]) (*Restoration, error) {
 		return nil, err
 	}
 	out := json.NewEncoder(zip)
-	var needs uint8
+	needs, count := uint8(0), 0
 	for o := range objects {
+		count++
 		raw, err := json.Marshal(o)
 		if err == nil {
 			needs = max(needs, objectNeeds(o.Kind(), raw, newerFields()))
@@ -54,7 +56,7 @@ func NewRestoration(objects iter.Seq[Spec]) (*Restoration, error) {
 	if err := zip.Close(); err != nil {
 		return nil, err
 	}
-	return &Restoration{Data: buf.Bytes(), needs: needs}, nil
+	return &Restoration{Data: buf.Bytes(), needs: needs, count: count}, nil
 }
 
 // Specs goes through everything that operators say, in the order of kind and id.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -78,20 +79,76 @@ type snapshotWriter struct {
 	w   io.Writer
 	sum hash.Hash
 	n   int
+	buf bytes.Buffer // of the line that is being written
+	err error        // the first
 
 	mute bool // leave out the texts of refusals
 }
 
 func (s *snapshotWriter) line(v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return err
+	s.value(v)
+	return s.end("")
+}
+
+// value adds JSON to the line.
+func (s *snapshotWriter) value(v any) {
+	if s.err == nil {
+		s.err = json.NewEncoder(&s.buf).Encode(v)
 	}
-	b = append(b, '\n')
-	s.sum.Write(b)
+	s.trim("\n")
+}
+
+// trim takes back the end of the last value.
+func (s *snapshotWriter) trim(end string) {
+	if s.err == nil {
+		s.buf.Truncate(s.buf.Len() - len(end))
+	}
+}
+
+func (s *snapshotWriter) flush() {
+	s.sum.Write(s.buf.Bytes())
+	if s.err == nil {
+		_, s.err = s.w.Write(s.buf.Bytes())
+	}
+	s.buf.Reset()
+}
+
+// end finishes a line, and returns the first error so far.
+func (s *snapshotWriter) end(text string) error {
+	s.buf.WriteString(text)
+	s.buf.WriteByte('\n')
+	s.flush()
 	s.n++
-	_, err = s.w.Write(b)
-	return err
+	return s.err
+}
+
+// change writes what line would of an entry of the history, object by object: it may have a hundred thousand. Before and
+// After are in the form that json.Marshal gives them already.
+func (s *snapshotWriter) change(c *Change) error {
+	if len(c.Objects) == 0 {
+		return s.line(snapshotRecord{Change: c})
+	}
+	head := *c
+	head.Objects = []ObjectChange{}
+	s.value(snapshotRecord{Change: &head})
+	s.trim("]}}")
+	for _, o := range c.Objects {
+		s.flush()
+		s.value(ObjectChange{Kind: o.Kind, ID: o.ID, Effect: o.Effect})
+		s.trim("}")
+		s.raw(`,"before":`, o.Before)
+		s.raw(`,"after":`, o.After)
+		s.buf.WriteString("},")
+	}
+	s.trim(",")
+	return s.end("]}}")
+}
+
+func (s *snapshotWriter) raw(name string, value []byte) {
+	if len(value) > 0 {
+		s.buf.WriteString(name)
+		s.buf.Write(value)
+	}
 }
 
 // WriteSnapshot streams a view. The same view gives the same bytes on every node.
@@ -130,11 +187,9 @@ func (s *snapshotWriter) body(v *View) error {
 	}
 	for _, k := range Kinds() {
 		for o := range v.All(k) {
-			raw, err := json.Marshal(o)
-			if err != nil {
-				return err
-			}
-			if err := s.line(snapshotRecord{Kind: k, Object: raw}); err != nil {
+			s.buf.WriteString(`{"kind":"` + string(k) + `","object":`)
+			s.value(o)
+			if err := s.end("}"); err != nil {
 				return err
 			}
 		}
@@ -177,7 +232,7 @@ func (s *snapshotWriter) history(v *View) error {
 		return nil
 	}
 	for c := range v.ChangesAfter(0) {
-		if err := s.line(snapshotRecord{Change: c}); err != nil {
+		if err := s.change(c); err != nil {
 			return err
 		}
 	}

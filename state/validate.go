@@ -32,10 +32,17 @@ type FieldError struct {
 	Message string `json:"message"` // what is wrong and what would be right
 }
 
-var (
-	idPattern  = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,62})$`)
-	tagPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._:/=-]{0,62})$`)
-)
+var tagPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._:/=-]{0,62})$`)
+
+// isID is ^[a-z0-9][a-z0-9._-]{0,62}$, which is asked too often for an expression.
+func isID(s string) bool {
+	for i, c := range []byte(s) {
+		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && (i == 0 || c != '.' && c != '_' && c != '-') {
+			return false
+		}
+	}
+	return s != "" && len(s) <= 63
+}
 
 // reservedIDs are sub-paths of the API's collections.
 var reservedIDs = []string{"health"}
@@ -45,7 +52,7 @@ func CheckID(id string) string {
 	switch {
 	case id == "":
 		return "must not be empty"
-	case !idPattern.MatchString(id):
+	case !isID(id):
 		return fmt.Sprintf("must be 1 to 63 of a-z, 0-9, '.', '_' and '-', starting with a letter or digit, got %q", id)
 	case slices.Contains(reservedIDs, id):
 		return fmt.Sprintf("%q is reserved; choose another id", id)

@@ -151,7 +151,7 @@ func (s *VIPSpec) Validate() []FieldError {
 		c.add("/nodes", "must have at most %d entries, got %d", maxTags, len(s.Nodes))
 	}
 	for i, n := range s.Nodes {
-		if !idPattern.MatchString(n) {
+		if !isID(n) {
 			c.add(fmt.Sprintf("/nodes/%d", i), "must be the name of a node, got %q", n)
 		}
 	}

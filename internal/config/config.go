@@ -46,6 +46,7 @@ type Config struct {
 	RedirectPlain   bool           // HTTP on a port for HTTPS is sent there
 	ProxyProtocol   []netip.Prefix // peers that send a PROXY header
 	Limits          Limits
+	MaxObjects      int    // of all kinds together; 0 = by the memory
 	DiskReserve     int64  // bytes of the data dir's disk held back for when it is full; 0 = none
 	BackupDir       string // where backups are written on a schedule; "" = nowhere
 	BackupInterval  time.Duration
@@ -147,6 +148,8 @@ func (c Config) checkIdentity() error {
 		return fmt.Errorf("--vip %q must be auto or off", c.VIP)
 	case c.LogFormat != "text" && c.LogFormat != "json":
 		return fmt.Errorf("--log-format %q must be text or json", c.LogFormat)
+	case c.MaxObjects < 0:
+		return fmt.Errorf("--max-objects must be 0 or more, got %d", c.MaxObjects)
 	case c.DiskReserve != 0 && c.DiskReserve < 1<<20:
 		return fmt.Errorf("--disk-reserve must be 0 or at least 1MiB; 64MiB is the default")
 	case c.AccessLog == "":

@@ -54,6 +54,7 @@ func (c *Config) options() []option {
 		list("join", "cluster addresses of any members, separated by commas", "HOST:PORT,…", &c.Join),
 		number("bootstrap-expect", "start a new cluster once this many nodes with the same flags see each other", &c.BootstrapExpect),
 		toggle("non-voter", "serve and follow, never vote", &c.NonVoter),
+		number("max-objects", "backends, routes and other objects together; further ones are refused; 0 = 500,000, or as many as the memory holds", &c.MaxObjects),
 		byteSize("disk-reserve", "room held back in the data dir for when its disk is full; 0 = none", &c.DiskReserve),
 		text("cluster-key-file", "the secret that all nodes share; made by `lbnode keygen`", "FILE", &c.ClusterKeyFile),
 		text("engine", "HTTP engine: auto (event loops on Linux, with io_uring if the system allows it; portable elsewhere), epoll (event loops without io_uring), or portable (net/http)", "NAME", &c.Engine),
