@@ -77,7 +77,7 @@ func (c Config) Validate() error {
 	need(c.Timeout > 0, "Timeout must be positive, got %s", c.Timeout)
 	need(c.LeaderWait >= 0, "LeaderWait must not be negative, got %s", c.LeaderWait)
 	need(c.MaxAnswer > 0, "MaxAnswer must be positive, got %d", c.MaxAnswer)
-	need(c.Transport != nil, "Transport must be set")
+	need(c.Transport != nil, "Transport must be set: begin with DefaultConfig(), which fills all but URLs")
 	need(c.NewKey != nil, "NewKey must be set")
 	return errors.Join(errs...)
 }

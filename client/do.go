@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -29,7 +30,8 @@ const retryPause = 500 * time.Millisecond
 //
 // The next node is asked when one cannot be reached, has not joined yet, has no leader, or leaves the outcome
 // open; a write goes there with the same Idempotency-Key. When all were asked, and one of them has no leader or
-// left the outcome open, they are asked again for up to LeaderWait.
+// left the outcome open, they are asked again for up to LeaderWait. A node that has not accepted the connection after
+// 200 ms is passed over as soon as another one answers.
 func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 	if err := r.check(); err != nil {
 		return nil, err
@@ -82,15 +84,21 @@ type call struct {
 
 // round asks each node once, until one answers for good. It says whether another round makes sense.
 func (k *call) round(ctx context.Context) (_ *Response, again bool) {
-	urls := k.c.cfg.URLs
-	first := int(k.c.at.Load())
+	order := k.c.from(int(k.c.at.Load()))
+	nodes := len(order) // behind them come those that were passed over for a faster one
 	k.last, k.noReply, k.pause = nil, nil, 0
-	for i := range urls {
-		at := (first + i) % len(urls)
-		resp, verdict := k.try(ctx, urls[at], len(urls)-i-1)
+	for i := 0; i < len(order); i++ {
+		at := order[i]
+		attempt, stop := k.c.fallback(ctx, order[min(i+1, nodes):nodes])
+		resp, verdict := k.try(attempt, k.c.cfg.URLs[at], max(nodes-i-1, 0))
+		faster := stop()
 		if verdict == final {
 			k.c.at.Store(int32(at))
 			return resp, false
+		}
+		if faster >= 0 {
+			order[slices.Index(order, faster)], order[i+1] = order[i+1], faster
+			order = append(order, at)
 		}
 		again = again || verdict == waitAndRetry
 		if ctx.Err() != nil {
@@ -131,7 +139,7 @@ func (k *call) try(ctx context.Context, node string, others int) (*Response, ver
 			return nil, k.judge(resp)
 		}
 	}
-	if ctx.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
+	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		err = errors.New("no answer in time")
 	}
 	if k.last == nil || k.last.Status == 0 { // an answer says more
@@ -237,6 +245,10 @@ func (k *call) judge(resp *Response) verdict {
 		return waitAndRetry
 	case errors.Is(e, ErrNoLeader), e.Problem.Code == api.CodeBusy:
 		return waitAndRetry
+	case e.Problem.Code == "no_route", e.Problem.Code == "no_backend": // only the proxy says these
+		e.kind = ErrUnreachable
+		e.Problem.Detail = fmt.Sprintf("%s is a node's proxy, not its admin API (port %s by default): %s", resp.Node, DefaultPort, e.Problem.Detail)
+		return tryNext
 	case gateway:
 		e.kind = ErrUnreachable
 		return tryNext

@@ -95,8 +95,13 @@ func (w *watching) follow(ctx context.Context) error {
 	node := w.c.cfg.URLs[w.at]
 	silent := time.AfterFunc(watchDead, cancel)
 	defer silent.Stop()
+	ctx, stop := w.c.fallback(ctx, w.c.from(w.at)[1:])
+	defer stop()
 	resp, err := w.open(ctx, node)
 	if err != nil {
+		if stop() >= 0 {
+			return nil // another node answers
+		}
 		return err
 	}
 	defer resp.Body.Close()
