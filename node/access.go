@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -155,13 +154,9 @@ func (n *Node) buildAPITLS() error {
 	}
 	var pool atomic.Pointer[x509.CertPool]
 	err = n.watch("--api-client-ca-file", func() error {
-		b, err := os.ReadFile(path)
+		p, err := textfile.Authorities(path)
 		if err != nil {
 			return err
-		}
-		p := x509.NewCertPool()
-		if !p.AppendCertsFromPEM(b) {
-			return fmt.Errorf("%s holds no certificate in PEM", path)
 		}
 		pool.Store(p)
 		return nil

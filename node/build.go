@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
-	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/resolve"
 	"github.com/lbnode/lbnode/internal/telemetry"
+	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/portable"
 	"github.com/lbnode/lbnode/state"
@@ -147,7 +147,7 @@ func readKeys(path string) ([]transport.Key, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.ReadASCII(path)
 	if err != nil {
 		return nil, fmt.Errorf("--cluster-key-file: %w", err)
 	}

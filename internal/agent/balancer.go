@@ -3,15 +3,14 @@ package agent
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/textfile"
 )
 
 // Backend is what the cluster knows of this server.
@@ -55,13 +54,9 @@ func newClient(cfg Config, token, version string) (*client.Client, error) {
 	cc.URLs, cc.Token, cc.UserAgent = cfg.API, token, "lbagent/"+version
 	cc.Local, cc.Timeout = true, callTimeout
 	if cfg.CAFile != "" {
-		pem, err := os.ReadFile(cfg.CAFile)
+		pool, err := textfile.Authorities(cfg.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("--ca-file: %w", err)
-		}
-		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--ca-file %s holds no certificate in PEM", cfg.CAFile)
 		}
 		cc.Transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}
 	}

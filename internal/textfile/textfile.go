@@ -1,7 +1,7 @@
 // Package textfile reads files that people make with editors and shells of any system: settings, secrets, documents.
 //
-// [Decode] turns their bytes into text, [Secret] reads a file that holds one secret, and [Exposed] tells whether others
-// on this host can read it. None of them changes text that is plain UTF-8.
+// [Decode] turns their bytes into text and leaves plain UTF-8 as it is; [DecodePEM] does so for certificates and keys.
+// [Secret] reads a file that holds one secret, and [Exposed] tells whether others on this host can read it.
 package textfile
 
 import (
@@ -60,15 +60,35 @@ func decode16(b []byte, order binary.ByteOrder) (string, error) {
 	return string(utf16.Decode(units)), nil
 }
 
-// Secret reads the one secret in a file, without the blanks and line ends around it.
-func Secret(path string) (string, error) {
+// Read returns the text of the file at a path.
+func Read(path string) (string, error) { return read(path, Decode) }
+
+func read(path string, decode func([]byte) (string, error)) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
 	}
-	text, err := Decode(b)
+	text, err := decode(b)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+// ReadASCII reads a file in which only ASCII counts, such as keys in base64: its comments may be in any encoding.
+func ReadASCII(path string) ([]byte, error) {
+	b, err := os.ReadFile(path)
+	if text, undecoded := Decode(b); undecoded == nil {
+		b = []byte(text)
+	}
+	return b, err
+}
+
+// Secret reads the one secret in a file, without the blanks and line ends around it.
+func Secret(path string) (string, error) {
+	text, err := Read(path)
+	if err != nil {
+		return "", err
 	}
 	if text = strings.TrimSpace(text); text == "" {
 		return "", fmt.Errorf("%s %w", path, ErrEmpty)

@@ -1,0 +1,49 @@
+package textfile
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// pkcs7 is how the identifiers of content types in PKCS #7 and PKCS #12 begin: 1.2.840.113549.1.7.
+const pkcs7 = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07"
+
+// DecodePEM returns certificates and keys as PEM that encoding/pem reads whole. It takes what [Decode] takes, any encoding between
+// the blocks, files that were joined with their byte order marks or without a line end, and certificates in DER.
+func DecodePEM(b []byte) (string, error) {
+	if certs, err := x509.ParseCertificates(b); err == nil && len(certs) > 0 {
+		var out []byte
+		for _, c := range certs {
+			out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+		}
+		return string(out), nil
+	}
+	if bytes.Contains(b[:min(len(b), 32)], []byte(pkcs7)) {
+		return "", errors.New("this is PKCS #12 or #7, not PEM: convert it with openssl pkcs12 -nodes -in FILE.pfx, or openssl pkcs7 -inform der -print_certs -in FILE.p7b")
+	}
+	text, err := Decode(b)
+	if err != nil {
+		text = strings.ToValidUTF8(string(b), "?")
+	}
+	return strings.NewReplacer("\ufeff", "\n", "----------BEGIN ", "-----\n-----BEGIN ").Replace(text), nil
+}
+
+// ReadPEM reads the file at a path with [DecodePEM].
+func ReadPEM(path string) (string, error) { return read(path, DecodePEM) }
+
+// Authorities reads a file of CA certificates.
+func Authorities(path string) (*x509.CertPool, error) {
+	text, err := ReadPEM(path)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM([]byte(text)) {
+		return nil, fmt.Errorf("%s holds no certificate in PEM", path)
+	}
+	return pool, nil
+}
