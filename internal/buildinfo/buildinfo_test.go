@@ -62,3 +62,18 @@ func TestVersion_exportedSources(t *testing.T) {
 		t.Errorf("exported sources say %q, want %q", got, want)
 	}
 }
+
+// A test binary has neither a version nor a commit.
+func TestVersion_unstamped(t *testing.T) {
+	t.Parallel()
+	if commit(exported) != "" {
+		t.Skip("these sources know their commit")
+	}
+	id, err := exec.CommandContext(t.Context(), "go", "tool", "buildid", os.Args[0]).Output()
+	if err != nil {
+		t.Skipf("go tool buildid: %v", err)
+	}
+	if got, want := Version(), "dev+"+filepath.Base(string(id))[:10]; got != want {
+		t.Errorf("Version() = %q, want %q", got, want)
+	}
+}
