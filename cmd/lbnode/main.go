@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 
 	"github.com/lbnode/lbnode/cluster/transport"
@@ -20,6 +21,7 @@ import (
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/node"
+	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/vip/guard"
 )
 
@@ -53,6 +55,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			return exitFailed
 		}
 		return exitOK
+	case "check":
+		return runCheck(args, stdout, stderr)
 	case "recover":
 		return runRecover(args, stdout, stderr)
 	case "rejoin":
@@ -75,6 +79,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 // runPrint does the commands that only print. They take no arguments: who names a file for the key would find none.
 func runPrint(command string, args []string, stdout, stderr io.Writer) int {
 	switch {
+	case command == "version" && len(args) == 1 && (args[0] == "-v" || args[0] == "--verbose"):
+		fmt.Fprintf(stdout, "lbnode %s\ncommands protocol %d\n%s %s/%s\n", buildinfo.Version(), state.CommandProtocol, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 	case len(args) > 0:
 		fmt.Fprintf(stderr, "lbnode: %s takes no %q, and prints to the standard output\n", command, args[0])
 		return exitUsage

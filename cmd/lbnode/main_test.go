@@ -15,6 +15,7 @@ func TestRun_prints(t *testing.T) {
 	}{
 		{"version", exitOK, "lbnode ", ""},
 		{"--version", exitOK, "lbnode ", ""},
+		{"version -v", exitOK, "lbnode ", ""},
 		{"keygen", exitOK, "", ""},
 		{"keygen cluster.key", exitUsage, "", `lbnode: keygen takes no "cluster.key"`},
 		{"--nmae x", exitUsage, "", "lbnode: unknown flag --nmae; did you mean --name?"},

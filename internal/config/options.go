@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"encoding"
 	"errors"
 	"flag"
@@ -9,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -324,14 +322,14 @@ func (c *Config) readFile(path string, opts []option) error {
 	if path == "" {
 		return nil
 	}
-	b, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
-	if strings.Trim(string(b), "\ufeff \t\r\n") == "" {
+	if strings.TrimSpace(text) == "" {
 		c.warnf("--config %s is empty, so that the defaults hold: a template that failed leaves such a file", path)
 	}
-	for d := yaml.NewDecoder(bytes.NewReader(b)); ; {
+	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var doc map[string]yaml.Node
 		err := d.Decode(&doc)
 		if errors.Is(err, io.EOF) {
@@ -391,11 +389,12 @@ func usage(w io.Writer, opts []option) {
 
 Usage:
   lbnode [flags]          run a node
+  lbnode check [flags]    check the settings and the files they name, and start nothing
   lbnode demo             run three nodes and three sample backends on loopback
   lbnode recover          after the majority of the voters is lost for good; shows first, see lbnode recover --help
   lbnode rejoin           join again after the data dir was damaged; see lbnode rejoin --help
   lbnode keygen           print a new cluster key
-  lbnode version          print the version
+  lbnode version          print the version; with -v also protocol and platform
 
 Every flag is also an environment variable (LBNODE_DATA_DIR) and a key of the YAML file (data-dir).
 A flag beats the environment, the environment beats the file.

@@ -1,0 +1,89 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/tlsstore"
+)
+
+// Check reads the files that the settings name, with the code that a start uses, and returns all that would keep the node from
+// starting. Warnings go to the log. It writes nothing and opens no port, so it may run beside the node; whether ports are free and
+// directories writable it therefore cannot tell.
+func Check(cfg config.Config, log *slog.Logger) error {
+	n := &Node{cfg: cfg, log: log, pairs: map[string]*tlsstore.Pair{}}
+	var errs []error
+	note := func(_ any, err error) { errs = append(errs, err) }
+	note(readKeys(cfg.ClusterKeyFile))
+	if err := n.buildState(); err != nil {
+		errs = append(errs, fmt.Errorf("--data-dir: %w", err))
+	} else {
+		errs = append(errs, n.buildAccess())
+	}
+	if cfg.TLSCertFile != "" {
+		note(n.pair("--tls", cfg.TLSCertFile, cfg.TLSKeyFile))
+	}
+	if cfg.B3scaleJWTSecretFile != "" {
+		if _, err := readJWTSecret(cfg.B3scaleJWTSecretFile); err != nil {
+			errs = append(errs, fmt.Errorf("--b3scale-jwt-secret-file: %w", err))
+		}
+	}
+	if cfg.RecordingsBucket != "" {
+		note(n.recordingFiles())
+	}
+	n.warnOfForeignAddrs()
+	return errors.Join(append(errs, n.buildAPITLS(), checkHook(cfg.VIPHook), checkAccessLog(cfg.AccessLog),
+		checkDir("--backup-dir", cfg.BackupDir), checkDir("--recordings-dir", cfg.RecordingsDir))...)
+}
+
+// checkDir accepts a directory, and a path where one can be made.
+func checkDir(flag, path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return fmt.Errorf("%s: %w", flag, err)
+	case !info.IsDir():
+		return fmt.Errorf("%s %s is a file, not a directory", flag, path)
+	}
+	return nil
+}
+
+func checkAccessLog(path string) error {
+	if path == config.AccessLogOff || path == config.AccessLogStdout {
+		return nil
+	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return fmt.Errorf("--access-log %s is a directory, not a file", path)
+	}
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("--access-log: %w", err)
+	}
+	return nil
+}
+
+// warnOfForeignAddrs finds the file that was copied from another host. It is no error: the check may run elsewhere.
+func (n *Node) warnOfForeignAddrs() {
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		return
+	}
+	for _, addr := range slices.Concat(n.cfg.ProxyAddrs, n.cfg.ProxyTLSAddrs, n.cfg.DNSAddrs, []string{n.cfg.APIAddr, n.cfg.ClusterAddr}) {
+		at, err := netip.ParseAddrPort(addr)
+		ip := at.Addr()
+		if err != nil || ip.IsUnspecified() || ip.IsLoopback() || n.fsm != nil && n.virtual(ip) {
+			continue
+		}
+		if !slices.ContainsFunc(own, func(a net.Addr) bool { has, ok := a.(*net.IPNet); return ok && has.IP.Equal(ip.AsSlice()) }) {
+			n.log.Warn("this host does not have an address that the node is to listen on", "address", addr)
+		}
+	}
+}
