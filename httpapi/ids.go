@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"reflect"
@@ -19,9 +20,11 @@ func (c *call) chooseID(spec state.Spec) string {
 	derived := ""
 	if key := c.r.Header.Get(api.HeaderIdempotencyKey); key != "" {
 		sum := sha256.Sum256([]byte("lbnode " + string(spec.Kind()) + " " + key))
-		derived = formatUUID([16]byte(sum[:16]), 8) // RFC 9562 §5.8
-		if v.Get(spec.Kind(), derived) != nil {
-			return derived
+		derived = formatUUID([16]byte(sum[:16]), 8)                       // RFC 9562 §5.8
+		for _, id := range []string{derived, readableID(spec, derived)} { // the first release made the former
+			if v.Get(spec.Kind(), id) != nil {
+				return id
+			}
 		}
 	}
 	if id := sameObject(v, spec); id != "" {
@@ -33,9 +36,24 @@ func (c *call) chooseID(spec state.Spec) string {
 		}
 	}
 	if derived != "" {
-		return derived
+		return readableID(spec, derived)
 	}
-	return c.s.cfg.NewID()
+	return readableID(spec, c.s.cfg.NewID())
+}
+
+// readableID names a route for what it matches, as in users-get-71f88133a4, since its id is all that tables and metrics show of it.
+// The digits of the UUID keep apart routes that are created at once on different nodes. Other objects get the UUID.
+func readableID(spec state.Spec, uuid string) string {
+	const maxName, digits = 40, 10
+	r, ok := spec.(*state.RouteSpec)
+	if !ok || len(uuid) < digits {
+		return uuid
+	}
+	words := strings.FieldsFunc(strings.ToLower(r.Match.Host+" "+r.Match.Path+" "+r.Match.Method), func(c rune) bool {
+		return (c < 'a' || c > 'z') && (c < '0' || c > '9')
+	})
+	name := cmp.Or(strings.Join(words, "-"), "root")
+	return strings.TrimSuffix(name[:min(len(name), maxName)], "-") + "-" + uuid[len(uuid)-digits:]
 }
 
 // sameObject returns the id of the first object that says the same as spec: a backend of the pool with that

@@ -124,7 +124,7 @@ func (a *adviser) route(r *state.Route) {
 		if id == "" || r.Redirect.Status != 0 || a.isUsable(id) {
 			continue
 		}
-		a.add("route %q sends requests to pool %q, which has %s: they get 503", r.ID, id, missing(a.after, id))
+		a.add("route %q sends requests to pool %q, which has %s: they get 503%s", r.ID, id, missing(a.after, id), a.stray(id))
 	}
 	if pool := r.Auth.Forward; pool != nil && !a.isUsable(pool.Pool) {
 		a.add("route %q has pool %q decide who comes in, which has %s: requests get 503", r.ID, pool.Pool, missing(a.after, pool.Pool))
@@ -148,6 +148,17 @@ func (a *adviser) route(r *state.Route) {
 	if hint := literalPath(r.Match); hint != "" {
 		a.add("route %q matches only paths with a literal %s", r.ID, hint)
 	}
+}
+
+// stray points to a backend that was probably meant for an empty pool: one that came without a pool.
+func (a *adviser) stray(pool string) string {
+	if missing(a.after, pool) != noBackends {
+		return ""
+	}
+	for b := range a.after.PoolBackends(state.DefaultPool) {
+		return fmt.Sprintf("; backend %q is in pool %q, and `lbctl set backend %s --pool %s` moves it", b.ID, b.Pool, b.ID, pool)
+	}
+	return ""
 }
 
 // literalPath says what of a path is probably meant as a pattern and is compared as it stands; "" for nothing.
@@ -174,8 +185,8 @@ func literalPath(m state.Match) string {
 }
 
 func (a *adviser) backend(b *state.Backend) {
-	if p, ok := a.after.Pool(b.Pool); strings.Contains(b.Address, "/bigbluebutton") && (!ok || p.Health.Type != state.CheckBBB) {
-		a.add("backend %q has the address of a BigBlueButton server, but pool %q is none of such servers, so it gets no meetings: it belongs into one with health.type bbb (lbctl add pool bbb --health-type bbb)", b.ID, b.Pool)
+	if p, ok := a.after.Pool(b.Pool); strings.Contains(b.Address, "/bigbluebutton") && (!ok || !p.IsBBB()) {
+		a.add("backend %q has the address of a BigBlueButton server, but pool %q is none of such servers, so it gets no meetings: `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", b.ID, b.Pool, b.ID)
 	}
 	addr, err := state.ParseAddress(b.Address)
 	if err != nil {
@@ -184,7 +195,7 @@ func (a *adviser) backend(b *state.Backend) {
 	if _, err := netip.ParseAddr(addr.Host); err != nil && strings.Trim(addr.Host, "0123456789.") == "" {
 		a.add("backend %q: %s is no IP address, and is looked up as a name", b.ID, addr.Host)
 	}
-	if pool, ok := a.after.Pool(b.Pool); ok && b.Backup && pool.Health.Type == state.CheckBBB {
+	if pool, ok := a.after.Pool(b.Pool); ok && b.Backup && pool.IsBBB() {
 		a.add("backend %q: backup has no effect on BigBlueButton servers, which get meetings by their load; weight 0 keeps new ones away", b.ID)
 	}
 	if node := a.proxyAt(addr); node != "" {
@@ -212,6 +223,8 @@ func usable(v *state.View, pool string) bool {
 	return false
 }
 
+const noBackends = "no backends"
+
 // missing says what an unusable pool has.
 func missing(v *state.View, pool string) string {
 	for range v.PoolBackends(pool) {
@@ -220,7 +233,7 @@ func missing(v *state.View, pool string) string {
 	if p, ok := v.Pool(pool); ok && p.Discover.On() {
 		return "no backends until the DNS brings some"
 	}
-	return "no backends"
+	return noBackends
 }
 
 // comesBack warns of the removal of a backend that the DNS has.
@@ -244,7 +257,7 @@ func (a *adviser) pool(p *state.Pool) {
 	if p.Fallback != "" && !a.isUsable(p.Fallback) {
 		a.add("pool %q falls back on pool %q, which has %s: requests would get 503", p.ID, p.Fallback, missing(a.after, p.Fallback))
 	}
-	if f, ok := a.after.Pool(p.Fallback); ok && f.Health.Type == state.CheckBBB {
+	if f, ok := a.after.Pool(p.Fallback); ok && f.IsBBB() {
 		a.add("pool %q never falls back on pool %q: BigBlueButton servers cannot stand in for others", p.ID, p.Fallback)
 	}
 	if cert, ok := a.after.Certificate(p.TLS.ClientCertificate); ok && !forClients(cert) {
