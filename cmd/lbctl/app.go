@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,29 +20,33 @@ const (
 	envToken     = "LBCTL_TOKEN"
 	envTokenFile = "LBCTL_TOKEN_FILE"
 	envCACert    = "LBCTL_CACERT"
+	envContext   = "LBCTL_CONTEXT"
+	envConfig    = "LBCTL_CONFIG"
 )
 
 const defaultAPI = "http://127.0.0.1:9080"
 
 // app is one run of lbctl.
 type app struct {
-	stdin          io.Reader
-	stdout, stderr io.Writer
-	env            map[string]string
-	tty            bool // stderr is a terminal
-	now            func() time.Time
-	page           int             // objects that are asked for at a time
-	pollPause      time.Duration   // between two looks at what --wait waits for
-	transport      *http.Transport // nil = the client's default
+	stdin     io.Reader
+	stdout    *printer
+	stderr    io.Writer
+	env       map[string]string
+	tty       bool // stderr is a terminal
+	now       func() time.Time
+	page      int             // objects that are asked for at a time
+	pollPause time.Duration   // between two looks at what --wait waits for
+	transport *http.Transport // nil = the client's default
 
 	// Flags of all commands.
-	api, token, output, requestID, note, consistency string
+	api, token, output, requestID, note, consistency, context, colour string
 
 	ifMatch   uint64 // modify_index that an object must have for a change; 0 = any
 	files     connFiles
 	timeout   time.Duration
 	json, dry bool
 
+	cmd    *cobra.Command     // that has run; nil until then
 	client *client.Client     // nil until a command needs it
 	cancel context.CancelFunc // of the command's context; nil until it is parsed
 }
@@ -51,8 +54,12 @@ type app struct {
 // run runs one command line and returns the exit code.
 func (a *app) run(ctx context.Context, args []string) int {
 	root := a.root()
-	root.SetArgs(arrange(root, args))
-	err := root.ExecuteContext(ctx)
+	root.SetArgs(append([]string{}, arrange(root, args)...)) // nil would mean os.Args
+	if completing(args) {
+		a.addCompletions(root)
+	}
+	var err error
+	a.cmd, err = root.ExecuteContextC(ctx)
 	if a.cancel != nil {
 		a.cancel()
 	}
@@ -74,7 +81,7 @@ func (a *app) root() *cobra.Command {
   lbctl add route --path /users --method GET --pool users --algorithm least_connections
   lbctl show backends
   lbctl disable backend users-v1 --wait
-  lbctl cluster status
+  lbctl status
 
 Nouns may be singular or plural, flags may stand anywhere, and the address of a backend is as good as its id.
 
@@ -102,11 +109,12 @@ Exit codes: 0 done, 1 other, 2 usage, 3 not found, 4 conflict, 5 not authorized,
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usagef("%w; see %s --help", err, cmd.CommandPath())
-	})
+	root.SetFlagErrorFunc(flagError)
+	root.SetUsageFunc(a.printUsage)
 	f := root.PersistentFlags()
 	f.StringVarP(&a.api, "api", "b", "", "API addresses of nodes, separated by commas; the next is tried when one fails (env "+envAPI+", else "+defaultAPI+")")
+	f.StringVar(&a.context, "context", "", "named cluster, see lbctl context --help (env "+envContext+")")
+	f.StringVar(&a.colour, "color", "auto", "always, never, or auto: on a terminal, unless NO_COLOR is set")
 	f.StringVar(&a.token, "token", "", "token; others on this host can see it in the list of processes, so better env "+envToken+" or --token-file")
 	f.StringVar(&a.files.token, "token-file", "", "file with the token (env "+envTokenFile+")")
 	f.StringVar(&a.files.ca, "ca-file", "", "PEM file with the authorities of the nodes' certificates (env "+envCACert+", else the system's)")
@@ -121,29 +129,10 @@ Exit codes: 0 done, 1 other, 2 usage, 3 not found, 4 conflict, 5 not authorized,
 	f.StringVar(&a.note, "note", "", "why a change is made, one line; lbctl history shows it")
 	root.AddCommand(a.addCmd(), a.setCmd(), a.showCmd(), a.switchCmd(true), a.switchCmd(false), a.deleteCmd(), a.moveCmd(), a.renewCmd(), a.endCmd(),
 		a.statusCmd(), a.clusterCmd(), a.callbackCmd(), a.nodeCmd(), a.tokenCmd(), a.applyCmd(false), a.applyCmd(true), a.exportCmd(), a.importCmd(), a.confirmCmd(), a.historyCmd(), a.explainCmd(), a.watchCmd(), a.topCmd(), a.rollbackCmd(), a.maintenanceCmd(), a.snapshotCmd(), a.keygenCmd(), a.hashCmd(), a.versionCmd(), a.completionCmd())
+	root.AddCommand(a.contextCmd(), a.exampleCmd())
+	eachCommand(root, a.addViewFlags)
+	addExamples(root)
 	return root
-}
-
-// group is what a command does that only has others below it: say what they are.
-func group(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 && !cmd.HasParent() {
-		return cmd.Help()
-	}
-	var names []string
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() {
-			names = append(names, c.Name())
-		}
-	}
-	if len(args) == 0 {
-		return usagef("%s what? One of %s", cmd.CommandPath(), strings.Join(names, ", "))
-	}
-	hint := ""
-	cmd.SuggestionsMinimumDistance = 2
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		hint = "; did you mean " + strings.Join(near, " or ") + "?"
-	}
-	return usagef("unknown command %q for %q%s; there is %s", args[0], cmd.CommandPath(), hint, strings.Join(names, ", "))
 }
 
 // checkFlags completes the flags of all commands.
@@ -167,13 +156,16 @@ func (a *app) checkFlags() error {
 	if a.timeout <= 0 {
 		return usagef("--timeout must be positive, got %s", a.timeout)
 	}
-	return nil
+	return a.chooseColour()
 }
 
 // connect makes the client, at its first use.
 func (a *app) connect() (*client.Client, error) {
 	if a.client != nil {
 		return a.client, nil
+	}
+	if err := a.useContext(); err != nil {
+		return nil, err
 	}
 	list := firstOf(a.api, a.env[envAPI], defaultAPI)
 	urls, err := client.ParseURLs(list)

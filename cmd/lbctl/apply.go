@@ -33,7 +33,7 @@ the cluster's settings:
 
 All documents of all files are taken together; an object may be in one of them only. What is already so is not touched. With
 --prune, objects that a list does not name are deleted, backends by draining; a list that is left out is not touched.
-"lbctl plan" shows what would change.
+"lbctl example" prints a file to begin with, and "lbctl plan" shows what would change.
 
   lbctl apply -f lb.yaml
   lbctl apply -f pools.yaml -f shop.yaml --prune
@@ -228,7 +228,7 @@ func (a *app) sayApply(out api.ApplyResult) error {
 	}
 	n := map[string]int{}
 	for _, o := range out.Objects {
-		n[o.Effect]++
+		n[outcomeOf(o)]++
 	}
 	counts := fmt.Sprintf("%d created, %d updated, %d deleted", n[api.EffectCreated], n[api.EffectUpdated], n[api.EffectDeleted])
 	switch {

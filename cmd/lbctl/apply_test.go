@@ -45,7 +45,7 @@ func TestApply(t *testing.T) {
 		t.Errorf("apply again: %+v", got)
 	}
 	w.stdin = desired
-	if got := w.must(`lbctl apply --prune -f -`); !strings.Contains(got.stdout, "~ backend old\n    admin_state: \"ready\" -> \"decommissioned\"\n") {
+	if got := w.must(`lbctl apply --prune -f -`); !strings.Contains(got.stdout, "- backend old (drains, then is removed)\n    admin_state: \"ready\" -> \"decommissioned\"\n") {
 		t.Errorf("apply --prune: %s", got.stdout)
 	}
 	w.must(`lbctl rollback 4`)

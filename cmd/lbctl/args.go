@@ -14,13 +14,18 @@ const flagWait = "wait"
 // arrange puts the words of a command line before its flags, so that flags may stand anywhere: before, between
 // and after verb, noun and object. A flag that takes a value takes one in every command (a test holds that).
 func arrange(root *cobra.Command, args []string) []string {
-	if len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
+	if completing(args) {
 		// The last word is still being typed; it stays where it is, behind the flag that it may belong to.
 		if len(args) < 2 {
 			return args
 		}
 		last := args[len(args)-1]
-		return slices.Concat(args[:1], arrange(root, args[1:len(args)-1]), []string{last})
+		before := arrange(root, args[1:len(args)-1])
+		// After verb, noun and object, what follows --wait is its stage.
+		if args[len(args)-2] == "--"+flagWait && len(before) > 3 && !strings.HasPrefix(before[2], "-") && !strings.HasPrefix(last, "-") {
+			before, last = before[:len(before)-1], "--"+flagWait+"="+last
+		}
+		return slices.Concat(args[:1], before, []string{last})
 	}
 	long, short := valueFlags(root)
 	var words, flags, rest []string
@@ -47,6 +52,11 @@ func arrange(root *cobra.Command, args []string) []string {
 		}
 	}
 	return slices.Concat(words, flags, rest)
+}
+
+// completing says that a shell asks what may be typed next.
+func completing(args []string) bool {
+	return len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd)
 }
 
 // wantsValue says that the next argument is the value of the flag s.

@@ -57,9 +57,6 @@ func printBlocks(a *app, backends []api.Backend) {
 		}
 		printBlock(a, b)
 	}
-	if len(backends) == 0 {
-		a.notef("there are no backends; `lbctl add backend ADDRESS` adds one")
-	}
 }
 
 func printBlock(a *app, b api.Backend) {
@@ -136,7 +133,7 @@ func backendColumns(a *app) []column[api.Backend] {
 		{head: "WEIGHT", cell: func(b api.Backend) string { return strconv.Itoa(b.Weight) + backupText(b) }},
 		{head: "ADMIN", cell: func(b api.Backend) string { return b.AdminState }},
 		{head: "STATE", cell: nodeState},
-		{head: "ROUTABLE", cell: func(b api.Backend) string { return yesNo(b.Routable) }},
+		{head: "ROUTABLE", cell: routableText},
 		{head: "IN-FLIGHT", cell: func(b api.Backend) string { return strconv.FormatInt(b.InFlight, 10) }},
 		{head: "LATENCY", cell: func(b api.Backend) string { return shortLatency(b.LatencyMS) }},
 		{head: "TAGS", cell: func(b api.Backend) string { return strings.Join(b.Tags, ",") }, wide: true},
@@ -145,6 +142,14 @@ func backendColumns(a *app) []column[api.Backend] {
 		{head: "SINCE", cell: func(b api.Backend) string { return a.ago(b.StateSince) }, wide: true},
 		{head: "VERDICT", cell: verdictText, wide: true},
 	}
+}
+
+// routableText says why a failing backend gets requests: its pool has no healthy one, and on_empty is panic.
+func routableText(b api.Backend) string {
+	if b.Routable && b.NodeState == "error" {
+		return "yes (panic: none is healthy)"
+	}
+	return yesNo(b.Routable)
 }
 
 // nodeState tells a drain that is under way from one that is done.
@@ -172,7 +177,7 @@ func verdictText(b api.Backend) string {
 func describeBackend(a *app, b api.Backend) {
 	measured := "not measured yet"
 	if b.LatencyMS > 0 {
-		measured = latency(b.LatencyMS)
+		measured = milli(b.LatencyMS)
 	}
 	routable := "no new requests"
 	if b.Routable {

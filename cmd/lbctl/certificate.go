@@ -101,8 +101,8 @@ func (a *app) renewCmd() *cobra.Command {
 
 // awaitCertificate waits until an issuer has given a certificate, or has not.
 func awaitCertificate(ctx context.Context, a *app, id string) error {
-	last := map[string]string{}
-	defer a.progress(nil, nil)
+	last, began := map[string]string{}, a.now()
+	defer a.progress(nil, nil, 0)
 	for {
 		resp, err := a.get(ctx, client.Path("certificates", id), nil)
 		if err != nil && ctx.Err() == nil && !a.temporary(err) {
@@ -117,7 +117,7 @@ func awaitCertificate(ctx context.Context, a *app, id string) error {
 			case c.Status == api.CertificateFailing:
 				return &hintedError{fmt.Errorf("certificate %s: %s", id, c.LastError), "it is tried again by itself, see `lbctl show certificate " + id + "`"}
 			case c.Status != api.CertificatePending:
-				a.progress(nil, nil)
+				a.progress(nil, nil, 0)
 				if a.output == "" {
 					fmt.Fprintf(a.stdout, "certificate %s is %s until %s\n", id, c.Status, a.certificateEnd(c))
 				}
@@ -125,13 +125,13 @@ func awaitCertificate(ctx context.Context, a *app, id string) error {
 			}
 			last[id] = firstOf(c.Progress, "waiting for the leader")
 		}
-		a.progress([]target{{id: id}}, last)
+		a.progress([]target{{id: id}}, last, a.now().Sub(began))
 		pause := time.NewTimer(a.pollPause)
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
 			pause.Stop()
-			a.progress(nil, nil)
+			a.progress(nil, nil, 0)
 			a.notef("certificate %s is not there yet: %s; the order goes on, `lbctl show certificate %s` shows how far it is", id, clean(firstOf(last[id], "no node answered")), id)
 			return errIncomplete
 		}

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +46,7 @@ func (a *app) clusterStatus(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(a.stdout, clusterSummary(c))
+	fmt.Fprintln(a.stdout, a.stdout.state(clusterSummary(c)))
 	fmt.Fprintln(a.stdout)
 	leader := "none known"
 	if c.Leader != nil {
@@ -51,7 +54,7 @@ func (a *app) clusterStatus(cmd *cobra.Command) error {
 	}
 	contact := ""
 	if c.LastContact != "" && c.State != "leader" {
-		contact = ", leader heard " + c.LastContact + " ago"
+		contact = ", leader heard " + rounded(c.LastContact) + " ago"
 	}
 	facts := []fact{
 		{"Cluster", firstOf(c.ID, "not yet formed or joined")},
@@ -111,6 +114,8 @@ func clusterSummary(c api.Cluster) string {
 		return fmt.Sprintf("DEGRADED: %d of %s alive; %d more may fail.", c.LiveVoters, count(len(c.Voters), "voter"), c.FailureTolerance)
 	case len(c.Voters) == 1:
 		return "Healthy, but a single voter: its failure stops changes. Join two more nodes."
+	case len(c.Voters) == 2:
+		return "Healthy, but only two voters: the failure of either stops changes. Join a third node."
 	}
 	return fmt.Sprintf("Healthy: all %d voters alive, %d may fail.", len(c.Voters), c.FailureTolerance)
 }
@@ -164,11 +169,22 @@ begun all the same, and there is no leader until a missing voter is back.`,
 			return err
 		}
 		fmt.Fprintf(a.stdout, "removed node: %s\n", clean(args[0]))
+		a.warnOfQuorum(cmd.Context(), args[0])
 		return nil
 	}
 	cmd.AddCommand(remove)
 	cmd.AddCommand(a.nodeOrders()...)
 	return cmd
+}
+
+// warnOfQuorum says when a removal has left no voter to spare. The node that answers may not know of the removal yet, or be gone.
+func (a *app) warnOfQuorum(ctx context.Context, removed string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	c, err := fetch[api.Cluster](ctx, a, "/cluster", nil)
+	if left := len(slices.DeleteFunc(c.Voters, func(id string) bool { return id == removed })); err == nil && left > 0 && left < 3 {
+		a.notef("warning: with %s left, one failure stops all changes: join nodes until there are three", count(left, "voter"))
+	}
 }
 
 func (a *app) showNodesCmd() *cobra.Command {
@@ -205,7 +221,7 @@ func nodesSummary(nodes []api.Node) string {
 	leader := ""
 	for _, n := range nodes {
 		if n.Status != "alive" {
-			bad = append(bad, clean(n.ID+" is "+n.Status))
+			bad = append(bad, clean(n.ID+" is "+nodeStatus(api.Node{Status: n.Status})))
 		}
 		if n.StoreFull {
 			bad = append(bad, clean("the disk of "+n.ID+" is full"))
@@ -251,13 +267,16 @@ func nodeColumns(*app) []column[api.Node] {
 		{head: "VERSION", cell: func(n api.Node) string { return n.Version }},
 		{head: "CLUSTER-ADDRESS", cell: func(n api.Node) string { return n.Address }, wide: true},
 		{head: "APPLIED", cell: func(n api.Node) string { return strconv.FormatUint(n.AppliedIndex, 10) }, wide: true},
-		{head: "LAST-CONTACT", cell: func(n api.Node) string { return n.LastContact }, wide: true},
+		{head: "LAST-CONTACT", cell: heard, wide: true},
 		{head: "STARTED", cell: func(n api.Node) string { return firstOf(n.Started, "?") }, wide: true},
 	}
 }
 
 func nodeStatus(n api.Node) string {
 	s := n.Status
+	if n.Status == "left" { // gossip's word for a member that was shut down
+		return "stopped"
+	}
 	if n.Draining {
 		s += " (draining)"
 	}

@@ -49,14 +49,14 @@ func TestConfirm(t *testing.T) {
 func TestConsistencyFlag(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.must(`lbctl show pools --consistency linearizable`)
+	w.must(`lbctl show routes --consistency linearizable`)
 	w.must(`lbctl --consistency=leader cluster status`)
-	w.must(`lbctl --consistency=stale show pools`)
+	w.must(`lbctl --consistency=stale show routes`)
 	got := strings.Join(w.fake.CaughtUp, " ")
 	if got != "linearizable leader leader" {
 		t.Errorf("asked for %q", got)
 	}
-	if got := w.line(`lbctl show pools --consistency strong`); got.code != 2 || !strings.Contains(got.stderr, "stale, leader or linearizable") {
+	if got := w.line(`lbctl show routes --consistency strong`); got.code != 2 || !strings.Contains(got.stderr, "stale, leader or linearizable") {
 		t.Errorf("an unknown level: %+v", got)
 	}
 }

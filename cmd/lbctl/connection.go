@@ -2,12 +2,11 @@ package main
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"net/http"
-	"os"
 	"strings"
 
 	"github.com/lbnode/lbnode/internal/textfile"
+	"github.com/lbnode/lbnode/tlsstore"
 )
 
 // connFiles are the files that a connection to a node needs; "" = none.
@@ -52,17 +51,13 @@ func (a *app) trust(t *http.Transport) error {
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca != "" {
-		pem, err := os.ReadFile(ca)
-		if err != nil {
-			return usagef("--ca-file: %w", err)
-		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return usagef("--ca-file %s holds no certificate in PEM", ca)
+		var err error
+		if cfg.RootCAs, err = textfile.Authorities(ca); err != nil {
+			return usagef("--ca-file %w", err)
 		}
 	}
 	if a.files.cert != "" || a.files.key != "" {
-		pair, err := tls.LoadX509KeyPair(a.files.cert, a.files.key)
+		pair, err := tlsstore.ReadPair(a.files.cert, a.files.key)
 		if err != nil {
 			return usagef("--client-cert-file, --client-key-file: %w", err)
 		}

@@ -150,7 +150,7 @@ func (a *app) report(err error) {
 		a.notef("%s", clean(err.Error()))
 	}
 	for _, e := range p.Errors {
-		a.notef("%s", clean(e.String()))
+		a.notef("%s", clean(asTyped(a.cmd, e)))
 	}
 	if hint := hintFor(err); hint != "" {
 		a.notef("%s", hint)

@@ -86,7 +86,7 @@ func TestExitCodes(t *testing.T) {
 		{"unknown", "lbctl set backend b1 --weight 9 --request-id k7 --timeout 300ms", fail(state.ErrOutcomeUnknown), exitUnknown, "--request-id k7"},
 		{"wait", "lbctl disable backend b1 --wait --timeout 500ms", nil, exitUnknown, "the drain goes on"},
 
-		{"invalid", "lbctl add backend b:1 --weight 1001", nil, exitInvalid, "/weight must be"},
+		{"invalid", "lbctl add backend b:1 --weight 1001", nil, exitInvalid, "--weight must be"},
 		{"opts, syntax", `lbctl set backend b1 -j '{"weight":'`, nil, exitInvalid, "-j is no JSON"},
 		{"opts, trailing", `lbctl set backend b1 -j '{} {}'`, nil, exitInvalid, "behind the object"},
 		{"opts, list", `lbctl set backend b1 -j '[1]'`, nil, exitInvalid, "must be a JSON object"},

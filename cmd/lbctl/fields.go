@@ -44,7 +44,7 @@ const (
 // register adds the flags of an object's fields to a command, and -j.
 func register(cmd *cobra.Command, verb string, fields []field) {
 	f := cmd.Flags()
-	f.StringP("opts", "j", "", "the fields as JSON, or @FILE, or - for standard input; null = the default")
+	f.SortFlags = false // the tables begin with what is needed most
 	for _, fd := range fields {
 		if fd.only != "" && fd.only != verb {
 			continue
@@ -63,7 +63,9 @@ func register(cmd *cobra.Command, verb string, fields []field) {
 		case toggleField:
 			f.Bool(fd.flag, false, fd.usage)
 		}
+		f.Lookup(fd.flag).Annotations = map[string][]string{setsField: {pointer(fd.path)}}
 	}
+	f.StringP("opts", "j", "", "the fields as JSON, or @FILE, or - for standard input; null = the default")
 }
 
 // origin is what a document was made of.
@@ -258,9 +260,9 @@ func (a *app) readPEM(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := textfile.Decode(b)
+	text, err := textfile.DecodePEM(b)
 	if err != nil {
-		text = strings.ToValidUTF8(string(b), "?")
+		return "", invalidError(fmt.Sprintf("%s: %s", path, err))
 	}
 	return text, nil
 }

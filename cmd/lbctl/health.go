@@ -139,7 +139,7 @@ func (a *app) printHealth(lines []healthLine, verbose bool) {
 			rows = append(rows, []string{clean(l.id), clean(o.Node), clean(o.Status), since, fmt.Sprint(o.InFlight), shortLatency(o.LatencyMS), firstOf(clean(o.Error), "-")})
 		}
 	}
-	printRows(a.stdout, rows)
+	a.stdout.table(rows)
 }
 
 // emitDocument prints an answer that is no object with an id.

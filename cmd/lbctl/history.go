@@ -2,11 +2,12 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,7 +23,6 @@ func (a *app) historyCmd() *cobra.Command {
 	f.Int("limit", 20, "at most so many changes")
 	f.Uint64("before", 0, "only changes before this index")
 	f.String("kind", "", "only changes of this kind of object: "+strings.Join(kindList(), ", "))
-	completeKinds(cmd, "kind")
 	f.String("id", "", "only changes of objects with this id")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
@@ -155,10 +155,15 @@ func parseIndex(s string) (uint64, error) {
 }
 
 // printObjectChanges writes a line for each object, and below it a line for each field.
-func printObjectChanges(w io.Writer, objects []api.ObjectChange) error {
+func printObjectChanges(w *printer, objects []api.ObjectChange) error {
 	sign := map[string]string{api.EffectCreated: "+", api.EffectDeleted: "-", api.EffectUpdated: "~"}
+	style := map[string]string{api.EffectCreated: styleGreen, api.EffectDeleted: styleRed, api.EffectUpdated: styleYellow}
 	for _, o := range objects {
-		fmt.Fprintf(w, "%s %s %s\n", firstOf(sign[o.Effect], "?"), clean(o.Kind), clean(o.ID))
+		effect, how := outcomeOf(o), ""
+		if effect != o.Effect {
+			how = " (drains, then is removed)"
+		}
+		fmt.Fprintln(w, w.paint(style[effect], clean(fmt.Sprintf("%s %s %s%s", firstOf(sign[effect], "?"), o.Kind, o.ID, how))))
 		before, err := members(o.Before)
 		if err != nil {
 			return err
@@ -183,6 +188,15 @@ func printObjectChanges(w io.Writer, objects []api.ObjectChange) error {
 	return nil
 }
 
+// outcomeOf is what a change comes to: a backend that it decommissions is deleted, once it has drained.
+func outcomeOf(o api.ObjectChange) string {
+	var after head
+	if o.Effect == api.EffectUpdated && slices.Contains(o.Fields, "/admin_state") && json.Unmarshal(o.After, &after) == nil && after.AdminState == "decommissioned" {
+		return api.EffectDeleted
+	}
+	return o.Effect
+}
+
 // said is what there is to say of a whole object: what is not the default, or all from a node of the first release, which does not
 // tell.
 func said(fields []string, whole map[string]any) []string {
@@ -201,7 +215,7 @@ func fieldName(pointer string) string {
 	return strings.ReplaceAll(strings.TrimPrefix(pointer, "/"), "/", ".")
 }
 
-func printFields(w io.Writer, fields []string, before, after map[string]any) {
+func printFields(w *printer, fields []string, before, after map[string]any) {
 	for _, pointer := range fields {
 		name := fieldName(pointer)
 		if pointer == "/secret" {
@@ -279,7 +293,7 @@ Refused if what it changed has been changed again since, unless --force is given
 		if a.output == formatJSON || a.output == formatYAML {
 			err = a.emitDocument(resp.Body)
 		} else {
-			a.sayRollback(args[0], out)
+			a.sayRollback(cmd.Context(), args[0], out)
 		}
 		if err == nil && out.Index == 0 {
 			return errUnchanged
@@ -289,13 +303,22 @@ Refused if what it changed has been changed again since, unless --force is given
 	return cmd
 }
 
-func (a *app) sayRollback(index string, out api.RollbackResult) {
+func (a *app) sayRollback(ctx context.Context, index string, out api.RollbackResult) {
 	if out.Index == 0 {
 		fmt.Fprintf(a.stdout, "no changes: everything is as it was before %s\n", clean(index))
 		return
 	}
 	fmt.Fprintf(a.stdout, "rolled back change %s by change %d\n", clean(index), out.Index)
+	change, _ := fetch[api.Change](ctx, a, client.Path("history", strconv.FormatUint(out.Index, 10)), nil) // it only adds detail
+	draining := map[string]bool{}
+	for _, o := range change.Objects {
+		draining[o.Kind+"/"+o.ID] = outcomeOf(o) != o.Effect
+	}
 	for _, o := range out.Ops {
+		if draining[o.Kind+"/"+o.ID] {
+			fmt.Fprintf(a.stdout, "  backend %s drains, then is removed\n", clean(o.ID))
+			continue
+		}
 		fmt.Fprintf(a.stdout, "  %s %s %s\n", clean(o.Effect), clean(o.Kind), clean(o.ID))
 	}
 	for _, ref := range out.Kept {

@@ -150,7 +150,7 @@ func (a *app) applyPlan(cmd *cobra.Command, plan *importer.Plan, within time.Dur
 		err = errUnchanged
 	}
 	if err == nil || errors.Is(err, errUnchanged) {
-		w := a.stdout
+		w := a.stdout.Writer
 		if a.output == formatJSON || a.output == formatYAML {
 			w = a.stderr
 		}

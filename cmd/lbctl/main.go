@@ -29,7 +29,7 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer, environ []string) *app {
 		}
 	}
 	return &app{
-		stdin: stdin, stdout: stdout, stderr: stderr, env: env, tty: isTerminal(stderr) && env["TERM"] != "dumb",
+		stdin: stdin, stdout: &printer{Writer: stdout}, stderr: stderr, env: env, tty: isTerminal(stderr) && env["TERM"] != "dumb",
 		now: time.Now, page: api.MaxLimit, pollPause: 250 * time.Millisecond,
 	}
 }

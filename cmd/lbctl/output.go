@@ -21,33 +21,6 @@ const (
 	formatName  = "name"
 )
 
-// column is one column of a table.
-type column[T any] struct {
-	head string
-	cell func(T) string
-	wide bool // only with -o wide
-}
-
-// printTable writes items with aligned columns.
-func printTable[T any](w io.Writer, cols []column[T], items []T, wide bool) {
-	rows := [][]string{{}}
-	for _, c := range cols {
-		if !c.wide || wide {
-			rows[0] = append(rows[0], c.head)
-		}
-	}
-	for _, item := range items {
-		var row []string
-		for _, c := range cols {
-			if !c.wide || wide {
-				row = append(row, firstOf(clean(c.cell(item)), "-"))
-			}
-		}
-		rows = append(rows, row)
-	}
-	printRows(w, rows)
-}
-
 // printRows writes rows with aligned columns and nothing behind the last one.
 func printRows(w io.Writer, rows [][]string) {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)

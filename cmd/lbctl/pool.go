@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"maps"
+	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lbnode/lbnode/api"
 )
@@ -79,6 +82,7 @@ func poolResource() *resource {
 		place:    placeID,
 		describe: textOf(describePool),
 		table:    tableOf(poolColumns),
+		overview: poolOverview,
 	}
 }
 
@@ -102,6 +106,37 @@ func poolColumns(*app) []column[api.Pool] {
 		{head: "INITIAL", cell: func(p api.Pool) string { return p.Initial }, wide: true},
 		{head: "PROTOCOL", cell: func(p api.Pool) string { return p.Protocol }, wide: true},
 	}
+}
+
+// countTimeout bounds how long the list of pools waits for the list of backends, which may be far longer.
+const countTimeout = 10 * time.Second
+
+// poolOverview adds how many backends each pool has, and how many of them are ready.
+func poolOverview(ctx context.Context, a *app, body []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	backends, err := fetchAll[struct {
+		Pool      string `json:"pool"`
+		NodeState string `json:"node_state"`
+		Routable  bool   `json:"routable"`
+	}](ctx, a, "/backends", url.Values{})
+	all, ready := map[string]int{}, map[string]int{}
+	for _, b := range backends {
+		if all[b.Pool]++; b.Routable && b.NodeState == "ready" {
+			ready[b.Pool]++
+		}
+	}
+	counted := func(head string, n map[string]int) column[api.Pool] {
+		return column[api.Pool]{head: head, cell: func(p api.Pool) string {
+			if err != nil {
+				return "?"
+			}
+			return strconv.Itoa(n[p.ID])
+		}}
+	}
+	return tableOf(func(a *app) []column[api.Pool] {
+		return slices.Insert(poolColumns(a), 1, counted("BACKENDS", all), counted("READY", ready))
+	})(a, body)
 }
 
 // hashText says what is hashed, where something is.

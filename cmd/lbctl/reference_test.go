@@ -36,14 +36,12 @@ func reference(b *strings.Builder, parent *cobra.Command) {
 		if !c.IsAvailableCommand() || c.Name() == "help" {
 			continue
 		}
-		if c.Runnable() && !c.HasAvailableSubCommands() {
+		if !c.HasAvailableSubCommands() || c.Long != "" || c.HasExample() {
 			fmt.Fprintf(b, "\n## %s\n\n%s\n\n```text\n%s\n", c.CommandPath(), fenced(text(c)), c.UseLine())
 			if c.HasExample() {
 				fmt.Fprintf(b, "\n%s\n", c.Example)
 			}
-			if flags := c.LocalNonPersistentFlags().FlagUsages(); flags != "" {
-				fmt.Fprintf(b, "\n%s", flags)
-			}
+			b.WriteString(flagsHelp(c, 0))
 			b.WriteString("```\n")
 		}
 		reference(b, c)

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -38,6 +39,9 @@ type resource struct {
 	settle func(ctx context.Context, a *app, id string) error
 	until  string
 
+	// overview prints the list of show as a table with more than the objects say themselves; nil = as list and table do.
+	overview func(ctx context.Context, a *app, body []byte) error
+
 	list     func(a *app, body []byte) error // a list for people; nil = as a table
 	describe func(a *app, body []byte) error // one object for people
 	table    func(a *app, body []byte) error // a list as a table
@@ -57,11 +61,12 @@ func kindList() []string {
 	return names
 }
 
-// completeKinds offers the kinds to the shell as values of a flag.
-func completeKinds(cmd *cobra.Command, flag string) {
-	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(kindList(), cobra.ShellCompDirectiveNoFileComp)); err != nil {
-		panic(err) // there is no such flag
+// one is the name with its article.
+func (n *resource) one() string {
+	if strings.ContainsAny(n.name[:1], "aeiou") {
+		return "an " + n.name
 	}
+	return "a " + n.name
 }
 
 // command is the command of this resource below a verb.

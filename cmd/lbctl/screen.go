@@ -1,10 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/term"
 )
@@ -16,36 +20,97 @@ const (
 	screenHome  = "\x1b[H"
 	lineRest    = "\x1b[K" // wipe to the end of the line
 	screenRest  = "\x1b[J"
-	styleBold   = "\x1b[1m"
-	styleRed    = "\x1b[31m"
-	styleYellow = "\x1b[33m"
-	styleOff    = "\x1b[0m"
 )
 
-// screen draws frames over each other on a terminal, and one below the other elsewhere.
-type screen struct {
-	w      io.Writer
-	fd     int // of the terminal; -1 = none
-	colour bool
-	last   []string
-	drawn  bool
+// refresh shows what look returns at each interval, until ctx ends or q is pressed. look is told how many lines there is room
+// for, 0 for any number. A look that fails is told and tried again, unless that cannot help.
+func (a *app) refresh(ctx context.Context, every time.Duration, look func(ctx context.Context, height int) ([]string, error)) error {
+	if every < 100*time.Millisecond {
+		return usagef("--interval must be at least 100ms, got %s", every)
+	}
+	ctx, quit := context.WithCancel(ctx)
+	defer quit()
+	s := &screen{w: a.stdout, terminal: a.terminal()}
+	if s.terminal != nil {
+		fmt.Fprint(s.w, screenOpen)
+		defer s.close()
+		defer a.onQuitKey(quit)()
+		stderr := a.stderr
+		a.stderr = s
+		defer func() { a.stderr = stderr }()
+	}
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		lines, err := look(ctx, s.height())
+		switch code := exitCode(err); {
+		case ctx.Err() != nil:
+			return nil
+		case code == exitUsage, code == exitInvalid, code == exitAuth:
+			return err
+		case err != nil:
+			a.notef("%s", clean(err.Error()))
+			a.notef("trying again every %s", every)
+			lines = nil
+		}
+		s.draw(lines)
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }
 
-// openScreen takes the terminal over, if standard output is one.
-func (a *app) openScreen() *screen {
-	s := &screen{w: a.stdout, fd: -1, colour: a.env["NO_COLOR"] == ""}
-	if f, ok := a.stdout.(*os.File); ok && term.IsTerminal(int(f.Fd())) && a.env["TERM"] != "dumb" {
-		s.fd = int(f.Fd())
-		fmt.Fprint(s.w, screenOpen)
+// terminal is standard output if one can draw on it, else nil.
+func (a *app) terminal() *os.File {
+	if f, ok := a.stdout.Writer.(*os.File); ok && term.IsTerminal(int(f.Fd())) && a.env["TERM"] != "dumb" {
+		return f
 	}
-	return s
+	return nil
+}
+
+// onQuitKey calls quit when q, Ctrl-C or Ctrl-D is pressed.
+func (a *app) onQuitKey(quit func()) (restore func()) {
+	f, ok := a.stdin.(*os.File)
+	if !ok || !inForeground(f) {
+		return func() {}
+	}
+	before, err := term.MakeRaw(int(f.Fd()))
+	if err != nil {
+		return func() {}
+	}
+	go func() { // a read of a terminal cannot be interrupted; it ends with the process
+		defer quit()
+		for key := make([]byte, 1); ; {
+			if _, err := f.Read(key); err != nil || strings.Contains("qQ\x03\x04", string(key)) {
+				return
+			}
+		}
+	}()
+	return func() { _ = term.Restore(int(f.Fd()), before) }
+}
+
+// screen draws frames over each other on a terminal, and elsewhere each new one below the last.
+type screen struct {
+	w        io.Writer
+	terminal *os.File // nil = none
+	last     []string
+
+	notesMu sync.Mutex
+	notes   []string
+}
+
+// Write takes what is meant for standard error, which the next frame would wipe, and puts it above that frame.
+func (s *screen) Write(p []byte) (int, error) {
+	s.notesMu.Lock()
+	defer s.notesMu.Unlock()
+	s.notes = append(s.notes, linesOf(string(p))...)
+	return len(p), nil
 }
 
 // close gives the terminal back with the last frame on it.
 func (s *screen) close() {
-	if s.fd < 0 {
-		return
-	}
 	fmt.Fprint(s.w, screenClose)
 	for _, l := range s.last {
 		fmt.Fprintln(s.w, l)
@@ -54,17 +119,15 @@ func (s *screen) close() {
 
 // height is how many lines there are room for; 0 = no bound.
 func (s *screen) height() int {
-	if s.fd < 0 {
+	if s.terminal == nil {
 		return 0
 	}
-	_, h, err := term.GetSize(s.fd)
+	_, h, err := term.GetSize(int(s.terminal.Fd()))
 	if err != nil {
 		return 0
 	}
 	return h
 }
-
-func (s *screen) width() int { return columns(s.w) }
 
 // columns is how wide a terminal is; 80 where nobody knows.
 func columns(w io.Writer) int {
@@ -80,61 +143,43 @@ func columns(w io.Writer) int {
 }
 
 func (s *screen) draw(lines []string) {
-	s.last = lines
-	if s.fd < 0 {
-		if s.drawn {
+	if s.terminal == nil {
+		if lines == nil || slices.Equal(lines, s.last) {
+			return
+		}
+		if s.last != nil {
 			fmt.Fprintln(s.w)
 		}
 		fmt.Fprintln(s.w, strings.Join(lines, "\n"))
-		s.drawn = true
+		s.last = lines
 		return
 	}
-	var b strings.Builder
-	b.WriteString(screenHome)
-	width, height := s.width(), s.height()
+	s.notesMu.Lock()
+	lines, s.notes = append(s.notes, lines...), nil
+	s.notesMu.Unlock()
+	if h := s.height(); h > 0 && len(lines) > h {
+		lines = append(lines[:h-1], fmt.Sprintf("and %d more lines", len(lines)-h+1))
+	}
+	s.last = lines
+	width, rows := columns(s.terminal), make([]string, len(lines))
 	for i, l := range lines {
-		if height > 0 && i == height {
-			break
-		}
-		if i > 0 {
-			b.WriteString("\r\n")
-		}
-		b.WriteString(s.styled(i, cut(l, width)) + lineRest)
+		rows[i] = cut(l, width) + lineRest
 	}
-	fmt.Fprint(s.w, b.String()+screenRest)
+	fmt.Fprint(s.w, screenHome+strings.Join(rows, "\r\n")+screenRest)
 }
 
-// cut keeps a line from being wrapped.
+// cut keeps a line from being wrapped. Styles take no room, and all of them stay.
 func cut(s string, width int) string {
-	r := []rune(s)
-	return string(r[:min(len(r), width)])
-}
-
-// styled makes heads bold, and rows that need somebody stand out.
-func (s *screen) styled(i int, line string) string {
-	style := ""
-	switch words := strings.Fields(line); {
-	case !s.colour || len(words) == 0:
-	case i == 0 && words[0] != "All" && !strings.HasPrefix(words[0], "Healthy"), words[0] == "INCOMPLETE:", i == 0 && words[0] == "no":
-		style = styleBold + styleRed
-	case i == 0, words[0] == "NODE", words[0] == "BACKEND":
-		style = styleBold
-	case contains(words[1:], "error"), contains(words[1:], "dead"):
-		style = styleRed
-	case contains(words[1:], "(draining)"), contains(words[1:], "init"), contains(words[1:], "suspect"):
-		style = styleYellow
-	}
-	if style == "" {
-		return line
-	}
-	return style + line + styleOff
-}
-
-func contains(words []string, word string) bool {
-	for _, w := range words {
-		if w == word {
-			return true
+	inStyle := false
+	return strings.Map(func(r rune) rune {
+		switch {
+		case inStyle || r == '\x1b':
+			inStyle = r != 'm'
+		case width <= 0:
+			return -1
+		default:
+			width--
 		}
-	}
-	return false
+		return r
+	}, s)
 }

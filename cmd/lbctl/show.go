@@ -5,9 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,11 +14,8 @@ import (
 	"github.com/lbnode/lbnode/client"
 )
 
-// completionTimeout bounds how long a shell waits for ids.
-const completionTimeout = 2 * time.Second
-
 func (a *app) showCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "show", Aliases: []string{"s", "get", "list"}, Short: "Show objects, health, statistics and nodes", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "show", Aliases: []string{"s", "get", "list", "ls", "describe"}, Short: "Show objects, health, statistics and nodes", Args: cobra.ArbitraryArgs, RunE: group}
 	for _, n := range append(a.resources(), tokenResource()) {
 		sub := n.command("Show all "+n.path+", or those that are named", "["+refArg(n)+"...]")
 		sub.ValidArgsFunction = a.completeIDs(n)
@@ -62,29 +58,55 @@ func (a *app) show(cmd *cobra.Command, n *resource, refs []string) error {
 			return err
 		}
 		a.noteStale(resp)
+		if string(resp.Body) == "[]" && a.output == "" {
+			a.noteEmpty(cmd, n)
+		}
+		if n.overview != nil && (a.output == "" || a.output == formatTable || a.output == formatWide) {
+			return n.overview(cmd.Context(), a, resp.Body)
+		}
 		return a.emit(n, resp.Body)
 	}
 	return a.showSome(cmd.Context(), n, refs)
 }
 
+// noteEmpty says why a list has no rows.
+func (a *app) noteEmpty(cmd *cobra.Command, n *resource) {
+	switch {
+	case slices.ContainsFunc(n.filters, func(f field) bool { return cmd.Flags().Changed(f.flag) }):
+		a.notef("no %s matches", n.name)
+	case n.name == "token":
+		a.notef("there are no tokens; `lbctl token create` makes one")
+	default:
+		a.notef("there are no %s; `lbctl add %s %s` adds one", n.path, n.name, n.args)
+	}
+}
+
 // getAll gets a list, however long, in pages that are put together.
 func (a *app) getAll(ctx context.Context, path string, query url.Values) (*client.Response, error) {
-	query.Set("limit", strconv.Itoa(a.page))
 	var pages [][]byte
+	resp, err := a.eachPage(ctx, path, query, func(body []byte) {
+		if page := bytes.Trim(body, "[] \r\n"); len(page) > 0 {
+			pages = append(pages, page)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	resp.Body = asList(pages...)
+	return resp, nil
+}
+
+// eachPage hands over the pages of a list, and returns the last answer.
+func (a *app) eachPage(ctx context.Context, path string, query url.Values, page func(body []byte)) (*client.Response, error) {
+	query.Set("limit", strconv.Itoa(a.page))
 	for {
 		resp, err := a.get(ctx, path, query)
 		if err != nil {
 			return nil, err
 		}
+		page(resp.Body)
 		next := api.NextCursor(resp.Header)
-		if next == "" && len(pages) == 0 {
-			return resp, nil
-		}
-		if page := bytes.Trim(resp.Body, "[] \r\n"); len(page) > 0 {
-			pages = append(pages, page)
-		}
 		if next == "" {
-			resp.Body = asList(pages...)
 			return resp, nil
 		}
 		query.Set("after", next)
@@ -129,28 +151,5 @@ func (a *app) showSome(ctx context.Context, n *resource, refs []string) error {
 func (a *app) noteStale(resp *client.Response) {
 	if resp.Stale() {
 		a.notef("note: %s answers from its disk and has not heard of a leader since it started; this may be old", resp.Node)
-	}
-}
-
-// completeIDs offers the ids of a kind to the shell, as far as the API answers soon.
-func (a *app) completeIDs(n *resource) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective) {
-		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
-		defer cancel()
-		resp, err := a.get(ctx, client.Path(n.path), nil)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		heads, err := client.Decode[[]head](resp)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		var out []string
-		for _, h := range heads {
-			if strings.HasPrefix(h.ID, toComplete) {
-				out = append(out, cobra.CompletionWithDesc(h.ID, clean(firstOf(h.Address, h.Key))))
-			}
-		}
-		return out, cobra.ShellCompDirectiveNoFileComp
 	}
 }

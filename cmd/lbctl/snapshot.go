@@ -21,6 +21,7 @@ import (
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/internal/seal"
+	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -182,7 +183,7 @@ func readBackup(path, keyFile string) ([]byte, error) {
 	if keyFile == "" {
 		return raw, nil
 	}
-	text, err := os.ReadFile(keyFile)
+	text, err := textfile.ReadASCII(keyFile)
 	if err != nil {
 		return nil, err
 	}

@@ -24,9 +24,6 @@ backends, errors above normal, dead nodes, full disks, certificates that end, ad
 	}
 	levels := []string{api.LevelCritical, api.LevelWarning, api.LevelNote}
 	failOn := cmd.Flags().String("fail-on", "", "end with exit code 1 if there is something of this level or worse: "+strings.Join(levels, ", "))
-	if err := cmd.RegisterFlagCompletionFunc("fail-on", cobra.FixedCompletions(levels, cobra.ShellCompDirectiveNoFileComp)); err != nil {
-		panic(err) // there is no such flag
-	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		least := slices.Index(levels, *failOn)
 		if *failOn != "" && least < 0 {
@@ -55,13 +52,13 @@ backends, errors above normal, dead nodes, full disks, certificates that end, ad
 }
 
 func (a *app) printService(h api.ServiceHealth) {
-	fmt.Fprintln(a.stdout, serviceLine(h))
+	fmt.Fprintln(a.stdout, a.stdout.state(serviceLine(h)))
 	for _, f := range h.Findings {
 		since := ""
 		if f.Since != nil {
 			since = " (for " + short(max(a.now().Sub(*f.Since), 0)) + ")"
 		}
-		fmt.Fprintf(a.stdout, "\n%-9s %s%s\n", f.Level, clean(f.Text), since)
+		fmt.Fprintf(a.stdout, "\n%s %s%s\n", a.stdout.state(fmt.Sprintf("%-9s", clean(f.Level))), clean(f.Text), since)
 		if f.Fix != "" {
 			fmt.Fprintf(a.stdout, "%-9s %s\n", "", clean(f.Fix))
 		}

@@ -180,3 +180,23 @@ func TestTerminal_hash(t *testing.T) {
 		t.Errorf("exit %d after Ctrl-C", code)
 	}
 }
+
+// Live views have colour, follow changes, and give the terminal back on q and on Ctrl-C.
+func TestTerminal_live(t *testing.T) {
+	t.Parallel()
+	for line, key := range map[string]string{"lbctl top": "q", "lbctl show backends --watch": "\x03"} {
+		w := newWorld(t)
+		w.must("lbctl add backend a:1 --id b1")
+		tt := w.onTerminal(200, line+" --interval 100ms")
+		tt.until(styleYellow + "init")
+		w.verdict("b1", state.VerdictDown, "refused")
+		tt.until(styleRed + "error")
+		if _, err := tt.master.WriteString(key); err != nil {
+			t.Fatal(err)
+		}
+		code := tt.end()
+		if _, after, _ := strings.Cut(tt.screen, screenClose); code != exitDone || !strings.Contains(after, "\r\nb1") {
+			t.Errorf("%s: exit %d, the terminal is left with %q", line, code, after)
+		}
+	}
+}

@@ -15,7 +15,7 @@ func TestToken(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	open := w.env
-	if got := w.line("lbctl token create ci --role viewer"); got.code != exitInvalid || !strings.Contains(got.stderr, "/role must be admin for the first token") {
+	if got := w.line("lbctl token create ci --role viewer"); got.code != exitInvalid || !strings.Contains(got.stderr, "--role must be admin for the first token") {
 		t.Errorf("the first token for a viewer: %+v", got)
 	}
 	root := w.must("lbctl token create root --role admin")

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"strconv"
@@ -24,13 +25,18 @@ const frameTimeout = 3 * time.Second
 func (a *app) topCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "top", Short: "Show live what nodes and backends do", Args: noArgs, Annotations: map[string]string{endless: "true"},
-		Long: `Show live what nodes and backends do, until Ctrl-C; what needs somebody comes first. Without a terminal a table is printed
+		Long: `Show live what nodes and backends do, until q or Ctrl-C; what needs somebody comes first. Without a terminal a table is printed
 at each interval; with --once there is one.`,
 	}
 	f := cmd.Flags()
 	every := f.Duration("interval", 2*time.Second, "between two looks")
 	once := f.Bool("once", false, "look once")
-	pool := f.String("pool", "", "only backends of this pool")
+	t := &top{app: a}
+	f.StringVar(&t.pool, "pool", "", "only backends of this pool")
+	f.StringVar(&t.sortBy, flagSortBy, "", sortByUsage)
+	completeFlag(cmd, flagSortBy, func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return offerColumns(t.heads().heads, typed)
+	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
 		case a.output != "" && a.output != formatTable && a.output != formatWide:
@@ -41,16 +47,17 @@ at each interval; with --once there is one.`,
 		if _, err := a.connect(); err != nil {
 			return err
 		}
-		t := &top{app: a, pool: *pool}
-		if *once {
-			fr, err := t.look(cmd.Context())
-			if err != nil {
-				return err
-			}
-			fmt.Fprintln(a.stdout, strings.Join(t.lines(fr, 0), "\n"))
-			return nil
+		if err := t.heads().checkSort(); err != nil {
+			return err
 		}
-		return t.run(cmd.Context(), *every)
+		if !*once {
+			return a.refresh(cmd.Context(), *every, t.draw)
+		}
+		lines, err := t.draw(cmd.Context(), 0)
+		if err == nil {
+			fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))
+		}
+		return err
 	}
 	return cmd
 }
@@ -58,8 +65,8 @@ at each interval; with --once there is one.`,
 // top draws frames.
 type top struct {
 	*app
-	pool string
-	last *frame // the one before
+	pool, sortBy string
+	last         *frame // the one before
 }
 
 // frame is what one look has found.
@@ -73,30 +80,21 @@ type frame struct {
 	backends []api.Backend
 }
 
-// run looks at each interval until ctx ends. A look that fails is told and tried again.
-func (t *top) run(ctx context.Context, every time.Duration) error {
-	screen := t.openScreen()
-	defer screen.close()
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		var lines []string
-		fr, err := t.look(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case err != nil:
-			lines = []string{"no answer: " + clean(err.Error()), "", "Trying again every " + every.String() + "; Ctrl-C ends."}
-		default:
-			lines = t.lines(fr, screen.height())
-		}
-		screen.draw(lines)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+// draw looks, and lays out what it has found.
+func (t *top) draw(ctx context.Context, height int) ([]string, error) {
+	fr, err := t.look(ctx)
+	if err != nil {
+		return nil, err
 	}
+	return t.lines(fr, height), nil
+}
+
+// heads knows the columns of both tables.
+func (t *top) heads() *printer {
+	p := &printer{Writer: io.Discard, sortBy: t.sortBy}
+	printTable(p, t.backendColumns(nil), nil, true)
+	printTable(p, t.nodeColumns(nil), nil, true)
+	return p
 }
 
 // look asks for everything at once.
@@ -116,7 +114,7 @@ func (t *top) look(ctx context.Context) (*frame, error) {
 	var errs [4]error
 	parts.Go(func() { fr.nodes, errs[0] = fetch[[]api.Node](ctx, t.app, "/nodes", nil) })
 	parts.Go(func() { fr.stats, errs[1] = fetch[api.Stats](ctx, t.app, "/stats", nil) })
-	parts.Go(func() { fr.backends, errs[2] = fetch[[]api.Backend](ctx, t.app, "/backends", query) })
+	parts.Go(func() { fr.backends, errs[2] = fetchAll[api.Backend](ctx, t.app, "/backends", query) })
 	parts.Go(func() { fr.health, errs[3] = t.serviceHealth(ctx, fr.cluster) })
 	parts.Wait()
 	for _, err := range errs {
@@ -152,32 +150,38 @@ func fetch[T any](ctx context.Context, a *app, path string, query url.Values) (T
 	return client.Decode[T](resp)
 }
 
+func fetchAll[T any](ctx context.Context, a *app, path string, query url.Values) ([]T, error) {
+	resp, err := a.getAll(ctx, path, query)
+	if err != nil {
+		return nil, err
+	}
+	return client.Decode[[]T](resp)
+}
+
 // lines lays a frame out in at most so many lines; 0 = all of it.
 func (t *top) lines(fr *frame, height int) []string {
 	defer func() { t.last = fr }()
 	out := []string{
-		fr.health,
+		t.stdout.state(fr.health),
 		fmt.Sprintf("%s   %s requests/s, %d running, %s failed   p50 %s  p95 %s  p99 %s   index %d", fr.at.Format("15:04:05"), rate(fr.stats.RPS),
 			fr.stats.ActiveRequests, t.failed(fr), milli(fr.stats.P50LatencyMS), milli(fr.stats.P95LatencyMS), milli(fr.stats.P99LatencyMS), fr.cluster.Index),
 	}
 	if len(fr.stats.Missing) > 0 {
-		out = append(out, "INCOMPLETE: no counters from "+clean(strings.Join(fr.stats.Missing, ", ")))
+		out = append(out, t.stdout.state("INCOMPLETE:")+" no counters from "+clean(strings.Join(fr.stats.Missing, ", ")))
 	}
 	wide := t.output == formatWide
 	var nodes, backends bytes.Buffer
-	printTable(&nodes, t.nodeColumns(fr), fr.nodes, wide)
+	p := &printer{Writer: &nodes, colour: t.stdout.colour, sortBy: t.sortBy}
+	printTable(p, t.nodeColumns(fr), fr.nodes, wide)
 	out = append(append(out, ""), linesOf(nodes.String())...)
 	slices.SortStableFunc(fr.backends, func(a, b api.Backend) int { return cmp.Compare(trouble(a), trouble(b)) })
-	rows := fr.backends
-	if room := height - len(out) - 3; height > 0 && len(rows) > room {
-		rows = rows[:max(room, 1)]
+	p.Writer = &backends
+	printTable(p, t.backendColumns(fr), fr.backends, wide)
+	rows := linesOf(backends.String())
+	if room := max(height-len(out)-3, 1); height > 0 && len(fr.backends) > room {
+		rows = append(rows[:1+room], fmt.Sprintf("and %d more", len(fr.backends)-room))
 	}
-	printTable(&backends, t.backendColumns(fr), rows, wide)
-	out = append(append(out, ""), linesOf(backends.String())...)
-	if more := len(fr.backends) - len(rows); more > 0 {
-		out = append(out, fmt.Sprintf("and %d more", more))
-	}
-	return out
+	return append(append(out, ""), rows...)
 }
 
 // linesOf takes a table apart.
@@ -245,8 +249,11 @@ func (t *top) nodeColumns(fr *frame) []column[api.Node] {
 }
 
 // heard is when a node last answered, as far as it matters.
-func heard(n api.Node) string {
-	d, err := time.ParseDuration(n.LastContact)
+func heard(n api.Node) string { return rounded(n.LastContact) }
+
+// rounded is a duration of the API to the millisecond.
+func rounded(duration string) string {
+	d, err := time.ParseDuration(duration)
 	if err != nil {
 		return ""
 	}

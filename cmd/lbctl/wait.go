@@ -79,6 +79,7 @@ func (a *app) waitFor(ctx context.Context, n *resource, w wait, sent error) erro
 		return sent
 	}
 	pending, last := slices.Clone(w.targets), map[string]string{}
+	began := a.now()
 	for {
 		var failed error
 		pending = slices.DeleteFunc(pending, func(t target) bool {
@@ -91,10 +92,10 @@ func (a *app) waitFor(ctx context.Context, n *resource, w wait, sent error) erro
 			}
 			return err == nil && missing == ""
 		})
-		a.progress(pending, last)
+		a.progress(pending, last, a.now().Sub(began))
 		switch {
 		case failed != nil && ctx.Err() == nil:
-			a.progress(nil, nil)
+			a.progress(nil, nil, 0)
 			return failed
 		case len(pending) == 0:
 			if a.output == "" {
@@ -112,7 +113,7 @@ func (a *app) waitFor(ctx context.Context, n *resource, w wait, sent error) erro
 		case <-pause.C:
 		case <-ctx.Done():
 			pause.Stop()
-			a.progress(nil, nil)
+			a.progress(nil, nil, 0)
 			return a.incomplete(ctx, w.goal, pending, last)
 		}
 	}
@@ -208,7 +209,7 @@ func reachedText(g goal) string {
 }
 
 // progress draws one line over the last one on a terminal, and nothing elsewhere. Without targets it wipes it.
-func (a *app) progress(pending []target, last map[string]string) {
+func (a *app) progress(pending []target, last map[string]string, elapsed time.Duration) {
 	if !a.tty {
 		return
 	}
@@ -224,6 +225,9 @@ func (a *app) progress(pending []target, last map[string]string) {
 		line += t.id + ": " + firstOf(last[t.id], "no answer")
 	}
 	if line != "" {
+		if elapsed >= time.Second {
+			line += fmt.Sprintf(" (%s of %s)", short(elapsed), short(a.timeout))
+		}
 		// A line that wraps could not be drawn over: only its last row would be wiped.
 		line = cut("waiting: "+clean(line), columns(a.stderr)-1)
 	}

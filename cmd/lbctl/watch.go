@@ -25,10 +25,9 @@ func (a *app) watchCmd() *cobra.Command {
 virtual addresses go. When a node goes away it goes on with the next one of --api, and misses nothing. With -o json each event is a line, with what changed before and after.`,
 	}
 	f := cmd.Flags()
-	from := f.Uint64("from", 0, "begin after this index, as `lbctl history` shows it; left out: now")
+	from := f.Uint64("from", 0, "begin after this index, as lbctl history shows it; left out: now")
 	types := f.StringSlice("types", nil, "only config (what operators change) or state (what the cluster sees of backends, and moves of virtual addresses)")
 	kinds := f.StringSlice("kinds", nil, "only these kinds of objects: "+strings.Join(kindList(), ", "))
-	completeKinds(cmd, "kinds")
 	limit := f.Int("count", 0, "end after so many events; 0 = never")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch a.output {

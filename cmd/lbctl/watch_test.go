@@ -106,7 +106,7 @@ func TestWatch_compacted(t *testing.T) {
 func TestStateText(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	w := &watcher{app: &app{stdout: &out, now: func() time.Time { return epoch }}, seen: map[string]string{}}
+	w := &watcher{app: &app{stdout: &printer{Writer: &out}, now: func() time.Time { return epoch }}, seen: map[string]string{}}
 	for _, s := range []api.BackendState{
 		{ID: "a", Index: 1, NodeState: "init", Verdict: "unknown"},
 		{ID: "a", Index: 2, NodeState: "ready", VerdictText: "200 OK"},
@@ -122,11 +122,12 @@ func TestStateText(t *testing.T) {
 	}
 }
 
-// Without a terminal frames come one below the other, each at its interval, until the time is up.
+// Without a terminal frames come one below the other, until the time is up.
 func TestTop(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *world) {
 		w.must(`lbctl add backend 10.0.0.1:80 --id a`)
+		time.AfterFunc(time.Second, func() { w.line(`lbctl add backend 10.0.0.2:80 --id b`) })
 		got := w.line(`lbctl top --interval 100ms --timeout 2s`)
 		if got.code != 0 || strings.Count(got.stdout, "NODE  ROLE") < 2 || strings.Contains(got.stdout, "\x1b") {
 			t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
@@ -142,7 +143,7 @@ func TestTop(t *testing.T) {
 // What needs somebody is on the screen, however little room there is.
 func TestTop_height(t *testing.T) {
 	t.Parallel()
-	tp := &top{app: &app{}, last: &frame{at: epoch.Add(-2 * time.Second)}}
+	tp := &top{app: &app{stdout: &printer{}}, last: &frame{at: epoch.Add(-2 * time.Second)}}
 	fr := &frame{at: epoch, health: "WARNING: 1 of 3 voters down.", nodes: []api.Node{{ID: "n1"}}}
 	for i := range 50 {
 		fr.backends = append(fr.backends, api.Backend{ID: fmt.Sprintf("b%02d", i), NodeState: "ready", Routable: true})
@@ -156,16 +157,7 @@ func TestTop_height(t *testing.T) {
 	if len(lines) > 20 || !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "b40") }) || !strings.HasPrefix(lines[len(lines)-1], "and ") {
 		t.Errorf("%d lines:\n%s", len(lines), strings.Join(lines, "\n"))
 	}
-	s := &screen{colour: true}
-	for i, want := range map[int]string{0: styleBold + styleRed, 3: styleBold} {
-		if got := s.styled(i, lines[i]); !strings.HasPrefix(got, want) {
-			t.Errorf("line %d %q is styled %q", i, lines[i], got)
-		}
-	}
-	if got := s.styled(8, "b40  p  error  refused"); got != styleRed+"b40  p  error  refused"+styleOff {
-		t.Errorf("a failing backend is %q", got)
-	}
-	if cut("äöü", 2) != "äö" {
-		t.Errorf("cut = %q", cut("äöü", 2))
+	if got := cut(styleRed+"äöü"+styleOff, 2); got != styleRed+"äö"+styleOff {
+		t.Errorf("cut = %q", got)
 	}
 }

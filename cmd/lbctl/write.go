@@ -16,7 +16,7 @@ import (
 func (a *app) addCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "add", Aliases: []string{"a", "create"}, Short: "Create an object", Args: cobra.ArbitraryArgs, RunE: group}
 	for _, n := range a.resources() {
-		sub := n.command("Create a "+n.name, n.args)
+		sub := n.command("Create "+n.one(), n.args)
 		register(sub, "add", n.fields)
 		n.settleFlag(sub)
 		sub.RunE = func(cmd *cobra.Command, args []string) error { return a.add(cmd, n, args) }
@@ -97,7 +97,7 @@ func (a *app) unchanged(n *resource, body []byte, text string) error {
 func (a *app) setCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "set", Aliases: []string{"update", "u"}, Short: "Change fields of an object", Args: cobra.ArbitraryArgs, RunE: group}
 	for _, n := range a.resources() {
-		sub := n.command("Change fields of a "+n.name, refArg(n))
+		sub := n.command("Change fields of "+n.one(), refArg(n))
 		sub.Args = wantArgs(1, 1, refArg(n))
 		sub.ValidArgsFunction = a.completeIDs(n)
 		register(sub, "set", n.fields)
@@ -158,7 +158,7 @@ func (a *app) patch(ctx context.Context, n *resource, before head, doc map[strin
 func (a *app) deleteCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete", Aliases: []string{"del", "rm", "remove", "d"}, Short: "Remove objects", Args: cobra.ArbitraryArgs, RunE: group}
 	for _, n := range a.resources() {
-		sub := n.command("Remove a "+n.name, refArg(n)+"...")
+		sub := n.command("Remove "+n.one(), refArg(n)+"...")
 		sub.Args = wantArgs(1, -1, refArg(n))
 		sub.ValidArgsFunction = a.completeIDs(n)
 		usage := "without asking back"

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// completionTimeout bounds how long a shell waits for the cluster.
+const completionTimeout = 2 * time.Second
+
+// flagChoices are the values of flags that take one of a few, by the flag's name or by "command flag".
+func flagChoices() map[string]string {
+	kinds, hmac := strings.Join(kindList(), " "), "hmac-sha256 hmac-sha384 hmac-sha512"
+	return map[string]string{
+		"output": "table wide json yaml name", "consistency": "stale leader linearizable", "color": "auto always never",
+		"kind": kinds, "kinds": kinds, "types": "config state", "keep": "token certificate", "scope": "cluster node",
+		"fail-on": "critical warning note", "role": "viewer operator admin",
+		"admin-state": "init ready stopped decommissioned", "node-state": "init ready error stopped decommissioned",
+		"on-deadline": "keep close", "sticky": "keep release",
+		"disable backend wait": "idle applied committed", "enable backend wait": "ready applied committed", "delete backend wait": "removed applied committed",
+		"algorithm": strings.Trim(fmt.Sprint(state.Algorithms()), "[]"), "hash-source": "client_ip header cookie query path",
+		"type": "http bbb", "health-type": "http tcp grpc bbb none", "health-method": "GET HEAD", "initial": "down up", "on-empty": "panic fail",
+		"add pool answers": "lenient strict", "set pool answers": "lenient strict",
+		"protocol": "auto http1 h2 h2c", "proxy-protocol": "none v1 v2", "sticky-same-site": "lax strict none",
+		"retry-on": "connect_failure reset timeout 502 503 504",
+		"method":   "GET HEAD POST PUT PATCH DELETE OPTIONS", "path-type": "prefix exact regex", "rewrite-host": "preserve backend",
+		"redirect": "301 302 303 307 308", "redirect-scheme": "http https", "split-by": "random client_ip header: cookie:",
+		"rate-per": "route client_ip user header:", "rate-scope": "node cluster", "client-certificate": "required optional",
+		"recording-visibility": "unpublished published protected public public_protected",
+		"challenge":            "http-01 tls-alpn-01 dns-01", "directory": "letsencrypt letsencrypt-staging zerossl google",
+		"dns-algorithm": hmac, "update-algorithm": hmac, "mode": "neighbour anycast", "without-quorum": "release keep", "point": "nodes vips",
+	}
+}
+
+// lookups are the values that have to be looked up: of a flag as "--flag", of arguments by their command.
+func (a *app) lookups() map[string]cobra.CompletionFunc {
+	out := map[string]cobra.CompletionFunc{}
+	for names, f := range map[string]cobra.CompletionFunc{
+		"--pool,--fallback,--mirror,--auth-pool": a.listed("/pools", "id", "%v"),
+		"--split":                                a.listed("/pools", "id", "%v="),
+		"--backend,end meetings":                 a.listed("/backends", "id", "%v"),
+		"--tag":                                  a.listed("/backends", "tags", "%v"),
+		"--route":                                a.listed("/routes", "id", "%v"),
+		"--frontend":                             a.listed("/frontends", "id", "%v"),
+		"--issuer":                               a.listed("/issuers", "id", "%v"),
+		"--tls-client-certificate":               a.listed("/certificates", "id", "%v"),
+		"--allow,--deny":                         a.listed("/networks", "id", "@%v"),
+		"confirm":                                a.listed("/apply/pending", "index", "%v"),
+		"callback retry,callback drop":           a.listed("/callbacks", "id", "%v"),
+		"show meetings,end meeting":              a.listed("/meetings", "id", "%v"),
+		"cluster key use,cluster key remove":     a.listed("/cluster/keys", "id", "%v"),
+
+		"--context,context use,context set,context delete":   a.completeContexts,
+		"--from,--before,rollback,history show,history diff": a.listed("/history", "index", "%v"),
+
+		"--to,--nodes,cluster transfer-leader,node drain,node undrain,node leave,node remove,node upgrade": a.listed("/nodes", "id", "%v"),
+	} {
+		for name := range strings.SplitSeq(names, ",") {
+			out[name] = f
+		}
+	}
+	return out
+}
+
+// addCompletions tells the shell what each flag and argument takes. File names are offered only where a file is meant.
+func (a *app) addCompletions(root *cobra.Command) {
+	choices, lookups := flagChoices(), a.lookups()
+	eachCommand(root, func(cmd *cobra.Command) {
+		name := commandName(cmd)
+		if f := lookups[name]; f != nil {
+			cmd.ValidArgsFunction = f
+		} else if cmd.ValidArgsFunction == nil && !strings.Contains(cmd.Use, "FILE") {
+			cmd.ValidArgsFunction = cobra.NoFileCompletions
+		}
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			switch _, has := cmd.GetFlagCompletionFunc(f.Name); {
+			case has, strings.HasSuffix(f.Name, "file"), f.Name == "out":
+			case lookups["--"+f.Name] != nil:
+				completeFlag(cmd, f.Name, lookups["--"+f.Name])
+			default:
+				completeFlag(cmd, f.Name, oneOf(strings.Fields(firstOf(choices[name+" "+f.Name], choices[f.Name]))...))
+			}
+		})
+	})
+}
+
+func completeFlag(cmd *cobra.Command, flag string, f cobra.CompletionFunc) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, f); err != nil {
+		panic(err) // there is no such flag
+	}
+}
+
+func oneOf(values ...string) cobra.CompletionFunc {
+	return func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return offer(values, typed)
+	}
+}
+
+// offer returns the values that go on from what is typed, also after a comma.
+func offer(values []string, typed string) (out []string, _ cobra.ShellCompDirective) {
+	before := typed[:strings.LastIndexByte(typed, ',')+1]
+	for _, v := range values {
+		if strings.HasPrefix(before+v, typed) {
+			out = append(out, before+v)
+		}
+	}
+	if len(out) == 1 && strings.TrimRight(out[0], "=:") != out[0] {
+		return out, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	}
+	return out, cobra.ShellCompDirectiveNoFileComp
+}
+
+func (a *app) completeIDs(n *resource) cobra.CompletionFunc { return a.listed("/"+n.path, "id", "%v") }
+
+// listed offers one field of the objects at a path, each in a format, as far as the API answers soon.
+func (a *app) listed(path, field, format string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		var values []string
+		for _, o := range a.objectsAt(cmd.Context(), path) {
+			list, isList := o[field].([]any)
+			for _, v := range list {
+				values = append(values, clean(fmt.Sprintf(format, v)))
+			}
+			if !isList && o[field] != nil {
+				text := func(name string) string { s, _ := o[name].(string); return clean(s) }
+				v := clean(fmt.Sprintf(format, o[field])) + "\t" + firstOf(text("address"), text("key"), text("summary"))
+				values = append(values, strings.TrimSuffix(v, "\t"))
+			}
+		}
+		slices.Sort(values)
+		return offer(slices.Compact(values), typed)
+	}
+}
+
+// objectsAt returns what it gets of a list in completionTimeout. A shell has no use for errors.
+func (a *app) objectsAt(ctx context.Context, path string) (objects []map[string]any) {
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
+	defer cancel()
+	add := func(body []byte) {
+		var list []json.RawMessage
+		var ring struct{ Keys []json.RawMessage } // the one list that comes inside an object
+		if json.Unmarshal(body, &list) != nil && json.Unmarshal(body, &ring) == nil {
+			list = ring.Keys
+		}
+		for _, raw := range list {
+			if o, err := members(raw); err == nil {
+				objects = append(objects, o)
+			}
+		}
+	}
+	if slices.ContainsFunc(a.resources(), func(n *resource) bool { return "/"+n.path == path }) {
+		_, _ = a.eachPage(ctx, path, url.Values{}, add)
+	} else if resp, err := a.get(ctx, path, nil); err == nil {
+		add(resp.Body)
+	}
+	return objects
+}
+
+func (a *app) completeContexts(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	all, err := a.loadContexts()
+	if err != nil {
+		return offer(nil, typed)
+	}
+	return offer(sortedKeys(all.Contexts), typed)
+}

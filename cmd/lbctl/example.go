@@ -1,0 +1,75 @@
+package main
+
+import (
+	_ "embed"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+//go:embed example.yaml
+var exampleFile string
+
+func (a *app) exampleCmd() *cobra.Command {
+	kinds := append(a.resources(), settingsResource())
+	var names []string
+	for _, n := range kinds {
+		names = append(names, n.name)
+	}
+	return &cobra.Command{
+		Use: "example [KIND]", Short: "Print a commented file for apply, or the fields of one kind of object", Args: wantArgs(0, 1, "KIND"),
+		ValidArgsFunction: oneOf(names...),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				fmt.Fprint(a.stdout, exampleFile)
+				return nil
+			}
+			i := slices.IndexFunc(kinds, func(n *resource) bool { return n.name == args[0] || n.path == args[0] })
+			if i < 0 {
+				return usagef("lbctl example takes one of %s, got %q", strings.Join(names, ", "), args[0])
+			}
+			fmt.Fprintf(a.stdout, "Fields under %q in a file for apply; a.b is the field b inside a.\n\n", kinds[i].path)
+			printTable(a.stdout, []column[field]{
+				{head: "FIELD", cell: func(f field) string { return f.path }},
+				{head: "VALUE", cell: func(f field) string { return f.typ.inFiles() }},
+				{head: "FLAG", cell: func(f field) string { return "--" + f.flag }},
+				{head: "MEANING", cell: func(f field) string { return f.usage }},
+			}, slices.DeleteFunc(kinds[i].fields, field.edits), false)
+			return nil
+		},
+	}
+}
+
+// edits says that a field adds to a list or takes from it, which a file has no use for.
+func (f field) edits() bool { return f.only == "set" && f.typ == listField }
+
+// inFiles says how a value is written in YAML.
+func (t fieldType) inFiles() string {
+	return map[fieldType]string{
+		textField: "text", numberField: "integer", decimalField: "number", toggleField: "true, false", listField: "[a, b]", linesField: "[a, b]",
+		pairsField: "{name: value}", sharesField: "[{pool, weight}]", fileField: "the file's text", pagesField: "{status: HTML}",
+		usersField: "[{name, password_hash}]", keysField: "[{name, hash}]",
+	}[t]
+}
+
+// exampleLines are the examples of the help, one a line. A test types them in this order.
+//
+//go:embed examples.txt
+var exampleLines string
+
+// addExamples gives each example to the command that it runs.
+func addExamples(root *cobra.Command) {
+	for line := range strings.Lines(exampleLines) {
+		cmd := root
+		for _, word := range strings.Fields(line)[1:] {
+			i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == word || c.HasAlias(word) })
+			if i < 0 {
+				break
+			}
+			cmd = cmd.Commands()[i]
+		}
+		cmd.Example = strings.Trim(cmd.Example+"\n  "+line, "\r\n")
+	}
+}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/strictjson"
+)
+
+// group is what a command does that only has others below it: say what they are.
+func group(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 && !cmd.HasParent() {
+		return cmd.Help()
+	}
+	var names []string
+	for _, c := range cmd.Commands() {
+		if c.IsAvailableCommand() {
+			names = append(names, c.Name())
+		}
+	}
+	if len(args) == 0 {
+		return usagef("%s what? One of %s", cmd.CommandPath(), strings.Join(names, ", "))
+	}
+	hint := "there is " + strings.Join(names, ", ")
+	if near := meant(cmd, args); len(near) > 0 {
+		hint = "did you mean " + strings.Join(near, " or ") + "?"
+	} else if !cmd.HasParent() {
+		hint = "see lbctl --help"
+	}
+	return usagef("unknown command %q for %q; %s", args[0], cmd.CommandPath(), hint)
+}
+
+// meant finds the commands for words in another order, words of other tools, and typing errors.
+func meant(cmd *cobra.Command, args []string) []string {
+	words := append(strings.Fields(cmd.CommandPath())[1:], args...)
+	tries := [][]string{append([]string{"show"}, words...)}
+	if len(words) > 1 {
+		tries = slices.Insert(tries, 0, append([]string{words[1], words[0]}, words[2:]...))
+	}
+	if (words[0] == "enable" || words[0] == "disable") && len(args) == 1 {
+		tries = append(tries, append([]string{words[0], "backend"}, args...))
+	}
+	for _, try := range tries {
+		if c, rest, err := cmd.Root().Find(try); err == nil && !c.HasSubCommands() && !c.Hidden && c.ValidateArgs(rest) == nil {
+			return []string{"`lbctl " + strings.Join(try, " ") + "`"}
+		}
+	}
+	drain, undrain := []string{"`lbctl disable backend`", "`lbctl node drain`"}, []string{"`lbctl enable backend`", "`lbctl node undrain`"}
+	if other := map[string][]string{
+		"drain": drain, "cordon": drain, "undrain": undrain, "uncordon": undrain,
+		"undo": {"rollback"}, "diff": {"plan", "`lbctl history diff`"}, "validate": {"plan"}, "check": {"plan", "status"},
+		"edit": {"set"}, "logs": {"history", "watch"}, "events": {"watch"}, "members": {"`lbctl show nodes`"},
+		"backup": {"`lbctl snapshot save`"}, "restore": {"`lbctl snapshot restore`"}, "login": {"`lbctl context set`"},
+		"config": {"export", "context"}, "show config": {"`lbctl export`"}, "show all": {"`lbctl export`"},
+		"show status": {"`lbctl status`"}, "show history": {"`lbctl history`"},
+	}[strings.TrimSpace(commandName(cmd)+" "+args[0])]; other != nil {
+		return other
+	}
+	cmd.SuggestionsMinimumDistance = 2
+	return cmd.SuggestionsFor(args[0])
+}
+
+// flagError says what is wrong with a flag, and what would be right.
+func flagError(cmd *cobra.Command, err error) error {
+	var unknown *pflag.NotExistError
+	var invalid *pflag.InvalidValueError
+	switch {
+	case errors.As(err, &unknown):
+		if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag may be right for the command that was meant
+			return group(cmd, cmd.Flags().Args())
+		}
+		if near := nearestFlag(cmd, unknown.GetSpecifiedName()); near != "" && unknown.GetSpecifiedShortnames() == "" {
+			return usagef("%w; did you mean --%s?", err, near)
+		}
+	case errors.As(err, &invalid):
+		if want := map[string]string{
+			"int": "a whole number", "uint64": "a whole number from 0", "float64": "a number, such as 1.5", "bool": "true or false",
+			"duration": "a duration in s, m or h, such as 30s or 720h",
+		}[invalid.GetFlag().Value.Type()]; want != "" {
+			return usagef("--%s must be %s, got %q", invalid.GetFlag().Name, want, invalid.GetValue())
+		}
+	}
+	return usagef("%w; see %s --help", err, cmd.CommandPath())
+}
+
+// nearestFlag also knows flags by the names of their fields: --backend-pool is --pool.
+func nearestFlag(cmd *cobra.Command, name string) string {
+	flags := map[string]string{"dry-run": "dry"}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		flags[f.Name] = f.Name
+		if at := firstOf(f.Annotations[setsField]...); at != "" {
+			flags[strings.NewReplacer("/", "-", "_", "-").Replace(at[1:])] = f.Name
+		}
+	})
+	return firstOf(flags[name], flags[strictjson.Nearest(name, sortedKeys(flags))])
+}
+
+// setsField is the annotation of a flag with the JSON pointer of its field.
+const setsField = "field"
+
+// asTyped names a field in an error as the operator gave it: by its flag, or by its pointer if it came in JSON.
+func asTyped(cmd *cobra.Command, e api.FieldError) string {
+	if cmd == nil {
+		return e.String()
+	}
+	inJSON := cmd.Flags().Changed("opts")
+	var best *pflag.Flag
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		at := firstOf(f.Annotations[setsField]...)
+		within, above := strings.HasPrefix(e.Pointer+"/", at+"/"), strings.HasPrefix(at, e.Pointer+"/")
+		if at != "" && e.Pointer != "" && (f.Changed && (within || above && best == nil) || within && best == nil && !inJSON) {
+			best = f
+		}
+	})
+	switch {
+	case (e.Pointer == "/id" || e.Pointer == "/address") && !inJSON && (best == nil || !best.Changed):
+		return fmt.Sprintf("the %s %s", e.Pointer[1:], e.Message)
+	case best == nil:
+		return e.String()
+	}
+	if key, ok := strings.CutPrefix(e.Pointer, best.Annotations[setsField][0]+"/"); ok && best.Value.Type() != "stringSlice" {
+		return fmt.Sprintf("--%s (%s) %s", best.Name, key, e.Message)
+	}
+	return fmt.Sprintf("--%s %s", best.Name, e.Message)
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+const (
+	flagSortBy  = "sort-by"
+	sortByUsage = "sort by this `COLUMN`; -COLUMN puts the largest first"
+)
+
+// view is a command that only reads, with the flags that all of those have.
+type view struct {
+	*app
+	show             func(*cobra.Command, []string) error
+	watch, noHeaders bool
+	sortBy           string
+	every            time.Duration
+}
+
+// addViewFlags gives --watch to the commands that only read, and --sort-by and --no-headers to those that print tables.
+func (a *app) addViewFlags(cmd *cobra.Command) {
+	name := commandName(cmd)
+	plain := slices.Contains([]string{"status", "show settings", "snapshot schedule"}, name)
+	if !plain && !strings.HasPrefix(name, "show ") && cmd.Name() != "list" && name != "history" && name != "cluster status" {
+		return
+	}
+	v := &view{app: a, show: cmd.RunE}
+	cmd.RunE = v.run
+	cmd.Annotations = map[string]string{endless: "true"} // each request has its bound: a long list is many of them
+	f := cmd.Flags()
+	f.BoolVarP(&v.watch, "watch", "w", false, "keep it up to date, until q or Ctrl-C")
+	f.DurationVar(&v.every, "interval", 2*time.Second, "between two updates of --watch")
+	if !plain {
+		f.StringVar(&v.sortBy, flagSortBy, "", sortByUsage)
+		f.BoolVar(&v.noHeaders, "no-headers", false, "print a table without its first line")
+		completeFlag(cmd, flagSortBy, v.completeColumns)
+	}
+}
+
+func (v *view) run(cmd *cobra.Command, args []string) error {
+	if v.output == "" && (v.sortBy != "" || v.noHeaders || v.watch && cmd.Name() == "backend" && len(args) == 0) {
+		v.output = formatTable
+	}
+	switch {
+	case v.sortBy != "" && v.output != formatTable && v.output != formatWide:
+		return usagef("--sort-by sorts tables, not -o %s", v.output)
+	case v.watch:
+		return v.follow(cmd, args)
+	case v.sortBy == "":
+		v.stdout.noHeaders = v.noHeaders
+		return v.show(cmd, args)
+	}
+	text, _, err := v.render(cmd, args)
+	fmt.Fprint(v.stdout, text)
+	return err
+}
+
+// render returns what the command prints, and the columns of its tables.
+func (v *view) render(cmd *cobra.Command, args []string) (text string, heads []string, err error) {
+	var buf bytes.Buffer
+	stdout := v.stdout
+	defer func() { v.stdout = stdout }()
+	v.stdout = &printer{Writer: &buf, colour: stdout.colour, noHeaders: v.noHeaders, sortBy: v.sortBy}
+	err = v.show(cmd, args)
+	if err := v.stdout.checkSort(); err != nil {
+		return "", nil, err
+	}
+	return buf.String(), v.stdout.heads, err
+}
+
+// follow shows the command's output whenever it is another one.
+func (v *view) follow(cmd *cobra.Command, args []string) error {
+	return v.refresh(cmd.Context(), v.every, func(ctx context.Context, _ int) ([]string, error) {
+		cmd.SetContext(ctx)
+		text, _, err := v.render(cmd, args)
+		if errors.Is(err, errFound) || text != "" && exitCode(err) == exitNotFound {
+			v.report(err)
+			err = nil
+		}
+		if v.output == formatYAML {
+			text = "---\n" + text
+		}
+		return linesOf(text), err
+	})
+}
+
+// completeColumns runs the command to learn its columns.
+func (v *view) completeColumns(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
+	cmd.SetContext(ctx)
+	v.output, v.sortBy = formatTable, ""
+	_, heads, _ := v.render(cmd, args) // without an answer there is nothing to offer
+	return offerColumns(heads, typed)
+}
+
+func offerColumns(heads []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if strings.HasPrefix(typed, "-") {
+		for i := range heads {
+			heads[i] = "-" + heads[i]
+		}
+	}
+	return offer(heads, typed)
+}
