@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // Bounds of the queue of callbacks.
@@ -119,21 +119,19 @@ type FinishCallbacks struct {
 
 // callbackTree is the queue, a part of bbbTrees.
 type callbackTree struct {
-	byID  *iradix.Tree[*Callback]
+	byID  btree.Map[string, *Callback]
 	bytes int // of all
 }
 
-func newCallbackTree() callbackTree { return callbackTree{byID: iradix.New[*Callback]()} }
-
 func (t *callbackTree) put(c *Callback) {
 	t.remove(c.ID)
-	t.byID, _, _ = t.byID.Insert([]byte(c.ID), c)
+	t.byID.Set(nil, c.ID, c)
 	t.bytes += c.size()
 }
 
 func (t *callbackTree) remove(id string) {
-	if old, ok := t.byID.Get([]byte(id)); ok {
-		t.byID, _, _ = t.byID.Delete([]byte(id))
+	if old, ok := t.byID.Get(id); ok {
+		t.byID.Delete(nil, id)
 		t.bytes -= old.size()
 	}
 }
@@ -156,10 +154,13 @@ func (t *callbackTree) makeRoom(n, size int) bool {
 }
 
 // Callback returns one of the queue.
-func (v *View) Callback(id string) (*Callback, bool) { return v.bbb.callbacks.byID.Get([]byte(id)) }
+func (v *View) Callback(id string) (*Callback, bool) { return v.bbb.callbacks.byID.Get(id) }
 
 // Callbacks goes through the queue by id, those that were given up included.
 func (v *View) Callbacks() iter.Seq[*Callback] { return prefixed(v.bbb.callbacks.byID, "") }
+
+// SameCallbacks says that no callback was touched between two views.
+func (v *View) SameCallbacks(old *View) bool { return v.bbb.callbacks == old.bbb.callbacks }
 
 // LenCallbacks returns how many are in the queue.
 func (v *View) LenCallbacks() int { return v.bbb.callbacks.byID.Len() }
@@ -175,7 +176,7 @@ func (a *applier) enqueue(op *EnqueueCallbacks) (BBBResult, *Refusal) {
 		if a.t.get(KindFrontend, c.Frontend) == nil {
 			return BBBResult{}, &Refusal{Code: CodeNotFound, Message: fmt.Sprintf("there is no frontend %q", c.Frontend)}
 		}
-		if _, ok := q.byID.Get([]byte(c.ID)); ok || fresh[c.ID] != nil {
+		if _, ok := q.byID.Get(c.ID); ok || fresh[c.ID] != nil {
 			continue
 		}
 		next := c
@@ -196,7 +197,7 @@ func (a *applier) finish(op *FinishCallbacks) (BBBResult, *Refusal) {
 	q := &a.t.v.bbb.callbacks
 	res := BBBResult{Won: true}
 	for _, id := range op.IDs {
-		old, ok := q.byID.Get([]byte(id))
+		old, ok := q.byID.Get(id)
 		if !ok {
 			continue
 		}

@@ -42,7 +42,7 @@ type Hook struct {
 	Over time.Time `json:"over,omitzero"`
 }
 
-func (h *Hook) key() []byte { return []byte(h.Frontend + "\x00" + h.ID) }
+func (h *Hook) key() string { return h.Frontend + "\x00" + h.ID }
 
 // About says that events of a meeting belong to the hook.
 func (h *Hook) About(m *Meeting) bool {
@@ -77,9 +77,9 @@ func (v *View) Hook(frontend, id string) (*Hook, bool) {
 	return v.bbb.hooks.Get((&Hook{PutHook: PutHook{Frontend: frontend}, ID: id}).key())
 }
 
-func (b *bbbTrees) putHook(h *Hook) { b.hooks, _, _ = b.hooks.Insert(h.key(), h) }
+func (b *bbbTrees) putHook(h *Hook) { b.hooks.Set(nil, h.key(), h) }
 
-func (b *bbbTrees) removeHook(h *Hook) { b.hooks, _, _ = b.hooks.Delete(h.key()) }
+func (b *bbbTrees) removeHook(h *Hook) { b.hooks.Delete(nil, h.key()) }
 
 func (a *applier) putHook(op *PutHook) (BBBResult, *Refusal) {
 	h := &Hook{PutHook: *op, At: a.at}

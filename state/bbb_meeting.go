@@ -1,13 +1,12 @@
 package state
 
 import (
-	"bytes"
 	"fmt"
 	"iter"
 	"strings"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // Bounds of a meeting.
@@ -61,7 +60,7 @@ type MeetingKey struct {
 	Reserved uint64 `json:"reserved,omitzero"`
 }
 
-func (k MeetingKey) bytes() []byte { return []byte(k.Frontend + "\x00" + k.ID) }
+func (k MeetingKey) key() string { return k.Frontend + "\x00" + k.ID }
 
 // Stale is a copy of a meeting on a server that it was moved away from, or whose creation came too late. It must be
 // gone from there before the server can have a meeting of this id again.
@@ -78,29 +77,24 @@ type Stale struct {
 // Ordered says that somebody has ended it.
 func (s *Stale) Ordered() bool { return s.InternalID != "" && s.MeetingID == s.InternalID }
 
-func (s Stale) key() []byte { return []byte(s.BackendID + "\x00" + s.MeetingID) }
+func (s Stale) key() string { return s.BackendID + "\x00" + s.MeetingID }
 
 // bbbTrees is what the log knows of meetings. It is a part of a view, and as immutable.
 type bbbTrees struct {
-	meetings   *iradix.Tree[*Meeting] // frontend NUL id
-	byServer   *iradix.Tree[*Meeting] // backend NUL id on it
-	byInternal *iradix.Tree[*Meeting] // internal id NUL frontend NUL id
-	stales     *iradix.Tree[*Stale]   // backend NUL id on it
-	hooks      *iradix.Tree[*Hook]    // frontend NUL id
+	meetings   btree.Map[string, *Meeting] // frontend NUL id
+	byServer   btree.Map[string, *Meeting] // backend NUL id on it
+	byInternal btree.Map[string, *Meeting] // internal id NUL frontend NUL id
+	stales     btree.Map[string, *Stale]   // backend NUL id on it
+	hooks      btree.Map[string, *Hook]    // frontend NUL id
 	callbacks  callbackTree
 	recordings recordingTree
 }
 
-func newBBBTrees() bbbTrees {
-	return bbbTrees{
-		meetings: iradix.New[*Meeting](), byServer: iradix.New[*Meeting](), byInternal: iradix.New[*Meeting](),
-		stales: iradix.New[*Stale](), hooks: iradix.New[*Hook](), callbacks: newCallbackTree(), recordings: newRecordingTree(),
-	}
-}
+func newBBBTrees() bbbTrees { return bbbTrees{} }
 
 // Meeting returns a tenant's meeting by its own id.
 func (v *View) Meeting(frontend, id string) (*Meeting, bool) {
-	return v.bbb.meetings.Get(MeetingKey{Frontend: frontend, ID: id}.bytes())
+	return v.bbb.meetings.Get(MeetingKey{Frontend: frontend, ID: id}.key())
 }
 
 // MeetingByInternal returns the meeting that a server gave an internal id.
@@ -113,7 +107,7 @@ func (v *View) MeetingByInternal(internalID string) (*Meeting, bool) {
 
 // MeetingOnServer returns the meeting that a server knows by an id.
 func (v *View) MeetingOnServer(backend, serverID string) (*Meeting, bool) {
-	return v.bbb.byServer.Get([]byte(backend + "\x00" + serverID))
+	return v.bbb.byServer.Get(backend + "\x00" + serverID)
 }
 
 // Meetings goes through all meetings by tenant and id.
@@ -154,12 +148,10 @@ func (v *View) Stale(backend, serverID string) (*Stale, bool) {
 }
 
 // prefixed goes through the values below a prefix in the order of their keys.
-func prefixed[T any](t *iradix.Tree[T], prefix string) iter.Seq[T] {
+func prefixed[T any](t btree.Map[string, T], prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		it := t.Root().Iterator()
-		it.SeekPrefix([]byte(prefix))
-		for _, x, ok := it.Next(); ok; _, x, ok = it.Next() {
-			if !yield(x) {
+		for key, x := range t.Ascend(prefix) {
+			if !strings.HasPrefix(key, prefix) || !yield(x) {
 				return
 			}
 		}
@@ -169,39 +161,41 @@ func prefixed[T any](t *iradix.Tree[T], prefix string) iter.Seq[T] {
 // put stores a meeting in the place of what was there.
 func (b *bbbTrees) put(m *Meeting) {
 	b.remove(m.Key())
-	b.meetings, _, _ = b.meetings.Insert(m.Key().bytes(), m)
-	b.byServer, _, _ = b.byServer.Insert([]byte(m.BackendID+"\x00"+m.OnServer()), m)
+	b.meetings.Set(nil, m.Key().key(), m)
+	b.byServer.Set(nil, m.BackendID+"\x00"+m.OnServer(), m)
 	if m.InternalID != "" {
-		b.byInternal, _, _ = b.byInternal.Insert(m.internalKey(), m)
+		b.byInternal.Set(nil, m.internalKey(), m)
 	}
 }
 
 func (b *bbbTrees) remove(k MeetingKey) {
-	old, ok := b.meetings.Get(k.bytes())
+	old, ok := b.meetings.Get(k.key())
 	if !ok {
 		return
 	}
-	b.meetings, _, _ = b.meetings.Delete(k.bytes())
-	b.byServer, _, _ = b.byServer.Delete([]byte(old.BackendID + "\x00" + old.OnServer()))
+	b.meetings.Delete(nil, k.key())
+	b.byServer.Delete(nil, old.BackendID+"\x00"+old.OnServer())
 	if old.InternalID != "" {
-		b.byInternal, _, _ = b.byInternal.Delete(old.internalKey())
+		b.byInternal.Delete(nil, old.internalKey())
 	}
 }
 
-func (m *Meeting) internalKey() []byte {
-	return bytes.Join([][]byte{[]byte(m.InternalID), m.Key().bytes()}, []byte{0})
+func (m *Meeting) internalKey() string {
+	return m.InternalID + "\x00" + m.Key().key()
 }
 
-func (b *bbbTrees) putStale(s *Stale) { b.stales, _, _ = b.stales.Insert(s.key(), s) }
+func (b *bbbTrees) putStale(s *Stale) { b.stales.Set(nil, s.key(), s) }
 
-func (b *bbbTrees) removeStale(s *Stale) { b.stales, _, _ = b.stales.Delete(s.key()) }
+func (b *bbbTrees) removeStale(s *Stale) { b.stales.Delete(nil, s.key()) }
 
 // forgetBackend drops what is known of the meetings on a backend that is no more.
 func (b *bbbTrees) forgetBackend(id string) {
 	for m := range prefixed(b.byServer, id+"\x00") {
 		b.remove(m.Key())
 	}
-	b.stales, _ = b.stales.DeletePrefix([]byte(id + "\x00"))
+	for s := range prefixed(b.stales, id+"\x00") {
+		b.removeStale(s)
+	}
 }
 
 // forgetFrontend drops a tenant's meetings, callbacks and recordings. Meetings go on where they are until their
@@ -210,7 +204,9 @@ func (b *bbbTrees) forgetFrontend(id string) {
 	for m := range prefixed(b.meetings, id+"\x00") {
 		b.remove(m.Key())
 	}
-	b.hooks, _ = b.hooks.DeletePrefix([]byte(id + "\x00"))
+	for h := range prefixed(b.hooks, id+"\x00") {
+		b.removeHook(h)
+	}
 	for c := range prefixed(b.callbacks.byID, "") {
 		if c.Frontend == id {
 			b.callbacks.remove(c.ID)

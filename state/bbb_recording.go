@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // Bounds of the index of recordings.
@@ -203,34 +203,30 @@ type DeleteRecordings struct {
 
 // recordingTree is the index, a part of bbbTrees.
 type recordingTree struct {
-	byID     *iradix.Tree[*Recording]
-	byTenant *iradix.Tree[*Recording] // frontend NUL id
+	byID     btree.Map[string, *Recording]
+	byTenant btree.Map[string, *Recording] // frontend NUL id
 	bytes    int
-}
-
-func newRecordingTree() recordingTree {
-	return recordingTree{byID: iradix.New[*Recording](), byTenant: iradix.New[*Recording]()}
 }
 
 func (t *recordingTree) put(r *Recording) {
 	t.remove(r.ID)
-	t.byID, _, _ = t.byID.Insert([]byte(r.ID), r)
-	t.byTenant, _, _ = t.byTenant.Insert([]byte(r.Frontend+"\x00"+r.ID), r)
+	t.byID.Set(nil, r.ID, r)
+	t.byTenant.Set(nil, r.Frontend+"\x00"+r.ID, r)
 	t.bytes += r.size()
 }
 
 func (t *recordingTree) remove(id string) {
-	old, ok := t.byID.Get([]byte(id))
+	old, ok := t.byID.Get(id)
 	if !ok {
 		return
 	}
-	t.byID, _, _ = t.byID.Delete([]byte(id))
-	t.byTenant, _, _ = t.byTenant.Delete([]byte(old.Frontend + "\x00" + id))
+	t.byID.Delete(nil, id)
+	t.byTenant.Delete(nil, old.Frontend+"\x00"+id)
 	t.bytes -= old.size()
 }
 
 // Recording returns a recording by id.
-func (v *View) Recording(id string) (*Recording, bool) { return v.bbb.recordings.byID.Get([]byte(id)) }
+func (v *View) Recording(id string) (*Recording, bool) { return v.bbb.recordings.byID.Get(id) }
 
 // Recordings goes through all recordings by id.
 func (v *View) Recordings() iter.Seq[*Recording] { return prefixed(v.bbb.recordings.byID, "") }
@@ -249,7 +245,7 @@ func (a *applier) putRecordings(op *PutRecordings) (BBBResult, *Refusal) {
 	for _, in := range op.Recordings {
 		next := in
 		next.At, next.Index = a.at, a.index
-		old, known := t.byID.Get([]byte(in.ID))
+		old, known := t.byID.Get(in.ID)
 		if known {
 			if old.Frontend != in.Frontend {
 				return BBBResult{}, &Refusal{Code: CodeExists, Message: fmt.Sprintf("recording %q belongs to another frontend", in.ID)}

@@ -106,27 +106,30 @@ func (s *Sender) Lead(ctx context.Context) {
 	views := s.cfg.Store.Watch(ctx)
 	results := make(chan outcome, s.cfg.Workers)
 	busy := map[string]*state.Callback{}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var last *state.View // whose callbacks were looked at
 	for {
-		v := s.cfg.Store.View() // what views brings may be older than what settle has changed
-		next := s.due(v, busy, func(c *state.Callback) {
-			busy[c.ID] = c
-			workers.Go(func() { results <- s.send(ctx, v, c) })
-		})
-		timer := time.NewTimer(next)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		case _, ok := <-views:
-			timer.Stop()
 			if !ok {
 				return
 			}
+			if last != nil && s.cfg.Store.View().SameCallbacks(last) {
+				continue
+			}
 		case <-timer.C:
 		case o := <-results:
-			timer.Stop()
 			s.settle(ctx, append([]outcome{o}, rest(results)...), busy)
 		}
+		v := s.cfg.Store.View() // what views brings may be older than what settle has changed
+		last = v
+		timer.Reset(s.due(v, busy, func(c *state.Callback) {
+			busy[c.ID] = c
+			workers.Go(func() { results <- s.send(ctx, v, c) })
+		}))
 	}
 }
 
