@@ -85,6 +85,8 @@ type Gateway struct {
 	slow   notes // backends that do not create meetings in time
 	absent notes // server's ids of meetings that no server has
 	budget budget
+
+	takeOver takeOver
 }
 
 // New makes a gateway.
@@ -150,6 +152,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		send(w, r, refused(xml.KeyUnsupported, "This request is not supported: the tenant is disabled."))
 		return
 	}
+	g.endWatching(r.Context(), f)
 	if isRecording(call) {
 		g.recordings(w, r, f, call, p)
 		return

@@ -75,7 +75,7 @@ func presentation(d *state.Presentation, body *server.Body) *server.Body {
 		name = path.Base(u.Path)
 	}
 	attr := func(s string) string { return strings.ReplaceAll(xml.Escape(s), `"`, "&quot;") }
-	module := `<module name="presentation"><document url="` + attr(d.URL) + `" filename="` + attr(name) + `"/></module>`
+	module := `<module name="presentation"><document url="` + attr(strings.ReplaceAll(d.URL, " ", "%20")) + `" filename="` + attr(name) + `"/></module>`
 	return &server.Body{Type: "application/xml", Data: []byte("<modules>" + otherModules(body) + module + "</modules>")}
 }
 

@@ -18,7 +18,7 @@ import (
 
 const people = 5 // in each class
 
-// move is a b3scale with three servers whose classes go on while a cluster takes over.
+// move is a b3scale with servers whose classes go on while a cluster takes over.
 type move struct {
 	*campus
 	ctl ctl
@@ -27,8 +27,13 @@ type move struct {
 // newMove starts the servers and an empty cluster.
 func newMove(t *testing.T) *move {
 	t.Helper()
-	m := &move{campus: &campus{cluster: newCluster(t, 1)}, ctl: ctl{t: t}}
-	for i := range 3 {
+	return newMoveOf(t, newCluster(t, 1), 3)
+}
+
+func newMoveOf(t *testing.T, c *cluster, servers int) *move {
+	t.Helper()
+	m := &move{campus: &campus{cluster: c}, ctl: ctl{t: t}}
+	for i := range servers {
 		s := bbbtest.New(bbbtest.Config{Name: backendOf(i), Secrets: []string{serverSecret}})
 		h := httptest.NewServer(s)
 		t.Cleanup(func() { h.Close(); s.Wait() })

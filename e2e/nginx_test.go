@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -23,11 +25,9 @@ import (
 // calls pass, nothing else does, and servers are told the public address.
 func TestLocal_nginx(t *testing.T) {
 	t.Parallel()
-	nginx, err := exec.LookPath("nginx")
-	if err != nil {
-		t.Skip("there is no nginx here")
-	}
-	c := newB3Cluster(t, 1, "--trusted-proxies", "127.0.0.1")
+	addr := freeAddr(t)
+	outside := startNginx(t, []string{"b3scale-api.md"}, "127.0.0.1:42353", addr)
+	c := newB3Cluster(t, 1, "--bbb-addr", addr)
 	n := c.nodes[0]
 	n.start()
 	c.formed(n)
@@ -37,38 +37,10 @@ func TestLocal_nginx(t *testing.T) {
 	n.must(2, http.MethodPut, "/pools/bbb", map[string]any{"health": map[string]any{"type": "bbb", "interval": "200ms", "rise": 1}})
 	n.must(2, http.MethodPut, "/backends/bbb", map[string]any{"address": server.URL, "pool": "bbb", "bbb": map[string]any{"secrets": []string{serverSecret}}})
 	n.must(2, http.MethodPut, "/frontends/uni", map[string]any{"key": "uni", "secret": tenantSecret})
+	n.must(2, http.MethodPatch, "/settings", map[string]any{"public_url": "https://" + publicName})
 
-	const name = "api.bbb.example.org"
-	ca, dir, addr := certtest.New(t, "ca"), t.TempDir(), freeAddr(t)
-	cert, key := ca.Leaf(name).Files(t, dir)
-	doc, err := os.ReadFile("../docs/b3scale-api.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindSubmatch(doc)
-	if block == nil {
-		t.Fatal("docs/b3scale-api.md has no configuration of nginx")
-	}
-	site := strings.NewReplacer("443", addr, "/etc/nginx/certs.d/"+name+".pem", cert, "/etc/nginx/certs.d/"+name+".key", key,
-		"127.0.0.1:8080", n.proxy, "127.0.0.1:9080", n.api).Replace(string(block[1]))
-	conf := filepath.Join(dir, "nginx.conf")
-	temp := ""
-	for _, what := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		temp += fmt.Sprintf("%s_temp_path %s/%s;\n", what, dir, what)
-	}
-	writeFile(t, conf, fmt.Sprintf("daemon off;\nmaster_process off;\npid %s/pid;\nerror_log %s/error.log;\nevents {}\nhttp {\naccess_log off;\n%s%s}\n", dir, dir, temp, site))
-	cmd := exec.CommandContext(t.Context(), nginx, "-e", filepath.Join(dir, "error.log"), "-c", conf)
-	cmd.SysProcAttr = childAttr()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-
-	tr := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool(), ServerName: name, MinVersion: tls.VersionTLS12}}
-	t.Cleanup(tr.CloseIdleConnections)
-	outside := &http.Client{Transport: named{tr, name}, Timeout: 30 * time.Second}
 	get := func(path string, headers ...string) (answer, error) {
-		return exchange(outside, http.MethodGet, "https://"+addr+path, nil, headers...)
+		return exchange(outside, http.MethodGet, "https://"+publicName+path, nil, headers...)
 	}
 	eventually(t, formTime, "nginx passes on a call of b3scale's API", func() error {
 		a, err := get("/api/v1/backends", "Authorization", "Bearer "+b3test.Token(b3Secret, "operator", "b3scale:admin"))
@@ -90,19 +62,63 @@ func TestLocal_nginx(t *testing.T) {
 		}
 		return err
 	})
-	if calls := bbb.Calls("create"); len(calls) == 0 || !strings.HasPrefix(calls[0].Params["meta_endCallbackUrl"], "https://"+name+"/bbb/-/callbacks/") {
-		t.Errorf("the server was told %+v, want a callback at https://%s", calls, name)
+	if calls := bbb.Calls("create"); len(calls) == 0 || !strings.HasPrefix(calls[0].Params["meta_endCallbackUrl"], "https://"+publicName+"/bbb/-/callbacks/") {
+		t.Errorf("the server was told %+v, want a callback at https://%s", calls, publicName)
 	}
 }
 
-// named sends requests for another host than the address.
-type named struct {
-	*http.Transport
-	host string
-}
+// The hosts in the examples of docs/.
+const (
+	publicName   = "api.bbb.example.org"
+	playbackName = "play.bbb.example.org"
+)
 
-func (n named) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Host = n.host
-	return n.Transport.RoundTrip(r)
+// startNginx runs nginx with the first configuration on each of some pages of docs/, in which pairs of texts are replaced.
+// The client gets to it by any name.
+func startNginx(t *testing.T, pages []string, replace ...string) *http.Client {
+	t.Helper()
+	nginx, err := exec.LookPath("nginx")
+	if err != nil {
+		t.Skip("there is no nginx here")
+	}
+	ca, dir, addr := certtest.New(t, "ca"), t.TempDir(), freeAddr(t)
+	replace = append(replace, "443", addr)
+	for _, name := range []string{publicName, playbackName} {
+		cert, key := ca.Leaf(name).Files(t, t.TempDir())
+		replace = append(replace, "/etc/nginx/certs.d/"+name+".pem", cert, "/etc/nginx/certs.d/"+name+".key", key)
+	}
+	sites := ""
+	for _, what := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		sites += fmt.Sprintf("%s_temp_path %s/%s;\n", what, dir, what)
+	}
+	for _, page := range pages {
+		doc, err := os.ReadFile("../docs/" + page)
+		block := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindSubmatch(doc)
+		if block == nil {
+			t.Fatalf("docs/%s has no configuration of nginx: %v", page, err)
+		}
+		sites += strings.NewReplacer(replace...).Replace(string(block[1]))
+	}
+	conf, log := filepath.Join(dir, "nginx.conf"), filepath.Join(dir, "error.log")
+	writeFile(t, conf, fmt.Sprintf("daemon off;\nmaster_process off;\npid %s/pid;\nerror_log %s;\nevents {}\nhttp {\naccess_log off;\n%s}\n", dir, log, sites))
+	cmd := exec.CommandContext(t.Context(), nginx, "-e", log, "-c", conf)
+	cmd.SysProcAttr = childAttr()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	}
+	eventually(t, formTime, "nginx listens", func() error {
+		c, err := dial(t.Context(), "", "")
+		if err != nil {
+			said, _ := os.ReadFile(log)
+			return fmt.Errorf("%w: %s", err, said)
+		}
+		return c.Close()
+	})
+	tr := &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{RootCAs: ca.Pool(), MinVersion: tls.VersionTLS12}}
+	t.Cleanup(tr.CloseIdleConnections)
+	return &http.Client{Transport: tr, Timeout: 30 * time.Second}
 }

@@ -104,6 +104,8 @@ func accessTable() map[string]access {
 		"GET /callbacks":             viewer,
 		"POST /callbacks/{id}/retry": operator,
 		"DELETE /callbacks/{id}":     operator,
+		"GET /meeting-forecast":      viewer,
+		"POST /recordings/import":    operator,
 		"GET /meetings":              viewer,
 		"GET /meetings/{id}":         viewer,
 		"DELETE /meetings":           operator,

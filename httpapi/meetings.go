@@ -20,6 +20,8 @@ type Meetings interface {
 	// End ends meetings on their servers, and forgets them. It blocks until the servers have answered, or most of ctx's
 	// time has passed. The error is one of Store.Do: then it is not known which are forgotten.
 	End(ctx context.Context, actor string, meetings ...*state.Meeting) (api.MeetingsEnded, error)
+	// Forecast says what becomes of the meetings that run. It blocks while it asks the servers, for some seconds at most.
+	Forecast(ctx context.Context) api.Forecast
 }
 
 // MeetingSeen is what a server lists of a meeting.
@@ -40,6 +42,8 @@ func meetingEndpoints() []endpoint {
 		{method: http.MethodDelete, path: "/meetings", params: []string{paramFrontend, paramBackend}, handle: endMeetings},
 		{method: http.MethodGet, path: "/meetings/{id}", params: []string{paramMinIndex, paramFrontend}, handle: getMeeting},
 		{method: http.MethodDelete, path: "/meetings/{id}", params: []string{paramFrontend}, handle: endMeeting},
+		{method: http.MethodGet, path: "/meeting-forecast", handle: forecast},
+		{method: http.MethodPost, path: "/recordings/import", params: []string{paramDryRun}, handle: importRecordings},
 	}
 }
 
@@ -104,15 +108,23 @@ func (c *call) frontendParam(v *state.View) (*state.Frontend, error) {
 		return nil, nil
 	}
 	ref := c.params.get(paramFrontend)
-	if f, ok := v.Frontend(ref); ok {
+	if f := frontendByRef(v, ref); f != nil {
 		return f, nil
+	}
+	return nil, badParam(paramFrontend, "must be the id or key of a frontend, got %q", ref)
+}
+
+// frontendByRef is the frontend with an id or key; nil = there is none.
+func frontendByRef(v *state.View, ref string) *state.Frontend {
+	if f, ok := v.Frontend(ref); ok {
+		return f
 	}
 	for f := range v.Frontends() {
 		if f.Key == ref && ref != "" {
-			return f, nil
+			return f
 		}
 	}
-	return nil, badParam(paramFrontend, "must be the id or key of a frontend, got %q", ref)
+	return nil
 }
 
 func (c *call) meetingAnswer(m *state.Meeting) api.Meeting {

@@ -598,6 +598,63 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Unknown"}
+  /meeting-forecast:
+    get:
+      operationId: forecastMeetings
+      tags: [bigbluebutton]
+      summary: What becomes of each running meeting in a move from another balancer
+      description: |
+        The node asks all servers for their meetings, for 5 s at most, and changes nothing.
+      responses:
+        "200":
+          description: The meetings, by frontend, id and backend
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestId"}
+            X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+            X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+            X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+            X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Forecast"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "500": {$ref: "#/components/responses/Internal"}
+  /recordings/import:
+    post:
+      operationId: importRecordings
+      tags: [bigbluebutton]
+      summary: Take over all recordings that another balancer has of a tenant
+      description: |
+        Their files stay where they are. What an earlier import had and this one has not is unpublished. The body may have 128 MiB.
+        A long list is several changes: after an error, send it again.
+      parameters:
+        - {$ref: "#/components/parameters/DryRun"}
+        - {$ref: "#/components/parameters/IdempotencyKey"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RecordingsInput"}
+      responses:
+        "200":
+          description: What became of them, or would
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestId"}
+            X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+            X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+            X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+            X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/RecordingsImported"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "403": {$ref: "#/components/responses/CrossOrigin"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/MediaType"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Unknown"}
   /meetings:
     get:
       operationId: listMeetings
@@ -1933,6 +1990,76 @@ components:
         running: {type: boolean, description: "somebody has joined"}
         attendees: {type: integer, minimum: 0, description: "as the server last listed it; moderators included"}
         moderators: {type: integer, minimum: 0}
+    Forecast:
+      type: object
+      required: [watching, meetings, silent]
+      additionalProperties: false
+      properties:
+        watching: {type: array, items: {type: string}, description: the pools that are only watched}
+        meetings:
+          type: array
+          items:
+            type: object
+            required: [id, frontend, backend, name, attendees, outcome, reason]
+            additionalProperties: false
+            properties:
+              id: {type: string, description: "the tenant's; without a tenant the server's"}
+              frontend: {type: string}
+              backend: {type: string}
+              name: {type: string}
+              attendees: {type: integer}
+              outcome: {type: string, enum: [kept, duplicate, unreachable, ended]}
+              reason: {type: string}
+        silent:
+          type: array
+          description: the servers that did not list their meetings
+          items: {type: object, required: [backend, error], additionalProperties: false, properties: {backend: {type: string}, error: {type: string}}}
+    RecordingsInput:
+      type: object
+      required: [frontend, recordings]
+      additionalProperties: false
+      properties:
+        frontend: {type: string, description: id or key}
+        replace: {type: boolean, description: "recordings that the cluster has may become more visible, also when it no longer only watches"}
+        recordings: {type: array, items: {$ref: "#/components/schemas/RecordingInput"}}
+    RecordingInput:
+      type: object
+      required: [id, meeting_id]
+      additionalProperties: false
+      properties:
+        id: {type: string}
+        meeting_id: {type: string, description: "the tenant's, or the rewritten one"}
+        name: {type: string}
+        published: {type: boolean}
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        participants: {type: integer}
+        metadata: {type: object, additionalProperties: {type: string}, description: "protect and gl-listed say how visible it is while published"}
+        formats:
+          type: array
+          items:
+            type: object
+            required: [type, url]
+            additionalProperties: false
+            properties:
+              type: {type: string}
+              url: {type: string}
+              length: {type: integer, description: minutes}
+              processing: {type: integer, format: int64, description: milliseconds}
+              preview:
+                type: array
+                items: {type: object, additionalProperties: false, properties: {url: {type: string}, alt: {type: string}, width: {type: integer}, height: {type: integer}}}
+    RecordingsImported:
+      type: object
+      required: [created, updated, unchanged, withdrawn, kept_hidden, refused]
+      additionalProperties: false
+      properties:
+        created: {type: integer}
+        updated: {type: integer}
+        unchanged: {type: integer}
+        withdrawn: {type: integer, description: "unpublished, since an earlier import had them and this one has not"}
+        kept_hidden: {type: integer, description: less visible here than the import says}
+        refused: {type: array, items: {type: string}, description: "which were left out, and why"}
     MeetingsEnded:
       type: object
       required: [ended, later, error]

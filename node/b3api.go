@@ -56,7 +56,7 @@ func (n *Node) buildB3API(access httpapi.Access) (http.Handler, error) {
 	}
 	n.cleanup.push(func() error { b3.Close(); return nil })
 	n.cluster.Handle(b3CommandsMethod, func(context.Context, transport.Peer, []byte) ([]byte, error) { return b3.Commands(), nil })
-	return b3, nil
+	return b3, n.listenBBB(b3)
 }
 
 // b3Commands are the commands that the other nodes work on.
@@ -73,15 +73,15 @@ func (n *Node) b3Commands(ctx context.Context) (out [][]byte) {
 	return out
 }
 
-// serveTenant answers a tenant's call at the address of the operators' API, where b3scalectl makes meetings. Nobody
-// vouches for forwarding fields there.
+// serveTenant answers a tenant's call that has not come through the proxy core: at --bbb-addr, or at the operators' API, where
+// b3scalectl makes meetings. Only trusted proxies vouch for forwarding fields.
 func (n *Node) serveTenant(w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(r.Context())
 	if path, twice := strings.CutPrefix(r.URL.Path, "//"); twice {
 		r.URL.Path, r.URL.RawPath = "/"+path, strings.TrimPrefix(r.URL.RawPath, "/")
 	}
 	for name := range r.Header {
-		if name == "Forwarded" || strings.HasPrefix(name, "X-Forwarded-") {
+		if (name == "Forwarded" || strings.HasPrefix(name, "X-Forwarded-")) && !n.trusted(r) {
 			delete(r.Header, name)
 		}
 	}
@@ -102,5 +102,8 @@ type b3Tokens struct{ s *httpapi.Server }
 
 func (t b3Tokens) Identify(r *http.Request) (b3api.Identity, int) {
 	who, status := t.s.Identify(r)
+	if who.Open && r.Context().Value(publicRequest{}) != nil { // a proxy on loopback speaks for the whole world
+		return b3api.Identity{}, http.StatusUnauthorized
+	}
 	return b3api.Identity(who), status
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -22,6 +23,7 @@ func (n *Node) buildBBB() error {
 		Cluster: n.cluster, Store: n.store, Log: n.log, Dial: n.names.Dialer, ClientCertificate: n.certs.ByID,
 		Availability: n.availability, CatchUp: n.catchUp, Stale: n.apiStore().Stale,
 		CallbackNetworks: n.cfg.CallbackNetworks, Files: files, MaxUpload: n.cfg.RecordingsMaxUpload,
+		SecretsFile: filepath.Join(n.cfg.DataDir, "old-secrets.json"),
 	}
 	if n.cfg.RecordingsBucket == "" && !n.cfg.RecordingsShared { // a shared place is emptied by the node that deletes
 		cfg.OwnDir = n.cfg.RecordingsDir

@@ -26,3 +26,5 @@ func (a apiMeetings) End(ctx context.Context, actor string, meetings ...*state.M
 	}
 	return out, err
 }
+
+func (a apiMeetings) Forecast(ctx context.Context) api.Forecast { return a.n.bbb.Forecast(ctx) }

@@ -69,6 +69,8 @@ type Node struct {
 	apiAddr  *listen.Listener
 	socket   *socket // of the API too; nil = none
 
+	bbbListener bbbListener
+
 	accessLog *accesslog.Log // nil = none
 
 	files   []*reload.Files

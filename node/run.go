@@ -78,6 +78,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.serveAPI()
+	n.serveBBB(ctx)
 	n.cleanup.push(func() error { return n.api.Close() })
 	n.health.Start()
 	n.startLoops(ctx)
@@ -141,6 +142,7 @@ func (n *Node) drain() {
 	if err := n.engine.Shutdown(ctx); err != nil {
 		n.log.Warn("requests were cut off at the end of the drain timeout", "error", err)
 	}
+	n.finishBBB(ctx)
 	n.closeAPI()
 }
 

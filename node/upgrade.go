@@ -64,7 +64,7 @@ func (n *Node) startSuccessor(ctx context.Context, program string) (*handover.Su
 	if err != nil {
 		return nil, err
 	}
-	if api, err := listen.Files([]*listen.Listener{n.apiAddr}); err == nil { // else it is closed, and free to be bound
+	if api, err := listen.Files(append([]*listen.Listener{n.apiAddr}, n.bbbListener.sockets...)); err == nil { // else they are closed, and free to be bound
 		sockets = append(sockets, api...)
 	}
 	defer func() {
@@ -140,6 +140,7 @@ func (n *Node) finish(next *handover.Successor) {
 	if err := n.engine.HandOver(ctx); err != nil {
 		n.log.Warn("requests were cut off at the end of the drain timeout", "error", err)
 	}
+	n.finishBBB(ctx)
 	end()
 	<-told
 }

@@ -43,12 +43,6 @@ func adminStates() []string {
 	return []string{string(state.AdminInit), string(state.AdminReady), string(state.AdminStopped), string(state.AdminDecommissioned)}
 }
 
-// isServer says that a backend is a BigBlueButton server.
-func isServer(v *state.View, b *state.Backend) bool {
-	p, ok := v.Pool(b.Pool)
-	return ok && p.IsBBB() || len(b.BBB.Secrets) > 0
-}
-
 // hostURL is the URL of a backend's API as operators of b3scale write it: their own text, if that was one.
 func hostURL(address string) string {
 	if strings.Contains(address, "://") {

@@ -22,12 +22,14 @@ const tries = 8
 // servers are the backends that the caller may see, by host.
 func (c *call) servers(v *state.View) []*state.Backend {
 	var out []*state.Backend
-	for b := range v.Backends() {
-		if isServer(v, b) && (!c.who.agent() || b.BBB.AgentRef != "" && b.BBB.AgentRef == c.who.ref) {
+	for _, b := range c.s.servers.All(v) {
+		if !c.who.agent() || b.BBB.AgentRef != "" && b.BBB.AgentRef == c.who.ref {
 			out = append(out, b)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b *state.Backend) int { return cmp.Compare(hostURL(a.Address), hostURL(b.Address)) })
+	slices.SortFunc(out, func(a, b *state.Backend) int {
+		return cmp.Or(cmp.Compare(hostURL(a.Address), hostURL(b.Address)), cmp.Compare(a.ID, b.ID))
+	})
 	return out
 }
 
@@ -107,7 +109,7 @@ func (c *call) createBackend() (any, error) {
 		}
 		return c.shownBackend(b.ID)
 	}
-	if err := taken(v, in.BBB.Host, ""); err != nil {
+	if err := c.taken(v, in.BBB.Host, ""); err != nil {
 		return nil, err
 	}
 	ops, pool, err := serverPool(v)
@@ -137,9 +139,9 @@ func (c *call) adoptable(v *state.View, at backendBBB) *state.Backend {
 	if !c.who.agent() || c.who.ref == "" {
 		return nil
 	}
-	for b := range v.Backends() {
+	for _, b := range c.s.servers.All(v) {
 		known := hmac.Equal([]byte(b.BBB.Secret()), []byte(at.Secret))
-		if isServer(v, b) && b.BBB.AgentRef == "" && canonical(b.Address) == canonical(at.Host) && known {
+		if b.BBB.AgentRef == "" && canonical(b.Address) == canonical(at.Host) && known {
 			return b
 		}
 	}
@@ -157,9 +159,9 @@ func (c *call) shownBackend(id string) (any, error) {
 }
 
 // taken refuses the host of another backend.
-func taken(v *state.View, host, id string) error {
-	for b := range v.Backends() {
-		if b.ID != id && isServer(v, b) && canonical(b.Address) == canonical(host) {
+func (c *call) taken(v *state.View, host, id string) error {
+	for _, b := range c.s.servers.All(v) {
+		if b.ID != id && canonical(b.Address) == canonical(host) {
 			return fail(http.StatusConflict, fmt.Sprintf("backend %s has this host", b.ID))
 		}
 	}
@@ -222,7 +224,7 @@ func (c *call) changeBackend(body []byte) (any, error) {
 		if err := next.check(); err != nil {
 			return nil, err
 		}
-		if err := taken(v, next.BBB.Host, b.ID); err != nil {
+		if err := c.taken(v, next.BBB.Host, b.ID); err != nil {
 			return nil, err
 		}
 		spec := b.BackendSpec

@@ -50,6 +50,8 @@ type Meetings interface {
 type Recordings interface {
 	ImportXML(ctx context.Context, doc []byte, o recording.ImportOptions) (state.Recording, error)
 	SetVisibility(ctx context.Context, id, visibility string) (found bool, _ error)
+	// Allows says whether a playback host may answer a request for a target. It does not block.
+	Allows(r *http.Request, target string) bool
 }
 
 // Callbacks delivers what servers tell tenants.

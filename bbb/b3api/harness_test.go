@@ -208,3 +208,5 @@ func (w *world) txn(ops ...state.Op) {
 		w.t.Fatal(err)
 	}
 }
+
+func (*world) Allows(*http.Request, string) bool { return false }

@@ -79,7 +79,7 @@ func shownRecording(r *state.Recording) recordingOf {
 	data := recordingData{
 		XMLName: element("recording"), RecordID: r.ID, MeetingID: r.MeetingID, InternalMeetingID: r.InternalMeetingID, Name: r.Name,
 		IsBreakout: recording.IsBreakout(r), Published: r.Published, State: shown, StartTime: millis(r.Start), EndTime: millis(r.End),
-		Participants: r.Participants, Metadata: params(r.Metadata), Formats: []recordingFormat{},
+		Participants: r.Participants, Metadata: params(recording.Metadata(r)), Formats: []recordingFormat{},
 	}
 	if data.Metadata["meetingName"] == "" && r.Name != "" { // b3scalectl shows this one
 		data.Metadata["meetingName"] = r.Name
@@ -176,4 +176,12 @@ func (c *call) importRecording() (any, error) {
 		return nil, err
 	}
 	return shownRecording(&r).Recording, nil
+}
+
+// authRecording answers nginx's auth_request, which makes a 500 of every refusal but 401 and 403.
+func (c *call) authRecording() (any, error) {
+	if !c.s.cfg.Recordings.Allows(c.r, c.r.Header.Get("X-Resource-Path")) {
+		return nil, fail(http.StatusForbidden, "X-Resource-Path names no recording that this browser may see")
+	}
+	return message("OK"), nil
 }

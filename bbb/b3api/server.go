@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lbnode/lbnode/bbb/place"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -25,6 +26,7 @@ type Server struct {
 	cfg      Config
 	mux      *http.ServeMux
 	commands *commands
+	servers  place.Servers
 }
 
 // New makes a server. It starts nothing.
@@ -89,6 +91,7 @@ func (s *Server) endpoints() []endpoint {
 		{method: "GET", path: "/recordings/{id}", scopes: admin, handle: (*call).showRecording},
 		{method: "POST", path: "/recordings-visibility", scopes: admin, handle: (*call).setVisibility},
 		{method: "POST", path: "/recordings-import", scopes: either, handle: (*call).importRecording},
+		{method: "GET", path: "/protected/recordings/auth", handle: (*call).authRecording, open: true},
 
 		{method: "GET", path: "/agent/backend", scopes: node, handle: (*call).agentBackend},
 		{method: "POST", path: "/agent/heartbeat", scopes: node, handle: (*call).heartbeat, frequent: true},

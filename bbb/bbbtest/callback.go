@@ -1,6 +1,7 @@
 package bbbtest
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -36,7 +37,7 @@ func (s *Server) ended(m *Meeting) {
 
 // RecordingReady calls back that the recording of a meeting is there.
 func (s *Server) RecordingReady(m Meeting) {
-	to := param(m.Params, "meta_bbb-recording-ready-url")
+	to := cmp.Or(param(m.Params, "meta_bbb-recording-ready-url"), param(m.Params, "meta_bn-recording-ready-url"))
 	if to == "" {
 		return
 	}

@@ -159,6 +159,13 @@ func (s *Server) Down(down bool) {
 	s.down = down
 }
 
+// Expire forgets a meeting without a call, as BigBlueButton does once its people have left.
+func (s *Server) Expire(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.meetings, id)
+}
+
 // Restart forgets the meetings, as a restart of BigBlueButton does.
 func (s *Server) Restart() {
 	s.mu.Lock()

@@ -34,7 +34,7 @@ func (p *Proxy) event(w http.ResponseWriter, r *http.Request, v *state.View, f *
 		http.Error(w, "the body is no form", http.StatusBadRequest)
 		return
 	}
-	style, ok := styleOf(r, hookURL(f, h, t.MeetingID), form, p.serverSecrets(v))
+	style, ok := styleOf(r, hookURL(f, h, t.MeetingID), form, p.Former.Accepted(v, p.Now()))
 	if !ok {
 		http.Error(w, errUnsigned.Error(), http.StatusUnauthorized)
 		return

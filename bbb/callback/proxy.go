@@ -81,7 +81,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, f *state.Frontend,
 		p.event(w, r, v, f, t, body)
 		return
 	}
-	c, err := take(t, r, body, p.serverSecrets(v), p.Now())
+	c, err := take(t, r, body, p.Former.Accepted(v, p.Now()), p.Now())
 	switch {
 	case errors.Is(err, errUnsigned):
 		http.Error(w, err.Error(), http.StatusUnauthorized)
@@ -103,15 +103,6 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, f *state.Frontend,
 		return
 	}
 	w.WriteHeader(http.StatusOK)
-}
-
-// serverSecrets are those of every BigBlueButton server, also of those that were removed.
-func (p *Proxy) serverSecrets(v *state.View) []string {
-	var out []string
-	for b := range v.Backends() {
-		out = append(out, b.BBB.Secrets...)
-	}
-	return append(out, p.Former.Servers(v, p.Now())...)
 }
 
 // take makes a callback of what a server says. It returns errUnsigned where a signature is due and there is none.

@@ -78,6 +78,8 @@ func TestReconcile_copies(t *testing.T) {
 			w.poll("b", 2)
 			w.poll("a", 2)
 		}, "room@a!", 0},
+		{"ours that was left, while the pool is watched", func(w *world) { w.left(); w.watching("true"); w.poll("a", 4) }, "room@b!, stale room@a", 0},
+		{"until it no longer is", func(w *world) { w.left(); w.watching("true"); w.poll("a", 4); w.watching("false"); w.poll("a", 4) }, "room@b!", 1},
 		// What 2cb7045 noted as stale, whoever had created it.
 		{"b3scale's that was noted", func(w *world) {
 			both(w)
@@ -131,6 +133,14 @@ func (w *world) verdict(id string, to state.Verdict) {
 func (w *world) stop(id string) {
 	w.t.Helper()
 	op := state.Op{Verb: state.VerbPatch, Kind: state.KindBackend, ID: id, Value: []byte(`{"admin_state":"stopped"}`)}
+	if _, err := w.Do(w.t.Context(), state.Command{Type: state.TypeTxn, Ops: []state.Op{op}}); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) watching(on string) {
+	w.t.Helper()
+	op := state.Op{Verb: state.VerbPatch, Kind: state.KindPool, ID: "bbb", Value: []byte(`{"bbb":{"watching":` + on + `}}`)}
 	if _, err := w.Do(w.t.Context(), state.Command{Type: state.TypeTxn, Ops: []state.Op{op}}); err != nil {
 		w.t.Fatal(err)
 	}

@@ -50,7 +50,11 @@ func (c *Control) Polled(ctx context.Context, p load.Poll) {
 	}
 	r := reconciliation{v: c.cfg.Store.View(), poll: p, before: before, now: c.cfg.Now(), reserveFor: c.cfg.ReserveFor, listed: c.cfg.Table.Meeting}
 	r.compare()
-	r.after.told = c.subscribe(ctx, r.v, p, before.told)
+	if watched(r.v, p.Backend) {
+		r.end = nil
+	} else {
+		r.after.told = c.subscribe(ctx, r.v, p, before.told)
+	}
 	c.mu.Lock()
 	c.seen[p.Backend] = &r.after
 	c.mu.Unlock()
@@ -62,6 +66,16 @@ func (c *Control) Polled(ctx context.Context, p load.Poll) {
 			c.cfg.Logger.Warn("the state could not be brought in line with a server", "backend", p.Backend, "error", err)
 		}
 	}
+}
+
+// watched says that another balancer is in charge of a server. The state follows it, and it is told nothing.
+func watched(v *state.View, backendID string) bool {
+	b, ok := v.Backend(backendID)
+	if !ok {
+		return false
+	}
+	p, ok := v.Pool(b.Pool)
+	return ok && p.BBB.Watching
 }
 
 // reconciliation decides what follows from one list. It does nothing.

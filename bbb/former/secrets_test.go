@@ -2,6 +2,9 @@ package former
 
 import (
 	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -50,4 +53,38 @@ func TestSecrets(t *testing.T) {
 	wants("with two months in the settings", []string{"s1"}, []string{"t1"})
 	do(state.VerbPut, state.KindSettings, state.SettingsID, `{"old_secrets_for":"1s"}`)
 	wants("with a second in the settings", nil, nil)
+
+	file := filepath.Join(t.TempDir(), "secrets")
+	restart := func() {
+		t.Helper()
+		if err := s.Save(file, v, at); err != nil {
+			t.Fatal(err)
+		}
+		s = Secrets{}
+		if err := s.Load(file); err != nil {
+			t.Fatal(err)
+		}
+	}
+	do(state.VerbPut, state.KindSettings, state.SettingsID, `{"old_secrets_for":"1440h"}`)
+	restart()
+	for last := v.Index; v.HistoryBase() < last; {
+		do(state.VerbPut, state.KindBackend, "web", fmt.Sprintf(`{"address":"h:%d"}`, v.Index))
+	}
+	restart()
+	wants("when the history has forgotten them", []string{"s1"}, []string{"t1"})
+	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the file: %v, %v", info, err)
+	}
+	at = at.Add(1440 * time.Hour)
+	restart()
+	if len(s.all) > 0 {
+		t.Errorf("the file keeps %v after their time", s.all)
+	}
+
+	for _, pool := range []string{"bbb", "default"} {
+		do(state.VerbPut, state.KindBackend, "b2", `{"address":"h:2","pool":"`+pool+`","bbb":{"secrets":["s2"]}}`)
+		if got := s.Accepted(v, at); !slices.Equal(got, []string{"s1", "s2"}) { // b1 still drains
+			t.Errorf("Accepted = %q with a server in pool %s", got, pool)
+		}
+	}
 }

@@ -29,6 +29,17 @@ func Pools(v *state.View, id string) iter.Seq[*state.Pool] {
 	}
 }
 
+// Watched lists the ids of those pools whose servers another balancer is in charge of.
+func Watched(v *state.View) []string {
+	out := []string{}
+	for p := range Pools(v, "") {
+		if p.BBB.Watching {
+			out = append(out, p.ID)
+		}
+	}
+	return out
+}
+
 // Backends goes through the backends of those pools.
 func Backends(v *state.View, pool string) iter.Seq2[*state.Backend, *state.Pool] {
 	return func(yield func(*state.Backend, *state.Pool) bool) {

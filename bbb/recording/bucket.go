@@ -162,7 +162,7 @@ func (b *Bucket) IDs(ctx context.Context) (map[string]time.Time, error) {
 			return nil, o.Err
 		}
 		id, _, ok := strings.Cut(strings.TrimPrefix(o.Key, prefix), "/")
-		if ok && o.LastModified.After(out[id]) {
+		if ok && id != playerFolder && o.LastModified.After(out[id]) {
 			out[id] = o.LastModified
 		}
 	}

@@ -223,7 +223,7 @@ func (f filter) matches(r *state.Recording) bool {
 		return false
 	}
 	for k, v := range f.meta {
-		if r.Metadata[spelled(r.Metadata, k)] != v {
+		if m := Metadata(r); m[spelled(m, k)] != v {
 			return false
 		}
 	}
@@ -280,9 +280,10 @@ func (s *Service) element(b *bytes.Buffer, f *state.Frontend, r *state.Recording
 	text("endTime", strconv.FormatInt(r.End.UnixMilli(), 10))
 	text("participants", strconv.Itoa(r.Participants))
 	b.WriteString("<metadata>")
-	for _, k := range slices.Sorted(maps.Keys(r.Metadata)) {
+	metadata := Metadata(r)
+	for _, k := range slices.Sorted(maps.Keys(metadata)) {
 		if name(k) {
-			text(k, r.Metadata[k])
+			text(k, metadata[k])
 		}
 	}
 	b.WriteString("</metadata><playback>")
@@ -296,7 +297,7 @@ func (s *Service) element(b *bytes.Buffer, f *state.Frontend, r *state.Recording
 		text("processingTime", strconv.FormatInt(format.Processing, 10))
 		text("length", strconv.Itoa(format.Length))
 		text("size", strconv.FormatInt(max(format.Size, format.Bytes), 10))
-		if images := preview(r, format, base); len(images) > 0 {
+		if images := preview(s.cfg.Store.View(), r, format, base); len(images) > 0 {
 			b.WriteString("<preview><images>")
 			for _, i := range images {
 				fmt.Fprintf(b, `<image alt="%s" height="%d" width="%d">%s</image>`, xml.Escape(i.Alt), i.Height, i.Width, xml.Escape(i.URL))

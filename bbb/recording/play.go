@@ -9,7 +9,9 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,14 +61,14 @@ const (
 // playURL is where a format is played, as the tenant that asks for it may.
 func (s *Service) playURL(f *state.Frontend, r *state.Recording, format state.RecordingFormat, base string) string {
 	switch {
-	case format.Files == 0: // not ours
-		return format.URL
 	case r.Protected():
 		secrets := f.AllSecrets()
 		if len(secrets) == 0 {
 			return ""
 		}
 		return base + Path + "link/" + r.ID + "/" + format.Type + "/" + grant(useLink, r.ID, s.cfg.Now().Add(linkFor), secrets[0])
+	case format.Files == 0: // not ours
+		return hosted(s.cfg.Store.View(), format.URL)
 	}
 	return base + Path + "play/" + r.ID + "/" + format.Type + "/"
 }
@@ -74,16 +76,16 @@ func (s *Service) playURL(f *state.Frontend, r *state.Recording, format state.Re
 // preview are the thumbnails of a format, where a page of the tenant can show them. A server has them among the format's
 // files, in its URL below the recording's id: of what is uploaded they come from us, so that the server may go. Those of a
 // protected recording are for who has opened its link, which a page that lists it has not.
-func preview(r *state.Recording, format state.RecordingFormat, base string) []state.Image {
-	if format.Files == 0 { // not ours
-		return format.Preview
-	}
+func preview(v *state.View, r *state.Recording, format state.RecordingFormat, base string) []state.Image {
 	if r.Protected() {
 		return nil
 	}
 	var out []state.Image
 	for _, i := range format.Preview {
-		if _, name, ok := strings.Cut(i.URL, "/"+r.ID+"/"); ok {
+		if format.Files == 0 { // not ours
+			i.URL = hosted(v, i.URL)
+			out = append(out, i)
+		} else if _, name, ok := strings.Cut(i.URL, "/"+r.ID+"/"); ok {
 			i.URL = base + Path + "play/" + r.ID + "/" + format.Type + "/" + name
 			out = append(out, i)
 		}
@@ -117,20 +119,45 @@ func (s *Service) serveLink(w http.ResponseWriter, r *http.Request, rest string)
 		http.Error(w, "This link is not or no longer valid.", http.StatusForbidden)
 		return
 	}
-	if _, ok := rec.Format(format); !ok {
+	played, ok := rec.Format(format)
+	if !ok || played.Files == 0 && played.URL == "" {
 		http.NotFound(w, r)
 		return
 	}
-	until := s.cfg.Now().Add(cookieFor)
-	c := &http.Cookie{
+	v, until := s.cfg.Store.View(), s.cfg.Now().Add(cookieFor)
+	base := public.Base(v, r)
+	c := http.Cookie{
 		Name: cookieName, Value: grant(useCookie, id, until, f.AllSecrets()[0]), Path: Path + "play/" + id + "/",
 		Expires: until, HttpOnly: true, SameSite: http.SameSiteLaxMode,
 	}
-	if public.Secure(r) { // a player may be in a frame of the tenant's site
+	if public.Secure(r) || strings.HasPrefix(base, "https:") { // a player may be in a frame of the tenant's site
 		c.Secure, c.SameSite = true, http.SameSiteNoneMode
 	}
-	http.SetCookie(w, c)
-	http.Redirect(w, r, Path+"play/"+id+"/"+format+"/", http.StatusFound)
+	http.SetCookie(w, &c)
+	to, player := Path+"play/"+id+"/"+format+"/", ""
+	if played.Files == 0 {
+		to = hosted(v, played.URL)
+		player = to
+	} else if format == presentation {
+		player = s.player(r.Context(), id)
+	}
+	from, _ := url.Parse(base)
+	if at, _ := url.Parse(player); player != "" && at != nil && from != nil {
+		if c.Domain, ok = sharedDomain(from.Hostname(), at.Hostname()); !ok {
+			s.cfg.Log.Warn("the cookie for a protected recording cannot reach its player: the two hosts need a common domain", "host", from.Host, "player", at.Host)
+		}
+		for _, c.Path = range cookiePaths(id, format, at.Path) {
+			http.SetCookie(w, &c)
+		}
+	}
+	http.Redirect(w, r, to, http.StatusFound)
+}
+
+// admitted says that a published recording is open, or that the request has the cookie of its link.
+func (s *Service) admitted(r *http.Request, rec *state.Recording, f *state.Frontend) bool {
+	return !rec.Protected() || slices.ContainsFunc(r.CookiesNamed(cookieName), func(c *http.Cookie) bool {
+		return granted(useCookie, rec.ID, c.Value, s.cfg.Now(), f.AllSecrets())
+	})
 }
 
 // servePlay sends a file, or parts of it.
@@ -145,8 +172,7 @@ func (s *Service) servePlay(w http.ResponseWriter, r *http.Request, rest string)
 	w.Header().Set("Cache-Control", "public, max-age=300")
 	if rec.Protected() {
 		w.Header().Set("Cache-Control", "private, max-age=300")
-		c, err := r.Cookie(cookieName)
-		if err != nil || !granted(useCookie, id, c.Value, s.cfg.Now(), f.AllSecrets()) {
+		if !s.admitted(r, rec, f) {
 			w.Header().Set("Cache-Control", "no-store")
 			http.Error(w, "This recording is protected: open it by its link.", http.StatusForbidden)
 			return
@@ -154,11 +180,15 @@ func (s *Service) servePlay(w http.ResponseWriter, r *http.Request, rest string)
 	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if name == "" || strings.HasSuffix(name, "/") {
-		name += "index.html"
+		name += indexName
 	}
 	file, err := s.open(r.Context(), rec, format, name)
 	if err != nil {
 		w.Header().Del("Cache-Control")
+		if own, _ := rec.Format(format); format == presentation && name == indexName && own.Files > 0 && errors.Is(err, fs.ErrNotExist) {
+			s.toPlayer(w, r, id)
+			return
+		}
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrName) {
 			http.NotFound(w, r)
 			return

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"path"
 	"strings"
@@ -31,7 +32,7 @@ type Remote interface {
 	Open(ctx context.Context, node, id, format, name string) (File, error)
 }
 
-// Config is what a Service is made of. All fields are needed but CatchUp.
+// Config is what a Service is made of. All fields are needed but CatchUp and Former.
 type Config struct {
 	NodeID string
 	Store  Store
@@ -43,6 +44,8 @@ type Config struct {
 	MaxUpload int64
 	// CatchUp brings Store up to what the leader has at the time of the call; nil = it always is.
 	CatchUp func(ctx context.Context) error
+	// Former knows the secrets that servers had; nil = as far as the history does.
+	Former *former.Secrets
 }
 
 // Validate names the fields that are missing.
@@ -61,14 +64,16 @@ func (c Config) Validate() error {
 
 // Service answers tenants, servers and browsers. Its methods may be called concurrently.
 type Service struct {
-	cfg    Config
-	former former.Secrets
+	cfg Config
 }
 
 // New makes a service. It starts nothing.
 func New(cfg Config) (*Service, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
+	}
+	if cfg.Former == nil {
+		cfg.Former = &former.Secrets{}
 	}
 	return &Service{cfg: cfg}, nil
 }
@@ -112,6 +117,7 @@ func (s *Service) own(v *state.View, r state.Recording, o ImportOptions, written
 	if f, ok := v.Frontend(r.Frontend); ok && f.BBB.RecordingVisibility != "" {
 		r.Visibility = f.BBB.RecordingVisibility
 		r.Published = r.Visibility != state.VisibilityUnpublished
+		maps.Copy(r.Metadata, listing(r.Visibility))
 	}
 	r.Published = r.Published && !moved
 	return r, nil
@@ -136,11 +142,11 @@ func (s *Service) do(ctx context.Context, ops ...state.BBBOp) (state.BBBResult, 
 // SetVisibility makes a recording as visible as an operator says. The error is one of Store; found is false if there
 // is no such recording.
 func (s *Service) SetVisibility(ctx context.Context, id, visibility string) (found bool, _ error) {
-	res, err := s.do(ctx, state.BBBOp{PatchRecordings: &state.PatchRecordings{IDs: []string{id}, Visibility: visibility}})
+	res, err := s.do(ctx, state.BBBOp{PatchRecordings: &state.PatchRecordings{IDs: []string{id}, Visibility: visibility, Metadata: listing(visibility)}})
 	return res.Count > 0, err
 }
 
-// ServeHTTP answers below Path.
+// ServeHTTP answers the paths that [Serves] names.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	rest, ok := strings.CutPrefix(r.URL.Path, Path)
 	what, rest, _ := strings.Cut(rest, "/")
@@ -152,11 +158,16 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case ok && (what == "upload" || what == "import") && rest == "":
 		w.Header().Set("Allow", http.MethodPost)
 		http.Error(w, "an upload is a POST", http.StatusMethodNotAllowed)
-	case !ok || r.Method != http.MethodGet && r.Method != http.MethodHead:
+	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.NotFound(w, r)
-	case what == "link":
+	case strings.HasPrefix(r.URL.Path, playerPath):
+		s.servePlayer(w, r, r.URL.Path[len(playerPath):])
+	case strings.HasPrefix(r.URL.Path, mediaPath):
+		id, name, _ := strings.Cut(r.URL.Path[len(mediaPath):], "/")
+		s.servePlay(w, r, id+"/"+presentation+"/"+name)
+	case ok && what == "link":
 		s.serveLink(w, r, rest)
-	case what == "play":
+	case ok && what == "play":
 		s.servePlay(w, r, rest)
 	default:
 		http.NotFound(w, r)

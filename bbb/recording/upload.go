@@ -92,10 +92,7 @@ func (s *Service) upload(r *http.Request) (state.Recording, error) {
 // signed checks that a server of ours has made a request, and not long ago.
 func (s *Service) signed(r *http.Request, call string) (sign.Params, error) {
 	v := s.cfg.Store.View()
-	secrets := s.former.Servers(v, s.cfg.Now()) // a server that was removed may still be at work
-	for b := range v.Backends() {
-		secrets = append(secrets, b.BBB.Secrets...)
-	}
+	secrets := s.cfg.Former.Accepted(v, s.cfg.Now()) // a server that was removed may still be at work
 	p, _, err := sign.Check(sign.Request{Call: call, Query: r.URL.RawQuery}, secrets)
 	if err != nil {
 		return nil, errUpload{http.StatusUnauthorized, "the checksum is not that of a server of ours"}

@@ -2,7 +2,9 @@ package recording
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/lbnode/lbnode/bbb/ids"
@@ -44,6 +46,23 @@ func protection(visibility, protect string) string {
 		return state.VisibilityPublic
 	}
 	return visibility
+}
+
+// listing is the metadata that tell Greenlight of a visibility which an operator has set.
+func listing(visibility string) map[string]string {
+	r := state.Recording{Visibility: visibility}
+	return map[string]string{state.MetaListed: strconv.FormatBool(r.Listed())}
+}
+
+// Metadata are those of a recording as they are shown: b3scale's clients read its protection there.
+func Metadata(r *state.Recording) map[string]string {
+	if _, said := r.Metadata[state.MetaProtect]; !said && !r.Protected() {
+		return r.Metadata
+	}
+	out := make(map[string]string, len(r.Metadata)+1)
+	maps.Copy(out, r.Metadata)
+	out[state.MetaProtect] = strconv.FormatBool(r.Protected())
+	return out
 }
 
 // catchUpWithin bounds how long a change waits for what another node has changed before.

@@ -50,6 +50,7 @@ type Config struct {
 	Files            recording.Files
 	MaxUpload        int64
 	OwnDir           string // --recordings-dir, if no other node uses it; "" = none
+	SecretsFile      string // keeps the secrets that tenants and servers had
 }
 
 // Service is what a node does for BigBlueButton servers and their tenants.
@@ -57,6 +58,7 @@ type Service struct {
 	cfg       Config
 	client    *server.Client
 	transport *http.Transport // of callbacks
+	former    former.Secrets
 
 	Loads      *load.Table
 	Control    *control.Control
@@ -71,6 +73,9 @@ type Service struct {
 // New makes the service of a node that does not run yet.
 func New(cfg Config) (*Service, error) {
 	s := &Service{cfg: cfg}
+	if err := s.former.Load(cfg.SecretsFile); err != nil {
+		cfg.Log.Warn("old secrets are known only as far as the history goes", "file", cfg.SecretsFile, "error", err)
+	}
 	for _, build := range []func() error{s.buildClient, s.buildCallbacks, s.buildRecordings, s.buildControl, s.buildGateway} {
 		if err := build(); err != nil {
 			return nil, errors.Join(err, s.Close())
@@ -91,7 +96,7 @@ func (s *Service) buildClient() (err error) {
 
 func (s *Service) buildCallbacks() (err error) {
 	s.transport = callback.NewTransport(s.cfg.CallbackNetworks)
-	s.Callbacks = &callback.Proxy{Store: s.cfg.Store, Log: s.cfg.Log, Now: time.Now, Transport: s.transport, Former: &former.Secrets{}}
+	s.Callbacks = &callback.Proxy{Store: s.cfg.Store, Log: s.cfg.Log, Now: time.Now, Transport: s.transport, Former: &s.former}
 	cfg := callback.DefaultConfig()
 	cfg.Store, cfg.Transport, cfg.Log = s.cfg.Store, s.transport, s.cfg.Log
 	s.Sender, err = callback.NewSender(cfg)
@@ -101,7 +106,7 @@ func (s *Service) buildCallbacks() (err error) {
 func (s *Service) buildRecordings() (err error) {
 	s.Recordings, err = recording.New(recording.Config{
 		NodeID: s.cfg.Cluster.ID(), Store: s.cfg.Store, Files: s.cfg.Files, Remote: remoteFiles{s.cfg.Cluster}, Log: s.cfg.Log, Now: time.Now,
-		MaxUpload: s.cfg.MaxUpload, CatchUp: s.cfg.CatchUp,
+		MaxUpload: s.cfg.MaxUpload, CatchUp: s.cfg.CatchUp, Former: &s.former,
 	})
 	return err
 }
@@ -131,7 +136,7 @@ func (s *Service) buildGateway() (err error) {
 
 // Own says that a path is one of callbacks or recordings, and no tenant's.
 func Own(path string) bool {
-	return strings.HasPrefix(path, callback.Path) || strings.HasPrefix(path, recording.Path)
+	return strings.HasPrefix(path, callback.Path) || recording.Serves(path)
 }
 
 // ServeHTTP answers tenants, what servers call of callbacks and recordings, and browsers that play recordings.
@@ -139,7 +144,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasPrefix(r.URL.Path, callback.Path):
 		s.Callbacks.ServeHTTP(w, r)
-	case strings.HasPrefix(r.URL.Path, recording.Path):
+	case recording.Serves(r.URL.Path):
 		s.Recordings.ServeHTTP(w, r)
 	default:
 		s.Gateway.ServeHTTP(w, r)
@@ -151,8 +156,21 @@ func (s *Service) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	work.Go(func() { s.poller.Run(ctx) })
 	work.Go(func() { s.broadcastUpdates(ctx) })
+	work.Go(func() { s.keepSecrets(ctx) })
 	work.Go(func() { s.sweepRecordings(ctx) })
 	work.Wait()
+}
+
+// keepSecrets notes old secrets before the history forgets them, until ctx ends.
+func (s *Service) keepSecrets(ctx context.Context) {
+	for v := range s.cfg.Store.Watch(ctx) {
+		if v.ClusterID == "" { // its settings are not known yet
+			continue
+		}
+		if err := s.former.Save(s.cfg.SecretsFile, v, time.Now()); err != nil {
+			s.cfg.Log.Warn("old secrets cannot be saved for a restart", "error", err)
+		}
+	}
 }
 
 // Lead delivers callbacks and keeps servers and state together, as long as this node leads.

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -26,29 +28,37 @@ func (a *app) importCmd() *cobra.Command {
 
 func (a *app) importB3scaleCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "b3scale FILE...", Short: "Take over b3scale's backends and frontends", Args: cobra.ArbitraryArgs,
-		Long: `Take over b3scale's backends and frontends, in one change, from what its own tool prints:
+		Use: "b3scale FILE...", Short: "Take over b3scale's backends, frontends and recordings", Args: cobra.ArbitraryArgs,
+		Long: `Take over b3scale's backends and frontends, in one change, and its recordings, from what its own tool prints:
 
   b3scalectl show --json backends  > backends.json
   b3scalectl show --json frontends > frontends.json
-  lbctl import b3scale --dry backends.json frontends.json
-  lbctl import b3scale backends.json frontends.json
+  b3scalectl show --json recordings --frontend KEY > recordings-KEY.json
+  lbctl import b3scale --dry *.json
+  lbctl import b3scale *.json
+  lbctl show meetings --forecast
 
 Ids, keys and secrets stay, so that clients notice nothing. Backends get into a pool of BigBlueButton servers, which is
 made if it is not there. With --dry the plan is printed and nothing changed. What is already so is not touched, and the
-admin state of a backend that is there stays, so that the import can be repeated. The files hold secrets.`,
+admin state of a backend that is there stays, so that the import can be repeated. The files hold secrets.
+
+The cluster only watches the servers until a tenant calls it. Recordings are as visible as in b3scale; once a tenant has
+called, those that the cluster has can only become more hidden. Give all recordings of a tenant at once: what an earlier
+import had and this one has not is unpublished.`,
 	}
-	pool := cmd.Flags().String("pool", "bbb", "pool of the backends")
+	var m b3Import
+	cmd.Flags().StringVar(&m.pool, "pool", "bbb", "pool of the backends")
+	cmd.Flags().BoolVar(&m.replace, "replace-recordings", false, "make recordings as visible as the files say, also those that are hidden here")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if len(files) == 0 {
 			return usagef("%s needs the files that `b3scalectl show --json backends` and `... frontends` made; - is standard input", cmd.CommandPath())
 		}
-		return a.importB3scale(cmd, files, *pool)
+		return a.importB3scale(cmd, files, &m)
 	}
 	return cmd
 }
 
-// b3Object is a backend or a frontend as b3scale's API shows it; which one, says its bbb.
+// b3Object is a backend, a frontend or a recording as b3scale's API shows it.
 type b3Object struct {
 	ID  string `json:"id"`
 	BBB struct {
@@ -62,6 +72,9 @@ type b3Object struct {
 	Active     *bool      `json:"active"`
 	AccountRef *string    `json:"account_ref"`
 	Settings   b3Settings `json:"settings"`
+
+	Recording  *b3Recording `json:"recording"`
+	FrontendID string       `json:"frontend_id"` // of a recording
 
 	file string
 }
@@ -115,8 +128,8 @@ func parseB3scale(text string) ([]b3Object, error) {
 		}
 	}
 	for i, o := range out {
-		if (o.BBB.Host == "") == (o.BBB.Key == "") {
-			return nil, fmt.Errorf("object %d (%s) is neither a backend nor a frontend of b3scale", i, o.ID)
+		if o.Recording == nil && (o.BBB.Host == "") == (o.BBB.Key == "") {
+			return nil, fmt.Errorf("object %d (%s) is no backend, frontend or recording of b3scale", i, o.ID)
 		}
 	}
 	return out, nil
@@ -126,6 +139,9 @@ func parseB3scale(text string) ([]b3Object, error) {
 type existing struct {
 	backends  map[string]api.Backend // by addressOf
 	frontends map[string]string      // id by key
+	pool      map[string]any         // as it is answered; nil = there is none
+	bbb       bool                   // it is one of BigBlueButton servers
+	old       bool                   // a member knows neither types of pools nor the watching mode
 }
 
 // addressOf is the same for all addresses that a BigBlueButton server can have here: of its host, of its path, of its API.
@@ -149,10 +165,31 @@ func (e existing) document(objects []b3Object, pool string) (doc map[string]any,
 		}
 	}
 	doc = map[string]any{"backends": backends, "frontends": frontends}
-	if len(backends) > 0 {
-		doc["pools"] = []any{map[string]any{"id": pool, "health": map[string]any{"type": "bbb"}}}
+	if p := e.poolFor(pool); len(backends) > 0 && p != nil {
+		doc["pools"] = []any{p}
 	}
 	return doc, notes
+}
+
+// poolFor is the pool for b3scale's servers; nil = it stays as it is. It is watched when it gets its first ones, and keeps
+// what the operator has set.
+func (e existing) poolFor(id string) map[string]any {
+	if e.bbb && (e.old || len(e.backends) > 0) {
+		return nil
+	}
+	p := map[string]any{"id": id}
+	maps.Copy(p, e.pool)
+	if !e.bbb {
+		p["health"] = map[string]any{"type": "bbb"}
+	}
+	if !e.old {
+		bbb := map[string]any{}
+		was, _ := p["bbb"].(map[string]any)
+		maps.Copy(bbb, was)
+		bbb["watching"] = true
+		p["type"], p["bbb"] = "bbb", bbb
+	}
+	return p
 }
 
 func (e existing) backend(o b3Object, pool string) (b map[string]any, note string) {
@@ -214,61 +251,125 @@ func (e existing) frontend(o b3Object) map[string]any {
 	return f
 }
 
-func (a *app) importB3scale(cmd *cobra.Command, files []string, pool string) error {
-	var objects []b3Object
+// b3Import is one import on its way.
+type b3Import struct {
+	pool         string
+	dry, replace bool
+
+	objects, recordings []b3Object // the first are backends and frontends
+	have                existing
+}
+
+func (a *app) importB3scale(cmd *cobra.Command, files []string, m *b3Import) (err error) {
+	ctx, size := cmd.Context(), 0
 	for _, file := range files {
 		text, err := a.readFile(file)
 		if err != nil {
 			return err
 		}
+		size += len(text)
 		more, err := parseB3scale(text)
 		if err != nil {
 			return invalidError(fmt.Sprintf("%s: %s", file, err))
 		}
-		for i := range more {
-			more[i].file = file
+		for _, o := range more {
+			if o.file = file; o.Recording != nil {
+				m.recordings = append(m.recordings, o)
+			} else {
+				m.objects = append(m.objects, o)
+			}
 		}
-		objects = append(objects, more...)
 	}
-	q := url.Values{}
-	if a.dry { // the request would show secrets; the plan does not
-		a.dry = false
-		q.Set("dry_run", "true")
+	if !cmd.Flags().Changed("timeout") {
+		a.timeout = api.RestoreTime(size)
 	}
-	c, err := a.connect()
+	m.dry, a.dry = a.dry, false // the request would show secrets; the plan does not
+	if m.have, err = a.readExisting(ctx, m.pool); err != nil {
+		return err
+	}
+	applied := errUnchanged
+	if len(m.objects) > 0 || len(m.recordings) == 0 {
+		applied = a.importObjects(ctx, m)
+	}
+	if len(m.recordings) == 0 || applied != nil && !errors.Is(applied, errUnchanged) {
+		return applied
+	}
+	sum, err := a.importRecordings(ctx, m)
 	if err != nil {
 		return err
 	}
-	have := existing{map[string]api.Backend{}, map[string]string{}}
-	for b, err := range c.Backends().All(cmd.Context(), api.MaxLimit) {
+	if err := a.saidRecordings(m, sum); !errors.Is(err, errUnchanged) {
+		return err
+	}
+	return applied
+}
+
+func (a *app) readExisting(ctx context.Context, pool string) (existing, error) {
+	have := existing{backends: map[string]api.Backend{}, frontends: map[string]string{}}
+	c, err := a.connect()
+	if err != nil {
+		return have, err
+	}
+	for b, err := range c.Backends().All(ctx, api.MaxLimit) {
 		if err != nil {
-			return err
+			return have, err
 		}
 		if b.Pool == pool {
 			have.backends[addressOf(b.Address)] = b
 		}
 	}
-	for f, err := range c.Frontends().All(cmd.Context(), api.MaxLimit) {
+	for f, err := range c.Frontends().All(ctx, api.MaxLimit) {
 		if err != nil {
-			return err
+			return have, err
 		}
 		if f.Key != "" {
 			have.frontends[f.Key] = f.ID
 		}
 	}
+	resp, err := a.get(ctx, client.Path("pools", pool), nil)
+	if errors.Is(err, client.ErrNotFound) {
+		return have, nil
+	}
+	if err != nil {
+		return have, err
+	}
+	p, err := client.Decode[api.Pool](resp)
+	if err != nil {
+		return have, err
+	}
+	have.bbb = p.IsBBB()
+	have.pool, err = client.Decode[map[string]any](resp)
+	return have, err
+}
+
+func (a *app) postImport(ctx context.Context, m *b3Import, path string, doc any) (*client.Response, error) {
+	body, err := json.Marshal(doc)
+	if err != nil {
+		return nil, err
+	}
+	q := url.Values{}
+	if m.dry {
+		q.Set("dry_run", "true")
+	}
+	return a.do(ctx, client.Request{Method: http.MethodPost, Path: path, Query: q, Body: body})
+}
+
+// importObjects applies backends and frontends. Those that the cluster refuses are taken out of m.
+func (a *app) importObjects(ctx context.Context, m *b3Import) error {
 	for {
-		doc, notes := have.document(objects, pool)
-		body, err := json.Marshal(doc)
-		if err != nil {
-			return err
+		doc, notes := m.have.document(m.objects, m.pool)
+		resp, err := a.postImport(ctx, m, "/apply", doc)
+		if !m.have.old && tooOld(err) {
+			a.notef("a node of an older version has no watching mode, and may end classes of b3scale: upgrade all nodes")
+			m.have.old = true
+			continue
 		}
-		resp, err := a.do(cmd.Context(), client.Request{Method: http.MethodPost, Path: "/apply", Query: q, Body: body})
-		sound, why := withoutRefused(objects, err)
+		sound, why := withoutRefused(m.objects, err)
 		if len(why) > 0 && len(sound) > 0 {
 			for _, text := range why {
 				a.notef("%s", clean(text))
 			}
-			objects = sound
+			m.objects = sound
 			continue
 		}
 		if err != nil {
@@ -277,8 +378,21 @@ func (a *app) importB3scale(cmd *cobra.Command, files []string, pool string) err
 		for _, n := range notes {
 			a.notef("%s", clean(n))
 		}
-		return a.saidApply(resp)
+		err = a.saidApply(resp)
+		if err == nil && doc["pools"] != nil && !m.have.old && !m.dry {
+			a.noteWatching(m.pool)
+			a.notef("`lbctl show meetings --forecast` says what becomes of each running class")
+		}
+		return err
 	}
+}
+
+// tooOld says that a node does not know what the import says of its pool.
+func tooOld(err error) bool {
+	failed, ok := errors.AsType[*client.Error](err)
+	return ok && (failed.Problem.Code == api.CodeOldMember || slices.ContainsFunc(failed.Problem.Errors, func(e api.FieldError) bool {
+		return e.Pointer == "/pools/0/type" || e.Pointer == "/pools/0/bbb/watching"
+	}))
 }
 
 // withoutRefused leaves out the objects with which the cluster finds fault, and says what it was: the others are not to wait for them.

@@ -101,3 +101,32 @@ func TestImportB3scale(t *testing.T) {
 		t.Errorf("without a file: exit %d", got.code)
 	}
 }
+
+// An import has a pool watched once, and leaves it what the operator has set.
+func TestImportB3scale_watching(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(`lbctl add pool bbb --type bbb --poll 3s --rise 7`)
+	for _, watching := range []bool{true, false} {
+		w.stdin = b3Backends
+		got := w.line(`lbctl import b3scale -`)
+		p, _ := w.store.View().Pool("bbb")
+		if p.BBB.Watching != watching || strings.Contains(got.stderr, "only watched") != watching || p.BBB.Poll.String() != "3s" || p.Health.Rise != 7 {
+			t.Errorf("want watching %t: %+v\n%s", watching, p, got.stderr)
+		}
+		w.line(`lbctl set pool bbb --watching=false`)
+	}
+}
+
+func TestImportB3scale_badTenant(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	file := filepath.Join(t.TempDir(), "frontends.json")
+	if err := os.WriteFile(file, []byte(`[{"id":"a","bbb":{"key":"my school","secret":"s"}},{"id":"b","bbb":{"key":"uni","secret":"s"}}]`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	got := w.must(`lbctl import b3scale ` + file)
+	if _, ok := w.store.View().Frontend("b"); !ok || !strings.Contains(got.stderr, file+`: frontend "my school" is left out`) {
+		t.Errorf("the sound one is there: %t; %s", ok, got.stderr)
+	}
+}

@@ -21,11 +21,21 @@ func (a *app) showMeetingsCmd() *cobra.Command {
 the internal one.
 
   lbctl show meetings --backend bbb2
-  lbctl show meeting room-1 --frontend uni`,
+  lbctl show meeting room-1 --frontend uni
+
+With --forecast all servers are asked now, and each meeting on them is shown with what becomes of it once tenants call this
+cluster in the place of another balancer.`,
 	}
 	meetingFlags(cmd, &frontend, &backend)
+	forecast := cmd.Flags().Bool("forecast", false, "say what becomes of each running meeting in a move from another balancer")
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		query := meetingQuery(frontend, backend)
+		if *forecast {
+			if len(ids)+len(query) > 0 {
+				return usagef("%s: --forecast is about all meetings; it takes no ID, --frontend or --backend", cmd.CommandPath())
+			}
+			return a.showForecast(cmd.Context())
+		}
 		if len(ids) == 0 {
 			resp, err := a.get(cmd.Context(), "/meetings", query)
 			if err != nil {

@@ -62,3 +62,12 @@ func (m meetings) End(ctx context.Context, actor string, all ...*state.Meeting) 
 	}
 	return out, nil
 }
+
+// Forecast keeps every meeting that the store has.
+func (m meetings) Forecast(context.Context) api.Forecast {
+	out := api.Forecast{Watching: []string{}, Meetings: []api.MeetingForecast{}, Silent: []api.SilentServer{}}
+	for one := range m.s.View().Meetings() {
+		out.Meetings = append(out.Meetings, api.MeetingForecast{ID: one.ID, Frontend: one.Frontend, Backend: one.BackendID, Outcome: "kept"})
+	}
+	return out
+}

@@ -54,6 +54,7 @@ type Config struct {
 	// CallbackNetworks are those besides public ones that callbacks of BigBlueButton may go to.
 	CallbackNetworks []netip.Prefix
 
+	BBBAddr              string // of tenants and b3scale's API alone; "" = none
 	B3scaleJWTSecretFile string // signs the tokens of b3scale's API; "" = they are not accepted
 	B3scaleMetrics       bool   // /metrics has those of b3scale, too
 
@@ -182,11 +183,14 @@ func (c Config) checkAddrs() error {
 		"--proxy-addr": c.ProxyAddrs, "--proxy-tls-addr": c.ProxyTLSAddrs, "--api-addr": {c.APIAddr},
 		"--cluster-addr": {c.ClusterAddr}, "--join": c.Join, "--dns-addr": c.DNSAddrs,
 	}
+	if c.BBBAddr != "" {
+		named["--bbb-addr"] = []string{c.BBBAddr}
+	}
 	if c.AdvertiseAddr != "" {
 		named["--advertise-addr"] = []string{c.AdvertiseAddr}
 	}
 	seen := map[string]string{}
-	for _, flag := range []string{"--proxy-addr", "--proxy-tls-addr", "--api-addr", "--cluster-addr", "--dns-addr", "--advertise-addr", "--join"} {
+	for _, flag := range []string{"--proxy-addr", "--proxy-tls-addr", "--api-addr", "--bbb-addr", "--cluster-addr", "--dns-addr", "--advertise-addr", "--join"} {
 		for _, addr := range named[flag] {
 			if err := checkHostPort(flag, addr); err != nil {
 				return err

@@ -73,6 +73,7 @@ func (c *Config) options() []option {
 		duration("backup-interval", "how often, if an operator changed something", &c.BackupInterval),
 		number("backup-keep", "how many backups of this node are kept", &c.BackupKeep),
 		prefixes("callback-networks", "private networks that callbacks of BigBlueButton may go to, besides public addresses, separated by commas", &c.CallbackNetworks),
+		text("bbb-addr", "a listener for BigBlueButton's tenants, recordings and b3scale's API alone, to which a public name may lead", "HOST:PORT", &c.BBBAddr),
 		text("b3scale-jwt-secret-file", "the secret of b3scale's tokens (B3SCALE_API_JWT_SECRET), by which b3scalectl and b3scaleagent get in; the rest of the API then needs a token", "FILE", &c.B3scaleJWTSecretFile),
 		toggle("b3scale-metrics", "/metrics also has meetings and people by the names that b3scale gives them", &c.B3scaleMetrics),
 		text("recordings-dir", "directory for the files of BigBlueButton recordings (default: none are kept)", "DIR", &c.RecordingsDir),

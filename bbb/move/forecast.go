@@ -1,0 +1,98 @@
+package move
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/bbb/ids"
+	"github.com/lbnode/lbnode/bbb/instance"
+	"github.com/lbnode/lbnode/state"
+)
+
+// The outcomes of a meeting. Only the last one stops it.
+const (
+	kept        = "kept"
+	duplicate   = "duplicate"
+	unreachable = "unreachable"
+	ended       = "ended"
+)
+
+// Forecast says what becomes of each running meeting once tenants call the cluster, by tenant, id and server. Breakout rooms
+// share the outcome of their meeting and are left out.
+func Forecast(v *state.View, running []*instance.Instance) []api.MeetingForecast {
+	out := []api.MeetingForecast{}
+	add := func(k state.MeetingKey, i *instance.Instance, outcome, reason string) {
+		out = append(out, api.MeetingForecast{
+			ID: k.ID, Frontend: k.Frontend, Backend: i.Backend, Name: i.Name, Attendees: i.Attendees, Outcome: outcome, Reason: reason,
+		})
+	}
+	copies := map[state.MeetingKey][]*instance.Instance{}
+	for _, i := range running {
+		switch k, why := reach(v, i); {
+		case i.Breakout:
+		case i.Ending(v):
+			add(k, i, ended, "it was told to end, or is an empty copy that this cluster left behind")
+		case why != "":
+			add(k, i, unreachable, "goes on, but nobody can join: "+why)
+		default:
+			copies[k] = append(copies[k], i)
+		}
+	}
+	for k, all := range copies {
+		first := chosen(v, all)
+		for _, i := range all {
+			switch {
+			case i.InternalID == first.InternalID:
+				add(k, i, kept, "goes on, and people join it")
+			case i.Spare(v):
+				add(k, i, ended, "an empty copy that this cluster created; people join on "+first.Backend)
+			default:
+				add(k, i, duplicate, "goes on, but people join on "+first.Backend)
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b api.MeetingForecast) int {
+		return cmp.Or(cmp.Compare(a.Frontend, b.Frontend), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Backend, b.Backend))
+	})
+	return out
+}
+
+// reach names a meeting as its tenant does, and says why the tenant's calls would not get to it; "" = they would.
+func reach(v *state.View, i *instance.Instance) (k state.MeetingKey, why string) {
+	f, id, ok := i.Owner(v)
+	if m, known := v.MeetingOnServer(i.Backend, i.ServerID); known {
+		id = m.ID
+		f, ok = v.Frontend(m.Frontend)
+	}
+	if f == nil {
+		key, _, _ := ids.Decode(i.ServerID)
+		if key = cmp.Or(key, i.Tenant); key != "" {
+			return state.MeetingKey{ID: i.ServerID}, fmt.Sprintf("no frontend has the key %q", key)
+		}
+		return state.MeetingKey{ID: i.ServerID}, "it was not created through a balancer"
+	}
+	switch b, there := v.Backend(i.Backend); {
+	case !ok:
+		why = "its id does not fit bbb.shared_ids of the frontend"
+	case f.BBB.Disabled:
+		why = "the frontend is disabled"
+	case !there || b.AdminState == state.AdminInit:
+		why = "the backend is not enabled yet"
+	case b.Verdict == state.VerdictDown:
+		why = "the backend fails its health check"
+	}
+	return state.MeetingKey{Frontend: f.ID, ID: id}, why
+}
+
+// chosen is the copy that new people get to: the state's, unless it is empty and another one is not.
+func chosen(v *state.View, all []*instance.Instance) *instance.Instance {
+	best := slices.MinFunc(all, func(a, b *instance.Instance) int { return instance.Compare(v, a, b) })
+	for _, i := range all {
+		if _, known := v.MeetingOnServer(i.Backend, i.ServerID); known && (i.Attendees > 0 || best.Attendees == 0) {
+			return i
+		}
+	}
+	return best
+}

@@ -1,0 +1,143 @@
+package move
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/bbb/ids"
+	"github.com/lbnode/lbnode/bbb/place"
+	"github.com/lbnode/lbnode/state"
+)
+
+// Recordings makes the changes that take over all recordings of a tenant, each to be applied as a whole.
+//
+// While the cluster only watches, the other balancer is right about who may see them. Afterwards tenants may have hidden some
+// here, so a list makes none more visible unless it says Replace.
+func Recordings(v *state.View, frontend string, in api.RecordingsInput) (changes [][]state.BBBOp, out api.RecordingsImported) {
+	out.Refused = []string{}
+	replace := in.Replace || onlyWatches(v)
+	listed := map[string]bool{}
+	for _, each := range in.Recordings {
+		r := recordingOf(frontend, each)
+		old, known := v.Recording(r.ID)
+		twice := listed[r.ID]
+		listed[r.ID] = true
+		var ops []state.BBBOp
+		switch fault := r.Check(); {
+		case fault != "":
+			out.Refused = append(out.Refused, fmt.Sprintf("recording %.140q: its %s", r.ID, fault))
+			continue
+		case twice:
+			out.Refused = append(out.Refused, fmt.Sprintf("recording %q: it is listed twice, and the first counts", r.ID))
+			continue
+		case !known:
+			out.Created++
+			changes = append(changes, []state.BBBOp{put(r)})
+			continue
+		case old.Frontend != frontend:
+			out.Refused = append(out.Refused, fmt.Sprintf("recording %q: it belongs to frontend %s here", r.ID, old.Frontend))
+			continue
+		case replace:
+			ops = replaced(old, r)
+		default:
+			ops = restricted(old, r)
+			if r.Published && (!old.Published || old.Protected() && !r.Protected()) {
+				out.KeptHidden++
+			}
+		}
+		if len(ops) == 0 {
+			out.Unchanged++
+			continue
+		}
+		out.Updated++
+		changes = append(changes, ops)
+	}
+	for r := range v.RecordingsOf(frontend, "") {
+		if r.Published && !listed[r.ID] && fromList(r) { // so it was deleted there, where its files stay
+			out.Withdrawn++
+			changes = append(changes, []state.BBBOp{unpublish(r.ID)})
+		}
+	}
+	return changes, out
+}
+
+// onlyWatches says that no tenant has called the cluster since its servers were imported.
+func onlyWatches(v *state.View) (watches bool) {
+	for p := range place.Pools(v, "") {
+		if watches = p.BBB.Watching; !watches {
+			break
+		}
+	}
+	return watches
+}
+
+// fromList says that only a list has told of a recording: servers send their metadata.xml.
+func fromList(r *state.Recording) bool { return r.XML == "" }
+
+func recordingOf(frontend string, in api.RecordingInput) *state.Recording {
+	r := &state.Recording{
+		ID: in.ID, Frontend: frontend, MeetingID: in.MeetingID, InternalMeetingID: in.ID, Name: in.Name,
+		Published: in.Published, Visibility: state.VisibilityOf(in.Metadata),
+		Start: in.Start.UTC(), End: in.End.UTC(), Participants: in.Participants, Metadata: maps.Clone(in.Metadata),
+	}
+	if _, id, ok := ids.Decode(r.MeetingID); ok {
+		r.MeetingID = id
+	}
+	if r.Metadata["meetingId"] != "" {
+		r.Metadata["meetingId"] = r.MeetingID
+	}
+	delete(r.Metadata, ids.MetaFrontend)
+	delete(r.Metadata, ids.MetaCluster)
+	for _, f := range in.Formats {
+		format := state.RecordingFormat{Type: f.Type, URL: f.URL, Length: f.Length, Processing: f.Processing}
+		for _, i := range f.Preview {
+			format.Preview = append(format.Preview, state.Image(i))
+		}
+		r.Formats = append(r.Formats, format)
+	}
+	return r
+}
+
+// replaced makes a known recording what the list says.
+func replaced(old, r *state.Recording) (ops []state.BBBOp) {
+	newFormat := slices.ContainsFunc(r.Formats, func(f state.RecordingFormat) bool { _, ok := old.Format(f.Type); return !ok })
+	if newFormat || old.Name != r.Name || !maps.Equal(old.Metadata, r.Metadata) {
+		ops = append(ops, put(r))
+	}
+	return append(ops, visible(old, r)...)
+}
+
+// restricted gives a known recording the restrictions of the list besides its own.
+func restricted(old, r *state.Recording) []state.BBBOp {
+	next := *old
+	next.Published = old.Published && r.Published
+	if r.Protected() && !old.Protected() {
+		next.Visibility = state.VisibilityProtected
+		if old.Listed() {
+			next.Visibility = state.VisibilityPublicProtected
+		}
+	}
+	return visible(old, &next)
+}
+
+// visible gives a recording the visibility of its next version.
+func visible(old, next *state.Recording) (ops []state.BBBOp) {
+	if old.Visibility == next.Visibility && old.Published == next.Published {
+		return nil
+	}
+	ops = append(ops, state.BBBOp{PatchRecordings: &state.PatchRecordings{IDs: []string{old.ID}, Visibility: next.Visibility}})
+	if !next.Published { // a visibility publishes
+		ops = append(ops, unpublish(old.ID))
+	}
+	return ops
+}
+
+func put(r *state.Recording) state.BBBOp {
+	return state.BBBOp{PutRecordings: &state.PutRecordings{Recordings: []state.Recording{*r}}}
+}
+
+func unpublish(id string) state.BBBOp {
+	return state.BBBOp{PatchRecordings: &state.PatchRecordings{IDs: []string{id}, Published: new(false)}}
+}

@@ -1,0 +1,40 @@
+package place
+
+import (
+	"sync"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// Servers finds the BigBlueButton servers among any number of other backends, by looking only at what has changed since it
+// was last asked. The zero value is ready. Its methods may be called concurrently.
+type Servers struct {
+	mu         sync.Mutex
+	view       *state.View
+	withSecret map[string]*state.Backend
+}
+
+// All are the backends of pools of BigBlueButton servers, and those in other pools that have such a server's secret.
+func (s *Servers) All(v *state.View) (out []*state.Backend) {
+	for b := range Backends(v, "") {
+		out = append(out, b)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.view == nil {
+		s.view, s.withSecret = state.NewView(), map[string]*state.Backend{}
+	}
+	for _, id := range v.Changed(s.view, state.KindBackend) {
+		delete(s.withSecret, id)
+		if b, ok := v.Backend(id); ok && len(b.BBB.Secrets) > 0 {
+			s.withSecret[id] = b
+		}
+	}
+	s.view = v
+	for _, b := range s.withSecret {
+		if p, _ := v.Pool(b.Pool); !IsBBB(p) {
+			out = append(out, b)
+		}
+	}
+	return out
+}

@@ -1,0 +1,84 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/bbb/move"
+	"github.com/lbnode/lbnode/internal/strictjson"
+	"github.com/lbnode/lbnode/state"
+)
+
+// Bytes of a list of recordings, and of one command that is made of it.
+const (
+	maxRecordingsBody = 128 << 20
+	recordingsBatch   = 256 << 10
+)
+
+// forecast does GET /meeting-forecast.
+func forecast(c *call) (answer, error) {
+	v := c.latest()
+	return answer{body: c.s.cfg.Meetings.Forecast(c.r.Context()), view: v}, nil
+}
+
+// importRecordings does POST /recordings/import. A long list is several changes; sent again, it makes those that are missing.
+func importRecordings(c *call) (answer, error) {
+	dry, err := c.params.flag(paramDryRun)
+	if err != nil {
+		return answer{}, err
+	}
+	c.readBy(time.Now().Add(api.RestoreTime(int(max(c.r.ContentLength, 0)))))
+	body, err := c.readBodyOf(maxRecordingsBody)
+	if err != nil {
+		return answer{}, err
+	}
+	if len(body) > api.MaxBody {
+		if err := c.waitLarge(); err != nil {
+			return answer{}, err
+		}
+		defer func() { <-c.s.largeBody }()
+	}
+	var in api.RecordingsInput
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
+		return answer{}, err
+	}
+	v := c.latest()
+	f := frontendByRef(v, in.Frontend)
+	switch {
+	case f == nil:
+		return answer{}, strictjson.Errors{{Pointer: "/frontend", Message: fmt.Sprintf("must be the id or key of a frontend, got %q", in.Frontend)}}
+	case in.Recordings == nil:
+		return answer{}, strictjson.Errors{{Pointer: "/recordings", Message: "must list all recordings of the frontend"}}
+	}
+	changes, out := move.Recordings(v, f.ID, in)
+	if dry {
+		return answer{body: out, view: v}, nil
+	}
+	return answer{body: out}, c.commitRecordings(changes, "import recordings of "+f.ID)
+}
+
+// commitRecordings commits changes in batches. Only the first leaves the note in the history, which is short.
+func (c *call) commitRecordings(changes [][]state.BBBOp, note string) error {
+	for len(changes) > 0 {
+		var ops []state.BBBOp
+		for size := 0; size < recordingsBatch && len(changes) > 0; changes = changes[1:] {
+			encoded, err := json.Marshal(changes[0])
+			if err != nil {
+				return err
+			}
+			ops, size = append(ops, changes[0]...), size+len(encoded)
+		}
+		cmd := state.BBB(ops...)
+		cmd.Actor, cmd.At, cmd.Note, note = c.who.actor, c.now(), note, ""
+		ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.WriteTimeout)
+		_, err := c.s.cfg.Store.Do(ctx, cmd)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lbnode/lbnode/bbb/b3api"
+	"github.com/lbnode/lbnode/bbb/recording"
+	"github.com/lbnode/lbnode/bbb/service"
+	"github.com/lbnode/lbnode/internal/listen"
+)
+
+// bbbListener is that of --bbb-addr: all that b3scale's public name led to, and nothing else. The zero value is none.
+type bbbListener struct {
+	sockets []*listen.Listener
+	server  http.Server
+}
+
+// Bounds of requests there. Uploads of recordings take long.
+const (
+	bbbReadTimeout   = 2 * time.Minute
+	bbbUploadTimeout = 6 * time.Hour
+)
+
+// publicRequest marks the context of requests that came by that listener.
+type publicRequest struct{}
+
+func (n *Node) listenBBB(b3scale http.Handler) (err error) {
+	if n.cfg.BBBAddr == "" {
+		return nil
+	}
+	l := &n.bbbListener
+	if l.sockets, err = (listen.Config{Given: n.opts.Given}).Listen(n.cfg.BBBAddr); err != nil {
+		return fmt.Errorf("--bbb-addr: %w", err)
+	}
+	for _, s := range l.sockets {
+		n.cleanup.push(func() error { return ignoreClosed(s.Close()) })
+	}
+	l.server = http.Server{
+		Handler: n.bbbHandler(b3scale), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: bbbReadTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
+		ErrorLog: slog.NewLogLogger(n.log.With("part", "bbb").Handler(), slog.LevelDebug),
+	}
+	n.path.push(func() error { return ignoreClosed(l.server.Close()) })
+	return nil
+}
+
+func (n *Node) bbbHandler(b3scale http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path := r.URL.Path; {
+		case below(path, b3api.Path):
+			b3scale.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), publicRequest{}, true)))
+		case service.Own(path), below(path, "/bigbluebutton/api"), strings.HasPrefix(path, "/bbb/"), strings.HasPrefix(path, "//bbb/"):
+			if path == recording.Path+"upload" { // whose body is read only if a server has signed it
+				_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bbbUploadTimeout))
+			}
+			n.serveTenant(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// trusted says that a request comes from one of --trusted-proxies.
+func (n *Node) trusted(r *http.Request) bool {
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return slices.ContainsFunc(n.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(peer.Addr().Unmap()) })
+}
+
+// serveBBB accepts connections until ctx ends. Those that are open go on, until [Node.finishBBB].
+func (n *Node) serveBBB(ctx context.Context) {
+	l := &n.bbbListener
+	for _, s := range l.sockets {
+		n.loops.Go(func() {
+			defer context.AfterFunc(ctx, func() {
+				l.server.SetKeepAlivesEnabled(false)
+				s.Close()
+			})()
+			if err := l.server.Serve(s); ctx.Err() == nil && !errors.Is(err, http.ErrServerClosed) {
+				n.fail(fmt.Errorf("--bbb-addr: %w", err))
+			}
+		})
+	}
+}
+
+// finishBBB waits for the requests that run, until ctx ends.
+func (n *Node) finishBBB(ctx context.Context) {
+	if err := n.bbbListener.server.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
+		n.log.Warn("requests at --bbb-addr are cut off at the end of the drain timeout")
+	}
+}
