@@ -365,7 +365,7 @@ func (c *checks) headerOps(pointer string, h HeaderOps) {
 		m    map[string]string
 	}{{"set", h.Set}, {"add", h.Add}} {
 		seen := map[string]bool{}
-		for _, name := range slices.Sorted(maps.Keys(part.m)) {
+		for _, name := range sortedKeys(part.m) {
 			at := pointer + "/" + part.name + "/" + escapePointer(name)
 			c.fieldName(at, name)
 			if lower := strings.ToLower(name); seen[lower] {

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"sort"
 )
 
 // maxKeys bounds a node. Wider ones make each change copy more, narrower ones need more memory.
@@ -23,7 +24,7 @@ type Map[K cmp.Ordered, V any] struct {
 // until the batch's last change. Changes with a nil batch reuse nothing.
 type Batch struct{ _ byte } // so that each has an address of its own
 
-// node is never empty. A leaf has values; any other node has children, each under its lowest key.
+// node is never empty. A leaf has values; any other node has children, each under its lowest key and the value of that.
 type node[K cmp.Ordered, V any] struct {
 	items  []item[K, V]
 	batch  *Batch
@@ -76,6 +77,18 @@ func (m Map[K, V]) Min() (K, V) {
 	return n.items[0].key, n.items[0].value
 }
 
+// Last returns the last value of which something holds. It must hold of all values before that one.
+func (m Map[K, V]) Last(holds func(V) bool) (value V, ok bool) {
+	for n := m.root; n != nil; {
+		i := sort.Search(len(n.items), func(i int) bool { return !holds(n.items[i].value) }) - 1
+		if i < 0 {
+			break
+		}
+		value, ok, n = n.items[i].value, true, n.items[i].child
+	}
+	return value, ok
+}
+
 // writable is the node, or a copy unless the batch has made it.
 func (n *node[K, V]) writable(b *Batch) *node[K, V] {
 	if b != nil && n.batch == b {
@@ -85,7 +98,9 @@ func (n *node[K, V]) writable(b *Batch) *node[K, V] {
 }
 
 // link is the item by which a parent has the node.
-func (n *node[K, V]) link() item[K, V] { return item[K, V]{key: n.items[0].key, child: n} }
+func (n *node[K, V]) link() item[K, V] {
+	return item[K, V]{n.items[0].value, n.items[0].key, n}
+}
 
 // Set gives a key a value.
 func (m *Map[K, V]) Set(b *Batch, key K, value V) {

@@ -119,3 +119,19 @@ func TestDiff_skipsWhatIsShared(t *testing.T) {
 		}
 	}
 }
+
+func TestMap_last(t *testing.T) {
+	t.Parallel()
+	var m Map[int, int]
+	for k := 1; k <= keySpace; k++ {
+		m.Set(nil, k, k)
+	}
+	for k := 1; k <= keySpace; k += 2 {
+		m.Delete(nil, k)
+	}
+	for most := range keySpace {
+		if got, ok := m.Last(func(v int) bool { return v <= most }); got != most&^1 || ok != (most >= 2) {
+			t.Fatalf("Last(up to %d) = %d, %v, want %d", most, got, ok, most&^1)
+		}
+	}
+}

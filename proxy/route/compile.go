@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/btree"
 	"github.com/lbnode/lbnode/internal/jwks"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/upstream"
@@ -43,6 +44,8 @@ type Compiler struct {
 	// leads are the pools that have one to fall back on, with that.
 	leads    map[string]string
 	rules    map[string]*rule
+	guarded  map[string]bool // those of them that name networks
+	builtIns []*state.Route
 	services map[string]bool         // pools that are asked about requests
 	sites    map[string]*action.Site // of frontends that do something to requests, by id; "" = of hosts without one
 	slots    map[groupKey]int        // of pools and algorithms in the table's balancers; the key's tags are pool ids
@@ -61,7 +64,7 @@ func (c *Compiler) Debits() *action.Debits { return c.env.Debits }
 func NewCompiler(set *upstream.Set, reg *stats.Registry) *Compiler {
 	return &Compiler{
 		set: set, reg: reg, env: action.Env{Clients: action.NewClients(), Debits: action.NewDebits(), Logins: action.NewLogins(), Keys: new(jwks.Store), OneReading: oneReading, Networks: map[string]action.Addresses{}}, view: state.NewView(),
-		pools: map[string]*pool{}, leads: map[string]string{}, rules: map[string]*rule{}, services: map[string]bool{},
+		pools: map[string]*pool{}, leads: map[string]string{}, rules: map[string]*rule{}, guarded: map[string]bool{}, services: map[string]bool{},
 	}
 }
 
@@ -86,15 +89,14 @@ func (c *Compiler) Compile(v *state.View) *Table {
 
 // build makes a table from nothing but rules and pools.
 func (c *Compiler) build(v *state.View) *Table {
-	t := &edit{Table: &Table{via: newVia(v.ClusterID), exact: map[string]*hostRoutes{}, suffix: map[string]*hostRoutes{}}, gen: c.gen, exact: true, suffix: true, fresh: true}
+	t := &edit{Table: &Table{via: newVia(v.ClusterID), exact: map[string]*hostRoutes{}, suffix: map[string]*hostRoutes{}}, gen: c.gen, batch: new(btree.Batch), exact: true, suffix: true, fresh: true}
 	t.addFrontends(v, c.sites)
 	rules := slices.SortedFunc(maps.Values(c.rules), before)
 	old, oldSlots := c.table, c.slots
 	c.slots = map[groupKey]int{}
 	c.addServices(t, v)
-	t.entries = make([]*entry, len(rules))
 	for i, r := range rules {
-		t.entries[i] = c.enter(t, v, r, uint64(i+1)*rankGap)
+		c.enter(t, v, r, uint64(i+1)*rankGap)
 	}
 	c.first = len(t.balancers)
 	if old != nil {
@@ -110,14 +112,14 @@ func (c *Compiler) build(v *state.View) *Table {
 // revise makes a table out of the last one, in which only the given routes and pools have changed, and what frontends do if sites says so;
 // nil: it is better made from nothing.
 func (c *Compiler) revise(v *state.View, routes []routeChange, pools map[string]bool, sites bool) *Table {
-	if c.table == nil || len(routes) > 16+len(c.table.entries)/manyRoutes || len(c.table.balancers) > spareBalancers+2*c.first {
+	if c.table == nil || len(routes) > 16+c.table.Len()/manyRoutes || len(c.table.balancers) > spareBalancers+2*c.first {
 		return nil
 	}
 	next := *c.table
 	if v.ClusterID != c.view.ClusterID {
 		next.via = newVia(v.ClusterID)
 	}
-	t := &edit{Table: &next, gen: c.gen}
+	t := &edit{Table: &next, gen: c.gen, batch: new(btree.Batch)}
 	t.balancers = slices.Clone(t.balancers)
 	if sites || len(v.Changed(c.view, state.KindFrontend)) > 0 {
 		before := t.tags
@@ -146,65 +148,47 @@ func (c *Compiler) revise(v *state.View, routes []routeChange, pools map[string]
 
 // place puts changed routes in their places; false: there is no room for one.
 func (c *Compiler) place(t *edit, v *state.View, routes []routeChange) bool {
-	t.entries = slices.Clone(t.entries)
-	var moved []*rule
 	for _, r := range routes {
-		if r.old == nil {
-			moved = append(moved, r.new)
+		var had uint64
+		if r.old != nil {
+			old, _ := t.entries.Last(func(e *entry) bool { return before(e.rule, r.old) <= 0 })
+			had = old.rank
+			t.drop(old)
+		}
+		if r.new == nil {
 			continue
 		}
-		at := position(t.entries, r.old)
-		old := t.entries[at]
-		t.drop(old)
-		if r.new != nil && fits(t.entries, at, r.new) {
-			t.entries[at] = c.enter(t, v, r.new, old.rank)
-			continue
-		}
-		t.entries = slices.Delete(t.entries, at, at+1)
-		if r.new != nil {
-			moved = append(moved, r.new)
-		}
-	}
-	for _, r := range moved {
-		at := position(t.entries, r)
-		rank, ok := between(t.entries, at)
+		rank, ok := t.rankFor(r.new, had)
 		if !ok {
 			return false
 		}
-		t.entries = slices.Insert(t.entries, at, c.enter(t, v, r, rank))
+		c.enter(t, v, r.new, rank)
 	}
 	return true
 }
 
 // enter makes the entry of a rule and puts it in its place in the index.
-func (c *Compiler) enter(t *edit, v *state.View, r *rule, rank uint64) *entry {
+func (c *Compiler) enter(t *edit, v *state.View, r *rule, rank uint64) {
 	e := &entry{rank: rank, rule: r, bare: r.isBare(), target: *c.newTarget(t, v, r)}
 	t.add(e)
 	c.placed++
-	return e
 }
 
-// fits says that a rule may stand in the place of the one at an index.
-func fits(entries []*entry, at int, r *rule) bool {
-	return (at == 0 || before(entries[at-1].rule, r) < 0) && (at+1 == len(entries) || before(r, entries[at+1].rule) < 0)
-}
-
-// position is where a rule stands among all entries, or would stand.
-func position(entries []*entry, r *rule) int {
-	at, _ := slices.BinarySearchFunc(entries, r, func(e *entry, r *rule) int { return before(e.rule, r) })
-	return at
-}
-
-// between is a rank for an entry to come at an index; false: its neighbours leave no room.
-func between(entries []*entry, at int) (rank uint64, ok bool) {
+// rankFor is a rank between those of a rule's neighbours, the one that it had if that is; false: they leave no room.
+func (t *Table) rankFor(r *rule, had uint64) (rank uint64, ok bool) {
 	var lo uint64
-	if at > 0 {
-		lo = entries[at-1].rank
+	if e, ok := t.entries.Last(func(e *entry) bool { return before(e.rule, r) < 0 }); ok {
+		lo = e.rank
 	}
-	if at == len(entries) {
-		return lo + rankGap, lo+rankGap > lo
+	hi := lo + 2*rankGap
+	for next := range t.entries.Ascend(lo + 1) {
+		hi = next
+		break
 	}
-	rank = lo + (entries[at].rank-lo)/2
+	if lo < had && had < hi {
+		return had, true
+	}
+	rank = lo + (hi-lo)/2
 	return rank, rank > lo
 }
 
@@ -218,6 +202,7 @@ func (c *Compiler) changedRoutes(v *state.View, pools, networks map[string]bool)
 	for _, id := range v.Changed(c.view, state.KindRoute) {
 		done[id] = true
 		old := c.rules[id]
+		delete(c.guarded, id)
 		r, ok := v.Route(id)
 		if !ok {
 			delete(c.rules, id)
@@ -234,17 +219,25 @@ func (c *Compiler) changedRoutes(v *state.View, pools, networks map[string]bool)
 		}
 		out = append(out, r)
 	}
-	if len(pools)+len(networks) == 0 || c.table == nil {
+	if len(networks) > 0 {
+		for _, id := range slices.Sorted(maps.Keys(c.guarded)) {
+			if r := c.rules[id]; !done[id] && slices.ContainsFunc(r.route.Networks(), func(id string) bool { return networks[id] }) {
+				done[id] = true
+				out = append(out, c.renew(r, r.route))
+			}
+		}
+	}
+	if len(pools) == 0 || c.table == nil {
 		return out
 	}
-	for _, e := range c.table.entries {
-		r := e.rule.route
-		switch {
-		case done[r.ID]:
-		case len(networks) > 0 && slices.ContainsFunc(r.Networks(), func(id string) bool { return networks[id] }):
-			out = append(out, c.renew(e.rule, r))
-		case usesAny(r, pools):
-			out = append(out, routeChange{e.rule, e.rule})
+	affected := slices.Clone(c.builtIns)
+	for id := range pools {
+		affected = slices.AppendSeq(affected, v.PoolRoutes(id))
+	}
+	for _, r := range affected {
+		if !done[r.ID] && usesAny(r, pools) {
+			done[r.ID] = true
+			out = append(out, routeChange{c.rules[r.ID], c.rules[r.ID]})
 		}
 	}
 	return out
@@ -296,6 +289,9 @@ func (c *Compiler) renew(old *rule, r *state.Route) routeChange {
 	c.asks(&r.Auth)
 	next.shape = action.Compile(&r.RouteSpec, old.shaped(), &c.env)
 	c.rules[r.ID] = next
+	if len(r.Networks()) > 0 {
+		c.guarded[r.ID] = true
+	}
 	return routeChange{old, next}
 }
 
@@ -304,16 +300,17 @@ func (c *Compiler) builtIn(v *state.View) (out []routeChange) {
 	if len(v.Changed(c.view, state.KindPool))+len(v.Changed(c.view, state.KindFrontend)) == 0 {
 		return nil
 	}
-	wanted := map[string]bool{}
-	for _, r := range v.BuiltInRoutes() {
+	wanted, had := map[string]bool{}, c.builtIns
+	c.builtIns = v.BuiltInRoutes()
+	for _, r := range c.builtIns {
 		wanted[r.ID] = true
 		if old := c.rules[r.ID]; old == nil || old.route.BackendPool != r.BackendPool {
 			out = append(out, c.renew(old, r))
 		}
 	}
-	for id, old := range c.rules {
-		if old.route.IsBuiltIn() && !wanted[id] {
-			delete(c.rules, id)
+	for _, r := range had {
+		if old := c.rules[r.ID]; old != nil && !wanted[r.ID] {
+			delete(c.rules, r.ID)
 			out = append(out, routeChange{old: old})
 		}
 	}

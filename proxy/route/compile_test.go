@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lbnode/lbnode/internal/btree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -17,10 +18,11 @@ import (
 func picture(t *Table) map[string]string {
 	out := map[string]string{}
 	var order []string
-	for i, e := range t.entries {
+	entries := slices.Collect(btree.Values(t.entries.Ascend(0)))
+	for i, e := range entries {
 		order = append(order, e.rule.route.ID)
 		out["target "+e.rule.route.ID] = t.targetText(&e.target)
-		if i > 0 && t.entries[i-1].rank >= e.rank {
+		if i > 0 && entries[i-1].rank >= e.rank {
 			out["ranks"] = "do not grow at " + e.rule.route.ID
 		}
 	}

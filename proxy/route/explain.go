@@ -32,7 +32,7 @@ const maxGot = 200
 // Clauses says how a request meets the conditions of the route that it was matched to.
 func (t *Table) Clauses(r *Request, routeID string) []Clause {
 	_, clean, err := readings(r.Path)
-	for _, e := range t.entries {
+	for _, e := range t.entries.Ascend(0) {
 		if err == nil && e.rule.route.ID == routeID {
 			return e.rule.clauses(r, normalHost(r.Host), clean)
 		}
@@ -42,7 +42,7 @@ func (t *Table) Clauses(r *Request, routeID string) []Clause {
 
 // Spec is a route as the table has it, nil if it has none of this id.
 func (t *Table) Spec(routeID string) *state.RouteSpec {
-	for _, e := range t.entries {
+	for _, e := range t.entries.Ascend(0) {
 		if e.rule.route.ID == routeID {
 			return &e.rule.route.RouteSpec
 		}
@@ -67,7 +67,7 @@ func (t *Table) Nearly(r *Request, taken string, limit int) []NearMiss {
 	order := func(a, b scored) int {
 		return cmp.Or(cmp.Compare(a.fails, b.fails), cmp.Compare(b.holds, a.holds), cmp.Compare(b.common, a.common))
 	}
-	for _, e := range t.entries {
+	for _, e := range t.entries.Ascend(0) {
 		rule := e.rule
 		if rule.route.ID == taken {
 			continue

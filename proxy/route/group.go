@@ -82,8 +82,9 @@ type pool struct {
 
 type tagged struct {
 	balance.Member
-	tags   []string // sorted
-	backup bool
+	tags    []string // sorted
+	backup  bool
+	limited bool // it has max_connections of its own
 }
 
 type groupKey struct {
@@ -94,7 +95,7 @@ type groupKey struct {
 func (p *pool) same(spec *state.PoolSpec, members []tagged) bool {
 	return p.spec.ID == spec.ID && p.spec.OnEmpty == spec.OnEmpty && p.spec.Fallback == spec.Fallback && p.spec.Health.Type == spec.Health.Type &&
 		slices.EqualFunc(p.members, members, func(a, b tagged) bool {
-			return a.Member == b.Member && a.backup == b.backup && slices.Equal(a.tags, b.tags)
+			return a.Member == b.Member && a.backup == b.backup && a.limited == b.limited && slices.Equal(a.tags, b.tags)
 		})
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/internal/btree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -51,12 +52,14 @@ func (n *node) setKids(kids []*node) {
 type edit struct {
 	*Table
 	gen           uint64
+	batch         *btree.Batch
 	exact, suffix bool // the map is this table's own
 	fresh         bool // everything is this table's own, and entries come in the order of rank
 }
 
 // add puts an entry in its place.
 func (t *edit) add(e *entry) {
+	t.entries.Set(t.batch, e.rank, e)
 	h := t.host(e.rule)
 	h.size++
 	h.first = min(h.first, e.rank)
@@ -80,6 +83,7 @@ func (t *edit) add(e *entry) {
 
 // drop takes an entry out.
 func (t *edit) drop(e *entry) {
+	t.entries.Delete(t.batch, e.rank)
 	h := t.host(e.rule)
 	if h.size--; h.size == 0 {
 		switch r := e.rule; {

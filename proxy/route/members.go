@@ -2,7 +2,9 @@ package route
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/lbnode/lbnode/proxy/balance"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -10,9 +12,9 @@ import (
 // take from them, and those that are another object now.
 func (c *Compiler) updatePools(v *state.View, keys uint64) (renewed, changed map[string]bool) {
 	renewed, changed = map[string]bool{}, map[string]bool{}
-	touched := map[string]bool{} // pools whose backends or settings have changed
+	touched := map[string][]string{} // pools whose backends or settings have changed, with those backends in order
 	for _, id := range v.Changed(c.view, state.KindPool) {
-		renewed[id], touched[id] = true, true
+		renewed[id], touched[id] = true, nil
 		delete(c.leads, id)
 		if p, ok := v.Pool(id); ok && p.Fallback != "" {
 			c.leads[id] = p.Fallback
@@ -25,24 +27,26 @@ func (c *Compiler) updatePools(v *state.View, keys uint64) (renewed, changed map
 		if was && is && sameMember(old, b) {
 			continue
 		}
-		if was {
-			touched[old.Pool] = true
+		if was && (!is || old.Pool != b.Pool) {
+			touched[old.Pool] = append(touched[old.Pool], id)
 		}
 		if is {
-			touched[b.Pool] = true
+			touched[b.Pool] = append(touched[b.Pool], id)
 		}
 	}
 	if keys != c.keys {
 		for id := range c.pools {
-			touched[id] = true
+			if touched[id] == nil {
+				touched[id] = []string{}
+			}
 		}
 	}
-	for id := range touched {
+	for id, backends := range touched {
 		old := c.pools[id]
 		p, ok := v.Pool(id)
 		switch {
 		case ok:
-			c.pools[id] = c.compilePool(v, p, old, keys)
+			c.pools[id] = compilePool(p, old, c.members(v, id, backends), keys)
 		case old != nil:
 			delete(c.pools, id)
 		}
@@ -59,21 +63,34 @@ func sameMember(a, b *state.Backend) bool {
 		(a.MaxConnections > 0) == (b.MaxConnections > 0)
 }
 
-// compilePool returns a pool as a view has it, the old one (which may be nil) if it is the same.
-func (c *Compiler) compilePool(v *state.View, p *state.Pool, old *pool, keys uint64) *pool {
-	var members []tagged
-	if old != nil {
-		members = make([]tagged, 0, len(old.members)+1)
-	}
-	limited := p.MaxConnections > 0
-	for b := range v.PoolBackends(p.ID) {
-		if u := c.set.Get(b.ID); u != nil {
-			m := tagged{tags: b.Tags, backup: b.Backup}
-			m.Upstream, m.Weight = u, b.Weight
-			members = append(members, m)
-			limited = limited || b.MaxConnections > 0
+// members lists the backends of a pool by id. Only those that have changed are looked up.
+func (c *Compiler) members(v *state.View, id string, changed []string) []tagged {
+	var rest []tagged
+	if old := c.pools[id]; old != nil {
+		rest = old.members
+	} else {
+		changed = nil
+		for b := range v.PoolBackends(id) {
+			changed = append(changed, b.ID)
 		}
 	}
+	out := make([]tagged, 0, len(rest)+len(changed))
+	for _, backend := range changed {
+		at, was := slices.BinarySearchFunc(rest, backend, func(m tagged, id string) int { return strings.Compare(m.Upstream.ID(), id) })
+		if out, rest = append(out, rest[:at]...), rest[at:]; was {
+			rest = rest[1:]
+		}
+		b, is := v.Backend(backend)
+		if u := c.set.Get(backend); is && b.Pool == id && u != nil {
+			out = append(out, tagged{balance.Member{Upstream: u, Weight: b.Weight}, b.Tags, b.Backup, b.MaxConnections > 0})
+		}
+	}
+	return append(out, rest...)
+}
+
+// compilePool returns a pool with its members, the old one (which may be nil) if it is the same.
+func compilePool(p *state.Pool, old *pool, members []tagged, keys uint64) *pool {
+	limited := p.MaxConnections > 0 || slices.ContainsFunc(members, func(m tagged) bool { return m.limited })
 	if old != nil && old.same(&p.PoolSpec, members) && old.sameProtection(&p.PoolSpec, limited, keys) {
 		return old
 	}

@@ -20,7 +20,7 @@ func TestCompile_networks(t *testing.T) {
 		`{"id":"c","match":{"path":"/c"},"backend_pool":"p","access":{"deny":["@office"]}}`)
 	rules := func() map[string]*rule {
 		out := map[string]*rule{}
-		for _, e := range b.table().entries {
+		for _, e := range b.table().entries.Ascend(0) {
 			out[e.rule.route.ID] = e.rule
 		}
 		return out

@@ -122,7 +122,7 @@ func explained(t *Table, r *Request) error {
 			return fmt.Errorf("the clauses of %s, which took the request, are %+v", taken, list)
 		}
 	}
-	for _, e := range t.entries {
+	for _, e := range t.entries.Ascend(0) {
 		rule := e.rule
 		if all := holds(rule.clauses(r, normalHost(r.Host), r.Path)); all && taken == "" {
 			return fmt.Errorf("no route took the request, but all clauses of %s hold", rule.route.ID)

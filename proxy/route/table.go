@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/btree"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
@@ -103,10 +104,10 @@ type Table struct {
 	exact     map[string]*hostRoutes
 	suffix    map[string]*hostRoutes // by ".suffix"
 	any       *hostRoutes
-	frontends map[string]frontend // by host
-	wildcards map[string]frontend // by ".suffix"
-	elsewhere frontend            // of hosts that have none
-	entries   []*entry            // all of them, by rank
+	frontends map[string]frontend       // by host
+	wildcards map[string]frontend       // by ".suffix"
+	elsewhere frontend                  // of hosts that have none
+	entries   btree.Map[uint64, *entry] // all of them, by rank
 	balancers []*balancer
 	services  map[string]*Target // see Service
 	tags      []string           // the frontends' tag sets by number, each joined by NUL
@@ -164,7 +165,7 @@ func (t *Target) Count(k stats.Kind) {
 }
 
 // Len is the number of routes.
-func (t *Table) Len() int { return len(t.entries) }
+func (t *Table) Len() int { return t.entries.Len() }
 
 // Match finds where a request goes: ErrNoRoute, ErrBadPath or ErrAmbiguous if nowhere. It allocates only for
 // unusual paths and hosts in upper case.
