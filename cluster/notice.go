@@ -15,18 +15,19 @@ type notifier struct {
 	// committed is the commit index if this node leads in that term with that peer, else 0.
 	committed func(term uint64, peer raft.ServerID) uint64
 	send      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
-	spawn     func(func())
+	spawn     func(func()) bool
 
 	mu        sync.Mutex
-	followers map[raft.ServerID]*follower
+	followers map[raft.ServerID]*replica
 }
 
-// follower is what the leader knows of another member in one term.
-type follower struct {
+// replica is what the leader knows of another member in one term.
+type replica struct {
 	addr raft.ServerAddress
 	// last has the last entry that it has acknowledged as its previous one, and the highest commit index that it was sent.
 	last    raft.AppendEntriesRequest
 	sending bool
+	early   *earlyAppend // nil = none
 }
 
 // acknowledged notes a request of Raft that a follower has accepted.
@@ -38,7 +39,7 @@ func (n *notifier) acknowledged(id raft.ServerID, addr raft.ServerAddress, req r
 	defer n.mu.Unlock()
 	f := n.followers[id]
 	if f == nil || f.last.Term != req.Term {
-		f = &follower{}
+		f = &replica{}
 		n.followers[id] = f
 	}
 	req.LeaderCommitIndex = max(req.LeaderCommitIndex, f.last.LeaderCommitIndex)
@@ -56,7 +57,7 @@ func (n *notifier) commit() {
 }
 
 // tell sends a notice if there is news and none is on its way. The caller holds the lock.
-func (n *notifier) tell(id raft.ServerID, f *follower) {
+func (n *notifier) tell(id raft.ServerID, f *replica) {
 	committed := n.committed(f.last.Term, id)
 	if committed == 0 && n.followers[id] == f {
 		delete(n.followers, id)

@@ -86,8 +86,9 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 		// No pipelining: one stalled request would wedge it until the leader changes.
 		MaxRPCsInFlight: 1,
 	})
-	notices := &notifier{committed: n.committedIn, send: trans.NetworkTransport.AppendEntries, spawn: func(f func()) { n.spawn(f) }, followers: map[raft.ServerID]*follower{}}
-	trans.lead, trans.acknowledged, n.fsm.onCommit = n.leadsWith, notices.acknowledged, notices.commit
+	notices := &notifier{committed: n.committedIn, send: trans.NetworkTransport.AppendEntries, spawn: n.spawn, followers: map[raft.ServerID]*replica{}}
+	trans.lead, trans.notices = n.leadsWith, notices
+	n.fsm.onCommit, n.store.log.storing = notices.commit, notices.storing
 	keyring := &inbox{
 		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.log, raft: n.raft.Load,
 		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(),

@@ -32,6 +32,8 @@ type raftLog struct {
 	guard *guardedStore
 	space *space
 	cut   atomic.Bool // the next entries take the place of others
+	// storing hears of entries that will be stored, or else end the node; nil = nobody does.
+	storing func([]*raft.Log)
 }
 
 // newRaftLog caches the newest entries, which followers are sent from memory.
@@ -53,6 +55,9 @@ func (r *raftLog) StoreLogs(logs []*raft.Log) error {
 	replaces := r.cut.Swap(false)
 	if err := r.space.check(need); err != nil && refusable && !replaces && !r.guard.failed.Load() {
 		return err
+	}
+	if r.storing != nil && !r.guard.failed.Load() {
+		r.storing(logs)
 	}
 	return r.LogCache.StoreLogs(logs)
 }

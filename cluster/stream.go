@@ -170,9 +170,8 @@ type raftTransport struct {
 	inbox <-chan raft.RPC
 	// lead reports whether this node still leads in that term, with that peer in
 	// its configuration.
-	lead func(term uint64, peer raft.ServerID) bool
-	// acknowledged hears of each request but heartbeats that a peer has accepted; nil = nobody does.
-	acknowledged func(raft.ServerID, raft.ServerAddress, raft.AppendEntriesRequest)
+	lead    func(term uint64, peer raft.ServerID) bool
+	notices *notifier // nil = none
 
 	mu    sync.Mutex
 	alive map[raft.ServerID]chan struct{} // closed by the next heartbeat that gets through
@@ -201,6 +200,10 @@ func (t *raftTransport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []
 func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	bound(req)
+	if t.notices != nil && t.notices.sentEarly(id, req, resp) {
+		t.notices.acknowledged(id, target, *req)
+		return nil
+	}
 	for {
 		back := t.returned(id)
 		err := t.NetworkTransport.AppendEntries(id, target, req, resp)
@@ -208,8 +211,8 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		case heartbeat && err == nil:
 			t.answered(id)
 			return nil
-		case err == nil && resp.Success && t.acknowledged != nil:
-			t.acknowledged(id, target, *req)
+		case err == nil && resp.Success && t.notices != nil:
+			t.notices.acknowledged(id, target, *req)
 			return nil
 		case heartbeat || err == nil:
 			return err
