@@ -151,7 +151,7 @@ func (s *Availability) ineligibility() Ineligibility {
 // Panics says that the pool ignores health once it leaves no backend. That is never so for meetings: they would be made on a server that has failed.
 // nil is a pool that is not known.
 func (p *Pool) Panics() bool {
-	return p == nil || p.OnEmpty != OnEmptyFail && p.Health.Type != CheckBBB
+	return p == nil || p.OnEmpty != OnEmptyFail && !p.IsBBB()
 }
 
 // panics says that health is ignored.

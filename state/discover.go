@@ -74,7 +74,7 @@ func (c *checks) discover(s *PoolSpec) {
 		return
 	}
 	switch _, isAddress := netip.ParseAddr(d.Name); {
-	case s.Health.Type == CheckBBB:
+	case s.IsBBB():
 		c.add("/discover", "does not go with health type %q: each BigBlueButton server has a secret of its own, so add them one by one", CheckBBB)
 	case d.Name != "" && d.SRV != "":
 		c.add("/discover/srv", "does not go with name: set name to \"\" and port to 0, or leave srv out")

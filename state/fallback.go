@@ -13,7 +13,7 @@ func (c *checks) fallback(s *PoolSpec) {
 	case s.Fallback == "":
 	case s.Fallback == s.ID:
 		c.add("/fallback", "must be another pool than %q itself", s.ID)
-	case s.Health.Type == CheckBBB:
+	case s.IsBBB():
 		c.add("/fallback", "does not go with health type %q: meetings stay on the servers of their pool", CheckBBB)
 	default:
 		c.id("/fallback", s.Fallback)

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -389,7 +390,7 @@ func (c *Compiler) target(table *edit, v *state.View, r *state.Route, poolID str
 		if t.Hash.Source == "" {
 			t.Hash = p.Hash
 		}
-		t.Kind = string(p.Health.Type)
+		t.Kind = cmp.Or(string(p.Type), string(p.Health.Type))
 		t.Retry, t.Sticky = newRetry(p.Retry), newSticky(p.Sticky)
 	}
 	key := groupKey{t.Algorithm, poolID}

@@ -93,7 +93,7 @@ type groupKey struct {
 }
 
 func (p *pool) same(spec *state.PoolSpec, members []tagged) bool {
-	return p.spec.ID == spec.ID && p.spec.OnEmpty == spec.OnEmpty && p.spec.Fallback == spec.Fallback && p.spec.Health.Type == spec.Health.Type &&
+	return p.spec.ID == spec.ID && p.spec.OnEmpty == spec.OnEmpty && p.spec.Fallback == spec.Fallback && p.spec.Health.Type == spec.Health.Type && p.spec.Type == spec.Type &&
 		slices.EqualFunc(p.members, members, func(a, b tagged) bool {
 			return a.Member == b.Member && a.backup == b.backup && a.limited == b.limited && slices.Equal(a.tags, b.tags)
 		})

@@ -19,7 +19,7 @@ func fallbacks(v *state.View, pool string) []string {
 		pools = pools[:len(pools)-1]
 	}
 	for i, id := range pools {
-		if p, _ := v.Pool(id); p.Health.Type == state.CheckBBB {
+		if p, _ := v.Pool(id); p.IsBBB() {
 			return pools[min(1, i):i]
 		}
 	}
