@@ -68,13 +68,14 @@ func applyDocument(c *call) (answer, error) {
 			d.prune(res)
 		}
 	}
-	out := api.ApplyResult{DryRun: dry, Index: v.Index, Objects: []api.ObjectChange{}, Kept: d.kept}
+	out := api.ApplyResult{DryRun: dry, Index: v.Index, Kept: d.kept}
+	var changes []state.ObjectChange
 	if len(d.ops) == 0 {
 		c.advise(v, v, d.refs)
 		if ch, ok := c.doneBefore(v); ok && !dry { // by this very request, which is here again
-			out.Applied, out.Index, out.Objects, out.ConfirmBy = true, ch.Index, objectChanges(ch.Objects), c.confirmBy(ch.Index)
+			out.Applied, out.Index, changes, out.ConfirmBy = true, ch.Index, ch.Objects, c.confirmBy(ch.Index)
 		}
-		return answer{body: out, view: v}, nil
+		return answer{body: withChanges(out, changes), view: v}, nil
 	}
 	d.confirmWithin = within
 	progress("planning the change of %d objects", len(d.ops))
@@ -86,9 +87,9 @@ func applyDocument(c *call) (answer, error) {
 		return answer{}, d.explain(res.Refusal)
 	}
 	if ch, ok := next.Change(v.Index + 1); ok && !ch.Truncated {
-		out.Objects = objectChanges(ch.Objects)
+		changes = ch.Objects
 	} else if ok {
-		out.Objects = changedNames(v, next)
+		changes = changedNames(v, next)
 	}
 	if err := fallbackErrors(next, d.ops, d.value); err != nil {
 		return answer{}, err
@@ -96,14 +97,14 @@ func applyDocument(c *call) (answer, error) {
 	c.adviseMasks(d.ops)
 	c.advise(v, next, append(d.refs, refsOf(d.ops[listed:])...))
 	if dry {
-		return answer{body: out, view: v}, nil
+		return answer{body: withChanges(out, changes), view: v}, nil
 	}
 	progress("replicating the change of %d objects", len(d.ops))
 	if res, err = c.submit(&d.batch, "apply"); err != nil {
 		return answer{}, err
 	}
 	out.Applied, out.Index, out.ConfirmBy = true, res.Index, c.confirmBy(res.Index)
-	return answer{body: out}, nil
+	return answer{body: withChanges(out, changes)}, nil
 }
 
 // progressStep is after how many objects a client hears how far they are checked.
@@ -138,16 +139,15 @@ func (c *call) waitLarge() error {
 
 // changedNames lists what is different in the next view, without what the objects were and are: for changes that are too
 // large to show.
-func changedNames(v, next *state.View) []api.ObjectChange {
-	out := []api.ObjectChange{}
+func changedNames(v, next *state.View) (out []state.ObjectChange) {
 	for _, k := range state.Kinds() {
 		for _, id := range next.Changed(v, k) {
-			o := api.ObjectChange{Kind: string(k), ID: id, Effect: api.EffectUpdated, Fields: []string{}, Set: []string{}}
+			o := state.ObjectChange{Kind: k, ID: id, Effect: state.EffectUpdated}
 			switch {
 			case v.Get(k, id) == nil:
-				o.Effect = api.EffectCreated
+				o.Effect = state.EffectCreated
 			case next.Get(k, id) == nil:
-				o.Effect = api.EffectDeleted
+				o.Effect = state.EffectDeleted
 			}
 			out = append(out, o)
 		}

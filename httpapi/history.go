@@ -136,7 +136,7 @@ func diffHistory(c *call) (answer, error) {
 	if truncated != nil {
 		return answer{}, tooLargeChange(truncated.Index)
 	}
-	return answer{body: api.Diff{From: from, To: to, Objects: objectChanges(objects)}, view: v}, nil
+	return answer{body: withChanges(api.Diff{From: from, To: to}, objects), view: v}, nil
 }
 
 func changeAnswer(ch *state.Change) api.Change {

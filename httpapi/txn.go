@@ -135,6 +135,13 @@ func (b *batch) add(v *state.View, in api.TxnOp, at string) strictjson.Errors {
 }
 
 func (b *batch) push(op state.Op, at, value string, l lists) {
+	entries := 0
+	for _, list := range l {
+		entries += len(list)
+	}
+	if entries == 0 && op.Verb != state.VerbPatch { // a whole object was validated, and the map is larger than all the rest
+		l = nil
+	}
 	b.ops, b.at, b.value, b.lists = append(b.ops, op), append(b.at, at), append(b.value, value), append(b.lists, l)
 }
 

@@ -11,24 +11,42 @@ import (
 
 // objectChanges are changes as answers show them: in the form that a GET of the object has.
 func objectChanges(in []state.ObjectChange) []api.ObjectChange {
-	out := make([]api.ObjectChange, len(in))
+	out, forms := make([]api.ObjectChange, len(in)), usualForms{}
 	for i, o := range in {
-		before, after := wireForm(o.Kind, o.Before), wireForm(o.Kind, o.After)
-		out[i] = api.ObjectChange{Kind: string(o.Kind), ID: o.ID, Effect: string(o.Effect), Fields: changedFields(o, before, after), Set: []string{}, Before: before, After: after}
-		switch {
-		case before == nil:
-			out[i].Set = setFields(o.Kind, after)
-		case after == nil:
-			out[i].Set = setFields(o.Kind, before)
-		}
+		out[i] = forms.change(o)
+	}
+	return out
+}
+
+// withChanges is an answer whose member "objects" has changes, however many they are.
+func withChanges(base any, in []state.ObjectChange) streamed {
+	forms := usualForms{}
+	return withMembers(base, map[string]streamed{"objects": listOf(in, func(o state.ObjectChange) any { return forms.change(o) })})
+}
+
+// usualForms keeps the wire form of each kind with nothing but defaults.
+type usualForms map[state.Kind]json.RawMessage
+
+func (u usualForms) change(o state.ObjectChange) api.ObjectChange {
+	before, after := wireForm(o.Kind, o.Before), wireForm(o.Kind, o.After)
+	out := api.ObjectChange{Kind: string(o.Kind), ID: o.ID, Effect: string(o.Effect), Fields: []string{}, Set: []string{}, Before: before, After: after}
+	switch {
+	case before == nil:
+		out.Set = u.setFields(o.Kind, after)
+	case after == nil:
+		out.Set = u.setFields(o.Kind, before)
+	default:
+		out.Fields = changedFields(o, before, after)
 	}
 	return out
 }
 
 // setFields are the pointers of what is not the default in a wire form.
-func setFields(k state.Kind, shown json.RawMessage) []string {
-	usual := wireForm(k, json.RawMessage(`{}`))
-	return list(slices.DeleteFunc(state.ObjectChange{Before: usual, After: shown}.Fields(), func(f string) bool { return f == "/id" }))
+func (u usualForms) setFields(k state.Kind, shown json.RawMessage) []string {
+	if u[k] == nil {
+		u[k] = wireForm(k, json.RawMessage(`{}`))
+	}
+	return list(slices.DeleteFunc(state.ObjectChange{Before: u[k], After: shown}.Fields(), func(f string) bool { return f == "/id" }))
 }
 
 // wireForm is what an operator has said of an object, from the form that the history stores it in, with every
@@ -61,8 +79,11 @@ func wireForm(k state.Kind, stored json.RawMessage) json.RawMessage {
 
 // storedSpec reads a spec in the log's format; nil if there is none.
 func storedSpec(k state.Kind, stored json.RawMessage) state.Spec {
+	if stored == nil {
+		return nil
+	}
 	spec := state.NewSpec(k)
-	if stored == nil || spec == nil || json.Unmarshal(stored, spec) != nil {
+	if spec == nil || json.Unmarshal(stored, spec) != nil {
 		return nil
 	}
 	spec.Normalize()
