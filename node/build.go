@@ -136,6 +136,7 @@ func (n *Node) buildCluster() error {
 		return n.cluster.Stop(ctx)
 	})
 	n.store = fsm.NewStore(n.fsm, n.cluster, time.Now)
+	n.store.Admit = n.capacity().admit
 	n.buildComparison()
 	n.cluster.Handle(statsMethod, n.serveStats)
 	n.cluster.Handle(nodeCommandMethod, n.serveCommand)
@@ -229,7 +230,7 @@ func (n *Node) buildAPI() error {
 	cfg.Loads, cfg.Callbacks, cfg.Meetings = n.loads, apiCallbacks{n}, apiMeetings{n}
 	cfg.Drain, cfg.Reads, cfg.Keys = apiDrain{n.drains}, apiReads{n.cluster}, apiKeys{n}
 	cfg.Access = n.access(cfg.Access)
-	cfg.Backups = n.backups
+	cfg.Backups, cfg.Room = n.backups, n.capacity().room
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}
 	cfg.Metrics = telemetry.NewHandler(reg, telemetry.Requests(n.requests), poolMetrics{n.proxy.Set()}, zoneMetrics{&n.zones}, alertMetrics{n.fsm.View, n.proxy.Set(), n.cluster.Status}, vipMetrics{n.fsm.View, n.vips}, bbbMetrics{n.fsm.View, n.bbb.Loads, n.cfg.B3scaleMetrics, time.Now}, discoveryMetrics{n.fsm.View, n.discovery})
 	if n.admin, err = httpapi.New(cfg); err != nil {

@@ -26,6 +26,8 @@ type capacity struct {
 	memory     int64 // bytes; 0 = unknown
 }
 
+func (n *Node) capacity() capacity { return capacity{n.cfg.MaxObjects, memory.Limit()} }
+
 // limit is the most objects, and how to have more.
 func (c capacity) limit() (int, string) {
 	const raise = "raise --max-objects on every node"
