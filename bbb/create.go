@@ -27,14 +27,15 @@ var unavailable = refused(xml.KeyServer, "There is no server for the meeting at 
 
 // creation is one create on its way.
 type creation struct {
-	g       *Gateway
-	q       *request
-	id      string // the tenant's
-	attempt string
-	tried   []string
-	m       *state.Meeting // the reservation in force; nil = none
-	running *state.Meeting // what the servers had of it that the state had not; nil = nothing
-	parent  *state.Meeting // of a breakout room, which has to be where its meeting is; nil = it is none
+	g        *Gateway
+	q        *request
+	id       string // the tenant's
+	attempt  string
+	tried    []string
+	m        *state.Meeting // the reservation in force; nil = none
+	running  *state.Meeting // what the servers had of it that the state had not; nil = nothing
+	searched bool           // the servers were asked for it since the state last had it
+	parent   *state.Meeting // of a breakout room, which has to be where its meeting is; nil = it is none
 }
 
 // create has a meeting created on the server that it is reserved on, and reserves it first if it is new.
@@ -57,7 +58,7 @@ func (g *Gateway) create(ctx context.Context, q *request) answer {
 	}
 	q.p, q.body = createParams(q.tenant, g.cfg.Store.View().ClusterID, p), presentation(q.BBB.DefaultPresentation, q.body)
 	if c.parent == nil {
-		c.running = c.look(ctx)
+		c.look(ctx)
 	}
 	for range maxServers {
 		if bad := c.reserve(ctx); bad != nil {
@@ -86,13 +87,32 @@ func (g *Gateway) parent(ctx context.Context, t tenant, p sign.Params) (*state.M
 
 // look asks the servers whether the meeting runs where the state does not have it, so that it is not created a second time.
 // That is not needed while its server has it, or another create is on its way there.
-func (c *creation) look(ctx context.Context) *state.Meeting {
+func (c *creation) look(ctx context.Context) {
 	v := c.g.cfg.Store.View()
-	m, known := v.Meeting(c.q.ID, c.id)
-	if known && !isDown(v, m.BackendID) && (!m.Confirmed || !c.g.lost(ctx, m)) {
-		return nil
+	if m, known := v.Meeting(c.q.ID, c.id); known && !isDown(v, m.BackendID) {
+		if !m.Confirmed || !c.g.lost(ctx, m) {
+			return
+		}
+		c.over(ctx, v, m)
 	}
-	return c.g.find(ctx, c.q.tenant, c.id, c.g.askAll)
+	c.search(ctx)
+}
+
+func (c *creation) search(ctx context.Context) {
+	c.running, c.searched = c.g.find(ctx, c.q.tenant, c.id, c.g.askAll), true
+}
+
+// over forgets the room's last class, so that the next one gets a reservation of its own: the leader may be about to end the
+// old one. It stays for a hook of the room, which would end with it and may be meant for the next class.
+func (c *creation) over(ctx context.Context, v *state.View, m *state.Meeting) {
+	for h := range v.Hooks(m.Frontend) {
+		if h.Room == m.ID && h.Over.IsZero() {
+			return
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.g.cfg.CatchUpWithin)
+	defer cancel()
+	c.release(ctx, m)
 }
 
 // reserve finds the meeting's place in the state, or makes one. The result is nil if c.m is set.
@@ -103,6 +123,10 @@ func (c *creation) reserve(ctx context.Context) *answer {
 		if c.m == nil && c.running != nil { // there is no leader to take it over
 			c.m, c.running = c.running, nil
 			return nil
+		}
+		if c.m == nil && c.parent == nil && !c.searched { // it was forgotten just now, and may run all the same
+			c.search(ctx)
+			continue
 		}
 		if c.m != nil && (c.parent == nil && !place.Movable(v, c.m.BackendID, c.g.cfg.Now()) || c.parent != nil && c.m.BackendID == c.parent.BackendID) {
 			return nil
@@ -170,6 +194,7 @@ func (c *creation) do(ctx context.Context, op state.BBBOp, to string) (again boo
 // ask has the server create the meeting. done is false if another round is to be made.
 func (c *creation) ask(ctx context.Context) (a answer, done bool) {
 	m := c.m
+	c.searched, c.running = false, nil
 	if !m.Confirmed {
 		c.g.subscribe(ctx, c.q.tenant, m)
 	}

@@ -57,11 +57,11 @@ func importRecordings(c *call) (answer, error) {
 	if dry {
 		return answer{body: out, view: v}, nil
 	}
-	return answer{body: out}, c.commitRecordings(changes, "import recordings of "+f.ID)
+	return answer{body: out}, c.commitRecordings(changes)
 }
 
-// commitRecordings commits changes in batches. Only the first leaves the note in the history, which is short.
-func (c *call) commitRecordings(changes [][]state.BBBOp, note string) error {
+// commitRecordings commits changes in batches.
+func (c *call) commitRecordings(changes [][]state.BBBOp) error {
 	for len(changes) > 0 {
 		var ops []state.BBBOp
 		for size := 0; size < recordingsBatch && len(changes) > 0; changes = changes[1:] {
@@ -72,7 +72,7 @@ func (c *call) commitRecordings(changes [][]state.BBBOp, note string) error {
 			ops, size = append(ops, changes[0]...), size+len(encoded)
 		}
 		cmd := state.BBB(ops...)
-		cmd.Actor, cmd.At, cmd.Note, note = c.who.actor, c.now(), note, ""
+		cmd.Actor, cmd.At = c.who.actor, c.now()
 		ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.WriteTimeout)
 		_, err := c.s.cfg.Store.Do(ctx, cmd)
 		cancel()
