@@ -42,7 +42,7 @@ func listHistory(c *call) (answer, error) {
 	}
 	v := c.s.cfg.Store.View()
 	kind, id := c.params.get(paramKind), c.params.get(paramID)
-	out := []api.Change{}
+	var out []*state.Change
 	header := http.Header{}
 	for ch := range v.ChangesBefore(before) {
 		touches := kind == "" && id == "" || slices.ContainsFunc(ch.Objects, func(o state.ObjectChange) bool {
@@ -63,9 +63,9 @@ func listHistory(c *call) (answer, error) {
 			header.Set("Link", api.NextLink(c.r.URL.EscapedPath()+"?"+q.Encode()))
 			break
 		}
-		out = append(out, changeAnswer(ch.Brief()))
+		out = append(out, ch.Brief())
 	}
-	return answer{body: out, view: v, header: header}, nil
+	return answer{body: listOf(out, streamedChange), view: v, header: header}, nil
 }
 
 // getChange does GET /history/{index}.
@@ -75,7 +75,7 @@ func getChange(c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return answer{body: changeAnswer(ch), view: v}, nil
+	return answer{body: streamedChange(ch), view: v}, nil
 }
 
 // change is the entry of the history that the path names.
@@ -139,8 +139,13 @@ func diffHistory(c *call) (answer, error) {
 	return answer{body: withChanges(api.Diff{From: from, To: to}, objects), view: v}, nil
 }
 
-func changeAnswer(ch *state.Change) api.Change {
-	objects := objectChanges(ch.Objects)
+func changeAnswer(ch *state.Change) api.Change { return changeWith(ch, len(ch.Objects)) }
+
+func streamedChange(ch *state.Change) any { return withChanges(changeWith(ch, summarized), ch.Objects) }
+
+// changeWith is a change with no more than so many of its objects.
+func changeWith(ch *state.Change, limit int) api.Change {
+	objects := objectChanges(ch.Objects[:min(len(ch.Objects), limit)])
 	_, why := ch.Cause()
 	return api.Change{
 		Index: ch.Index, Time: ch.At.UTC(), Actor: ch.Actor, RequestID: ch.RequestID, Summary: summaryOf(ch, objects), Note: why,

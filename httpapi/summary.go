@@ -16,18 +16,20 @@ import (
 // The state keeps a summary with each change, in words that can never be altered: they are part of the replicated log's
 // effect. What people read is made here from the objects, and that one serves where the history has only names.
 
-// summaryOf says in a line what a change did. objects are its own, as answers show them.
+// summarized is how many objects a summary names.
+const summarized = 3
+
+// summaryOf says in a line what a change did. objects are its own as answers show them, at least the first ones.
 func summaryOf(ch *state.Change, objects []api.ObjectChange) string {
 	if ch.Truncated || len(objects) == 0 {
 		return strings.TrimSpace(strings.ReplaceAll(ch.Summary, state.NoteSeparator, " "))
 	}
-	const most = 3
 	var did []string
-	for _, o := range objects[:min(len(objects), most)] {
+	for _, o := range objects[:min(len(objects), summarized)] {
 		did = append(did, didTo(o, len(objects) == 1))
 	}
 	s := strings.Join(did, ", ")
-	if more := len(objects) - most; more > 0 {
+	if more := len(ch.Objects) - summarized; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
 	}
 	if part, _ := ch.Cause(); part != "" {
