@@ -333,3 +333,20 @@ func BenchmarkHandler(b *testing.B) {
 		})
 	}
 }
+
+func TestRequests_unused(t *testing.T) {
+	t.Parallel()
+	reg := newRequests(t)
+	route := reg.Slot(stats.Route, "r")
+	reg.Slot(stats.Backend, "b")
+	h := newHandler(t, Requests(reg))
+	for _, label := range []string{`route="r"`, `backend="b"`} {
+		if got := seriesOf(text(t, scrape(t, h, "")), label); len(got) != 1 || !strings.Contains(got[0], `class="5xx"`) {
+			t.Errorf("series of %s = %q, want that of 5xx alone", label, got)
+		}
+	}
+	serve(route.Handle(), stats.Outcome{Status: http.StatusOK})
+	if got := seriesOf(text(t, scrape(t, h, "")), `route="r"`); len(got) < 40 {
+		t.Errorf("series after a request = %q, want all", got)
+	}
+}
