@@ -29,7 +29,7 @@ func flagChoices() map[string]string {
 		"on-deadline": "keep close", "sticky": "keep release",
 		"disable backend wait": "idle applied committed", "enable backend wait": "ready applied committed", "delete backend wait": "removed applied committed",
 		"algorithm": strings.Trim(fmt.Sprint(state.Algorithms()), "[]"), "hash-source": "client_ip header cookie query path",
-		"type": "http bbb", "health-type": "http tcp grpc bbb none", "health-method": "GET HEAD", "initial": "down up", "on-empty": "panic fail",
+		"type": "bbb", "health-type": "http tcp grpc bbb none", "health-method": "GET HEAD", "initial": "down up", "on-empty": "panic fail",
 		"add pool answers": "lenient strict", "set pool answers": "lenient strict",
 		"protocol": "auto http1 h2 h2c", "proxy-protocol": "none v1 v2", "sticky-same-site": "lax strict none",
 		"retry-on": "connect_failure reset timeout 502 503 504",

@@ -251,6 +251,9 @@ func (e existing) frontend(o b3Object) map[string]any {
 	return f
 }
 
+// maxB3File bounds a file, in bytes: b3scalectl prints some kilobytes for each recording.
+const maxB3File = 512 << 20
+
 // b3Import is one import on its way.
 type b3Import struct {
 	pool         string
@@ -263,7 +266,7 @@ type b3Import struct {
 func (a *app) importB3scale(cmd *cobra.Command, files []string, m *b3Import) (err error) {
 	ctx, size := cmd.Context(), 0
 	for _, file := range files {
-		text, err := a.readFile(file)
+		text, err := a.readText(file, maxB3File)
 		if err != nil {
 			return err
 		}
