@@ -138,6 +138,16 @@ func accessTable() map[string]access {
 		"POST /nodes/{id}/leave":        admin,
 		"POST /nodes/{id}/upgrade":      admin,
 
+		// Those about a kind or a write also ask for what its own endpoint asks for.
+		"GET /dashboard/status":    viewer,
+		"GET /dashboard/rows":      viewer,
+		"GET /dashboard/chart":     viewer,
+		"GET /dashboard/object":    viewer,
+		"GET /dashboard/defaults":  viewer,
+		"POST /dashboard/preview":  bound,
+		"POST /dashboard/manifest": bound,
+		"POST /dashboard/hash":     bound,
+
 		"GET /snapshot":          admin,
 		"PUT /snapshot":          admin,
 		"GET /snapshot/schedule": viewer,

@@ -34,6 +34,7 @@ type Config struct {
 	Callbacks Callbacks
 	Meetings  Meetings
 	VIPs      VIPs
+	Dashboard Dashboard
 	Ready     Ready
 	Metrics   http.Handler // GET /metrics
 	Access    Access
@@ -84,6 +85,7 @@ func (c Config) Validate() error {
 	need(c.Callbacks != nil, "Callbacks")
 	need(c.Meetings != nil, "Meetings")
 	need(c.VIPs != nil, "VIPs")
+	need(c.Dashboard != nil, "Dashboard")
 	need(c.Ready != nil, "Ready")
 	need(c.Metrics != nil, "Metrics")
 	need(c.Access.Bootstrap != nil, "Access.Bootstrap")

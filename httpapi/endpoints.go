@@ -68,6 +68,7 @@ func (s *Server) endpoints() []endpoint {
 		{method: http.MethodGet, path: "/metrics", lenient: true, raw: s.cfg.Metrics},
 		{method: http.MethodGet, path: "/openapi.json", lenient: true, handle: getOpenAPI},
 	}
+	all = append(all, dashboardEndpoints()...)
 	all = append(all, keyEndpoints()...)
 	all = append(all, loadEndpoints()...)
 	all = append(all, callbackEndpoints()...)

@@ -27,6 +27,9 @@ func openAPIJSON(version string, endpoints []endpoint) ([]byte, error) {
 	if err := documentResources(doc); err != nil {
 		return nil, err
 	}
+	if err := documentDashboard(doc); err != nil {
+		return nil, err
+	}
 	documentReads(doc, endpoints)
 	documentAccess(doc, endpoints)
 	documentNotes(doc, endpoints)

@@ -232,6 +232,7 @@ func (n *Node) buildAPI() error {
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = n.backups, n.capacity().room
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}
+	cfg.Dashboard = n.buildDashboard()
 	cfg.Metrics = telemetry.NewHandler(reg, telemetry.Requests(n.requests), poolMetrics{n.proxy.Set()}, zoneMetrics{&n.zones}, alertMetrics{n.fsm.View, n.proxy.Set(), n.cluster.Status}, vipMetrics{n.fsm.View, n.vips}, bbbMetrics{n.fsm.View, n.bbb.Loads, n.cfg.B3scaleMetrics, time.Now}, discoveryMetrics{n.fsm.View, n.discovery})
 	if n.admin, err = httpapi.New(cfg); err != nil {
 		return err

@@ -26,6 +26,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	n.loops.Go(func() { n.fence.Run(ctx) })
 	n.loops.Go(func() { n.deadlines.Run(ctx) })
 	n.loops.Go(func() { n.loads.run(ctx) })
+	n.loops.Go(func() { n.dashboard.run(ctx) })
 	n.loops.Go(func() { n.tellDebits(ctx) })
 	n.loops.Go(func() { n.bbb.Run(ctx) })
 	n.loops.Go(func() { n.vips.Run(ctx) })

@@ -97,6 +97,7 @@ type Node struct {
 	fence     *fence.Fence
 	drains    *drain.Backends
 	deadlines *drain.Deadlines
+	dashboard *dashboard
 	loads     *loads
 	bbb       *service.Service
 	vips      *vip.Keeper

@@ -1,0 +1,123 @@
+package httpapi_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
+)
+
+// twoNodes have counted the same; a third one does not answer.
+type twoNodes struct {
+	httpapi.Dashboard
+	recorder *timeline.Recorder
+}
+
+func (d twoNodes) Timelines(_ context.Context, q timeline.Query) (map[string]timeline.Report, []string) {
+	return map[string]timeline.Report{"n1": d.recorder.Report(q), "n2": d.recorder.Report(q)}, []string{"n3"}
+}
+
+func TestDashboard_rowsAndChart(t *testing.T) {
+	t.Parallel()
+	reg, _ := stats.New(stats.DefaultConfig())
+	rec := timeline.New(timeline.Source{Stats: reg, PoolOf: func(id string) string { return id[:1] }, Queued: func() map[string]uint64 { return nil }}, 0)
+	h := newHarness(t, func(c *httpapi.Config) { c.Dashboard = twoNodes{c.Dashboard, rec} })
+	for id, o := range map[string]stats.Outcome{
+		"a1": {Status: 200, Duration: time.Millisecond}, "a2": {Status: 200, Duration: time.Second}, "a3": {Status: 504, Kind: stats.Timeout, Duration: time.Millisecond},
+		"b1": {Status: 200, Duration: 2 * time.Second},
+	} {
+		h.do(http.MethodPut, "/backends/"+id, fmt.Sprintf(`{"address":"%s.test:80","pool":%q}`, id, id[:1])).want(http.StatusCreated)
+		for range 50 {
+			reg.Backend(id).Add(o)
+		}
+	}
+	rec.Record(1)
+	for query, want := range map[string]string{
+		"":                       "a1 a2 a3 b1",
+		"sort=-p95":              "b1 a2 a1 a3",
+		"sort=-failed&limit=1":   "a3",
+		"offset=3":               "b1",
+		"offset=99":              "",
+		"pool=b":                 "b1",
+		"state=trouble":          "a2 a3", // b1 is slower, and has no peers
+		"q=A2.TEST&fold=none":    "a(3) a2",
+		"fold=all&except=b":      "a(3) b(1) b1",
+		"fold=none&except=a,b,c": "a(3) b(1)",
+	} {
+		var got struct {
+			Rows []struct {
+				ID     string
+				Head   bool
+				Number int
+			}
+		}
+		lenient(t, h.do(http.MethodGet, "/dashboard/rows?kind=backend&"+query, ""), &got)
+		var ids []string
+		for _, r := range got.Rows {
+			if r.Head {
+				r.ID += fmt.Sprintf("(%d)", r.Number)
+			}
+			ids = append(ids, r.ID)
+		}
+		if strings.Join(ids, " ") != want {
+			t.Errorf("rows?%s = %v, want %s", query, ids, want)
+		}
+	}
+	var chart struct {
+		Lines   map[string][]float64
+		Errors  map[string]int
+		Missing []string
+	}
+	lenient(t, h.do(http.MethodGet, "/dashboard/chart?kind=pool&id=a", ""), &chart)
+	if got, want := fmt.Sprint(chart.Lines["requests"], chart.Lines["failed"], chart.Errors, chart.Missing), "[60] [20] map[timeout:100] [n3]"; got != want {
+		t.Errorf("chart = %s, want %s", got, want)
+	}
+	for _, bad := range []string{"rows", "rows?kind=pool&sort=-", "rows?kind=pool&limit=1001", "chart?kind=token", "object?kind=x"} {
+		h.do(http.MethodGet, "/dashboard/"+bad, "").problem(http.StatusBadRequest, api.CodeInvalid)
+	}
+}
+
+// lenient reads the fields of an answer that v has.
+func lenient(t *testing.T, r reply, v any) {
+	t.Helper()
+	var raw json.RawMessage
+	r.want(http.StatusOK).into(&raw)
+	if err := json.Unmarshal(raw, v); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func previewOf(write string) string { return "/dashboard/preview?of=" + url.QueryEscape(write) }
+
+func TestDashboard_previewChangesNothing(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	var got api.Diff
+	lenient(t, h.do(http.MethodPost, previewOf("POST /pools"), `{"id":"p"}`), &got)
+	if len(got.Objects) != 1 || got.Objects[0].Effect != api.EffectCreated {
+		t.Errorf("preview = %+v, want a new pool", got)
+	}
+	h.do(http.MethodGet, "/pools/p", "").want(http.StatusNotFound)
+	h.do(http.MethodPost, previewOf("POST /backends"), `{"address":"a.test:80","weight":-1}`).at("/weight", "must")
+	h.do(http.MethodPost, previewOf("POST /nodes/{id}/drain")+"&id=n1", "").problem(http.StatusBadRequest, api.CodeInvalid)
+}
+
+// The dashboard's endpoints tell nobody what the others would not.
+func TestDashboard_access(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	operator := bearer(h.token("o", state.RoleOperator, ""))
+	h.do(http.MethodGet, "/dashboard/rows?kind=token", "", operator).problem(http.StatusForbidden, api.CodeForbidden)
+	h.do(http.MethodGet, "/dashboard/object?kind=token&id=o", "", operator).problem(http.StatusForbidden, api.CodeForbidden)
+	h.do(http.MethodPost, previewOf("PATCH /tokens/{id}")+"&id=o", `{"role":"admin"}`, operator).problem(http.StatusForbidden, api.CodeForbidden)
+}

@@ -1,0 +1,165 @@
+package httpapi
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/stats"
+)
+
+// rowTraffic is the last minute of an object.
+type rowTraffic struct {
+	Requests uint64  `json:"requests,omitempty"`
+	Failed   uint64  `json:"failed,omitempty"`
+	RPS      float64 `json:"rps,omitempty"` // in the last 10 seconds
+	P95      float64 `json:"p95,omitempty"` // milliseconds
+	Running  uint64  `json:"running,omitempty"`
+}
+
+func rowTrafficOf(s *timeline.Sample) rowTraffic {
+	return rowTraffic{s.Requests(), s[timeline.Failed], float64(s[timeline.MilliRate]) / 1000, hundredths(ms(s.Quantile(0.95))), s[timeline.Running]}
+}
+
+func (t rowTraffic) failedShare() float64 { return float64(t.Failed) / float64(max(t.Requests, 1)) }
+
+func hundredths(f float64) float64 { return math.Round(f*100) / 100 }
+
+// timelineScope is where the traffic of a kind is counted; "" = nowhere.
+func timelineScope(kind string) stats.Scope {
+	return map[string]stats.Scope{"node": stats.Total, "pool": timeline.Pool, "route": stats.Route, "backend": stats.Backend}[kind]
+}
+
+// addTraffic gives rows the figures of all nodes, and returns those that did not answer.
+func (c *call) addTraffic(kind string, rows []*row) (missing []string) {
+	scope := timelineScope(kind)
+	if scope == "" {
+		return nil
+	}
+	reports, missing := c.s.cfg.Dashboard.Timelines(c.r.Context(), timeline.Query{Scope: scope})
+	counted := map[string]timeline.Packed{}
+	for node, report := range reports {
+		for id, p := range report.Minute {
+			if scope == stats.Total {
+				id = node
+			}
+			counted[id] = append(counted[id], p...)
+		}
+	}
+	peers := map[string][]*row{}
+	for _, r := range rows {
+		if p := counted[r.ID]; p != nil {
+			var sum timeline.Sample
+			sum.Add(p)
+			r.rowTraffic = rowTrafficOf(&sum)
+			peers[r.Pool] = append(peers[r.Pool], r)
+		}
+	}
+	for _, group := range peers {
+		markOutliers(group, scope)
+	}
+	return missing
+}
+
+// markOutliers says which rows fail or take much more than the median of their peers. Pools and routes do different work, so
+// their latencies are not compared.
+func markOutliers(peers []*row, scope stats.Scope) {
+	const (
+		minRequests = 20
+		factor      = 3
+		minShare    = 0.02
+		minMillis   = 20
+	)
+	peers = slices.DeleteFunc(slices.Clone(peers), func(r *row) bool { return r.Requests < minRequests })
+	if len(peers) < 2 {
+		return
+	}
+	var shares, times []float64
+	for _, r := range peers {
+		shares, times = append(shares, r.failedShare()), append(times, r.P95)
+	}
+	slices.Sort(shares)
+	slices.Sort(times)
+	share, p95 := shares[(len(peers)-1)/2], times[(len(peers)-1)/2]
+	for _, r := range peers {
+		switch {
+		case r.failedShare() >= max(minShare, factor*share):
+			r.Outlier = fmt.Sprintf("%.0f %% fail, of its peers %.0f %%", 100*r.failedShare(), 100*share)
+		case (scope == stats.Total || scope == stats.Backend) && p95 > 0 && r.P95 >= max(factor*p95, p95+minMillis):
+			r.Outlier = fmt.Sprintf("%.0f× as slow as its peers", r.P95/p95)
+		}
+	}
+}
+
+// chart is the past of one object. Its lines have the newest step first.
+type chart struct {
+	End      time.Time             `json:"end"`
+	Step     float64               `json:"step"` // seconds
+	Lines    map[string][]float64  `json:"lines"`
+	Statuses []uint64              `json:"statuses"` // in the whole time, by hundreds; 0 = none
+	Errors   map[string]uint64     `json:"errors"`   // likewise, by kind
+	Nodes    map[string]rowTraffic `json:"nodes"`    // likewise
+	Missing  []string              `json:"missing"`
+}
+
+// dashboardChart does GET /dashboard/chart. Nodes without an id are the whole cluster.
+func dashboardChart(c *call) (answer, error) {
+	hour, err := c.params.flag("hour")
+	if err != nil {
+		return answer{}, err
+	}
+	q := timeline.Query{Scope: timelineScope(c.params.get(paramKind)), Chart: true, ID: c.params.get(paramID), Hour: hour}
+	only, step := "", timeline.Step
+	switch q.Scope {
+	case "":
+		return answer{}, badParam(paramKind, "must be one of node, pool, route, backend")
+	case stats.Total:
+		only, q.ID = q.ID, ""
+	}
+	if hour {
+		step = timeline.LongStep
+	}
+	reports, missing := c.s.cfg.Dashboard.Timelines(c.r.Context(), q)
+	if only != "" {
+		reports = map[string]timeline.Report{only: reports[only]}
+		missing = slices.DeleteFunc(missing, func(id string) bool { return id != only })
+	}
+	out := chartOf(reports, step)
+	out.End, out.Missing = c.now().Truncate(step), list(missing)
+	return answer{body: out}, nil
+}
+
+func chartOf(reports map[string]timeline.Report, step time.Duration) chart {
+	out := chart{Step: step.Seconds(), Lines: map[string][]float64{}, Errors: map[string]uint64{}, Nodes: map[string]rowTraffic{}}
+	var steps []timeline.Sample
+	var all timeline.Sample
+	for node, report := range reports {
+		steps = append(steps, make([]timeline.Sample, max(len(report.Steps)-len(steps), 0))...)
+		var own timeline.Sample
+		for i, p := range report.Steps {
+			steps[i].Add(p)
+			own.Add(p)
+			all.Add(p)
+		}
+		out.Nodes[node] = rowTrafficOf(&own)
+		for kind, n := range report.Errors {
+			out.Errors[kind] += n
+		}
+	}
+	out.Statuses = all[:timeline.Failed]
+	for i := range steps {
+		s := &steps[i]
+		rate := func(n uint64) float64 { return float64(n) / out.Step }
+		mean := func(n uint64) float64 { return float64(n) / float64(step/timeline.Step) }
+		for name, value := range map[string]float64{
+			"requests": rate(s.Requests()), "failed": rate(s[timeline.Failed]), "4xx": rate(s[4]), "in": rate(s[timeline.BytesIn]), "out": rate(s[timeline.BytesOut]),
+			"p50": ms(s.Quantile(0.5)), "p95": ms(s.Quantile(0.95)), "p99": ms(s.Quantile(0.99)),
+			"running": mean(s[timeline.Running]), "connections": mean(s[timeline.Connections]), "queued": mean(s[timeline.Queued]),
+		} {
+			out.Lines[name] = append(out.Lines[name], hundredths(value))
+		}
+	}
+	return out
+}

@@ -1,0 +1,52 @@
+package httpapi
+
+import (
+	"net/http"
+	"path"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// dashboardOperation is what the document says of each of the dashboard's endpoints. Their bodies are no promise.
+const dashboardOperation = `
+tags: [cluster]
+x-internal: true
+description: For the dashboard of the same version, not for programs. It changes nothing, and its form may change with any version.
+responses:
+  "200":
+    description: What the page shows
+    headers:
+      X-Request-Id: {$ref: "#/components/headers/RequestId"}
+      X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+      X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+      X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+      X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+    content: {application/json: {schema: {type: object}}}
+  "400": {$ref: "#/components/responses/Invalid"}
+  "404": {$ref: "#/components/responses/NotFound"}
+  "409": {$ref: "#/components/responses/Conflict"}
+  "500": {$ref: "#/components/responses/Internal"}
+  "503": {$ref: "#/components/responses/Unavailable"}
+`
+
+func documentDashboard(doc map[string]any) error {
+	for _, e := range dashboardEndpoints() {
+		text := dashboardOperation
+		if e.method == http.MethodPost {
+			text += "requestBody: {content: {application/json: {schema: {type: object}}}}"
+		}
+		var op map[string]any
+		if err := yaml.Unmarshal([]byte(text), &op); err != nil {
+			return err
+		}
+		params := []any{}
+		for _, name := range e.params {
+			params = append(params, map[string]any{"name": name, "in": "query", "schema": map[string]any{"type": "string"}})
+		}
+		name := path.Base(e.path)
+		op["operationId"], op["summary"], op["parameters"] = "dashboard"+capital(name), "The dashboard's "+name, params
+		member(doc, "paths")[e.path] = map[string]any{strings.ToLower(e.method): op}
+	}
+	return nil
+}
