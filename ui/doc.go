@@ -6,5 +6,6 @@
 // The page loads nothing from elsewhere, and its Content-Security-Policy has the browser refuse to.
 //
 // In static, app.js is the page, store.js what it knows, api.js the only place that talks to the API, dom.js the only one
-// that makes elements.
+// that makes elements. Tables (grid.js) and forms (form.js) serve all kinds of objects, from kinds.js and the API's schemas. Every
+// change goes through dialog.js. The tests in a browser are e2e/dashboard_test.go.
 package ui

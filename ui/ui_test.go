@@ -132,7 +132,7 @@ func TestAPI(t *testing.T) {
 		t.Fatalf("api.js asks for %d things only: has the form of its list changed?", len(asked))
 	}
 	for _, m := range asked {
-		method, path, params := m[1], m[2], m[3]
+		method, path, params := m[1], strings.Replace(m[2], "{kinds}", "pools", 1), m[3]
 		var op struct {
 			Parameters []struct {
 				Name, In string
@@ -163,16 +163,12 @@ func TestAPI(t *testing.T) {
 func TestKinds(t *testing.T) {
 	t.Parallel()
 	files := sources(t)
-	asked := regexp.MustCompile(`(\w+): 'GET /(\w+)[?']`).FindAllStringSubmatch(files["api.js"], -1)
 	for _, k := range state.Kinds() {
-		i := slices.IndexFunc(asked, func(m []string) bool { return strings.TrimSuffix(m[2], "s") == strings.TrimSuffix(string(k), "s") })
-		if i < 0 {
-			t.Errorf("ui/static/api.js has no list of the kind %s", k)
-			continue
+		if !strings.Contains(files["kinds.js"], "\n  "+string(k)+": {") {
+			t.Errorf("ui/static/kinds.js lacks the kind %s", k)
 		}
-		name := asked[i][1]
-		if !strings.Contains(files["store.js"]+files["addresses.js"], "ask('"+name+"')") && !strings.Contains(files["objects.js"], "'"+name+"'") {
-			t.Errorf("ui/static/objects.js: kinds lacks %s, and no view of its own shows them", name)
+		if !strings.Contains(files["app.js"], "('"+string(k)+"'") {
+			t.Errorf("ui/static/app.js: the menu lacks the kind %s", k)
 		}
 	}
 }

@@ -2,40 +2,61 @@
 // relative to it.
 
 // Everything that the page asks for, as METHOD PATH?PARAMETERS. A test holds it against the API's own document.
+// {kinds} stands for the path of any kind of objects.
 const endpoints = {
   whoami: 'GET /whoami',
-  service: 'GET /health',
-  cluster: 'GET /cluster',
-  nodes: 'GET /nodes',
+  openapi: 'GET /openapi.json',
+  status: 'GET /dashboard/status',
+  rows: 'GET /dashboard/rows?kind&q&state&pool&sort&fold&except&offset&limit',
+  chart: 'GET /dashboard/chart?kind&id&hour',
+  standing: 'GET /dashboard/object?kind&id',
+  defaults: 'GET /dashboard/defaults',
+  preview: 'POST /dashboard/preview?of&id&force',
+  manifest: 'POST /dashboard/manifest',
+  hash: 'POST /dashboard/hash',
+  get: 'GET /{kinds}/{id}',
+  create: 'POST /{kinds}',
+  patch: 'PATCH /{kinds}/{id}',
+  remove: 'DELETE /{kinds}/{id}?force',
+  txn: 'POST /txn?confirm_within',
+  settings: 'GET /settings',
+  patchSettings: 'PATCH /settings',
+  renew: 'POST /certificates/{id}/renew',
+  rotate: 'POST /tokens/{id}/rotate',
+  move: 'POST /vips/{id}/move',
   drainNode: 'POST /nodes/{id}/drain',
   undrainNode: 'POST /nodes/{id}/undrain',
-  backends: 'GET /backends',
-  health: 'GET /backends/health?verbose&pool',
-  enable: 'POST /backends/{id}/enable',
-  disable: 'POST /backends/{id}/disable?deadline&on_deadline&sticky',
-  remove: 'DELETE /backends/{id}',
-  pools: 'GET /pools',
-  routes: 'GET /routes',
-  frontends: 'GET /frontends',
-  certificates: 'GET /certificates',
-  tokens: 'GET /tokens',
-  settings: 'GET /settings',
-  networks: 'GET /networks',
-  vips: 'GET /vips',
-  zones: 'GET /zones',
-  issuers: 'GET /issuers',
-  stats: 'GET /stats',
-  history: 'GET /history?limit&before&kind&id',
+  leaveNode: 'POST /nodes/{id}/leave',
+  upgradeNode: 'POST /nodes/{id}/upgrade',
+  removeNode: 'DELETE /nodes/{id}?force',
+  transfer: 'POST /cluster/transfer-leader',
+  keys: 'GET /cluster/keys',
+  installKey: 'POST /cluster/keys',
+  useKey: 'POST /cluster/keys/{id}/use',
+  removeKey: 'DELETE /cluster/keys/{id}',
+  meetings: 'GET /meetings?frontend&backend&limit&after',
+  endMeeting: 'DELETE /meetings/{id}?frontend',
+  endMeetings: 'DELETE /meetings?frontend&backend',
+  callbacks: 'GET /callbacks?limit&after',
+  retryCallback: 'POST /callbacks/{id}/retry',
+  dropCallback: 'DELETE /callbacks/{id}',
+  export: 'GET /apply',
+  apply: 'POST /apply?dry_run&prune&confirm_within',
+  confirm: 'POST /apply/confirm?index',
+  snapshot: 'GET /snapshot',
+  restore: 'PUT /snapshot?dry_run&force&other_cluster&keep',
+  schedule: 'GET /snapshot/schedule',
+  change: 'GET /history/{index}',
   diff: 'GET /history/diff?from&to',
   rollback: 'POST /history/{index}/rollback?force',
-  pending: 'GET /apply/pending',
-  confirm: 'POST /apply/confirm?index',
   explain: 'GET /explain?method&url&header&client_ip&node',
   watch: 'GET /watch?from',
 };
 
 const root = new URL('../', document.baseURI);
-const patience = 15_000; // for an answer; the API bounds its own work by less
+const readTimeout = 10_000;
+const writeTimeout = 120_000; // the API bounds its own work by less
+const fileTimeout = 1_200_000; // the largest backup over a slow line
 const silence = 45_000; // of a watch, which says something every 15 s
 
 // The token lives as long as the tab, and goes nowhere but into the Authorization header.
@@ -48,12 +69,13 @@ export const token = {
 // Failure is an answer that is no success, or none at all (status 0).
 export class Failure extends Error {
   constructor(status, problem) {
-    const parts = [problem.detail || problem.title || `status ${status}`];
-    for (const e of problem.errors ?? []) parts.push(`${e.pointer} ${e.message}`.trim());
+    const parts = [problem.detail || problem.title || `something in front of this node answers ${status}`];
+    for (const e of problem.errors ?? []) if (!parts[0].includes(e.message)) parts.push(`${e.pointer} ${e.message}`.trim());
     super(parts.join('; '));
     this.status = status;
+    this.errors = problem.errors ?? [];
     this.code = problem.code ?? '';
-    this.unknown = problem.outcome === 'unknown' || status === 0;
+    this.unknown = problem.outcome === 'unknown' || status === 0 || (status >= 500 && !problem.outcome); // a proxy in between cannot know
   }
 }
 
@@ -69,13 +91,13 @@ async function send(name, values, options) {
   const url = new URL(filled.slice(1), root);
   for (const [key, value] of Object.entries(rest)) {
     if (!known.split('&').includes(key)) throw new Error(`${name} does not take ${key}`);
-    for (const one of [value].flat()) url.searchParams.append(key, one);
+    for (const one of [value].flat()) if (one) url.searchParams.append(key, one);
   }
   const headers = new Headers(options.headers);
   if (token.get()) headers.set('Authorization', `Bearer ${token.get()}`);
   let response;
   try {
-    response = await fetch(url, { method, headers, signal: options.signal, credentials: 'omit', cache: 'no-store' });
+    response = await fetch(url, { method, headers, body: options.body, signal: options.signal, credentials: 'omit', cache: 'no-store' });
   } catch {
     throw new Failure(0, { detail: 'this node does not answer' });
   }
@@ -92,17 +114,33 @@ async function send(name, values, options) {
 // warningsOf reads what the API says of a change that was made and may not work as it was meant: 299 lbnode "text".
 const warningsOf = (headers) => [...(headers.get('Warning') ?? '').matchAll(/299 lbnode "((?:[^"\\]|\\.)*)"/g)].map(([, text]) => text.replace(/\\(.)/g, '$1'));
 
-// ask reads, or does something that is named by a key: with the same key it happens once, however often it is sent. Warnings are
-// added to the list that is given.
-export async function ask(name, values = {}, key = '', warnings = []) {
-  const options = { signal: AbortSignal.timeout(patience), headers: key ? { 'Idempotency-Key': key } : {} };
-  const response = await send(name, values, options);
-  warnings.push(...warningsOf(response.headers));
+// call sends a request: what names an endpoint, values fill its path and query, and those that are empty are left out. With the same
+// key it happens once, however often it is sent. Of a file the answer is a Blob; next is where a list goes on.
+export async function call({ what, values = {}, body, key, note, ifMatch, file }) {
+  const headers = {};
+  const upload = body instanceof Blob;
+  if (key) headers['Idempotency-Key'] = key;
+  if (note) headers['X-Change-Note'] = String.fromCharCode(...new TextEncoder().encode(note)); // fetch takes bytes
+  if (ifMatch) headers['If-Match'] = `"${ifMatch}"`;
+  if (body) headers['Content-Type'] = upload ? 'application/vnd.lbnode.backup' : 'application/json';
+  const timeout = upload || file ? fileTimeout : endpoints[what].startsWith('GET') ? readTimeout : writeTimeout;
+  const response = await send(what, values, { headers, body: upload ? body : JSON.stringify(body), signal: AbortSignal.timeout(timeout) });
+  const link = /<(.*)>/.exec(response.headers.get('Link'));
   try {
-    return response.status === 204 ? null : await response.json();
+    const answer = file ? await response.blob() : JSON.parse((await response.text()) || 'null');
+    return { answer, warnings: warningsOf(response.headers), next: link && new URL(link[1], root).searchParams.get('after') };
   } catch {
     throw new Failure(0, { detail: 'the answer broke off' });
   }
+}
+
+export const ask = async (what, values, body) => (await call({ what, values, body })).answer;
+
+// dryRun is the request that says what another one would do; null = there is none.
+export function dryRun({ what, values = {}, body, ifMatch }) {
+  if (what === 'apply' || what === 'restore') return { what, body, values: { ...values, dry_run: true } };
+  if (!['create', 'patch', 'remove', 'txn', 'patchSettings'].includes(what)) return null;
+  return { what: 'preview', body, ifMatch, values: { of: endpoints[what].split('?')[0].replace('{kinds}', values.kinds), id: values.id, force: values.force } };
 }
 
 // newKey names something to be done. crypto.randomUUID is missing on pages that came over plain HTTP.

@@ -1,109 +1,121 @@
 // The page: its head, what must be said above everything, and the view that the address names.
 
-import { addresses } from './addresses.js';
 import { token } from './api.js';
-import { backends } from './backends.js';
-import { propose } from './dialog.js';
 import { h, show, svg } from './dom.js';
 import { explain } from './explain.js';
-import { plural, when } from './format.js';
-import { history } from './history.js';
-import { objects } from './objects.js';
+import { files } from './files.js';
+import { capital, clock, count, plural, when } from './format.js';
+import { history, keep, undo, undoRequest } from './history.js';
+import { kinds } from './kinds.js';
+import { callbacks, meetings } from './meetings.js';
+import { nodes } from './nodes.js';
+import { notices } from './notices.js';
+import { list, page, settings } from './objects.js';
 import { overview } from './overview.js';
-import { may, toneOf } from './parts.js';
-import { pools, routes } from './routing.js';
-import { data, start } from './store.js';
+import { bar, button, empty, isAdmin, link, may, toneOf } from './parts.js';
+import { data, draw, redraw, start } from './store.js';
 
-const views = { overview, backends, pools: (_, open) => pools(open), routes: (_, open) => routes(open), addresses, objects, history, explain };
-const titles = { overview: 'Overview', backends: 'Backends', pools: 'Pools', routes: 'Routes', addresses: 'Addresses', objects: 'Other', history: 'History', explain: 'Explain' };
+const view = (name, title, show, kind) => ({ name, title, show, kind });
+const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(kind, id) : list(kind)), kind);
+const menu = {
+  '': [view('overview', 'Overview', overview), ofKind('backend'), ofKind('pool'), ofKind('route'), ofKind('frontend'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
+  'TLS and network': [ofKind('certificate'), ofKind('issuer'), ofKind('network'), ofKind('vip'), ofKind('zone')],
+  BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', callbacks)],
+  Cluster: [ofKind('token'), view('settings', 'Settings', settings), view('files', 'Apply and backup', files)],
+};
+let menuOpen = false; // on narrow screens
 
 // place is the view and the object that the address names, as in #backends/users-v1.
 function place() {
-  const [view, id = ''] = location.hash.slice(1).split('/');
+  const [name, id = ''] = location.hash.slice(1).split('/');
+  const unknown = view('', 'Not found', () => [bar('Not found'), empty(`There is no view ${location.hash}.`)]);
   try {
-    return { view: views[view] ? view : 'overview', id: decodeURIComponent(id) };
+    return { here: Object.values(menu).flat().find((v) => v.name === (name || 'overview')) ?? unknown, id: decodeURIComponent(id) };
   } catch {
-    return { view: 'overview', id: '' };
+    return { here: unknown, id: '' };
   }
 }
 
-let due = 0;
-const redraw = () => {
-  cancelAnimationFrame(due);
-  due = requestAnimationFrame(draw);
-};
-
-function draw() {
-  const { view, id } = place();
+function paint() {
+  const { here, id } = place();
   const health = condition();
-  document.title = `${health.tone === 'ok' ? '' : `${health.text} · `}${titles[view]} · lbnode`;
-  show(document.getElementById('top'), head(view, health));
-  show(document.getElementById('banners'), banners());
-  const main = document.getElementById('main');
-  if (data.denied) show(main, signIn());
-  else if (!data.stats) show(main, h('p', { class: 'empty' }, data.broken ? 'Trying again every two seconds.' : 'Asking…'));
-  else show(main, h('div', { 'data-key': view, class: 'view' }, views[view](redraw, id)));
+  const part = (name, ...children) => show(document.getElementById(name), children);
+  document.title = [health.tone !== 'ok' && health.text, id, here.title, 'lbnode'].filter(Boolean).join(' · ');
+  document.body.classList.toggle('menu', menuOpen);
+  part('top', head(health));
+  part('nav', data.status && navigation(here));
+  part('banners', banners());
+  part('notices', data.status && notices(undoRequest));
+  if (data.denied) part('main', signIn());
+  else if (!data.status) part('main', empty(data.broken ? 'Trying again every two seconds.' : 'Loading…'));
+  else part('main', h('div', { 'data-key': `${here.name}/${id}`, class: 'view' }, here.show(id)));
 }
 
 // condition is the whole in one or two words.
 function condition() {
-  const { service, broken, denied } = data;
+  const { status, broken, denied } = data;
   if (denied) return { tone: 'idle', text: 'Not signed in' };
   if (broken) return { tone: 'bad', text: 'No answer' };
-  if (!service) return { tone: 'idle', text: 'Connecting' };
-  const problems = service.findings.filter((f) => f.level !== 'note').length;
-  return { tone: toneOf[service.level], text: problems ? plural(problems, 'problem') : 'All is well', title: service.text };
+  if (!status) return { tone: 'idle', text: 'Connecting' };
+  return { tone: toneOf[status.health.level], text: status.problems ? plural(status.problems, 'problem') : 'All is well', title: status.health.text };
 }
 
-function head(view, health) {
-  const { cluster, who } = data;
-  const leave = () => {
-    token.set('');
-    location.reload();
-  };
+function head(health) {
+  const { who } = data;
+  const cluster = !data.broken && data.status?.cluster;
+  const icon = (name, onclick, more, ...shapes) => h('button', { class: 'quiet icon', onclick, 'aria-label': name, title: name, ...more },
+    svg('svg', { viewBox: '0 0 20 20', 'aria-hidden': 'true', fill: 'none', stroke: 'currentColor', 'stroke-width': 1.6 }, shapes));
   return [
-    h('a', { class: 'brand', href: '#overview' }, h('img', { src: 'mark.svg', alt: '', width: 26, height: 26 }), 'lbnode'),
-    h('nav', { 'aria-label': 'Views' }, Object.entries(titles).map(([name, title], i) =>
-      h('a', { href: `#${name}`, 'aria-current': name === view && 'page', 'aria-keyshortcuts': String(i + 1) }, title))),
-    h('div', { class: 'status' },
-      h('a', { class: `health ${health.tone}`, href: '#overview', title: health.title }, health.text),
-      cluster && !data.broken && h('span', { class: 'sub node' }, cluster.leader?.id === cluster.node ? `${cluster.node} leads` : `on ${cluster.node}`),
-      who && !who.open && h('span', { class: 'sub' }, `${who.actor}, ${who.role}`),
-      token.get() && !data.denied && h('button', { class: 'quiet', onclick: leave }, 'Sign out'),
-      h('button', { class: 'quiet icon', onclick: switchTheme, 'aria-label': 'Light or dark', title: 'Light or dark' }, svg('svg', { viewBox: '0 0 20 20', 'aria-hidden': 'true' },
-        svg('circle', { cx: 10, cy: 10, r: 7, fill: 'none', stroke: 'currentColor', 'stroke-width': 1.6 }), svg('path', { d: 'M10 3a7 7 0 0 1 0 14z', fill: 'currentColor' })))),
+    h('a', { class: 'brand', href: '#overview' }, h('img', { src: 'mark.svg', alt: '', width: 22, height: 22 }), 'lbnode'),
+    h('a', { class: `state health ${health.tone}`, href: '#overview', title: health.title }, health.text),
+    h('div', { class: 'buttons' },
+      h('span', { class: 'sub wide' }, [cluster && `on ${cluster.node}`, cluster && (cluster.leader ? `${cluster.leader.id} leads` : 'no leader'), who && !who.open && `${who.actor}, ${who.role}`].filter(Boolean).join(' · ')),
+      token.get() && !data.denied && button('Sign out', () => (token.set(''), location.reload()), { class: 'quiet' }),
+      icon('Light or dark', switchTheme, {}, svg('circle', { cx: 10, cy: 10, r: 7 }), svg('path', { d: 'M10 3a7 7 0 0 1 0 14z', fill: 'currentColor' })),
+      icon('Menu', () => ((menuOpen = !menuOpen), redraw()), { id: 'menu', 'aria-expanded': String(menuOpen) }, svg('path', { d: 'M3 5h14M3 10h14M3 15h14' }))),
   ];
+}
+
+function navigation(here) {
+  const { counts, worst } = data.status;
+  return Object.entries(menu).map(([group, views]) => [group && h('p', {}, group), views.map((v, i) => (v.kind !== 'token' || isAdmin()) &&
+    h('a', { href: `#${v.name}`, 'aria-current': v === here && 'page', 'aria-keyshortcuts': !group && i + 1, onclick: () => ((menuOpen = false), redraw()) }, v.title,
+      worst[v.kind] && h('span', { class: `dot ${toneOf[worst[v.kind]]}`, role: 'img', 'aria-label': worst[v.kind] }), counts[v.kind] > 0 && h('span', { class: 'aside' }, count(counts[v.kind]))))]);
 }
 
 // banners tell what changes the meaning of everything below.
 function banners() {
-  const { cluster, broken, nodes, pending } = data;
-  const others = nodes.filter((n) => !n.self && n.status !== 'left' && n.api);
-  const banner = (key, tone, ...text) => h('p', { class: `banner ${tone}`, 'data-key': key }, text);
-  return [
-    broken && banner('broken', 'bad', h('strong', {}, `${broken.message.replace(/^./, (c) => c.toUpperCase())}. `), data.stats ? 'What you see is the last that it said. ' : '',
-      others.length > 0 && ['The others: ', others.map((n, i) => [i > 0 && ', ', h('a', { href: dashboardOf(n) }, n.id)]), '.']),
-    !broken && cluster && !cluster.leader && banner('leader', 'bad', h('strong', {}, 'The cluster has no leader. '),
-      'Traffic goes on by what each node knows; nothing can be changed until a majority of the voters is back.'),
-    !broken && cluster?.leader && cluster.stale && banner('stale', 'warn', 'This node has not heard from the others yet; what you see comes from its disk.'),
-    pending.map((p) => banner(`pending ${p.index}`, 'warn', `Change ${p.index} undoes itself at ${when(p.confirm_by)} unless it is confirmed. `,
-      may() && h('button', { onclick: () => propose({ title: `Keep change ${p.index}?`, text: `${p.summary}, by ${p.actor}.`, action: 'Keep it', what: 'confirm', values: { index: p.index } }) }, 'Keep it…'))),
+  const { status, broken } = data;
+  const banner = (key, tone, ...text) => h('p', { class: `alert ${tone}`, 'data-key': key }, text);
+  if (broken) return banner('broken', 'bad', h('strong', {}, `${capital(broken.message)}. `), status && [`What you see is from ${clock(data.at)}. `, others(status.nodes)]);
+  return status && [
+    !status.cluster.leader && banner('leader', 'bad', h('strong', {}, 'The cluster has no leader. '), 'Traffic goes on by what each node knows; nothing can be changed until a majority of the voters is back.'),
+    status.cluster.leader && status.cluster.stale && banner('stale', 'warn', 'This node has not heard from the others yet; what you see comes from its disk.'),
+    status.pending.map((p) => banner(`pending ${p.index}`, 'warn', link('change', p.index, `Change ${p.index}`), ` undoes itself at ${when(p.confirm_by)} unless you keep it: ${p.summary.replace(/(, )?to be confirmed by \S+:/, '')} `,
+      may([]) && [button('Keep it', () => keep(p)), button('Undo now', () => undo(p.index))])),
   ];
 }
 
-// dashboardOf is the same page on another node.
-function dashboardOf(node) {
-  const url = new URL(location.href);
-  url.host = node.api;
-  return url.href;
+// others are the ways to the same page on other nodes. An API on the loopback of another host takes a tunnel.
+function others(all) {
+  const split = (address) => /^(.*):(\d+)$/.exec(address)?.slice(1) ?? [address, ''];
+  const way = (n) => {
+    const [[host, port], [home]] = [split(n.api), split(n.address)];
+    const loopback = (name) => /^(127\.|\[::1\]|localhost$)/.test(name);
+    if (loopback(host) && !loopback(home)) return [`${n.id} (`, h('code', {}, `ssh -L ${location.port || port}:${n.api} ${home.replace(/[[\]]/g, '')}`), ')'];
+    const url = new URL(`/ui/${location.hash}`, location.href);
+    url.host = `${['', '0.0.0.0', '[::]'].includes(host) ? home : host}:${port}`;
+    return h('a', { href: url.href }, n.id);
+  };
+  const alive = all.filter((n) => !n.self && n.status === 'alive' && n.api);
+  return alive.length > 0 && ['The others: ', alive.map((n, i) => [i > 0 && ', ', way(n)]), '.'];
 }
 
 function signIn() {
   const submit = (event) => {
     event.preventDefault();
     token.set(new FormData(event.currentTarget).get('token').trim());
-    data.denied = null;
-    start(redraw);
+    start();
   };
   return h('form', { class: 'card signin', onsubmit: submit, 'data-key': 'sign in' },
     h('h1', {}, 'Sign in'),
@@ -126,22 +138,24 @@ function applyTheme() {
 
 // Keys: 1 to 8 for the views, / for the filter.
 document.addEventListener('keydown', (event) => {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest('input, textarea, select, dialog')) return;
-  const name = Object.keys(titles)[Number(event.key) - 1];
-  if (name) location.hash = name;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest('input:not([type=checkbox]), textarea, select') || document.querySelector('dialog')) return;
+  const chosen = menu[''][Number(event.key) - 1];
+  if (chosen) location.hash = chosen.name;
   if (event.key === '/') {
+    const filter = () => document.querySelector('main [type=search]');
     event.preventDefault();
-    if (place().view !== 'backends') location.hash = 'backends';
+    if (!filter()) location.hash = 'backends';
     draw();
-    document.getElementById('filter')?.focus();
+    filter()?.focus();
   }
 });
-addEventListener('hashchange', () => {
-  const { id } = place();
-  draw();
-  if (!id) scrollTo(0, 0);
-});
+document.querySelector('.skip').onclick = (event) => {
+  event.preventDefault(); // the address names the view
+  document.getElementById('main').focus();
+};
+addEventListener('hashchange', () => (draw(), scrollTo(0, 0)));
+addEventListener('resize', redraw);
 
 applyTheme();
+start(paint);
 draw();
-start(redraw);

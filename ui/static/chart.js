@@ -1,47 +1,104 @@
-// A small chart of one series over the last minutes. Pointing at it says what was when.
+// The past of the cluster or of one object, as the nodes have kept it: charts with one time axis and one cursor.
 
 import { h, svg } from './dom.js';
-import { clock } from './format.js';
+import { bytes, clock, count, label, ms, percent, rate } from './format.js';
+import { aside, button, card, empty, link, meter, simpleTable, waiting, without } from './parts.js';
+import { data, redraw, use } from './store.js';
 
-const width = 300;
-const height = 64;
-const pointed = new Map(); // by title: the index that is pointed at, counted from the newest
+const ranges = [{ text: '5 min', seconds: 300, tick: 60 }, { text: '15 min', seconds: 900, tick: 300 }, { text: '1 hour', seconds: 3600, tick: 900 }];
+let range = ranges[0];
+let cursor = null; // steps before the end; null = none
 
-// tile is a figure with its history. text makes a value readable, tone is ok or bad.
-export function tile({ title, series, field, text, tone = 'ok', note = '', redraw }) {
-  const back = pointed.get(title) ?? 0;
-  const point = series[series.length - 1 - back] ?? series.at(-1);
-  const point0 = (event) => {
-    const box = event.currentTarget.getBoundingClientRect();
-    const at = Math.round(((event.clientX - box.left) / box.width) * (slots(series) - 1));
-    pointed.set(title, Math.min(Math.max(slots(series) - 1 - at, 0), series.length - 1));
-    redraw();
-  };
-  const leave = () => {
-    pointed.delete(title);
-    redraw();
-  };
-  return h('section', { class: `tile ${tone}`, 'data-key': title },
-    h('h3', {}, title),
-    h('p', { class: 'figure' }, point ? text(point[field]) : '–'),
-    h('p', { class: 'note' }, pointed.has(title) && point ? `at ${clock(point.at)}` : note),
-    h('div', { class: 'chart', onpointermove: series.length > 1 && point0, onpointerleave: series.length > 1 && leave }, draw(series, field, pointed.get(title))));
+// A line is [its name in the answer, its text, its colour]; the first one is the chart's figure.
+const chartsOf = (kind) => [
+  { title: 'Requests per second', format: rate, lines: [['requests', 'all', 'accent'], ['4xx', '4xx', 'warn']] },
+  { title: 'Failures per second', format: rate, lines: [['failed', '5xx or no answer', 'bad']] },
+  { title: 'Latency', format: ms, gaps: true, lines: [['p95', 'p95', 'accent'], ['p50', 'p50', 'ok'], ['p99', 'p99', 'idle']] },
+  { title: 'In flight', format: rate, lines: [['running', 'requests', 'accent'], ...({ node: [['connections', 'connections', 'idle']], pool: [['queued', 'queued', 'warn']] }[kind] ?? [])] },
+  { title: 'Bytes per second', format: bytes, lines: [['out', 'out', 'accent'], ['in', 'in', 'ok']] },
+];
+
+const usePast = (kind, id) => use(`chart ${kind} ${id}`, 'chart', { kind, id, hour: range.seconds > 300 });
+const covered = (past) => (past.step > 5 ? 'last hour' : 'last 5 minutes');
+
+export const useChanges = () => use('changes', 'rows', { kind: 'change', limit: 20 }, data.status.changed);
+
+export function charts(kind, id = '') {
+  const slot = usePast(kind, id);
+  const past = slot.answer;
+  const changes = useChanges().answer?.rows ?? [];
+  const time = past && cursor !== null && Date.parse(past.end) - cursor * past.step * 1000;
+  const change = time && changes.find((c) => Math.abs(Date.parse(c.time) - time) <= past.step * 1000);
+  return card('Traffic', [
+    without(past?.missing), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
+    h('div', { class: 'chips aside' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
+  ], past ? h('div', { class: 'charts' }, chartsOf(kind).map((c) => chart(c, past, changes)), answers(past)) : waiting(slot));
 }
 
-// slots is how many points the width has room for: a young chart grows from the right.
-const slots = (series) => Math.max(series.length, 20);
+// scale is a round number above all values, whose half is round too.
+function scale(values) {
+  const max = Math.max(...values, 0) || 1;
+  const unit = 10 ** Math.floor(Math.log10(max));
+  return unit * [1, 2, 3, 4, 6, 8, 10].find((n) => n * unit >= max);
+}
 
-function draw(series, field, back) {
-  const values = series.map((p) => p[field]);
-  const top = Math.max(...values, 1e-9) * 1.15;
-  const step = width / (slots(series) - 1);
-  const x = (i) => width - (series.length - 1 - i) * step;
-  const y = (v) => height - 1 - (v / top) * (height - 4);
-  const line = values.map((v, i) => `${x(i).toFixed(1)},${y(v).toFixed(1)}`);
-  const at = back === undefined ? -1 : series.length - 1 - back;
-  return svg('svg', { viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
-    svg('line', { class: 'floor', x1: 0, x2: width, y1: height - 0.5, y2: height - 0.5 }),
-    line.length > 1 && svg('path', { class: 'area', d: `M${x(0).toFixed(1)},${height} L${line.join(' L')} L${width},${height} Z` }),
-    line.length > 1 && svg('path', { class: 'line', d: `M${line.join(' L')}` }),
-    at >= 0 && svg('line', { class: 'cursor', x1: x(at), x2: x(at), y1: 0, y2: height }));
+// runs are the stretches of [age, value] that a line is drawn through. Without requests there is no latency.
+function runs(values, gaps) {
+  const all = [[]];
+  values.forEach((v, age) => (gaps && v === 0 ? all.push([]) : all.at(-1).push([age, v])));
+  return all.filter((run) => run.length > 0);
+}
+
+function chart({ title, format, gaps, lines }, past, changes) {
+  const steps = range.seconds / past.step - 1;
+  const end = Date.parse(past.end);
+  const values = (name) => (past.lines[name] ?? []).slice(0, steps + 1);
+  const top = scale(lines.flatMap(([name]) => values(name)));
+  const x = (age) => (100 - (age / steps) * 100).toFixed(2);
+  const y = (v) => (100 - (v / top) * 100).toFixed(2);
+  const xOf = (time) => x((end - time) / 1000 / past.step);
+  const shown = (name) => (values(name)[cursor ?? 0] === undefined ? '–' : format(values(name)[cursor ?? 0]));
+  const path = (run) => `M${run.map(([age, v]) => `${x(age)} ${y(v)}`).join('L')}h0`;
+  const ticks = Array.from({ length: range.seconds / range.tick }, (_, i) => (Math.floor(end / 1000 / range.tick) - i) * range.tick * 1000);
+  const point = (age) => {
+    const next = age === null ? null : Math.max(0, Math.min(steps, Math.round(age)));
+    if (next !== cursor) redraw();
+    cursor = next;
+  };
+  const hover = (e) => point(((e.currentTarget.getBoundingClientRect().right - e.clientX) / e.currentTarget.clientWidth) * steps);
+  const toneOf = (name, tone) => (values(name).some(Boolean) ? tone : 'idle');
+  return h('div', { class: 'chart' },
+    h('h3', {}, title),
+    h('p', { class: 'legend' }, lines.map(([name, text, tone]) => h('span', {}, h('b', {}, shown(name)), ' ', h('i', { class: toneOf(name, tone) }), text))),
+    h('div', { class: 'scale', 'aria-hidden': 'true' }, [format(top), format(top / 2), '0'].map((text) => h('span', {}, text))),
+    h('div', {
+      class: 'plot', role: 'img', tabindex: 0, 'aria-label': `${title}: at most ${format(Math.max(0, ...values(lines[0][0])))} in ${range.text}. Arrow keys move the cursor.`,
+      onpointermove: hover, onclick: hover, onpointerleave: () => point(null), onblur: () => point(null),
+      onkeydown: (e) => void (['ArrowLeft', 'ArrowRight'].includes(e.key) && point((cursor ?? 0) + (e.key === 'ArrowLeft' ? 1 : -1))),
+    },
+    svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' },
+      svg('path', { class: 'rule', d: 'M0 0H100M0 50H100M0 100H100' }),
+      svg('path', { class: 'mark', d: changes.map((c) => xOf(Date.parse(c.time))).filter((at) => at >= 0 && at <= 100).map((at) => `M${at} 0V100`).join('') }),
+      svg('path', { class: `area ${lines[0][2]}`, d: runs(values(lines[0][0]), gaps).map((run) => `${path(run)}V100H${x(run[0][0])}Z`).join('') }),
+      lines.map(([name, , tone]) => svg('path', { class: `line ${toneOf(name, tone)}`, d: runs(values(name), gaps).map(path).join('') })).reverse(),
+      cursor !== null && svg('path', { class: 'cursor', d: `M${x(cursor)} 0V100` })),
+    ticks.filter((t) => xOf(t) > 3 && xOf(t) < 98).map((t) => h('span', { style: `left:${xOf(t)}%` }, clock(t).slice(0, 5)))));
+}
+
+// answers are statuses and kinds of errors.
+function answers(past) {
+  const all = past.statuses.reduce((a, b) => a + b);
+  const line = (text, tone, n) => n > 0 && h('li', { 'data-key': text }, h('span', {}, text), meter([tone, Math.min(1, n / all)]), h('span', { class: 'number' }, count(n)), h('span', { class: 'number sub' }, all > 0 && percent(n / all)));
+  const tones = ['bad', 'idle', 'ok', 'accent', 'warn', 'bad'];
+  const errors = Object.entries(past.errors).sort((a, b) => b[1] - a[1]);
+  return h('div', { class: 'tally' }, h('h3', {}, `Statuses and errors, ${covered(past)}`),
+    all === 0 ? empty('No requests.') : h('ul', {}, [1, 2, 3, 4, 5, 0].map((c) => line(c ? `${c}xx` : 'No answer', tones[c], past.statuses[c]))),
+    errors.length > 0 && h('ul', {}, errors.map(([kind, n]) => line(label(kind), 'idle', n))));
+}
+
+// byNode shows whether an object does worse through one node than through the others.
+export function byNode(kind, id) {
+  const past = usePast(kind, id).answer;
+  return past && card('Traffic by node', aside(covered(past)), simpleTable('Traffic by node', ['Node', '#Requests', '#p95', '#Failed'],
+    Object.entries(past.nodes).map(([node, t]) => [link('node', node), count(t.requests ?? 0), ms(t.p95), t.failed ? h('span', { class: 'bad' }, percent(t.failed / t.requests)) : '–'])));
 }

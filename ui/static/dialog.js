@@ -1,61 +1,157 @@
-// Nothing is changed by one click: a dialog says what will happen, and what came of it when that was no success.
+// Nothing is changed by one click. A dialog asks the node what would happen, shows that, and then what came of it.
 
-import { Failure, ask, newKey } from './api.js';
+import { Failure, call, dryRun, newKey } from './api.js';
+import { differences } from './diff.js';
 import { h, show } from './dom.js';
-import { refresh } from './store.js';
+import { plural } from './format.js';
+import { notify } from './notices.js';
+import { alert, button } from './parts.js';
+import { data, refresh } from './store.js';
 
-// propose asks whether to do something: what is an entry of the API and its values. Each of choices is a select, with
-// [text, values to send along] as its options; insist is what is sent besides, after a refusal with the code that it has.
-export function propose({ title, text, action, danger = false, what, values, choices = [], insist }) {
-  const key = newKey(); // one for all tries: after an answer that never came, the same is sent again
-  const chosen = choices.map(() => ({})); // values to send along
-  let forced = {};
-  let failure = null;
-  let busy = false;
-  const warnings = []; // of what was done
-  const dialog = h('dialog', { 'aria-labelledby': 'question' });
+const typingPause = 250; // before what was typed is checked
 
-  const submit = async (event) => {
-    event.preventDefault();
-    busy = true;
-    draw();
-    try {
-      await ask(what, Object.assign({}, values, ...chosen, forced), Object.keys(forced).length ? `${key}-forced` : key, warnings);
-      if (warnings.length === 0) dialog.close();
-    } catch (e) {
-      if (!(e instanceof Failure)) throw e;
-      failure = e;
-      if (insist?.code === e.code) forced = insist.values;
-    } finally {
-      busy = false;
-      draw();
-      refresh();
-    }
-  };
-  const label = () => {
-    if (busy) return 'Working…';
-    if (failure && forced === insist?.values) return insist.action;
-    return failure ? 'Try again' : action;
-  };
-  const draw = () => show(dialog, warnings.length > 0 ? done() : question());
-  const done = () => h('form', {},
-    h('h2', { id: 'question' }, 'Done, with a warning'),
-    warnings.map((w) => h('p', { class: 'alert', role: 'alert' }, w.replace(/^./, (c) => c.toUpperCase()))),
-    h('footer', {}, h('button', { class: 'primary', type: 'button', onclick: () => dialog.close() }, 'Close')));
-  const question = () => h('form', { onsubmit: submit },
-    h('h2', { id: 'question' }, title),
-    [text].flat().map((line) => h('p', {}, line)),
-    choices.map((c, i) => h('label', { class: 'choice' }, h('span', {}, c.label),
-      h('select', { onchange: (event) => (chosen[i] = c.options[event.currentTarget.selectedIndex][1]) }, c.options.map(([name]) => h('option', {}, name))))),
-    failure && h('p', { class: 'alert', role: 'alert' },
-      failure.unknown ? 'Nobody knows yet whether this has happened. Trying again is safe: it happens once. ' : 'Nothing was changed: ', failure.message, '.'),
-    h('footer', {},
-      h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'),
-      h('button', { class: danger ? 'primary danger' : 'primary', disabled: busy }, label())));
+// trial is the choice of a change that undoes itself.
+export const trial = { label: 'Undo it unless I confirm', options: [['no, it stays', {}], ['within 1 minute', { confirm_within: '1m' }], ['within 5 minutes', { confirm_within: '5m' }], ['within 1 hour', { confirm_within: '1h' }]] };
 
-  dialog.onclose = () => dialog.remove();
-  draw();
+function modal(classes) {
+  const dialog = h('dialog', { class: classes, 'aria-labelledby': 'question', onclose: () => dialog.remove() });
   document.body.append(dialog);
+  return dialog;
+}
+
+// reveal shows a secret until the person closes it.
+export function reveal(title, text, secret) {
+  const dialog = modal();
+  const copy = (e) => navigator.clipboard.writeText(secret).then(() => show(e.target, 'Copied'), () => dialog.querySelector('input').select());
+  show(dialog, h('form', { method: 'dialog' }, h('h2', { id: 'question' }, title),
+    h('div', { class: 'outcome' }, h('p', {}, text), h('input', { readonly: true, class: 'mono', value: secret, 'aria-label': title })),
+    h('footer', {}, navigator.clipboard && button('Copy', copy), button('Close', () => dialog.close(), { class: 'primary' }))));
   dialog.showModal();
-  dialog.querySelector('button.primary').focus();
+  dialog.querySelector('input').select();
+}
+
+// propose asks whether to do something.
+//   title, text, action, danger  what it says; objects are differences to show where the API has no dry run
+//   request                      as call takes it, or a function of what was chosen that gives it
+//   choices                      each a select of options, [text, values], or an input with a name
+//   editor                       draws controls of the caller's own
+//   insist                       by the code of a refusal, a way on: {action, and values to send along or a function to run}
+//   done, undo, after            the notice of success, whether it offers the way back, and what to do with the answer
+export function propose(p) {
+  const d = { p, element: modal(p.editor && 'editor'), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', round: 0, warnings: [] };
+  d.draw = () => show(d.element, view(d));
+  d.changed = () => {
+    Object.assign(d, { edited: true, checking: true, sent: null, round: d.round + 1 });
+    clearTimeout(d.timer);
+    d.timer = setTimeout(() => check(d), typingPause);
+    d.draw();
+  };
+  // One slip of a finger does not throw a filled form away.
+  d.element.oncancel = (event) => {
+    if (!p.editor || !d.edited || d.leaving) return;
+    event.preventDefault();
+    d.leaving = true;
+    d.draw();
+  };
+  d.checking = !p.editor;
+  d.draw();
+  d.element.showModal();
+  d.element.querySelector(p.editor ? '.inputs :is(input, select, textarea)' : 'footer button').focus();
+  if (!p.editor) check(d);
+}
+
+async function requestOf({ p, chosen, forced }) {
+  const request = typeof p.request === 'function' ? await p.request(Object.assign({}, ...chosen)) : p.request;
+  return { ...request, values: { ...request.values, ...forced } };
+}
+
+async function check(d) {
+  const round = ++d.round;
+  const found = { plan: null, failure: null, warnings: [], checking: false };
+  try {
+    const dry = dryRun(await requestOf(d));
+    if (dry) ({ answer: found.plan, warnings: found.warnings } = await call(dry));
+  } catch (e) {
+    if (!(e instanceof Failure)) throw e;
+    found.failure = e;
+  }
+  if (round === d.round) Object.assign(d, found).draw();
+}
+
+async function submit(d) {
+  const { p } = d;
+  if (d.busy) return;
+  clearTimeout(d.timer);
+  Object.assign(d, { busy: true, submitted: true, checking: false, round: d.round + 1 }).draw();
+  try {
+    // After an answer that never came, the very same is sent again.
+    if (!d.sent || !d.failure?.unknown) d.sent = { ...(await requestOf(d)), key: newKey(), note: d.note };
+    const { key } = d.sent;
+    const { answer, warnings } = await call(d.sent);
+    d.element.close();
+    d.element.remove();
+    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings, request: p.undo && key, drains: p.drains, index: answer?.index });
+    p.after?.(answer);
+  } catch (e) {
+    if (!(e instanceof Failure)) throw e;
+    d.failure = e;
+    if (!d.element.open) notify({ text: p.title, warnings: [failureText(d)] });
+  }
+  Object.assign(d, { busy: false }).draw();
+  const wrong = d.element.querySelector('[aria-invalid]');
+  wrong?.closest('details')?.setAttribute('open', '');
+  wrong?.focus();
+  refresh();
+}
+
+function failureText({ failure, sent }) {
+  const why = failure.message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
+    .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + pointer.replaceAll('/', ' › '));
+  if (!sent) return `${why}.`;
+  return failure.unknown ? `Nobody knows yet whether this has happened: ${why}. Trying again is safe: it happens once.` : `Nothing was changed: ${why}.`;
+}
+
+function view(d) {
+  const { p } = d;
+  const choose = (i, values) => ((d.chosen[i] = values), d.changed());
+  const choice = (c, i) => h('label', {}, h('span', {}, c.label), c.options
+    ? h('select', { oninput: (e) => choose(i, c.options[e.target.selectedIndex][1]) }, c.options.map(([name]) => h('option', {}, name)))
+    : h('input', { placeholder: c.placeholder, autocomplete: 'off', oninput: (e) => choose(i, { [c.name]: e.target.value.trim() || undefined }) }));
+  return h('form', { onsubmit: (e) => (e.preventDefault(), submit(d)), novalidate: true, 'aria-busy': String(Boolean(d.checking || d.busy)) },
+    h('h2', { id: 'question' }, p.title),
+    h('div', { class: 'panes' },
+      p.editor && h('div', { class: 'inputs' }, p.editor(d)),
+      h('div', { class: 'outcome' },
+        [p.text].flat().map((line) => line && h('p', {}, line)),
+        h('div', { class: 'plan', 'data-key': 'plan' }, outcome(d)),
+        h('div', { class: 'choices', 'data-key': 'choices' }, p.choices?.map(choice),
+          h('label', {}, h('span', {}, 'Note for the history'), h('input', { placeholder: 'optional', autocomplete: 'off', oninput: (e) => void (d.note = e.target.value.trim()) }))))),
+    h('footer', {},
+      h('span', { class: 'sub', role: 'status' }, d.leaving && 'Escape again discards what you typed.'),
+      button('Cancel', () => d.element.close()),
+      h('button', { class: p.danger || d.plan?.pools?.some((r) => r.tone === 'bad') ? 'primary danger' : 'primary', 'aria-disabled': d.busy && 'true' }, d.busy ? 'Working…' : d.sent && d.failure?.unknown ? 'Try again' : p.action)));
+}
+
+function outcome(d) {
+  const { p, failure } = d;
+  const objects = p.objects ?? (!failure && d.plan?.objects);
+  const way = p.insist?.[failure?.code];
+  const insist = async () => {
+    Object.assign(d.forced, way.values);
+    await way.run?.().catch(() => {}); // the check says what is wrong
+    if (d.sent && !dryRun(d.sent)) submit(d);
+    else d.changed();
+  };
+  return [
+    p.editor && h('h3', {}, 'What will change'),
+    data.status && !data.status.cluster.leader && !d.sent && alert('warn', 'the cluster has no leader, so it takes no changes now.'),
+    failure && alert(d.sent || !p.editor ? 'bad' : 'idle', failureText(d)),
+    way && button(way.action, insist, { class: 'danger' }),
+    d.warnings.map((w) => alert('warn', w)),
+    d.plan?.pools?.slice(0, 10).map((r) => alert(r.usable ? 'idle' : r.tone, `pool ${r.id} is left with ${plural(r.usable ?? 0, 'usable backend')}${r.why ? `: ${r.why}` : ''}.`)),
+    d.plan?.kept?.length > 0 && h('p', { class: 'sub' }, `Kept while backends drain: ${d.plan.kept.join(', ')}.`),
+    d.plan?.backup && h('p', { class: 'sub' }, `Written by ${d.plan.backup.node} on ${new Date(d.plan.backup.time).toLocaleString()}, with ${d.plan.backup.objects} objects.`),
+    objects && (objects.length > 0 ? differences(objects) : h('p', { class: 'sub' }, 'Nothing would change.')),
+    p.editor && !objects && !failure && h('p', { class: 'sub' }, 'The node checks what you type, and shows the result here.'),
+  ];
 }

@@ -5,7 +5,7 @@
 // page's Content-Security-Policy (require-trusted-types-for) has the browser see to it.
 
 const SVG = 'http://www.w3.org/2000/svg';
-const handlers = ['onclick', 'onsubmit', 'oninput', 'onchange', 'onclose', 'onpointermove', 'onpointerleave'];
+const handlers = ['onclick', 'onsubmit', 'oninput', 'onchange', 'onclose', 'onpointermove', 'onpointerleave', 'onscroll', 'onkeydown', 'onblur'];
 
 // h describes an element. Attributes that are false, null or undefined are left out; those in handlers are functions.
 export function h(name, attributes, ...children) {
@@ -22,13 +22,19 @@ function fill(element, attributes, children) {
     if (value === false || value === null || value === undefined) continue;
     if (handlers.includes(name)) element[name] = value;
     else if (name.startsWith('on')) throw new Error(`${name} is not in the list of handlers`);
-    else element.setAttribute(name, value === true ? '' : value);
+    else set(element, name, value === true ? '' : value);
   }
   for (const child of children.flat(Infinity)) {
     if (child === false || child === null || child === undefined || child === '') continue;
     element.append(child instanceof Node ? child : document.createTextNode(String(child)));
   }
   return element;
+}
+
+// The policy forbids the attribute style, and allows the property.
+function set(element, name, value) {
+  if (name === 'style') element.style.cssText = value;
+  else element.setAttribute(name, value);
 }
 
 // show makes the children of an element those that are described.
@@ -56,8 +62,9 @@ function morph(now, next) {
     if (!next.hasAttribute(name) && name !== 'open') now.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) {
-    if (now.getAttribute(name) !== value) now.setAttribute(name, value);
+    if (now.getAttribute(name) !== value && name !== 'open') set(now, name, value);
   }
+  if (now.type === 'checkbox') now.checked = next.checked;
   for (const name of handlers) {
     if (now[name] !== next[name]) now[name] = next[name];
   }

@@ -4,10 +4,11 @@ import { Failure, ask } from './api.js';
 import { h } from './dom.js';
 import { count, ms, plural } from './format.js';
 import { badge, card, empty, fieldList, row, table } from './parts.js';
+import { redraw } from './store.js';
 
 const asked = { answer: null, failure: null, busy: false };
 
-export function explain(redraw) {
+export function explain() {
   const submit = async (event) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget);
@@ -28,7 +29,7 @@ export function explain(redraw) {
   };
   const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD', 'OPTIONS'];
   return [
-    h('h1', { class: 'out' }, 'Explain'),
+    h('div', { class: 'bar' }, h('h1', {}, 'Explain')),
     card('Where would this request go?', null, h('form', { class: 'question', onsubmit: submit },
       h('label', { class: 'method' }, h('span', {}, 'Method'), h('select', { name: 'method' }, methods.map((m) => h('option', {}, m)))),
       h('label', { class: 'url' }, h('span', {}, 'Address'), h('input', { name: 'url', required: true, placeholder: 'http://www.example.org/users?id=7', autocomplete: 'off', spellcheck: 'false' })),

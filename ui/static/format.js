@@ -5,7 +5,7 @@ const tenth = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 
 export const count = (n) => (n >= 100_000 ? short.format(n) : whole.format(n));
-export const rate = (n) => (n >= 100_000 ? short.format(n) : n >= 100 ? whole.format(n) : tenth.format(n));
+export const rate = (n) => (n >= 100_000 ? short.format(n) : n >= 100 ? whole.format(n) : n > 0 && n < 0.1 ? n.toPrecision(1) : tenth.format(n));
 
 // ms is a latency; 0 = none was measured.
 export function ms(n) {
@@ -17,19 +17,38 @@ export function ms(n) {
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
 // ago is how long something is past, in its two largest units at most.
-export function ago(time, now = Date.now()) {
-  const s = Math.max(0, Math.round((now - Date.parse(time)) / 1000));
+export const ago = (time) => span((Date.now() - new Date(time)) / 1000);
+
+// relative is a time of the past or the future, seen from now.
+export const relative = (time) => (new Date(time) > Date.now() ? `in ${span((new Date(time) - Date.now()) / 1000)}` : `${ago(time)} ago`);
+
+export function span(seconds) {
+  const s = Math.max(0, Math.round(seconds));
   if (s < 60) return `${s} s`;
   if (s < 3600) return `${Math.floor(s / 60)} min`;
   if (s < 86_400) return `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
   return `${Math.floor(s / 86_400)} d ${Math.floor((s % 86_400) / 3600)} h`;
 }
 
-export const clock = (time) => new Date(time).toLocaleTimeString([], { hour12: false });
+export const clock = (time) => new Date(time).toLocaleTimeString([], { hourCycle: 'h23' });
 
 // when is a time of day, with the date if it was another day.
 export function when(time) {
   const t = new Date(time);
   if (t.toDateString() === new Date().toDateString()) return clock(time);
-  return t.toLocaleString([], { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hour12: false });
+  return t.toLocaleString([], { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 }
+
+export const percent = (share) => (share > 0 && share < 0.001 ? '< 0.1 %' : `${tenth.format(share * 100)} %`);
+
+export function bytes(n) {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(n, 1)) / 3));
+  return `${rate(n / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
+}
+
+export const capital = (text) => text.replace(/^./, (c) => c.toUpperCase());
+
+const spelled = { bbb: 'BigBlueButton', eab: 'external account', kid: 'key id' };
+
+// label is the name of a field in words.
+export const label = (name) => capital(name.split('_').map((w) => (/^(tls|ca|dns|ttl|url|jwt|jwks|srv|https|hmac)$/.test(w) ? w.toUpperCase() : spelled[w] ?? w)).join(' '));

@@ -2,90 +2,57 @@
 
 import { ask } from './api.js';
 import { propose } from './dialog.js';
+import { differences, reversed } from './diff.js';
 import { h } from './dom.js';
-import { plural, when } from './format.js';
-import { badge, card, empty, may } from './parts.js';
-import { data } from './store.js';
+import { capital, when } from './format.js';
+import { attempt, notify } from './notices.js';
+import { crumbs, list } from './objects.js';
+import { bar, button, card, empty, fieldList, may, waiting } from './parts.js';
+import { data, redraw, use } from './store.js';
 
-const older = []; // entries beyond those that the store keeps new
-const since = new Map(); // by index: what has changed after it, once asked for
-let end = false; // there is nothing older
+const pageSize = 20; // objects
+let open = {}; // how the change is looked at
 
-export function history(redraw, open) {
-  const known = new Set(data.changes.map((c) => c.index));
-  const list = [...data.changes, ...older.filter((c) => !known.has(c.index))];
-  const more = async () => {
-    const next = await ask('history', { before: list.at(-1).index, limit: 50 }).catch(() => null);
-    if (!next) return; // the store's own looks say what is wrong
-    older.push(...next);
-    end = next.length < 50;
-    redraw();
-  };
+export function history(index) {
+  if (!index) return list('change');
+  if (open.index !== index) open = { index, q: '', max: pageSize, since: false };
+  const slot = use(`change ${index}`, 'change', { index }, 0);
+  const c = slot.answer;
+  if (!c) return [bar(crumbs('change', index)), h('div', { class: 'card' }, waiting(slot))];
+  const shown = open.since ? use(`since ${index}`, 'diff', { from: index }, data.status.changed) : slot;
+  const objects = shown.answer?.objects.filter((o) => `${o.kind} ${o.id} ${o.effect}`.toLowerCase().includes(open.q.toLowerCase()));
+  const set = (to) => (Object.assign(open, to), redraw());
   return [
-    h('h1', { class: 'out' }, 'History'),
-    card('History', h('span', { class: 'aside' }, 'newest first'),
-      list.length === 0 ? empty('Nothing was changed yet.') : h('ol', { class: 'changes' }, list.map((c) => entry(c, redraw, String(c.index) === open))),
-      list.length >= 50 && !end && h('p', { class: 'more' }, h('button', { onclick: more }, 'Show older ones'))),
+    bar(crumbs('change', index), null, may([]) && !c.truncated && c.objects.length > 0 && button('Undo', () => undo(index), { class: 'primary' })),
+    card(capital(c.summary), null, fieldList([['When', when(c.time)], ['By', c.actor], c.note && ['Note', c.note], c.request_id && ['Request', h('code', {}, c.request_id)]])),
+    h('div', { class: 'card' },
+      h('div', { class: 'tools' }, h('input', { type: 'search', value: open.q, placeholder: 'Filter', 'aria-label': 'Filter objects', oninput: (e) => set({ q: e.target.value }) }),
+        h('div', { class: 'chips' }, ['This change', 'All changes since'].map((text, i) => button(text, () => set({ since: i > 0 }), { class: 'chip', 'aria-pressed': String(open.since === i > 0) })))),
+      c.truncated && empty('This change was too large to be kept whole.'),
+      !objects ? waiting(shown) : objects.length === 0 ? empty('No objects.') : differences(objects, open.max),
+      objects?.length > open.max && h('div', { class: 'foot' }, button('Show more', () => set({ max: open.max + pageSize })))),
   ];
 }
 
-function entry(c, redraw, open) {
-  return h('li', { 'data-key': c.index, class: open ? 'open' : null },
-    h('a', { href: open ? '#history' : `#history/${c.index}`, 'aria-expanded': String(open) },
-      h('time', { datetime: c.time }, when(c.time)), h('span', { class: 'what' }, c.summary, c.note && h('span', { class: 'sub' }, c.note)), h('span', { class: 'who' }, c.actor)),
-    open && [
-      c.truncated && empty('This change was too large to be kept whole.'),
-      c.objects.map(difference),
-      h('p', { class: 'buttons' },
-        may() && !c.truncated && h('button', { onclick: () => undo(c) }, 'Undo…'),
-        c !== data.changes[0] && h('button', { onclick: () => compare(c, redraw) }, 'What has changed since?'),
-        h('span', { class: 'sub' }, `index ${c.index}, request ${c.request_id}`)),
-      since.has(c.index) && h('div', { class: 'since' }, h('h3', {}, 'Since then'), since.get(c.index).length ? since.get(c.index).map(difference) : empty('All is again as it was.')),
-    ]);
-}
-
-async function compare(c, redraw) {
-  const diff = await ask('diff', { from: c.index }).catch(() => null);
-  if (!diff) return;
-  since.set(c.index, diff.objects);
-  redraw();
-}
-
-function undo(c) {
+export const undo = (index) => attempt(async () => {
+  const c = await ask('change', { index });
+  // A backend that was removed by draining has changed since: it is gone. That is no reason to ask twice.
+  const leaving = c.objects.every((o) => o.after?.admin_state === 'decommissioned');
+  const since = leaving && (await ask('diff', { from: index })).objects.filter((o) => c.objects.some(({ kind, id }) => o.kind === kind && o.id === id));
+  const force = leaving && since.every((o) => o.effect === 'deleted');
   propose({
-    title: `Undo change ${c.index}?`,
-    text: [`${c.summary}, by ${c.actor} at ${when(c.time)}.`, 'What was before is restored, as a new change.'],
-    action: 'Undo', what: 'rollback', values: { index: c.index },
-    insist: { code: 'changed_since', values: { force: 'true' }, action: 'Overwrite it' },
+    title: `Undo change ${index}?`, text: `${capital(c.summary)}, by ${c.actor} at ${when(c.time)}.`, objects: c.objects.map(reversed),
+    action: 'Undo', done: `Undid change ${index}`, request: { what: 'rollback', values: { index, force } }, insist: { changed_since: { values: { force: true }, action: 'Do it all the same' } },
   });
-}
+});
 
-const tones = { created: 'ok', deleted: 'bad', updated: 'accent' };
+// undoRequest undoes what a request of this page has done.
+export const undoRequest = (id) => attempt(async () => {
+  const [change] = (await ask('rows', { kind: 'change', q: id, limit: 1 })).rows;
+  if (change) await undo(change.id);
+  else notify({ text: 'The history has no such change: there is nothing to undo' });
+});
 
-// difference shows an object before and after. Of one that is new or gone, only what is not the default is shown.
-export function difference(o) {
-  const named = o.effect === 'updated' ? o.fields : o.set;
-  const lines = named?.length > 0
-    ? named.map((f) => [f, at(o.before, f), at(o.after, f)])
-    : leaves(o.after ?? o.before ?? {}).map(([f, v]) => (o.after ? [f, undefined, v] : [f, v, undefined]));
-  return h('div', { class: 'difference', 'data-key': `${o.kind}/${o.id}` },
-    h('h4', {}, `${o.kind} `, h('strong', {}, o.id), badge(tones[o.effect] ?? 'idle', o.effect)),
-    lines.length === 0 ? empty(`${plural(o.fields.length, 'field')} changed.`) : h('dl', {}, lines.map(([field, before, after]) => h('div', { 'data-key': field },
-      h('dt', {}, field.slice(1).replaceAll('/', ' › ')),
-      h('dd', {}, before !== undefined && h('del', {}, text(before)), before !== undefined && after !== undefined && ' ', after !== undefined && h('ins', {}, text(after)))))));
-}
-
-// leaves are the values of an object that say something, by pointer.
-export function leaves(value, pointer = '') {
-  if (value === null || ['', 0, false, '0s'].includes(value)) return [];
-  if (typeof value !== 'object' || Array.isArray(value)) return value.length === 0 ? [] : [[pointer, value]];
-  return Object.entries(value).flatMap(([k, v]) => leaves(v, `${pointer}/${k}`));
-}
-
-export const text = (v) => (typeof v === 'string' ? v || '""' : JSON.stringify(v));
-
-// at follows a JSON pointer (RFC 6901).
-function at(value, pointer) {
-  for (const part of pointer.split('/').slice(1)) value = value?.[part.replaceAll('~1', '/').replaceAll('~0', '~')];
-  return value;
+export function keep(p) {
+  propose({ title: `Keep change ${p.index}?`, text: `${capital(p.summary)}, by ${p.actor}.`, action: 'Keep it', done: `Change ${p.index} stays`, request: { what: 'confirm', values: { index: p.index } } });
 }

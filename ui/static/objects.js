@@ -1,60 +1,91 @@
-// Objects of the kinds that have no view of their own: what is set of each.
+// The list of a kind, and the page of one object.
 
-import { ask } from './api.js';
+import { objectActions } from './actions.js';
+import { byNode, charts } from './chart.js';
 import { h } from './dom.js';
-import { leaves, text } from './history.js';
-import { empty, listing } from './parts.js';
-import { data } from './store.js';
+import { add } from './form.js';
+import { ago, count, label, ms, plural, relative, span, when } from './format.js';
+import { grid, stateOfGrid } from './grid.js';
+import { kinds, mayChange, noun, stateOf } from './kinds.js';
+import { address, alert, aside, badge, bar, button, card, empty, fieldList, link, may, simpleTable, waiting } from './parts.js';
+import { model, models, said } from './schema.js';
+import { data, redraw, use } from './store.js';
+import { at, text } from './values.js';
 
-// The lists of api.js that are shown here. A test holds that no kind is without a view.
-const kinds = ['frontends', 'networks', 'certificates', 'issuers', 'tokens', 'settings'];
-const heads = [{ text: 'Id' }, { text: 'What is set' }];
-const most = 8; // values that are shown of a list
+let withDefaults = false;
 
-const lists = new Map(); // by kind: its objects, or the Failure of the last look
-let seen = null; // the newest change when they were asked for
+export const list = (kind) => [
+  bar(kinds[kind].title, null, kinds[kind].first && mayChange(kind) && button(`Add ${noun(kind)}`, () => add(kind), { class: 'primary' })),
+  h('div', { class: 'card fill' }, grid(kind)),
+];
 
-function refresh(redraw) {
-  const newest = data.changes[0]?.index ?? 0;
-  if (seen === newest) return;
-  seen = newest;
-  for (const kind of kinds) {
-    ask(kind).then((answer) => [answer].flat(), (e) => {
-      if (e.status !== 403) seen = null; // look again
-      return e;
-    }).then((list) => {
-      lists.set(kind, list);
-      redraw();
-    });
-  }
-}
+export const crumbs = (kind, id) => [h('a', { href: address(kind) }, kinds[kind].title), h('span', { class: 'slash' }, ' / '), id];
 
-export function objects(redraw, open) {
-  refresh(redraw);
+export function page(kind, id) {
+  // These can be large, and change only when somebody changes them.
+  const version = ['network', 'route', 'frontend'].includes(kind) ? data.status.changed : undefined;
+  const slot = use(`${kind} ${id}`, 'get', { kinds: `${kind}s`, id }, version);
+  const standing = use(`standing ${kind} ${id}`, 'standing', { kind, id });
+  if (!slot.answer || !standing.answer) return [bar(crumbs(kind, id)), h('div', { class: 'card' }, waiting(slot.answer ? standing : slot))];
+  const [o, r] = [slot.answer, standing.answer.row];
   return [
-    h('h1', { class: 'out' }, 'Other objects'),
-    kinds.map((kind) => {
-      const title = kind.replace(/^./, (c) => c.toUpperCase());
-      const list = lists.get(kind) ?? [];
-      const own = open.startsWith(`${kind}/`) ? open.slice(kind.length + 1) : null;
-      if (list instanceof Error) return listing(title, [], heads, own, null, list.message);
-      return listing(title, list, heads, own, (o) => [
-        h('a', { href: own === o.id ? '#objects' : `#objects/${encodeURIComponent(`${kind}/${o.id}`)}`, 'aria-expanded': String(own === o.id) }, o.id),
-        said(o),
-      ], lists.has(kind) ? 'There are none.' : 'Asking…');
-    }),
+    bar(crumbs(kind, id), [stateOf(r), ['backend', 'route'].includes(kind) && h('code', { class: 'sub' }, r.text)], mayChange(kind, r) && objectActions(kind, o)),
+    kind !== 'backend' && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
+    h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
+    kinds[kind].traffic && charts(kind, id),
+    kind === 'pool' && [['backend', { pool: id }], ['route', { backend_pool: id }]].map(([member, draft]) =>
+      card(kinds[member].title, may([id]) && aside(button(`Add ${member}`, () => add(member, draft))), grid(member, id))),
+    h('div', { class: 'columns', 'data-key': 'configuration' }, configuration(kind, o), kinds[kind].traffic && byNode(kind, id)),
   ];
 }
 
-// said is what an operator has set: no defaults, and nothing that lbnode counts itself.
-function said(o) {
-  const { id, create_index: _, modify_index: __, ...rest } = o;
-  const all = leaves(rest).map(([field, value]) => [field.slice(1).replaceAll('/', ' › '), short(value)]);
-  return all.length === 0 ? empty('Nothing.') : h('dl', { class: 'said' }, all.map(([field, value]) => h('div', { 'data-key': field }, h('dt', {}, field), h('dd', {}, value))));
+export function settings() {
+  const slot = use('settings', 'settings');
+  return [bar('Settings', null, slot.answer && may() && objectActions('settings', slot.answer)), slot.answer ? configuration('settings', slot.answer) : waiting(slot)];
 }
 
-// short shows the beginning of long lists and texts.
-function short(value) {
-  if (Array.isArray(value)) return value.slice(0, most).map(text).join(', ') + (value.length > most ? ` and ${value.length - most} more` : '');
-  return text(value).length > 80 ? `${text(value).slice(0, 80)}…` : text(value);
+// configuration is what an operator has set, and on request the defaults too.
+function configuration(kind, o) {
+  if (!models[kind]) {
+    model().then(redraw, () => {}); // the next drawing tries again
+    return card('Configuration', null, empty('Loading…'));
+  }
+  const set = said(kind, o);
+  const fields = models[kind].fields.filter((f) => f.pointer !== '/id' && at(withDefaults || kind === 'settings' ? o : set, f.pointer) !== undefined);
+  const value = (f) => (['pool', 'backend_pool', 'fallback'].includes(f.name) && at(o, f.pointer) ? link('pool', at(o, f.pointer)) : h('span', { class: at(set, f.pointer) === undefined && 'sub' }, text(at(o, f.pointer))));
+  return card('Configuration', aside(
+    kind !== 'settings' && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: withDefaults, onchange: () => ((withDefaults = !withDefaults), redraw()) }), 'Show defaults'),
+    h('a', { href: '#history', onclick: () => void Object.assign(stateOfGrid('change'), { q: `${kind}/${o.id}`, top: 0 }) }, 'Its changes')),
+  fields.length === 0 ? empty('Everything is at its default.') : fieldList(fields.sort((a, b) => a.pointer.localeCompare(b.pointer)).map((f) => [f.pointer.split('/').slice(1).map(label).join(' › '), value(f)])));
 }
+
+const reasons = (all) => h('ul', { class: 'list' }, all.map((r) => h('li', {}, h('span', { class: `dot ${r.against ? 'bad' : r.source === 'last_error' ? 'warn' : 'idle'}` }), h('span', { class: 'grow' }, r.text), r.since && aside(ago(r.since)))));
+const moment = (time) => `${new Date(time).toLocaleString()}, ${relative(time)}`;
+
+// about is what the cluster has found out about an object, by kind.
+const about = {
+  backend(b, { observations, outages, down_seconds }) {
+    const [deciding, other] = [true, false].map((is) => b.reasons.filter((r) => (r.against !== b.routable && r.source !== 'last_error') === is));
+    return [
+      card(b.routable ? 'Why it gets requests' : 'Why it gets no new requests', aside(`${plural(b.in_flight, 'request')} running`),
+        reasons(deciding), other.length > 0 && [h('h3', {}, 'Besides'), reasons(other)],
+        b.bbb_secrets > 0 && fieldList([['BigBlueButton', b.bbb_version || 'version not known'], ['Meetings', `${count(b.meetings)} with ${plural(b.attendees, 'attendee')}`]]),
+        b.source && fieldList([['Found by', b.source]])),
+      card('Health checks', aside(outages ? `down ${plural(outages, 'time')}, ${span(down_seconds)} in all` : `not down since ${data.status.cluster.node} started`),
+        observations.length === 0 ? empty('No node has checked it.') : simpleTable('Health checks', ['Node', 'Finds it', 'Last check', '#Running'], observations.toSorted((x, y) => x.node.localeCompare(y.node)).map((o) => [
+          link('node', o.node), h('span', { class: `state ${{ up: 'ok', down: 'bad' }[o.status] ?? 'idle'}` }, o.status, o.since && ` for ${ago(o.since)}`), (o.status !== 'up' && o.error) || ms(o.latency_ms), count(o.in_flight)]))),
+    ];
+  },
+  pool: (p) => p.discovery && card('Discovery', null, fieldList([['Name', p.discover.srv || p.discover.name], ['State', `${p.discovery.status} ${p.discovery.text}`]])),
+  route: (r) => r.actions.length > 0 && card('What it does to requests', null, fieldList(r.actions.map((a) => [label(a.name), a.text]))),
+  frontend: (f) => about.route(f),
+  certificate: (c) => card('Validity', null, fieldList([
+    ['Names', text(c.names)], ['Issuer', text(c.issuer)], ['Serial', text(c.serial)], c.not_after && ['Expires', moment(c.not_after)], c.next_renewal && ['Next renewal', moment(c.next_renewal)], c.last_error && ['Last error', c.last_error],
+  ])),
+  vip: (v) => [
+    card('Who holds it', v.holder && aside(`${v.holder}, for ${ago(v.since)}`), simpleTable('Who holds it', ['Node', 'State', 'Why', '#Connections'], v.node_states.map((n) => [
+      link('node', n.node), n.holds ? badge('ok', 'holds it') : badge(n.able ? 'idle' : 'warn', n.able ? 'could' : 'cannot'), n.why || (n.holds && v.why), count(n.connections)]))),
+    v.moves.length > 0 && card('Last moves', null, simpleTable('Last moves', ['When', 'From, to', 'Why'], v.moves.map((m) => [when(m.time), `${m.from || 'nobody'} → ${m.to || 'nobody'}${m.planned ? ', planned' : ''}`, m.why]))),
+  ],
+  zone: (z) => card('Answers', null, fieldList([['Addresses', text(z.addresses)], z.delegation.length > 0 && ['Records for the zone above', h('pre', {}, z.delegation.join('\n'))]])),
+};

@@ -1,107 +1,68 @@
 // The first view: is all well, and if not, what needs attention.
 
-import { tile } from './chart.js';
-import { propose } from './dialog.js';
+import { charts, useChanges } from './chart.js';
 import { h } from './dom.js';
-import { ago, count, ms, plural, rate, when } from './format.js';
-import { badge, card, empty, may, row, stateOf, table, toneOf, why } from './parts.js';
-import { data } from './store.js';
+import { add } from './form.js';
+import { ago, capital, count, plural } from './format.js';
+import { shortGrid, stateOfGrid } from './grid.js';
+import { kinds, remark, stateOf } from './kinds.js';
+import { tolerance } from './nodes.js';
+import { aside, button, card, empty, link, may, toneOf, waiting } from './parts.js';
+import { data, redraw, use } from './store.js';
 
-const shown = 8; // entries of the short lists
+const shown = 5; // entries of the short lists
+let allFindings = false;
 
-export function overview(redraw) {
-  const { stats, series } = data;
-  const tiles = [
-    { title: 'Requests per second', field: 'rps', text: rate, note: `${count(stats.requests)} since the nodes started` },
-    { title: 'p95 latency', field: 'p95', text: ms, note: `half within ${ms(stats.p50_latency_ms)}, 99 % within ${ms(stats.p99_latency_ms)}` },
-    { title: 'Failures per second', field: 'errors', text: rate, tone: series.at(-1)?.errors > 0 ? 'bad' : 'ok', note: 'answered with 5xx, or not at all' },
-    { title: 'Running now', field: 'running', text: count, note: plural(stats.active_connections, 'client connection') },
-  ];
+export function overview() {
+  const top = (kind, sort, limit, columns) => {
+    const slot = use(`top ${kind}`, 'rows', { kind, sort, limit });
+    return !slot.answer ? waiting(slot) : slot.answer.total === 0 ? empty('None yet.') : shortGrid(kind, slot.answer.rows, ['id', 'state', 'rps', 'p95', 'failed', ...columns]);
+  };
   return [
     h('h1', { class: 'out' }, 'Overview'),
-    findings(),
-    h('div', { class: 'tiles' }, tiles.map((t) => tile({ series, redraw, ...t }))),
-    stats.missing.length > 0 && h('p', { class: 'hint' }, `Without the figures of ${stats.missing.join(', ')}, which did not answer.`),
-    nodes(),
-    h('div', { class: 'columns' }, attention(), latest()),
+    firstSteps(),
+    h('div', { class: 'columns', 'data-key': 'trouble' }, findings(), trouble()),
+    charts('node'),
+    h('div', { class: 'columns', 'data-key': 'lists' },
+      card('Nodes', aside(tolerance()), top('node', 'state', 9, ['detail'])),
+      card('Busiest pools', aside(link('pool', '', 'All pools')), top('pool', '-rps', shown, [])),
+      card('Busiest routes', aside(link('route', '', 'All routes')), top('route', '-rps', shown, [])),
+      latest()),
   ];
 }
 
-const places = { pool: 'pools', route: 'routes', change: 'history' }; // the views of what findings are about
+function firstSteps() {
+  const { counts } = data.status;
+  const pool = counts.route === 0 && use('first pool', 'rows', { kind: 'pool', sort: '-number', limit: 1 }).answer?.rows[0]?.id;
+  const step = (kind, draft) => h('li', {}, h('span', { class: `dot ${counts[kind] ? 'ok' : 'idle'}` }), h('span', { class: 'grow' }, kinds[kind].none),
+    counts[kind] ? aside('done') : may() && button(`Add ${kind}`, () => add(kind, draft), { class: 'primary' }));
+  return (counts.backend === 0 || counts.route === 0) && card('Two steps to traffic', null, h('ol', { class: 'list' }, step('backend', {}), step('route', pool ? { backend_pool: pool } : {})));
+}
 
-// findings are what needs attention, worst first.
+// findings are what needs attention, worst first, as lbctl status says it.
 function findings() {
-  const list = data.service.findings;
-  return list.length > 0 && card('Needs attention', null, h('ul', { class: 'list' }, list.map((f) => h('li', { 'data-key': `${f.code} ${f.kind} ${f.id}` },
-    badge(toneOf[f.level], f.level), places[f.kind] ? h('a', { href: `#${places[f.kind]}/${encodeURIComponent(f.id)}` }, f.text) : h('span', {}, f.text),
-    f.since && h('span', { class: 'aside sub' }, `for ${ago(f.since)}`),
-    f.fix && h('span', { class: 'sub' }, f.fix)))));
+  const { health, findings: total, problems } = data.status;
+  const list = health.findings.slice(0, allFindings ? undefined : 3);
+  return total > 0 && card(problems ? 'Needs attention' : 'Worth knowing',
+    total > 3 && aside(`${list.length} of ${count(total)}`, button(allFindings ? 'Fewer' : 'More', () => ((allFindings = !allFindings), redraw()), { class: 'quiet' })),
+    h('ul', { class: 'list' }, list.map((f) => h('li', {},
+      h('span', { class: `dot ${toneOf[f.level]}`, role: 'img', 'aria-label': f.level }),
+      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, f.fix)),
+      f.since && aside(ago(f.since))))));
 }
 
-const heads = [{ text: 'Node' }, { text: 'State' }, { text: 'Proxy' }, { text: 'Behind', class: 'number' }, { text: 'Last heard', class: 'number' }, { text: '', class: 'actions' }];
-
-function nodes() {
-  const { nodes, cluster } = data;
-  const tolerance = cluster.failure_tolerance;
-  return card('Nodes', h('span', { class: 'aside' }, tolerance > 0 ? `${plural(tolerance, 'more voter')} may fail` : 'no voter may fail'),
-    table('Nodes', heads, nodes.map((n) => row(n.id, heads, [
-      [h('strong', {}, n.id), n.self && h('span', { class: 'sub' }, 'answers this page')],
-      h('div', { class: 'badges' }, nodeBadges(n)),
-      h('code', {}, n.proxy || '–'),
-      n.lag === null ? '–' : n.lag === 0 ? 'up to date' : plural(n.lag, 'entry', 'entries'),
-      n.self ? 'now' : heard(n.last_contact),
-      may() && n.status === 'alive' && h('div', { class: 'buttons' }, nodeButton(n)),
-    ]))));
-}
-
-// heard shortens a duration of Go's, such as 478.811532ms, to what anybody reads.
-function heard(text) {
-  if (!text) return '–';
-  const first = /^([\d.]+)(h|ms|m|s|µs|ns)/.exec(text);
-  if (!first) return text;
-  return ['ms', 'µs', 'ns'].includes(first[2]) ? 'just now' : `${Math.floor(first[1])} ${{ h: 'h', m: 'min', s: 's' }[first[2]]} ago`;
-}
-
-function nodeBadges(n) {
-  const status = { alive: ['ok', 'alive'], suspect: ['warn', 'suspect'], dead: ['bad', 'dead'], left: ['idle', 'has left'] }[n.status] ?? ['idle', n.status];
-  return [
-    badge(...status),
-    n.leader && badge('accent', 'leader'),
-    !n.voter && badge('idle', 'does not vote'),
-    n.draining && badge('warn', 'drained'),
-    n.store_full && badge('bad', 'disk full'),
-  ];
-}
-
-function nodeButton(n) {
-  if (n.draining) {
-    const back = { title: `Put ${n.id} back to work?`, text: 'It says that it is ready, and load balancers before it send it clients again.', action: 'Put back', what: 'undrainNode', values: { id: n.id } };
-    return h('button', { onclick: () => propose(back) }, 'Put back');
-  }
-  const drain = {
-    title: `Drain ${n.id}?`,
-    text: ['It says that it is not ready, hands leadership over and lets its clients go. It stays a member and keeps serving who still comes.'],
-    action: 'Drain node', what: 'drainNode', values: { id: n.id },
-  };
-  return h('button', { onclick: () => propose(drain) }, 'Drain…');
-}
-
-const urgency = { bad: 0, warn: 1, idle: 2, ok: 3 };
-
-function attention() {
-  const list = data.backends.filter((b) => stateOf(b).tone !== 'ok').sort((a, b) => urgency[stateOf(a).tone] - urgency[stateOf(b).tone]);
-  const ready = data.backends.length - list.length;
-  const body = list.length === 0
-    ? empty(data.backends.length ? `All ${plural(ready, 'backend')} are ready.` : 'There are no backends yet. ', !data.backends.length && h('code', {}, 'lbctl add backend ADDRESS'))
-    : h('ul', { class: 'list' }, list.slice(0, shown).map((b) => h('li', { 'data-key': b.id },
-      h('a', { href: `#backends/${encodeURIComponent(b.id)}` }, b.id), badge(stateOf(b).tone, stateOf(b).text), h('span', { class: 'sub' }, why(b)))));
-  return card('Backends that are not ready', list.length > 0 && h('a', { class: 'aside', href: '#backends' }, `${list.length} of ${data.backends.length}`), body);
+// trouble lists backends that fail or differ from their peers; those with the same reason share a line.
+function trouble() {
+  const part = use('trouble', 'rows', { kind: 'backend', state: 'trouble', sort: 'state', limit: 60 }).answer;
+  const groups = Map.groupBy(part?.rows ?? [], (r) => `${r.state} ${remark(r)?.replace(r.text, '').replace(/[\d.:]+/g, '')}`);
+  const all = () => void Object.assign(stateOfGrid('backend'), { state: 'trouble', q: '', top: 0, ticked: new Set() });
+  return groups.size > 0 && card('Backends to look at', aside(h('a', { href: '#backends', onclick: all }, `${count(part.matches)} of ${plural(part.total, 'backend')}`)),
+    h('ul', { class: 'list' }, [...groups.values()].slice(0, shown).map((rows) => h('li', {}, stateOf(rows[0]),
+      h('span', { class: 'grow' }, rows.slice(0, 3).map((r, i) => [i > 0 && ', ', link('backend', r.id)]), rows.length > 3 && ` and ${part.matches > part.rows.length ? 'at least ' : ''}${rows.length - 3} more`, h('span', { class: 'sub' }, remark(rows[0])))))));
 }
 
 function latest() {
-  const body = data.changes.length === 0
-    ? empty('Nothing was changed yet.')
-    : h('ul', { class: 'list' }, data.changes.slice(0, shown).map((c) => h('li', { 'data-key': c.index },
-      h('a', { href: `#history/${c.index}` }, c.summary), h('span', { class: 'sub' }, `${c.actor}, ${ago(c.time)} ago`, h('span', { class: 'out' }, ` at ${when(c.time)}`)))));
-  return card('Latest changes', h('a', { class: 'aside', href: '#history' }, 'All'), body);
+  const slot = useChanges();
+  return card('Latest changes', aside(link('change', '', 'All changes')), !slot.answer ? waiting(slot) : slot.answer.total === 0 ? empty('Nothing was changed yet.')
+    : h('ul', { class: 'list' }, slot.answer.rows.slice(0, shown).map((c) => h('li', { 'data-key': c.id }, h('span', { class: 'grow cut' }, link('change', c.id, c.text)), aside(`${c.detail}, ${ago(c.time)} ago`)))));
 }

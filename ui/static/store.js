@@ -1,133 +1,122 @@
-// What the page knows of the cluster, and how that stays new: /watch says when something has changed, and what is measured
-// is asked for again and again while somebody looks.
+// What the page knows of the cluster, and how that stays new. A view says what it needs while it is drawn; only that is asked for,
+// every two seconds and when /watch tells of a change.
 
-import { Failure, ask, watch } from './api.js';
+import { Failure, ask, call, watch } from './api.js';
 
-const interval = 2000; // between two looks at what is measured
-const share = 10; // a look may take one part in so many of the time: large clusters are looked at less often
-const kept = 150; // points of the charts
+const interval = 2000; // between two looks
+const share = 5; // a look may take one part in so many of the time: large clusters are looked at less often
 
 export const data = {
   who: null, // null = not known yet
-  service: null, // whether all is well, by the rule of the API
-  cluster: null,
-  nodes: [],
-  backends: [],
-  pools: [],
-  routes: [],
-  stats: null,
-  changes: [],
-  pending: [],
-  series: [], // {at, rps, p95, errors, running}
+  status: null, // of GET /dashboard/status
+  at: 0, // when that came
   broken: null, // the Failure of the last look
   denied: null, // the Failure that asks for a token
-  live: false, // a watch is open
-  loaded: false,
 };
 
-let changed = () => {};
+const slots = new Map(); // what is on the screen, by name
+let paint = () => {};
+let frame = 0;
 let stop = new AbortController();
+let wake = () => {};
+let outdated = false; // something has changed since the running look began
+let watching = false;
 
-// start keeps the data new and calls back after every change of it. It may be called again, with another token.
-export function start(callback) {
-  changed = callback;
+// use returns {answer, failure, next} of a read, and keeps it new for as long as every drawing asks for it. When the values change,
+// the old answer stays until the new one is there. With a version it is read again only when that changes.
+export function use(name, what, values = {}, version) {
+  if (!slots.has(name)) slots.set(name, {});
+  const slot = slots.get(name);
+  const key = JSON.stringify([what, values, version]);
+  slot.used = true;
+  if (slot.key !== key) load(Object.assign(slot, { key, what, values, version }));
+  return slot;
+}
+
+async function load(slot) {
+  if (slot.busy) return;
+  slot.busy = true;
+  for (let key; key !== slot.key; redraw()) {
+    key = slot.key;
+    try {
+      Object.assign(slot, await call({ what: slot.what, values: slot.values }), { failure: null });
+    } catch (e) {
+      if (!(e instanceof Failure)) throw e;
+      slot.failure = e;
+      if (e.status >= 400 && e.status < 500) slot.answer = undefined;
+    }
+  }
+  slot.busy = false;
+}
+
+// draw paints the page now, and forgets what it no longer shows.
+export function draw() {
+  cancelAnimationFrame(frame);
+  frame = 0;
+  for (const slot of slots.values()) slot.used = false;
+  paint();
+  for (const [name, slot] of slots) if (!slot.used) slots.delete(name);
+}
+
+export function redraw() {
+  frame ||= requestAnimationFrame(draw);
+}
+
+// start keeps the data new. It may be called again, with another token.
+export function start(painter = paint) {
+  paint = painter;
   stop.abort();
+  wake();
   stop = new AbortController();
+  data.who = data.denied = null;
   if (!document.hidden) run(stop.signal);
 }
 
 // Nobody looks at a hidden page, and browsers open only a few connections to a server.
-document.addEventListener('visibilitychange', () => start(changed));
+document.addEventListener('visibilitychange', () => data.denied || start());
+
+// refresh looks again soon, after something was done here or elsewhere.
+export function refresh() {
+  outdated = true;
+  wake();
+}
+
+const sleep = (time) => new Promise((resolve) => setTimeout(resolve, time));
 
 async function run(signal) {
-  data.denied = null;
-  while (!signal.aborted) {
+  while (!signal.aborted && !data.denied) {
     const began = performance.now();
-    try {
-      if (!data.who) data.who = await ask('whoami');
-      if (!data.loaded) await refreshConfiguration();
-      await refreshMeasured();
-      data.broken = null;
-      if (!data.live) follow(signal);
-    } catch (e) {
-      if (signal.aborted) return;
-      note(e);
-      if (data.denied) return;
-    }
-    if (signal.aborted) return;
-    changed();
-    await pause(Math.max(interval, (performance.now() - began) * share), signal);
+    outdated = false;
+    await look(signal);
+    redraw();
+    const took = data.broken ? 0 : performance.now() - began;
+    await sleep(Math.max(300, took)); // one look for many changes
+    if (!outdated && !signal.aborted) await Promise.race([sleep(Math.max(interval - 300, took * (share - 2))), new Promise((resolve) => (wake = resolve))]);
   }
 }
 
-function note(e) {
-  if (!(e instanceof Failure)) throw e;
-  if (e.status === 401 || e.status === 429) {
-    data.denied = e;
-    data.who = null;
-  } else {
-    data.broken = e;
-  }
-  changed();
-}
-
-function pause(time, signal) {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, time);
-    signal.addEventListener('abort', () => (clearTimeout(timer), resolve()), { once: true });
-  });
-}
-
-async function refreshConfiguration() {
-  [data.pools, data.routes, data.changes, data.pending] = await Promise.all([
-    ask('pools'),
-    ask('routes'),
-    ask('history', { limit: 50 }),
-    ask('pending'),
-  ]);
-  data.loaded = true;
-}
-
-async function refreshMeasured() {
-  const before = data.stats;
-  const [service, cluster, nodes, backends, stats] = await Promise.all([ask('service'), ask('cluster'), ask('nodes'), ask('backends'), ask('stats')]);
-  Object.assign(data, { service, cluster, nodes, backends, stats });
-  const at = Date.now();
-  const last = data.series.at(-1);
-  // A node that does not answer takes its counters along; then there is no telling how many failed meanwhile.
-  const same = before && last && before.nodes.join() === stats.nodes.join();
-  const failed = same ? Math.max(0, failures(stats) - failures(before)) / ((at - last.at) / 1000) : 0;
-  data.series.push({ at, rps: stats.rps, p95: stats.p95_latency_ms, errors: failed, running: stats.active_requests });
-  data.series.splice(0, data.series.length - kept);
-}
-
-// failures counts requests that ended with a 5xx or without any answer.
-export const failures = (summary) => (summary ? summary.responses['5xx'] + summary.responses.none : 0);
-
-// refresh looks again at once, after something was done here or elsewhere.
-export async function refresh() {
+async function look(signal) {
   try {
-    await Promise.all([refreshConfiguration(), refreshMeasured()]);
+    data.who ??= await ask('whoami');
+    const due = [...slots.values()].filter((slot) => slot.version === undefined || slot.failure);
+    const [status] = await Promise.all([ask('status'), ...due.map(load)]);
+    Object.assign(data, { status, at: Date.now(), broken: null });
+    if (!watching) follow(signal);
   } catch (e) {
-    note(e);
+    if (!(e instanceof Failure)) throw e;
+    if (signal.aborted) return;
+    if (e.status === 401 || e.status === 429) Object.assign(data, { denied: e, who: null, status: null });
+    else data.broken = e;
   }
-  changed();
 }
 
 // follow watches for changes until the stream ends; the next look opens another one.
 async function follow(signal) {
-  data.live = true;
-  let due = 0;
+  watching = true;
   try {
-    await watch(data.cluster.index, signal, (event) => {
-      if (event.name !== 'change' && event.name !== 'state') return;
-      clearTimeout(due); // one look for many events
-      due = setTimeout(refresh, 150);
-    });
+    await watch(data.status.cluster.index, signal, (event) => ['change', 'state'].includes(event.name) && refresh());
   } catch {
     // The looks go on and say what is wrong.
   }
-  clearTimeout(due);
-  data.loaded = false; // something may have been missed
-  data.live = false;
+  watching = false;
 }

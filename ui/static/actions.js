@@ -1,0 +1,121 @@
+// What can be done with objects and nodes, as buttons.
+
+import { propose } from './dialog.js';
+import { edit, editAll, showToken } from './form.js';
+import { plural } from './format.js';
+import { kinds, noun } from './kinds.js';
+import { address, button, isAdmin, may } from './parts.js';
+import { data } from './store.js';
+
+const nameOf = (kind, ids) => (kind === 'settings' ? 'all routes' : ids.length === 1 ? `${noun(kind)} ${ids[0]}` : plural(ids.length, '', kinds[kind].title.toLowerCase()));
+const each = (kind, ids, op) => ({ what: 'txn', body: { ops: ids.map((id) => ({ kind, id, ...op })) } });
+const patchEach = (kind, ids, value) => each(kind, ids, { op: 'patch', value });
+const hasMaintenance = (kind) => ['route', 'frontend', 'settings'].includes(kind);
+
+// rowActions are the few that have room in a table.
+export function rowActions(kind, r) {
+  const style = { about: r.id, class: 'quiet' };
+  if (kind === 'node') return everydayNodeActions(data.status.nodes.find((n) => n.id === r.id), style);
+  return [kind === 'backend' && switchButton(r, style), button('Edit', () => edit(kind, r.id), style)];
+}
+
+const switchButton = (r, style) => (r.off ? button('Enable', () => enable([r.id]), style) : button('Disable', () => disable([r.id]), style));
+
+// bulkActions change several objects in one transaction.
+export const bulkActions = (kind, ids, after) => [
+  kind === 'backend' && [button('Enable', () => enable(ids, after)), button('Disable', () => disable(ids, after))],
+  hasMaintenance(kind) && [button('Begin maintenance', () => beginMaintenance(kind, ids, after)), button('End maintenance', () => endMaintenance(kind, ids, after))],
+  button('Edit', () => editAll(kind, ids, nameOf(kind, ids), after)),
+  button('Remove', () => remove(kind, ids, after), { class: 'danger' }),
+];
+
+// objectActions are all that there are for one object.
+export const objectActions = (kind, o) => [
+  kind === 'backend' && switchButton({ id: o.id, off: o.admin_state !== 'ready' }),
+  hasMaintenance(kind) && (o.maintenance.on ? button('End maintenance', () => endMaintenance(kind, [o.id])) : button('Begin maintenance', () => beginMaintenance(kind, [o.id]))),
+  kind === 'certificate' && o.issuers.length > 0 && button('Renew', () => propose({
+    title: `Renew certificate ${o.id}?`, text: 'Its issuers are asked now. The present one stays in use until they answer.', action: 'Renew', done: `Asked for a new certificate ${o.id}`, request: { what: 'renew', values: { id: o.id } },
+  })),
+  kind === 'token' && button('Rotate', () => propose({
+    title: `Rotate token ${o.id}?`, text: 'It gets a new text. The old one stops working at once.', action: 'Rotate', danger: true, done: `Rotated token ${o.id}`,
+    request: { what: 'rotate', values: { id: o.id } }, after: (made) => showToken(made, data.who?.actor === `token/${o.id}`),
+  })),
+  kind === 'vip' && o.mode !== 'anycast' && data.status.nodes.length > 1 && button('Move', () => propose({
+    title: `Move ${o.address}?`, text: 'Open connections stay with the present holder until they end.', action: 'Move', done: `Moved ${o.address}`,
+    choices: [{ label: 'To node', options: data.status.nodes.filter((n) => n.id !== o.holder).map((n) => [n.id, { to: n.id }]) }], request: (body) => ({ what: 'move', values: { id: o.id }, body }),
+  })),
+  kind !== 'settings' && button('Remove', () => remove(kind, [o.id], () => (location.hash = address(kind))), { class: 'danger' }),
+  button('Edit', () => edit(kind, o.id), { class: 'primary' }),
+];
+
+function enable(ids, after) {
+  const name = nameOf('backend', ids);
+  propose({ title: `Enable ${name}?`, text: 'New requests come as soon as the health check passes.', action: 'Enable', done: `Enabled ${name}`, undo: true, after, request: patchEach('backend', ids, { admin_state: 'ready' }) });
+}
+
+function disable(ids, after) {
+  const name = nameOf('backend', ids);
+  const closing = (minutes) => minutes && { deadline: new Date(Date.parse(data.status.now) + Date.now() - data.at + minutes * 60_000).toISOString().replace(/\.\d+/, ''), on_deadline: 'close' };
+  propose({
+    title: `Disable ${name}?`, text: 'No new requests come; those that run may finish.', action: 'Disable', done: `Disabled ${name}`, undo: true, drains: ids, after,
+    choices: [
+      { label: 'What still runs', options: [['may take its time', {}], ['is closed after 1 minute', { minutes: 1 }], ['is closed after 10 minutes', { minutes: 10 }], ['is closed after 1 hour', { minutes: 60 }]] },
+      { label: 'Clients with a session cookie', options: [['stay', {}], ['go elsewhere at once', { sticky: 'release' }]] },
+    ],
+    request: ({ minutes, sticky }) => patchEach('backend', ids, { admin_state: 'stopped', drain: (minutes || sticky) && { ...closing(minutes), sticky } }),
+  });
+}
+
+function remove(kind, ids, after) {
+  const name = nameOf(kind, ids);
+  const p = { title: `Remove ${name}?`, text: 'The history can undo this.', action: 'Remove', danger: true, done: `Removed ${name}`, undo: true, after };
+  let force = false;
+  if (kind === 'backend') Object.assign(p, { done: `Removing ${name}`, choices: [{ label: 'When', options: [['after running requests have ended', {}], ['at once', { now: true }]] }] });
+  p.insist = { in_use: { action: 'Do it all the same', run: async () => (force = true) } };
+  p.request = ({ now }) => {
+    p.drains = kind === 'backend' && !now && !force ? ids : undefined;
+    return kind === 'token' ? { what: 'remove', values: { kinds: 'tokens', id: ids[0], force } } : each(kind, ids, { op: 'delete', force: now || force });
+  };
+  propose(p);
+}
+
+function beginMaintenance(kind, ids, after) {
+  const name = nameOf(kind, ids);
+  propose({
+    title: `Begin maintenance of ${name}?`, text: 'New requests get 503, and browsers a page that says why. What runs goes on.', action: 'Begin', danger: true, done: `Maintenance of ${name} has begun`, undo: true, after,
+    choices: [{ label: 'Ends by itself after', name: 'time', placeholder: 'e.g. 10m; empty: never' }, { label: 'Who comes in all the same', name: 'allow', placeholder: 'e.g. 10.0.0.0/8' }],
+    request: ({ time, allow }) => patchEach(kind, ids, { maintenance: { on: true, until: null, for: time, allow: allow?.split(/[\s,]+/) } }),
+  });
+}
+
+function endMaintenance(kind, ids, after) {
+  const name = nameOf(kind, ids);
+  propose({ title: `End maintenance of ${name}?`, action: 'End', done: `Maintenance of ${name} has ended`, undo: true, after, request: patchEach(kind, ids, { maintenance: { on: false, until: null } }) });
+}
+
+const order = (n, action, what, p, style) => button(action, () => propose({ action, request: { what, values: { id: n.id } }, ...p }), style);
+
+const everydayNodeActions = (n, style) => n?.status === 'alive' && may() && [
+  n.voter && !n.leader && !n.draining && order(n, 'Make leader', 'transfer', {
+    title: `Make ${n.id} the leader?`, text: 'Changes wait for a moment; traffic is not affected.', done: `Handed leadership to ${n.id}`, request: { what: 'transfer', body: { to: n.id } },
+  }, style),
+  n.draining
+    ? order(n, 'Put back', 'undrainNode', { title: `Put ${n.id} back to work?`, text: 'It says that it is ready, and gets clients again.', done: `Put ${n.id} back` }, style)
+    : order(n, 'Drain', 'drainNode', { title: `Drain ${n.id}?`, text: 'It says that it is not ready, hands leadership over and lets its clients go. It stays a member and serves who still comes.', done: `Draining ${n.id}` }, style),
+];
+
+export function nodeActions(n) {
+  const voters = data.status.nodes.filter((o) => o.voter && o !== n);
+  const spare = voters.filter((o) => o.status === 'alive').length - Math.floor(voters.length / 2) - 1;
+  const left = `That leaves ${plural(voters.length, 'voter')}, ${spare < 0 ? 'without a live majority' : `of which ${spare || 'none'} may fail`}.`;
+  const gone = { danger: true, after: () => (location.hash = 'nodes') };
+  return [everydayNodeActions(n), isAdmin() && [
+    n.status === 'alive' && [
+      order(n, 'Upgrade', 'upgradeNode', { title: `Upgrade ${n.id}?`, text: 'It starts the lbnode that is installed on its host, and hands its sockets over.', done: (u) => `Upgrading ${n.id} from ${u.from} to ${u.to}` }),
+      order(n, 'Leave', 'leaveNode', { ...gone, title: `Have ${n.id} leave?`, text: ['It drains, leaves the cluster for good, and ends.', left], done: `Node ${n.id} is leaving` }, { class: 'danger' }),
+    ],
+    order(n, 'Remove', 'removeNode', {
+      ...gone, title: `Remove node ${n.id}?`, text: ['This is for a node that will not come back. It cannot be undone.', left], done: `Removed node ${n.id}`, insist: { not_safe: { action: 'Do it all the same', values: { force: true } } },
+    }, { class: 'danger' }),
+  ]];
+}

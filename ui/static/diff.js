@@ -1,0 +1,37 @@
+// Objects before and after a change.
+
+import { h } from './dom.js';
+import { count } from './format.js';
+import { badge } from './parts.js';
+import { at, text } from './values.js';
+
+const tones = { created: 'ok', deleted: 'bad', updated: 'accent' };
+
+const effectOf = (o) => (o.after?.admin_state === 'decommissioned' && o.before?.admin_state !== 'decommissioned' ? 'deleted' : o.effect);
+
+// differences shows the first objects of a change, deletions first, and counts all.
+export function differences(objects, max = 20) {
+  const groups = ['deleted', 'updated', 'created'].map((effect) => [effect, objects.filter((o) => effectOf(o) === effect)]).filter(([, list]) => list.length > 0);
+  return h('div', { class: 'differences' },
+    objects.length > 1 && h('p', { class: 'sub' }, groups.map(([effect, list]) => `${count(list.length)} ${effect}`).join(', '), objects.length > max && `; the first ${max} are shown`),
+    groups.flatMap(([, list]) => list).slice(0, max).map(difference));
+}
+
+// reversed is what undoing a change does to an object.
+export const reversed = (o) => ({ ...o, before: o.after, after: o.before, effect: { created: 'deleted', deleted: 'created' }[o.effect] ?? o.effect });
+
+// Of an object that is new or gone, only what is not the default is shown.
+function difference(o) {
+  return h('div', { class: 'difference', 'data-key': `${o.kind}/${o.id}` },
+    h('p', {}, `${o.kind} `, h('strong', {}, o.id), badge(tones[effectOf(o)], effectOf(o) === o.effect ? o.effect : 'drains, then deleted')),
+    h('dl', {}, (o.effect === 'updated' ? o.fields : o.set).map((field) => h('div', {}, h('dt', {}, field.slice(1).replaceAll('/', ' › ')), h('dd', {}, values(at(o.before, field), at(o.after, field)))))));
+}
+
+function values(before, after) {
+  if (before === undefined && after === undefined) return h('ins', {}, 'changed, never shown');
+  if (Array.isArray(before) && Array.isArray(after) && before.length > 8) { // of a long list, what leaves and what comes
+    const only = (list, other) => list.filter((v) => !other.has(text(v)));
+    [before, after] = [only(before, new Set(after.map(text))), only(after, new Set(before.map(text)))];
+  }
+  return [before !== undefined && h('del', {}, text(before)), before !== undefined && after !== undefined && ' → ', after !== undefined && h('ins', {}, text(after))];
+}

@@ -1,0 +1,109 @@
+// The controls of a form, one for each type of field. They write into form.draft and call form.changed.
+
+import { ask } from './api.js';
+import { h } from './dom.js';
+import { capital, label } from './format.js';
+import { button } from './parts.js';
+import { at, isBlank, put, text } from './values.js';
+
+const pem = ['certificate', 'private_key', 'ca', 'account_key'];
+const pools = ['pool', 'backend_pool', 'fallback'];
+const hashed = { password_hash: ['Password', /^(\$\w+\$|\{SHA\})/], hash: ['Key', /^sha256:/] }; // with what a hash looks like
+
+// What the API's description leaves unsaid, by kind and pointer.
+const hints = {
+  'backend/pool': 'an existing one, or a new name', 'backend/weight': 'its share of the requests in its pool',
+  'backend/id': 'chosen for you if left empty', 'route/id': 'chosen for you if left empty', 'zone/id': 'the name, such as lb.example.org',
+  'route/match/host': 'such as www.example.org or *.example.org; empty: any', 'route/match/path': 'this path and all below it, unless Match › Path type says otherwise',
+  'pool/health/rise': 'good checks in a row that make it healthy', 'pool/health/fall': 'failed checks in a row that make it unhealthy',
+};
+
+// field is a control with its label, its hint, and what the API says against it.
+export function field(form, f, title, errors) {
+  const id = `field${f.pointer.replaceAll('/', '-')}`;
+  const many = f.type === 'object' || Boolean(f.items?.properties);
+  const hint = [hints[form.kind + f.pointer] ?? f.description, f.items?.enum?.join(', '), f.type === 'array' && !many && 'one a line'].filter(Boolean).join('; ');
+  const set = (value) => {
+    put(form.draft, f.pointer, value);
+    form.changed(f.pointer);
+  };
+  const common = { id, name: f.pointer, 'aria-describedby': `${id}-hint`, 'aria-invalid': errors.length > 0 && 'true', autocomplete: 'off', spellcheck: 'false' };
+  return h('div', { class: `field ${many || pem.includes(f.name) ? 'whole' : ''}`, 'data-key': f.pointer },
+    h(many ? 'span' : 'label', { class: 'label', for: !many && id }, title),
+    many ? entries(form, f, title, set) : control(form, f, common, set),
+    f.secret && form.editing && h('label', { class: 'tick sub' }, h('input', { type: 'checkbox', checked: at(form.draft, f.pointer) === null, onchange: (e) => set(e.target.checked ? null : undefined) }), 'remove the stored one'),
+    h('p', { id: `${id}-hint`, class: errors.length > 0 ? 'hint bad' : 'hint' }, errors.length > 0 ? capital(errors.join('; ')) : hint));
+}
+
+// parse makes a value of what was typed. What is no number stays text, so that the API says what is wrong with it.
+function parse(f, typed) {
+  const s = typed.trim();
+  if (s === '') return undefined;
+  if (f.type === 'array') return s.split(f.secret ? '\n' : /[\n,]/).map((line) => line.trim()).filter(Boolean);
+  if (f.type === 'boolean') return s === 'true';
+  if (f.format === 'date-time') return new Date(s).toJSON() ?? s;
+  return ['integer', 'number'].includes(f.type) && Number.isFinite(Number(s)) ? Number(s) : s;
+}
+
+function control(form, f, common, set) {
+  const value = at(form.draft, f.pointer) ?? undefined;
+  const usual = form.usual(f.pointer);
+  const oninput = (e) => set(parse(f, e.target.value));
+  const placeholder = f.secret ? form.editing && 'stays as it is' : isBlank(usual) ? f.example && `e.g. ${text(f.example)}` : text(usual);
+  if (f.enum || f.type === 'boolean') {
+    const word = (v) => ({ true: 'yes', false: 'no' }[v] ?? v);
+    return h('select', { ...common, oninput, class: value === undefined && 'unset' }, h('option', { value: '' }, isBlank(usual) ? form.unset ?? 'default' : `${word(usual)} (default)`),
+      (f.enum ?? [true, false]).filter((v) => v !== '').map((v) => h('option', { value: String(v), selected: v === value }, word(v))));
+  }
+  if (pem.includes(f.name)) {
+    const read = async ({ target }) => target.files[0] && set((target.previousSibling.value = await target.files[0].text()));
+    return [h('textarea', { ...common, oninput, rows: 3, placeholder: placeholder || '-----BEGIN …' }, value), h('input', { type: 'file', 'aria-label': `${label(f.name)} from a file`, onchange: read })];
+  }
+  if (f.type === 'array') return h('textarea', { ...common, oninput, placeholder, rows: 1 }, value?.join('\n'));
+  if (f.format === 'date-time') {
+    const local = value && new Date(new Date(value) - new Date(value).getTimezoneOffset() * 60_000).toJSON()?.slice(0, 16);
+    return h('input', { ...common, oninput, type: 'datetime-local', value: local });
+  }
+  if (f.secret) return h('input', { ...common, oninput, placeholder, value, type: 'password', autocomplete: 'new-password' });
+  return h('input', { ...common, oninput, placeholder, value, list: pools.includes(f.name) && 'pools' });
+}
+
+let serial = 0; // of entries
+
+// entries edits a map, or a list of objects, line by line.
+function entries(form, f, title, set) {
+  const isMap = f.type === 'object';
+  const columns = isMap ? { name: {}, value: {} } : f.items.properties;
+  const stored = at(form.draft, f.pointer) ?? [];
+  const list = (form.entries[f.pointer] ??= (isMap ? Object.entries(stored).map(([name, value]) => ({ name, value })) : stored).map((cells) => ({ key: serial++, cells: { ...cells } })));
+  const store = () => {
+    const filled = list.map((e) => ({ ...e.cells })).filter((cells) => Object.values(cells).some((v) => v !== undefined));
+    set(filled.length === 0 ? undefined : isMap ? Object.fromEntries(filled.map((c) => [c.name ?? '', c.value ?? ''])) : filled);
+  };
+  const cell = (e, name, i) => {
+    const about = hashed[name]?.[0] ?? label(name);
+    const common = { 'aria-label': `${title} ${i + 1}: ${about}`, placeholder: about, spellcheck: 'false', oninput: ({ target }) => ((e.cells[name] = hashed[name] ? target.value || undefined : parse(columns[name], target.value)), store()) };
+    if (name === 'value') return h('textarea', { ...common, rows: 1 }, e.cells[name]);
+    return h('input', { ...common, value: e.cells[name], type: hashed[name] && 'password', autocomplete: hashed[name] ? 'new-password' : 'off', list: pools.includes(name) && 'pools' });
+  };
+  const names = Object.keys(columns).sort((a, b) => (b === 'name') - (a === 'name'));
+  return h('div', { class: 'entries' },
+    list.map((e, i) => h('div', { 'data-key': e.key }, names.map((name) => cell(e, name, i)), button('Remove', () => (list.splice(i, 1), store()), { class: 'quiet', about: `${title} ${i + 1}` }))),
+    button('Add', () => (list.push({ key: serial++, cells: {} }), store()), { about: `to ${title}`, 'data-key': 'add' }));
+}
+
+// withHashes is a body with hashes in the place of passwords and keys that were typed. Those that are known stay, so that the same
+// form gives the same request.
+export async function withHashes(body, known) {
+  const out = structuredClone(body);
+  for (const account of [...(out.auth?.basic?.users ?? []), ...(out.auth?.keys?.keys ?? [])]) {
+    for (const [name, [, looksHashed]] of Object.entries(hashed)) {
+      const typed = account[name];
+      if (!typed || looksHashed.test(typed)) continue;
+      const id = JSON.stringify([account.name, typed]);
+      if (!known.has(id)) known.set(id, await ask('hash', {}, { text: typed }));
+      account[name] = known.get(id)[name];
+    }
+  }
+  return out;
+}

@@ -1,0 +1,56 @@
+// The whole configuration as a file: export and apply, backup and restore.
+
+import { ask, call } from './api.js';
+import { propose, trial } from './dialog.js';
+import { h } from './dom.js';
+import { ago, plural } from './format.js';
+import { attempt } from './notices.js';
+import { bar, button, card, download, fieldList, isAdmin, may } from './parts.js';
+import { use } from './store.js';
+
+const sample = 'backends:\n  - {id: web-1, address: "10.0.1.15:8080", pool: web}\nroutes:\n  - {id: web, match: {path: /}, backend_pool: web}';
+const named = (ending) => `lbnode-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.${ending}`;
+
+export function files() {
+  const s = use('schedule', 'schedule').answer;
+  const exportAll = () => attempt(async () => download(named('json'), new Blob([JSON.stringify(await ask('export'), null, 2)])));
+  const save = () => attempt(async () => download(named('backup'), (await call({ what: 'snapshot', file: true })).answer));
+  const body = (text, ...buttons) => h('div', { class: 'body' }, h('p', { class: 'sub' }, text), h('div', { class: 'buttons' }, buttons));
+  return [bar('Apply and backup'), h('div', { class: 'columns' },
+    card('Configuration', null, body('What operators have set, without defaults and secrets. Applying shows the plan first, and is one change.', button('Export', exportAll), may([]) && button('Apply', apply))),
+    card('Snapshot', null, body('Everything, with tokens and certificates. Secrets in it are sealed with the cluster key. Only admins save and restore.', isAdmin() && [button('Save', save), button('Restore', restore)]),
+      s && fieldList([
+        ['Schedule of this node', s.enabled ? `every ${s.interval} into ${s.dir}; ${s.keep} are kept` : 'none'],
+        s.last_success && ['Up to date', `${ago(s.last_success)} ago: ${s.last_file}`], s.last_error && ['Last error', h('span', { class: 'bad' }, s.last_error)],
+      ])))];
+}
+
+const changed = (did) => (r) => (r.applied ? `${did}: ${plural(r.objects.length, 'object')} changed` : 'Nothing had to be changed');
+
+function apply() {
+  let text = '';
+  const editor = (d) => {
+    const set = (to) => ((text = to), d.changed());
+    const read = async ({ target }) => target.files[0] && set((d.element.querySelector('textarea').value = await target.files[0].text()));
+    return [
+      h('label', {}, h('span', {}, 'YAML or JSON'), h('textarea', { class: 'document', placeholder: sample, spellcheck: 'false', oninput: (e) => set(e.target.value) })),
+      h('input', { type: 'file', 'aria-label': 'From a file', onchange: read }),
+    ];
+  };
+  propose({
+    title: 'Apply a configuration', action: 'Apply', done: changed('Applied'), undo: true, editor,
+    choices: [{ label: 'Objects that its lists do not name', options: [['stay', {}], ['are removed', { prune: true }]] }, trial],
+    request: async (values) => ({ what: 'apply', values, body: await ask('manifest', {}, { text }) }),
+  });
+}
+
+function restore() {
+  let body = new Blob();
+  propose({
+    title: 'Restore a snapshot', text: 'What the snapshot does not have is removed at once.', action: 'Restore', danger: true, done: changed('Restored'), undo: true,
+    editor: (d) => h('label', {}, h('span', {}, 'Snapshot file'), h('input', { type: 'file', onchange: (e) => ((body = e.target.files[0] ?? new Blob()), (d.forced = {}), d.changed()) })),
+    choices: [{ label: 'Keep as they are now', options: [['nothing', {}], ['tokens', { keep: 'token' }], ['certificates', { keep: 'certificate' }], ['tokens and certificates', { keep: 'token,certificate' }]] }],
+    insist: { other_cluster: { action: 'Take it from the other cluster', values: { other_cluster: true } }, in_use: { action: 'Do it all the same', values: { force: true } } },
+    request: (values) => ({ what: 'restore', values, body }),
+  });
+}

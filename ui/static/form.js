@@ -1,0 +1,113 @@
+// The form that adds an object of any kind, or edits one or several.
+
+import { ask, token } from './api.js';
+import { propose, reveal, trial } from './dialog.js';
+import { h } from './dom.js';
+import { field, withHashes } from './fields.js';
+import { capital, label } from './format.js';
+import { kinds, noun } from './kinds.js';
+import { attempt } from './notices.js';
+import { badge, button } from './parts.js';
+import { model, said } from './schema.js';
+import { data, start } from './store.js';
+import { at, isBlank, mergePatch, put } from './values.js';
+
+// add opens the form for a new object, with some fields filled in.
+export const add = (kind, draft = {}) => attempt(async () => {
+  const first = kind === 'token' && data.who.open;
+  const form = await newForm(kind, first ? { role: 'admin' } : draft);
+  open(form, {
+    title: `Add ${noun(kind)}`, action: 'Add', done: (o) => `Added ${noun(kind)} ${o.id}`,
+    text: first && 'From then on the API asks everybody for a token. This tab goes on with the new one.',
+    request: async () => ({ what: 'create', values: { kinds: `${kind}s` }, body: await withHashes(form.draft, form.hashes) }),
+    after: (o) => kind === 'token' && showToken(o, first),
+  });
+});
+
+// showToken shows the text of a token; own = this tab goes on with it.
+export function showToken(made, own) {
+  reveal(`Token ${made.id}`, 'Copy it now: it is shown only this once.', made.token);
+  if (!own) return;
+  token.set(made.token);
+  start();
+}
+
+// edit sends only the fields that were changed, and only as long as nobody else has changed the object.
+export const edit = (kind, id) => attempt(async () => {
+  const values = kind === 'settings' ? {} : { kinds: `${kind}s`, id };
+  const read = () => ask(kind === 'settings' ? 'settings' : 'get', values);
+  let [object] = await Promise.all([read(), model()]);
+  const base = said(kind, object);
+  const form = await newForm(kind, structuredClone(base), true);
+  const name = kind === 'settings' ? kind : `${noun(kind)} ${id}`;
+  open(form, {
+    title: `Edit ${name}`, action: 'Save', done: `Saved ${name}`, choices: ['token', 'certificate'].includes(kind) ? [] : [trial],
+    insist: { index_mismatch: { action: 'Put my edits on top', run: async () => (object = await read()) } },
+    request: async ({ confirm_within }) => {
+      const body = await withHashes(mergePatch(base, form.draft, form.defaults), form.hashes);
+      if (confirm_within) return { what: 'txn', values: { confirm_within }, body: { ops: [{ op: 'patch', kind, id: object.id, value: body, if_match: object.modify_index }] } };
+      return { what: kind === 'settings' ? 'patchSettings' : 'patch', values, body, ifMatch: object.modify_index };
+    },
+  });
+});
+
+// editAll gives several objects the fields that are filled in.
+export const editAll = (kind, ids, name, after) => attempt(async () => {
+  const form = Object.assign(await newForm(kind, {}, true), { usual: () => undefined, unset: 'stays as it is' });
+  open(form, {
+    title: `Edit ${name}`, text: 'Fields that you leave empty stay as they are.', action: 'Save', done: `Saved ${name}`, choices: [trial], after,
+    request: async (values) => {
+      const value = await withHashes(form.draft, form.hashes);
+      return { what: 'txn', values, body: { ops: ids.map((id) => ({ op: 'patch', kind, id, value })) } };
+    },
+  });
+});
+
+async function newForm(kind, draft, editing = false) {
+  const [models, pools] = await Promise.all([model(), ask('rows', { kind: 'pool', limit: 200 })]);
+  const { fields, defaults } = models[kind];
+  const form = {
+    kind, draft, editing, defaults, pools: pools.rows, fields: fields.filter((f) => !editing || f.pointer !== '/id'),
+    entries: {}, hashes: new Map(), touched: new Set(), search: '', resets: 0, result: null,
+    // Some defaults depend on other fields: the preview knows them.
+    usual: (pointer) => (at(draft, pointer) === undefined && pointer !== '/id' ? at(form.result, pointer) : undefined) ?? at(defaults, pointer),
+  };
+  return form;
+}
+
+// fieldOf is the field that an error of the API is about.
+const fieldOf = (form, error) => form.fields.find((f) => `${error.pointer.replace(/^\/ops\/\d+\/value/, '')}/`.startsWith(`${f.pointer}/`));
+
+function open(form, proposal) {
+  propose({ ...proposal, undo: true, editor: (dialog) => editor(form, dialog) });
+}
+
+function editor(form, { changed, draw, failure, plan, submitted }) {
+  form.changed = (pointer) => (form.touched.add(pointer), changed());
+  form.result = plan?.objects.find((o) => o.kind === form.kind)?.after ?? form.result;
+  const errorsOf = (f) => (submitted || form.touched.has(f.pointer) ? [...new Set(failure?.errors.filter((e) => fieldOf(form, e) === f).map((e) => e.message))] : []);
+  const controls = (fields, skip) => h('div', { class: 'controls' }, fields.map((f) => field(form, f, f.pointer.split('/').slice(skip).map(label).join(' › '), errorsOf(f))));
+  const first = kinds[form.kind].first.map((name) => form.fields.find((f) => f.pointer === `/${name}`)).filter(Boolean);
+  const rest = form.fields.filter((f) => !first.includes(f));
+  const groupOf = (f) => (f.pointer.split('/').length > 2 ? f.pointer.split('/')[1] : '');
+  const group = (name) => {
+    const fields = rest.filter((f) => groupOf(f) === name);
+    const set = fields.filter((f) => !isBlank(at(form.draft, f.pointer))).length;
+    const reset = () => {
+      for (const f of fields) put(form.draft, f.pointer, undefined);
+      Object.assign(form, { entries: {}, resets: form.resets + 1 });
+      changed();
+    };
+    return h('details', { 'data-key': `group ${name}` },
+      h('summary', {}, label(name || 'general'), set > 0 && badge('accent', `${set} set`), fields.some((f) => errorsOf(f).length > 0) && badge('bad', 'not valid')),
+      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about)), controls(fields, name ? 2 : 1), set > 0 && button('Reset', reset, { about: label(name || 'general') })));
+  };
+  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${f.description ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
+  return [
+    controls(first, 1),
+    rest.length > 8 && h('input', { type: 'search', 'data-key': 'search', 'aria-label': 'Find a setting', placeholder: `Find one of ${rest.length} more settings`, oninput: (e) => ((form.search = e.target.value.trim().toLowerCase()), draw()), onkeydown: (e) => e.key !== 'Enter' }),
+    form.search ? h('div', { 'data-key': 'found' }, found.length > 0 ? controls(found, 1) : h('p', { class: 'hint' }, 'No setting has these words.'))
+      : h('div', { 'data-key': 'groups' }, [...new Set(rest.map(groupOf))].sort().map(group)),
+    h('datalist', { id: 'pools', 'data-key': 'pools' }, form.pools.map((p) => h('option', { value: p.id }))),
+  ];
+}

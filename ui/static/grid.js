@@ -1,0 +1,124 @@
+// A table of any length. The node filters, sorts and folds it; only the rows around those on the screen are asked for and drawn.
+
+import { bulkActions, rowActions } from './actions.js';
+import { ask } from './api.js';
+import { h } from './dom.js';
+import { count } from './format.js';
+import { kinds, mayChange, remark, stateOf, usable } from './kinds.js';
+import { attempt } from './notices.js';
+import { button, empty, link, waiting, without } from './parts.js';
+import { redraw, use } from './store.js';
+
+const rowHeight = 32; // as in style.css
+const margin = 15; // rows above and below the screen
+const maxTicked = 1000; // operations of one transaction
+const grids = new Map(); // how each was left, by name
+
+// stateOfGrid is filter, order, folding and ticks of a grid.
+export function stateOfGrid(kind, pool = '') {
+  const name = `grid-${kind}-${pool}`;
+  const sort = kind === 'route' && matchMedia('(max-width: 700px)').matches ? 'state' : kinds[kind].sort;
+  if (!grids.has(name)) grids.set(name, { name, kind, pool, q: '', state: '', sort, grouped: kind === 'backend' && !pool, fold: 'none', except: new Set(), ticked: new Set(), top: 0 });
+  return grids.get(name);
+}
+
+const filterOf = ({ kind, pool, q, state }) => ({ kind, pool, q, state });
+
+function change(g, to) {
+  if ('q' in to || 'state' in to) g.ticked.clear(); // nothing is done to what the filter hides
+  Object.assign(g, to, { top: 0 });
+  document.getElementById(g.name)?.scrollTo(0, 0);
+  redraw();
+}
+
+function toggle(set, id) {
+  if (!set.delete(id)) set.add(id);
+  redraw();
+}
+
+// grid shows the objects of a kind, or those of one pool.
+export function grid(kind, pool) {
+  const g = stateOfGrid(kind, pool);
+  const slot = use(g.name, 'rows', {
+    ...filterOf(g), sort: g.sort, fold: g.grouped && g.fold, except: [...g.except].join(),
+    offset: Math.max(0, Math.floor(g.top / rowHeight / margin) - 1) * margin, limit: Math.ceil(innerHeight / rowHeight) + 3 * margin,
+  });
+  const part = slot.answer;
+  if (!document.getElementById(g.name)) queueMicrotask(() => restoreScroll(g));
+  if (part?.total === 0) return empty(pool ? 'None.' : `None yet. ${kinds[kind].none ?? ''}`);
+  return [toolbar(g, part), !part ? waiting(slot) : part.matches === 0 ? empty('Nothing fits the filter.') : rows(g, part), part && footer(g, part)];
+}
+
+function restoreScroll(g) {
+  const box = document.getElementById(g.name);
+  if (!box) return;
+  box.scrollTop = g.top;
+  g.top = box.scrollTop;
+  redraw();
+}
+
+function toolbar(g, part) {
+  const chip = (state, text, n) => h('button', { class: 'chip', 'data-key': text, 'aria-pressed': String(g.state === state), onclick: () => change(g, { state }) }, text, ' ', h('span', {}, count(n)));
+  const states = Object.entries({ [g.state]: 0, ...part?.states }).filter(([state]) => state && state !== 'trouble').sort();
+  return h('div', { class: 'tools', 'data-key': 'tools' },
+    h('input', { type: 'search', value: g.q, placeholder: 'Filter', 'aria-label': `Filter ${kinds[g.kind].title.toLowerCase()}`, 'aria-keyshortcuts': '/', oninput: (e) => change(g, { q: e.target.value }) }),
+    part && (states.length > 1 || g.state || part.trouble > 0) && h('div', { class: 'chips' }, chip('', 'all', part.total), (part.trouble > 0 || g.state === 'trouble') && chip('trouble', 'trouble', part.trouble), states.map(([state, n]) => chip(state, state, n))),
+    g.kind === 'backend' && !g.pool && h('div', { class: 'buttons' },
+      g.grouped && button(g.fold === 'all' ? 'Unfold all' : 'Fold all', () => change(g, { fold: g.fold === 'all' ? 'none' : 'all', except: new Set() }), { class: 'quiet' }),
+      h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: g.grouped, onchange: () => change(g, { grouped: !g.grouped }) }), 'By pool')));
+}
+
+function footer(g, part) {
+  const clear = () => (g.ticked.clear(), redraw());
+  if (g.ticked.size > 0) {
+    return h('div', { class: 'foot ticked' }, h('strong', {}, `${count(g.ticked.size)} selected`), g.ticked.size === maxTicked && h('span', {}, 'the most for one change'),
+      bulkActions(g.kind, [...g.ticked], clear), button('Clear', clear, { class: 'quiet' }));
+  }
+  return h('div', { class: 'foot' }, `${count(part.matches)} of ${count(part.total)}`, without(part.missing),
+    kinds[g.kind].traffic && h('span', { class: 'aside wide' }, g.kind === 'route' && 'The first route that matches takes the request. ', 'Req/s of the last 10 seconds; p95 and failures of the last minute.'));
+}
+
+function columnsOf(g) {
+  const columns = [...kinds[g.kind].columns];
+  if (g.kind === 'backend' && !g.pool && !g.grouped) columns.splice(1, 0, { sort: 'pool', head: 'Pool', width: '10%', class: 'wide', cell: (r) => link('pool', r.pool) });
+  if (g.kind === 'change' || !mayChange(g.kind)) return columns;
+  const own = (r) => !r.head && mayChange(g.kind, r);
+  const tick = (about, checked, onchange) => h('label', {}, h('input', { type: 'checkbox', checked, onchange }), h('span', { class: 'out' }, `Select ${about}`));
+  const tickAll = () => attempt(async () => {
+    g.ticked = new Set(g.ticked.size > 0 ? [] : (await ask('rows', { ...filterOf(g), limit: maxTicked })).rows.filter(own).map((r) => r.id));
+  });
+  return [
+    !['node', 'token'].includes(g.kind) && { head: tick('all', g.ticked.size > 0, tickAll), class: 'check', cell: (r) => own(r) && tick(r.id, g.ticked.has(r.id), () => toggle(g.ticked, r.id)) },
+    ...columns,
+    { head: h('span', { class: 'out' }, 'Actions'), width: { backend: '128px', node: '190px' }[g.kind] ?? '64px', class: 'actions wide', cell: (r) => own(r) && rowActions(g.kind, r) },
+  ].filter(Boolean);
+}
+
+function rows(g, part) {
+  const columns = columnsOf(g);
+  const head = (c) => {
+    const order = c.sort && { [c.sort]: 'ascending', [`-${c.sort}`]: 'descending' }[g.sort];
+    const down = order ? order === 'ascending' : c.class.includes('number');
+    return h('th', { scope: 'col', class: c.class, style: c.width && `--width:${c.width}`, 'aria-sort': order }, c.sort ? button(c.head, () => change(g, { sort: `${down ? '-' : ''}${c.sort}` })) : c.head);
+  };
+  const below = part.length - part.offset - part.rows.length;
+  return h('div', { id: g.name, 'data-key': 'rows', class: 'viewport', onscroll: (e) => ((g.top = e.target.scrollTop), redraw()) },
+    h('table', { class: 'grid', 'aria-label': kinds[g.kind].title, 'aria-rowcount': part.length + 1, style: `--above:${part.offset * rowHeight}px;--below:${below * rowHeight}px` },
+      h('thead', {}, h('tr', { 'aria-rowindex': 1 }, columns.map(head))),
+      h('tbody', {}, part.rows.map((r, i) => h('tr', { 'data-key': `${r.head ? 'pool ' : ''}${r.id}`, 'aria-rowindex': part.offset + i + 2, class: r.head ? 'head' : g.ticked.has(r.id) && 'ticked' },
+        columns.map((c) => h('td', { class: c.class }, r.head ? poolCell(g, c, r) : c.cell(r))))))));
+}
+
+function poolCell(g, c, r) {
+  if (c.sort === 'id') return [button('', () => toggle(g.except, r.id), { class: 'fold', 'aria-label': `Backends of ${r.id}`, 'aria-expanded': String(!r.folded) }), link('pool', r.id)];
+  if (c.sort === 'text') return usable(r);
+  return c.sort === 'state' ? [stateOf(r), h('span', { class: 'sub wide' }, remark(r))] : c.cell(r);
+}
+
+// shortGrid is a few rows with some of their columns, and nothing to do.
+export function shortGrid(kind, list, names) {
+  const columns = kinds[kind].columns.filter((c) => names.includes(c.sort));
+  return h('table', { class: 'grid', 'aria-label': kinds[kind].title },
+    h('thead', {}, h('tr', {}, columns.map((c) => h('th', { scope: 'col', class: c.class, style: c.width && `--width:${c.sort === 'id' ? '24%' : c.width}` }, c.head)))),
+    h('tbody', {}, list.map((r) => h('tr', { 'data-key': r.id }, columns.map((c) => h('td', { class: c.class }, c.cell(r)))))));
+}

@@ -1,0 +1,91 @@
+// What the page knows of each kind: its columns, and the fields that its form shows first. The rest comes from the API's schemas.
+
+import { h } from './dom.js';
+import { count, ms, percent, rate, relative, when } from './format.js';
+import { isAdmin, link, may, meter } from './parts.js';
+
+// A column has the name by which the API sorts it. Those of class wide are not on phones, those of class wider not on tablets.
+const column = (sort, head, width, classes, cell) => ({ sort, head, width, class: classes, cell });
+const text = (sort, head, width, classes = 'wide') => column(sort, head, width, classes, (r) => h('span', { title: r[sort] }, r[sort]));
+const figure = (sort, head, classes, cell) => column(sort, head, '76px', `number ${classes}`, (r) => cell(r) || h('span', { class: 'sub' }, '–'));
+const name = (kind, head, width = '18%') => column('id', head, width, 'name', (r) => link(kind, r.id));
+
+export const stateOf = (r) => r.state && h('span', { class: `state ${r.outlier && r.tone === 'ok' ? 'warn' : r.tone}` }, r.outlier && r.tone === 'ok' ? 'stands out' : r.state);
+export const remark = (r) => (r.tone === 'bad' ? r.why : r.outlier) ?? r.why;
+export const usable = (r) => [meter(['ok', r.usable / r.number], ['bad', r.failing / r.number]), `${count(r.usable ?? 0)} of ${count(r.number)}`];
+
+const state = column('state', 'State', null, 'standing', (r) => [stateOf(r), h('span', { class: 'sub wide', title: remark(r) }, remark(r))]);
+const expires = column('time', 'Expires', '130px', 'wide', (r) => (r.time ? h('time', { title: r.time }, relative(r.time)) : '–'));
+const traffic = [
+  figure('running', 'Running', 'wider', (r) => r.running && count(r.running)),
+  figure('rps', 'Req/s', '', (r) => r.rps && rate(r.rps)),
+  figure('p95', 'p95', 'wide', (r) => r.p95 && ms(r.p95)),
+  figure('failed', 'Failed', 'wide', (r) => r.failed && h('span', { class: 'bad', title: `${count(r.failed)} of ${count(r.requests)} in the last minute` }, percent(r.failed / r.requests))),
+];
+
+export const kinds = {
+  backend: {
+    title: 'Backends', traffic: true, sort: 'state', first: ['address', 'pool', 'id', 'weight', 'tags'],
+    none: 'A backend is a server that answers requests. The first one makes its pool.',
+    columns: [name('backend', 'Backend', '16%'), text('text', 'Address', '165px', 'wide mono'), state, figure('number', 'Weight', 'wider', (r) => !r.head && count(r.number)), ...traffic],
+  },
+  pool: {
+    title: 'Pools', traffic: true, sort: 'state', first: ['id', 'algorithm', 'health/type', 'health/path'],
+    none: 'A pool is a group of backends, with their health check and balancing.',
+    columns: [name('pool', 'Pool'), state, column('number', 'Usable backends', '170px', 'wide', usable), text('text', 'Algorithm', '140px', 'wider'), ...traffic],
+  },
+  route: {
+    title: 'Routes', traffic: true, sort: 'number', first: ['match/host', 'match/path', 'backend_pool', 'id'],
+    none: 'A route sends requests to a pool. Without one, every request gets 404.',
+    columns: [column('number', 'Order', '68px', 'wide sub', (r) => r.number), name('route', 'Route', '13%'), text('text', 'Matches', '24%', 'wide mono'),
+      column(null, 'Goes to', '14%', 'wide', (r) => [r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)]), ' ', h('span', { class: 'sub', title: r.detail }, r.detail)]), state, ...traffic.slice(1)],
+  },
+  frontend: {
+    title: 'Frontends', first: ['id', 'hosts', 'key', 'secret'], none: 'A frontend holds rules for some hosts, or is a tenant of BigBlueButton servers.',
+    columns: [name('frontend', 'Frontend'), state, text('text', 'Hosts', '35%'), text('detail', 'Key', '18%')],
+  },
+  certificate: {
+    title: 'Certificates', sort: 'state', first: ['id', 'hosts', 'certificate', 'private_key', 'names', 'issuers'], hidden: ['issuer'],
+    none: 'Bring a certificate with its key, or have an issuer give one for some names.',
+    columns: [name('certificate', 'Certificate'), state, text('text', 'Names', '25%'), text('detail', 'Issuer', '15%', 'wider'), expires],
+  },
+  issuer: {
+    title: 'Issuers', first: ['id', 'directory', 'email', 'challenge', 'hosts'], none: 'An issuer is an ACME authority that gives and renews certificates.',
+    columns: [name('issuer', 'Issuer'), text('text', 'Directory', null, ''), text('detail', 'Challenge', '15%')],
+  },
+  network: {
+    title: 'Networks', first: ['id', 'description', 'addresses'], none: 'A network is a named list of addresses that routes and frontends allow or deny.',
+    columns: [name('network', 'Network'), text('text', 'Addresses', null, 'mono'), text('detail', 'Description', '25%'), figure('number', 'Entries', 'wide', (r) => count(r.number))],
+  },
+  vip: {
+    title: 'Virtual addresses', noun: 'virtual address', first: ['address', 'id'], none: 'A virtual address moves to another node when its holder fails.',
+    columns: [name('vip', 'Id'), text('text', 'Address', '20%', 'wide mono'), state, text('detail', 'Holder', '18%', '')],
+  },
+  zone: {
+    title: 'DNS zones', noun: 'DNS zone', first: ['id', 'point', 'ttl'], none: 'The nodes answer for a zone with the addresses of those that are usable.',
+    columns: [name('zone', 'Name', '25%'), state, text('text', 'Addresses that clients get', '35%', 'wide mono'), text('detail', 'Points to', '100px')],
+  },
+  token: {
+    title: 'Tokens', first: ['id', 'role', 'description', 'expires_at', 'pools'], none: 'The first token must be an admin’s; from then on the API asks everybody for one.',
+    columns: [name('token', 'Token'), state, text('text', 'Role', '20%', ''), text('detail', 'Description', '28%'), expires],
+  },
+  settings: { title: 'Settings', first: ['fence_after', 'public_url', 'old_secrets_for'], hidden: ['id'] },
+  node: {
+    title: 'Nodes', traffic: true,
+    columns: [name('node', 'Node'), state, text('detail', 'Role', '110px', ''), text('text', 'Proxy', '180px', 'wider mono'), ...traffic],
+  },
+  change: {
+    title: 'History', sort: '-number', none: 'Every change is listed here, with the way back.',
+    columns: [column('number', 'Index', '80px', 'wide sub', (r) => r.id), column('time', 'When', '120px', 'sub time', (r) => when(r.time)),
+      column(null, 'Change', null, '', (r) => [link('change', r.id, r.text), ' ', h('span', { class: 'sub', title: r.why }, r.why)]), text('detail', 'By', '16%')],
+  },
+};
+
+export const noun = (kind) => kinds[kind].noun ?? kind;
+
+// mayChange says whether who looks may change the object of a row, or without one some object of the kind.
+export function mayChange(kind, r) {
+  if (kind === 'token') return isAdmin();
+  if (kind === 'backend') return may(r ? [r.pool] : []);
+  return kind === 'route' ? may(r ? r.pools : []) : may();
+}
