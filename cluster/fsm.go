@@ -3,7 +3,9 @@ package cluster
 import (
 	"io"
 	"sync/atomic"
+	"time"
 
+	metrics "github.com/armon/go-metrics"
 	"github.com/hashicorp/raft"
 )
 
@@ -64,11 +66,18 @@ type batchFSM struct {
 // ApplyBatch implements raft.BatchingFSM.
 func (f *batchFSM) ApplyBatch(logs []*raft.Log) []any {
 	f.onCommit()
+	began := time.Now()
 	resp := f.batch.ApplyBatch(logs)
+	each := float32(time.Since(began).Seconds()*1000) / float32(len(logs))
+	// Raft reports these two only of state machines that take single entries.
 	for _, l := range logs {
-		if l.Type == raft.LogConfiguration {
-			f.onConf(l.Index, raft.DecodeConfiguration(l.Data))
+		if l.Type != raft.LogConfiguration {
+			metrics.AddSample([]string{"raft", "fsm", "apply"}, each)
+			continue
 		}
+		began = time.Now()
+		f.onConf(l.Index, raft.DecodeConfiguration(l.Data))
+		metrics.MeasureSince([]string{"raft", "fsm", "store_config"}, began)
 	}
 	f.applied.Store(logs[len(logs)-1].Index)
 	f.moved.ring()
