@@ -190,7 +190,11 @@ func (m *rowMaker) pool(r *row, p *state.Pool) {
 		r.Why = "requests get 503"
 	case len(f.Failing) > 0 || f.Unfound != "" || f.Backups:
 		r.is(toneWarn, "degraded")
-		r.Why = f.Unfound
+		if r.Why = f.Unfound; f.Backups {
+			r.Why = "only backups are usable"
+		} else if r.Failing > 0 {
+			r.Why = fmt.Sprintf("%d of %d failing", r.Failing, f.Backends)
+		}
 	case len(f.Routes) == 0:
 		r.is(toneIdle, "no route")
 	default:
@@ -202,12 +206,8 @@ func (m *rowMaker) route(r *row, o *state.Route) {
 	a := routeAnswer(o)
 	r.Pools = o.Pools()
 	r.Text = strings.TrimSpace(a.Match.Method + " " + a.Match.Host + a.Match.Path)
-	switch o.Match.PathType {
-	case state.PathExact:
-	case state.PathRegex:
-		r.Text += " (regex)"
-	default:
-		r.Text += "…"
+	if o.Match.PathType != state.PathPrefix {
+		r.Text += " (" + a.Match.PathType + ")"
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Match.Query)) {
 		r.Text += " ?" + name + "=" + a.Match.Query[name]
@@ -316,15 +316,10 @@ func (m *rowMaker) nodes() (rows []*row) {
 }
 
 func (m *rowMaker) changes() (rows []*row) {
-	const named = 3 // objects that a summary looks at
 	for ch := range m.v.ChangesBefore(0) {
 		r := &row{ID: strconv.FormatUint(ch.Index, 10), Number: int(ch.Index), Detail: ch.Actor, Time: ch.At}
 		_, r.Why = ch.Cause()
-		r.rest = func() {
-			objects := make([]api.ObjectChange, len(ch.Objects))
-			copy(objects, objectChanges(ch.Objects[:min(named, len(objects))]))
-			r.Text, r.rest = summaryOf(ch, objects), nil
-		}
+		r.rest = func() { r.Text, r.rest = changeWith(ch, summarized).Summary, nil }
 		if m.c.params.get("q") != "" {
 			r.rest()
 			var names strings.Builder

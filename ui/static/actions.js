@@ -36,10 +36,7 @@ export const objectActions = (kind, o) => [
   kind === 'certificate' && o.issuers.length > 0 && button('Renew', () => propose({
     title: `Renew certificate ${o.id}?`, text: 'Its issuers are asked now. The present one stays in use until they answer.', action: 'Renew', done: `Asked for a new certificate ${o.id}`, request: { what: 'renew', values: { id: o.id } },
   })),
-  kind === 'token' && button('Rotate', () => propose({
-    title: `Rotate token ${o.id}?`, text: 'It gets a new text. The old one stops working at once.', action: 'Rotate', danger: true, done: `Rotated token ${o.id}`,
-    request: { what: 'rotate', values: { id: o.id } }, after: (made) => showToken(made, data.who?.actor === `token/${o.id}`),
-  })),
+  kind === 'token' && button('Rotate', () => rotate(o.id)),
   kind === 'vip' && o.mode !== 'anycast' && data.status.nodes.length > 1 && button('Move', () => propose({
     title: `Move ${o.address}?`, text: 'Open connections stay with the present holder until they end.', action: 'Move', done: `Moved ${o.address}`,
     choices: [{ label: 'To node', options: data.status.nodes.filter((n) => n.id !== o.holder).map((n) => [n.id, { to: n.id }]) }], request: (body) => ({ what: 'move', values: { id: o.id }, body }),
@@ -47,6 +44,14 @@ export const objectActions = (kind, o) => [
   kind !== 'settings' && button('Remove', () => remove(kind, [o.id], () => (location.hash = address(kind))), { class: 'danger' }),
   button('Edit', () => edit(kind, o.id), { class: 'primary' }),
 ];
+
+function rotate(id) {
+  const own = data.who.actor === `token/${id}`; // afterwards the API no longer says who this is
+  propose({
+    title: `Rotate token ${id}?`, text: 'It gets a new text. The old one stops working at once.', action: 'Rotate', danger: true, done: `Rotated token ${id}`,
+    request: { what: 'rotate', values: { id } }, after: (made) => showToken(made, own),
+  });
+}
 
 function enable(ids, after) {
   const name = nameOf('backend', ids);

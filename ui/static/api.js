@@ -50,7 +50,7 @@ const endpoints = {
   diff: 'GET /history/diff?from&to',
   rollback: 'POST /history/{index}/rollback?force',
   explain: 'GET /explain?method&url&header&client_ip&node',
-  watch: 'GET /watch?from',
+  watch: 'GET /watch?from&types',
 };
 
 const root = new URL('../', document.baseURI);
@@ -159,7 +159,7 @@ export async function watch(from, signal, tell) {
   };
   alive();
   try {
-    const response = await send('watch', { from }, { signal: AbortSignal.any([signal, silent.signal]) });
+    const response = await send('watch', { from, types: 'config' }, { signal: AbortSignal.any([signal, silent.signal]) });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let text = '';
     for (;;) {

@@ -32,7 +32,7 @@ export function charts(kind, id = '') {
   return card('Traffic', [
     without(past?.missing), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
     h('div', { class: 'chips aside' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
-  ], past ? h('div', { class: 'charts' }, chartsOf(kind).map((c) => chart(c, past, changes)), answers(past)) : waiting(slot));
+  ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, chartsOf(kind).map((c) => chart(c, past, changes)), answers(past)) : empty(`None was counted in the ${covered(past)}.`));
 }
 
 // scale is a round number above all values, whose half is round too.
@@ -69,7 +69,7 @@ function chart({ title, format, gaps, lines }, past, changes) {
   const toneOf = (name, tone) => (values(name).some(Boolean) ? tone : 'idle');
   return h('div', { class: 'chart' },
     h('h3', {}, title),
-    h('p', { class: 'legend' }, lines.map(([name, text, tone]) => h('span', {}, h('b', {}, shown(name)), ' ', h('i', { class: toneOf(name, tone) }), text))),
+    h('p', { class: 'legend' }, lines.map(([name, text, tone], i) => (i === 0 || shown(name) !== '–') && h('span', {}, h('b', {}, shown(name)), ' ', h('i', { class: toneOf(name, tone) }), text))),
     h('div', { class: 'scale', 'aria-hidden': 'true' }, [format(top), format(top / 2), '0'].map((text) => h('span', {}, text))),
     h('div', {
       class: 'plot', role: 'img', tabindex: 0, 'aria-label': `${title}: at most ${format(Math.max(0, ...values(lines[0][0])))} in ${range.text}. Arrow keys move the cursor.`,

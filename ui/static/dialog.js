@@ -38,17 +38,17 @@ export function reveal(title, text, secret) {
 //   insist                       by the code of a refusal, a way on: {action, and values to send along or a function to run}
 //   done, undo, after            the notice of success, whether it offers the way back, and what to do with the answer
 export function propose(p) {
-  const d = { p, element: modal(p.editor && 'editor'), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', round: 0, warnings: [] };
+  const d = { p, element: modal(p.editor && 'editor'), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', key: newKey(), round: 0, max: p.editor ? 10 : 3, warnings: [] };
   d.draw = () => show(d.element, view(d));
   d.changed = () => {
-    Object.assign(d, { edited: true, checking: true, sent: null, round: d.round + 1 });
+    Object.assign(d, { edited: true, leaving: false, checking: true, sent: null, round: d.round + 1 });
     clearTimeout(d.timer);
     d.timer = setTimeout(() => check(d), typingPause);
     d.draw();
   };
   // One slip of a finger does not throw a filled form away.
   d.element.oncancel = (event) => {
-    if (!p.editor || !d.edited || d.leaving) return;
+    if (event.target !== d.element || !p.editor || !d.edited || d.leaving) return;
     event.preventDefault();
     d.leaving = true;
     d.draw();
@@ -70,7 +70,7 @@ async function check(d) {
   const found = { plan: null, failure: null, warnings: [], checking: false };
   try {
     const dry = dryRun(await requestOf(d));
-    if (dry) ({ answer: found.plan, warnings: found.warnings } = await call(dry));
+    if (dry) ({ answer: found.plan, warnings: found.warnings } = await call({ ...dry, key: d.key })); // an id that is left out is made from the key
   } catch (e) {
     if (!(e instanceof Failure)) throw e;
     found.failure = e;
@@ -78,37 +78,47 @@ async function check(d) {
   if (round === d.round) Object.assign(d, found).draw();
 }
 
+// A question cannot be answered before its warnings are there.
+const waits = (d) => d.busy || (d.checking && (!d.p.editor || d.p.danger));
+
 async function submit(d) {
   const { p } = d;
-  if (d.busy) return;
+  if (waits(d)) return;
   clearTimeout(d.timer);
   Object.assign(d, { busy: true, submitted: true, checking: false, round: d.round + 1 }).draw();
+  let sent;
   try {
     // After an answer that never came, the very same is sent again.
-    if (!d.sent || !d.failure?.unknown) d.sent = { ...(await requestOf(d)), key: newKey(), note: d.note };
-    const { key } = d.sent;
-    const { answer, warnings } = await call(d.sent);
+    if (!d.sent?.unknown) d.sent = { ...(await requestOf(d)), key: d.key, note: d.note };
+    d.key = newKey();
+    sent = d.sent;
+    const { answer, warnings } = await call(sent);
     d.element.close();
     d.element.remove();
-    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings, request: p.undo && key, drains: p.drains, index: answer?.index });
+    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings, request: p.undo && sent.key, drains: p.drains, index: answer?.index });
     p.after?.(answer);
   } catch (e) {
     if (!(e instanceof Failure)) throw e;
     d.failure = e;
+    if (sent) sent.unknown = e.unknown || (sent.unknown && e.status >= 500); // a later try without a leader says nothing of the first
     if (!d.element.open) notify({ text: p.title, warnings: [failureText(d)] });
   }
   Object.assign(d, { busy: false }).draw();
   const wrong = d.element.querySelector('[aria-invalid]');
   wrong?.closest('details')?.setAttribute('open', '');
-  wrong?.focus();
+  if (wrong) wrong.focus();
+  else showPlan(d);
   refresh();
 }
+
+// On a phone the plan lies below all fields.
+const showPlan = (d) => d.element.querySelector('.plan').scrollIntoView({ block: 'nearest' });
 
 function failureText({ failure, sent }) {
   const why = failure.message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
     .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + pointer.replaceAll('/', ' › '));
   if (!sent) return `${why}.`;
-  return failure.unknown ? `Nobody knows yet whether this has happened: ${why}. Trying again is safe: it happens once.` : `Nothing was changed: ${why}.`;
+  return sent.unknown ? `Nobody knows yet whether this has happened: ${why}. Trying again is safe: it happens once.` : `Nothing was changed: ${why}.`;
 }
 
 function view(d) {
@@ -119,7 +129,7 @@ function view(d) {
     : h('input', { placeholder: c.placeholder, autocomplete: 'off', oninput: (e) => choose(i, { [c.name]: e.target.value.trim() || undefined }) }));
   return h('form', { onsubmit: (e) => (e.preventDefault(), submit(d)), novalidate: true, 'aria-busy': String(Boolean(d.checking || d.busy)) },
     h('h2', { id: 'question' }, p.title),
-    h('div', { class: 'panes' },
+    h('div', { class: 'panes', inert: d.busy },
       p.editor && h('div', { class: 'inputs' }, p.editor(d)),
       h('div', { class: 'outcome' },
         [p.text].flat().map((line) => line && h('p', {}, line)),
@@ -127,9 +137,10 @@ function view(d) {
         h('div', { class: 'choices', 'data-key': 'choices' }, p.choices?.map(choice),
           h('label', {}, h('span', {}, 'Note for the history'), h('input', { placeholder: 'optional', autocomplete: 'off', oninput: (e) => void (d.note = e.target.value.trim()) }))))),
     h('footer', {},
-      h('span', { class: 'sub', role: 'status' }, d.leaving && 'Escape again discards what you typed.'),
+      h('span', { class: 'sub', role: 'status' }, d.checking ? 'Checking…' : d.leaving && 'Escape again discards what you typed.'),
+      p.editor && d.warnings.length > 0 && button(plural(d.warnings.length, 'warning'), () => showPlan(d), { class: 'warn' }),
       button('Cancel', () => d.element.close()),
-      h('button', { class: p.danger || d.plan?.pools?.some((r) => r.tone === 'bad') ? 'primary danger' : 'primary', 'aria-disabled': d.busy && 'true' }, d.busy ? 'Working…' : d.sent && d.failure?.unknown ? 'Try again' : p.action)));
+      h('button', { class: p.danger || d.plan?.pools?.some((r) => r.tone === 'bad') ? 'primary danger' : 'primary', 'aria-disabled': waits(d) && 'true' }, d.busy ? 'Working…' : d.sent?.unknown ? 'Try again' : p.action)));
 }
 
 function outcome(d) {
@@ -148,10 +159,11 @@ function outcome(d) {
     failure && alert(d.sent || !p.editor ? 'bad' : 'idle', failureText(d)),
     way && button(way.action, insist, { class: 'danger' }),
     d.warnings.map((w) => alert('warn', w)),
-    d.plan?.pools?.slice(0, 10).map((r) => alert(r.usable ? 'idle' : r.tone, `pool ${r.id} is left with ${plural(r.usable ?? 0, 'usable backend')}${r.why ? `: ${r.why}` : ''}.`)),
+    d.plan?.pools?.filter((r) => !d.warnings.some((w) => w.includes(`pool "${r.id}"`))).sort((a, b) => (a.usable ?? 0) - (b.usable ?? 0)).slice(0, 5).map((r) => alert(r.usable ? 'idle' : r.tone, `pool ${r.id} is left with ${plural(r.usable ?? 0, 'usable backend')}${r.why ? `: ${r.why}` : ''}.`)),
     d.plan?.kept?.length > 0 && h('p', { class: 'sub' }, `Kept while backends drain: ${d.plan.kept.join(', ')}.`),
     d.plan?.backup && h('p', { class: 'sub' }, `Written by ${d.plan.backup.node} on ${new Date(d.plan.backup.time).toLocaleString()}, with ${d.plan.backup.objects} objects.`),
-    objects && (objects.length > 0 ? differences(objects) : h('p', { class: 'sub' }, 'Nothing would change.')),
+    objects && (objects.length > 0 ? differences(objects, d.max) : h('p', { class: 'sub' }, 'Nothing would change.')),
+    objects?.length > d.max && button('Show more', () => ((d.max += 50), d.draw())),
     p.editor && !objects && !failure && h('p', { class: 'sub' }, 'The node checks what you type, and shows the result here.'),
   ];
 }

@@ -10,7 +10,7 @@ const tones = { created: 'ok', deleted: 'bad', updated: 'accent' };
 const effectOf = (o) => (o.after?.admin_state === 'decommissioned' && o.before?.admin_state !== 'decommissioned' ? 'deleted' : o.effect);
 
 // differences shows the first objects of a change, deletions first, and counts all.
-export function differences(objects, max = 20) {
+export function differences(objects, max) {
   const groups = ['deleted', 'updated', 'created'].map((effect) => [effect, objects.filter((o) => effectOf(o) === effect)]).filter(([, list]) => list.length > 0);
   return h('div', { class: 'differences' },
     objects.length > 1 && h('p', { class: 'sub' }, groups.map(([effect, list]) => `${count(list.length)} ${effect}`).join(', '), objects.length > max && `; the first ${max} are shown`),

@@ -15,10 +15,12 @@ import { at, isBlank, mergePatch, put } from './values.js';
 // add opens the form for a new object, with some fields filled in.
 export const add = (kind, draft = {}) => attempt(async () => {
   const first = kind === 'token' && data.who.open;
-  const form = await newForm(kind, first ? { role: 'admin' } : draft);
+  const form = await newForm(kind, first ? { role: 'admin' } : { ...draft });
+  const pool = { backend: 'pool', route: 'backend_pool' }[kind];
+  if (pool && form.pools.length === 1) form.draft[pool] ??= form.pools[0].id;
   open(form, {
     title: `Add ${noun(kind)}`, action: 'Add', done: (o) => `Added ${noun(kind)} ${o.id}`,
-    text: first && 'From then on the API asks everybody for a token. This tab goes on with the new one.',
+    text: [(first || kind !== 'token') && kinds[kind].none, first && 'This tab goes on with the new token.'],
     request: async () => ({ what: 'create', values: { kinds: `${kind}s` }, body: await withHashes(form.draft, form.hashes) }),
     after: (o) => kind === 'token' && showToken(o, first),
   });

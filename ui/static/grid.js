@@ -7,7 +7,7 @@ import { count } from './format.js';
 import { kinds, mayChange, remark, stateOf, usable } from './kinds.js';
 import { attempt } from './notices.js';
 import { button, empty, link, waiting, without } from './parts.js';
-import { redraw, use } from './store.js';
+import { data, redraw, use } from './store.js';
 
 const rowHeight = 32; // as in style.css
 const margin = 15; // rows above and below the screen
@@ -17,8 +17,9 @@ const grids = new Map(); // how each was left, by name
 // stateOfGrid is filter, order, folding and ticks of a grid.
 export function stateOfGrid(kind, pool = '') {
   const name = `grid-${kind}-${pool}`;
-  const sort = kind === 'route' && matchMedia('(max-width: 700px)').matches ? 'state' : kinds[kind].sort;
-  if (!grids.has(name)) grids.set(name, { name, kind, pool, q: '', state: '', sort, grouped: kind === 'backend' && !pool, fold: 'none', except: new Set(), ticked: new Set(), top: 0 });
+  const phone = matchMedia('(max-width: 700px)').matches; // where all trouble comes first
+  const sort = kind === 'route' && phone ? 'state' : kinds[kind].sort;
+  if (!grids.has(name)) grids.set(name, { name, kind, pool, q: '', state: '', sort, grouped: kind === 'backend' && !pool && !phone, fold: 'none', except: new Set(), ticked: new Set(), top: 0 });
   return grids.get(name);
 }
 
@@ -42,7 +43,7 @@ export function grid(kind, pool) {
   const slot = use(g.name, 'rows', {
     ...filterOf(g), sort: g.sort, fold: g.grouped && g.fold, except: [...g.except].join(),
     offset: Math.max(0, Math.floor(g.top / rowHeight / margin) - 1) * margin, limit: Math.ceil(innerHeight / rowHeight) + 3 * margin,
-  });
+  }, kind === 'change' ? data.status.changed : undefined);
   const part = slot.answer;
   if (!document.getElementById(g.name)) queueMicrotask(() => restoreScroll(g));
   if (part?.total === 0) return empty(pool ? 'None.' : `None yet. ${kinds[kind].none ?? ''}`);

@@ -46,7 +46,7 @@ export const kinds = {
   },
   certificate: {
     title: 'Certificates', sort: 'state', first: ['id', 'hosts', 'certificate', 'private_key', 'names', 'issuers'], hidden: ['issuer'],
-    none: 'Bring a certificate with its key, or have an issuer give one for some names.',
+    none: 'Either bring a certificate and its private key, or give names and the issuers to order it from.',
     columns: [name('certificate', 'Certificate'), state, text('text', 'Names', '25%'), text('detail', 'Issuer', '15%', 'wider'), expires],
   },
   issuer: {

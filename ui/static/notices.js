@@ -6,7 +6,7 @@ import { ago, capital, plural } from './format.js';
 import { alert, button, meter } from './parts.js';
 import { redraw, use } from './store.js';
 
-const lifetime = 20_000; // of one that has no warning and follows no drain
+const lifetime = 60_000; // of one that has no warning and follows no drain
 const maxShown = 3;
 let list = [];
 let serial = 0;

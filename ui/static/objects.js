@@ -28,13 +28,14 @@ export function page(kind, id) {
   const standing = use(`standing ${kind} ${id}`, 'standing', { kind, id });
   if (!slot.answer || !standing.answer) return [bar(crumbs(kind, id)), h('div', { class: 'card' }, waiting(slot.answer ? standing : slot))];
   const [o, r] = [slot.answer, standing.answer.row];
+  const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may([id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
     bar(crumbs(kind, id), [stateOf(r), ['backend', 'route'].includes(kind) && h('code', { class: 'sub' }, r.text)], mayChange(kind, r) && objectActions(kind, o)),
     kind !== 'backend' && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
+    members('backend', { pool: id }),
     kinds[kind].traffic && charts(kind, id),
-    kind === 'pool' && [['backend', { pool: id }], ['route', { backend_pool: id }]].map(([member, draft]) =>
-      card(kinds[member].title, may([id]) && aside(button(`Add ${member}`, () => add(member, draft))), grid(member, id))),
+    members('route', { backend_pool: id }),
     h('div', { class: 'columns', 'data-key': 'configuration' }, configuration(kind, o), kinds[kind].traffic && byNode(kind, id)),
   ];
 }
@@ -52,11 +53,11 @@ function configuration(kind, o) {
   }
   const set = said(kind, o);
   const fields = models[kind].fields.filter((f) => f.pointer !== '/id' && at(withDefaults || kind === 'settings' ? o : set, f.pointer) !== undefined);
-  const value = (f) => (['pool', 'backend_pool', 'fallback'].includes(f.name) && at(o, f.pointer) ? link('pool', at(o, f.pointer)) : h('span', { class: at(set, f.pointer) === undefined && 'sub' }, text(at(o, f.pointer))));
+  const value = (f) => (['pool', 'backend_pool', 'fallback'].includes(f.name) && at(o, f.pointer) ? link('pool', at(o, f.pointer)) : h('span', { class: kind !== 'settings' && at(set, f.pointer) === undefined && 'sub' }, text(at(o, f.pointer))));
   return card('Configuration', aside(
     kind !== 'settings' && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: withDefaults, onchange: () => ((withDefaults = !withDefaults), redraw()) }), 'Show defaults'),
     h('a', { href: '#history', onclick: () => void Object.assign(stateOfGrid('change'), { q: `${kind}/${o.id}`, top: 0 }) }, 'Its changes')),
-  fields.length === 0 ? empty('Everything is at its default.') : fieldList(fields.sort((a, b) => a.pointer.localeCompare(b.pointer)).map((f) => [f.pointer.split('/').slice(1).map(label).join(' › '), value(f)])));
+  fields.length === 0 ? empty('Everything is at its default.') : fieldList(fields.sort((a, b) => a.pointer.localeCompare(b.pointer)).map((f) => [f.pointer.split('/').slice(1).map(label).join(' › '), [value(f), kind === 'settings' && h('p', { class: 'hint' }, f.description)]])));
 }
 
 const reasons = (all) => h('ul', { class: 'list' }, all.map((r) => h('li', {}, h('span', { class: `dot ${r.against ? 'bad' : r.source === 'last_error' ? 'warn' : 'idle'}` }), h('span', { class: 'grow' }, r.text), r.since && aside(ago(r.since)))));

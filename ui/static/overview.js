@@ -33,10 +33,9 @@ export function overview() {
 
 function firstSteps() {
   const { counts } = data.status;
-  const pool = counts.route === 0 && use('first pool', 'rows', { kind: 'pool', sort: '-number', limit: 1 }).answer?.rows[0]?.id;
-  const step = (kind, draft) => h('li', {}, h('span', { class: `dot ${counts[kind] ? 'ok' : 'idle'}` }), h('span', { class: 'grow' }, kinds[kind].none),
-    counts[kind] ? aside('done') : may() && button(`Add ${kind}`, () => add(kind, draft), { class: 'primary' }));
-  return (counts.backend === 0 || counts.route === 0) && card('Two steps to traffic', null, h('ol', { class: 'list' }, step('backend', {}), step('route', pool ? { backend_pool: pool } : {})));
+  const step = (kind) => h('li', {}, h('span', { class: `dot ${counts[kind] ? 'ok' : 'idle'}` }), h('span', { class: 'grow' }, kinds[kind].none),
+    counts[kind] ? aside('done') : may() && button(`Add ${kind}`, () => add(kind), { class: 'primary' }));
+  return (counts.backend === 0 || counts.route === 0) && card('Two steps to traffic', null, h('ol', { class: 'list' }, step('backend'), step('route')));
 }
 
 // findings are what needs attention, worst first, as lbctl status says it.

@@ -68,7 +68,7 @@ export function start(painter = paint) {
   stop.abort();
   wake();
   stop = new AbortController();
-  data.who = data.denied = null;
+  data.denied = null;
   if (!document.hidden) run(stop.signal);
 }
 
@@ -90,14 +90,14 @@ async function run(signal) {
     await look(signal);
     redraw();
     const took = data.broken ? 0 : performance.now() - began;
-    await sleep(Math.max(300, took)); // one look for many changes
-    if (!outdated && !signal.aborted) await Promise.race([sleep(Math.max(interval - 300, took * (share - 2))), new Promise((resolve) => (wake = resolve))]);
+    await sleep(Math.max(300, 2 * took)); // one look for many changes
+    if (!outdated && !signal.aborted) await Promise.race([sleep(Math.max(interval - 300, took * (share - 3))), new Promise((resolve) => (wake = resolve))]);
   }
 }
 
 async function look(signal) {
   try {
-    data.who ??= await ask('whoami');
+    data.who = await ask('whoami'); // first and alone, so that a wrong token is sent once
     const due = [...slots.values()].filter((slot) => slot.version === undefined || slot.failure);
     const [status] = await Promise.all([ask('status'), ...due.map(load)]);
     Object.assign(data, { status, at: Date.now(), broken: null });
@@ -114,7 +114,7 @@ async function look(signal) {
 async function follow(signal) {
   watching = true;
   try {
-    await watch(data.status.cluster.index, signal, (event) => ['change', 'state'].includes(event.name) && refresh());
+    await watch(data.status.cluster.index, signal, (event) => event.name === 'change' && refresh());
   } catch {
     // The looks go on and say what is wrong.
   }
