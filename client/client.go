@@ -72,6 +72,8 @@ func (r Request) check() *Error {
 	switch {
 	case !strings.HasPrefix(r.Path, "/"):
 		bad = "the path must start with /"
+	case len(r.Body) > limit && r.Path == "/apply":
+		bad = fmt.Sprintf("the document is over %d MiB: split it, and apply the parts one after the other, without prune", limit>>20)
 	case len(r.Body) > limit:
 		bad = fmt.Sprintf("the body is over %d MiB", limit>>20)
 	case len(r.Note) > api.MaxChangeNote || strings.ContainsFunc(r.Note, unicode.IsControl):

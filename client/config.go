@@ -17,7 +17,7 @@ import (
 // DefaultPort is the port of an address that names neither scheme nor port.
 const DefaultPort = "9080"
 
-// Config is what a Client is made of. All fields but Token and Local are needed; [DefaultConfig] fills all but URLs.
+// Config is what a Client is made of. All fields but Token, Local, Warn and Progress are needed; [DefaultConfig] fills all but URLs.
 type Config struct {
 	// URLs are the API addresses of nodes, as [ParseURLs] returns them, in the order in which they are tried.
 	URLs []string
@@ -40,6 +40,8 @@ type Config struct {
 	Transport *http.Transport
 	// Warn is given what the answer to a change says will not work of it, a line for people each time; nil = it is dropped.
 	Warn func(text string)
+	// Progress is told how far a node is with a large document, a sentence each time and from another goroutine; nil = nodes are not asked.
+	Progress func(text string)
 	// NewKey makes the Idempotency-Key of a write that brings none.
 	NewKey func() string
 }

@@ -11,6 +11,7 @@ import (
 	"mime"
 	"net/http"
 	"net/http/httptrace"
+	"net/textproto"
 	"net/url"
 	"slices"
 	"strconv"
@@ -192,6 +193,15 @@ func (k *call) request(ctx context.Context, node string) (*http.Request, error) 
 		if k.r.Note != "" {
 			req.Header.Set(api.HeaderChangeNote, k.r.Note)
 		}
+	}
+	if k.c.cfg.Progress != nil && k.r.isWrite() {
+		req.Header.Set("Prefer", api.PreferProgress)
+		req = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{Got1xxResponse: func(_ int, h textproto.MIMEHeader) error {
+			if text := h.Get(api.HeaderProgress); text != "" {
+				k.c.cfg.Progress(text)
+			}
+			return nil
+		}}))
 	}
 	if k.r.IfMatch != 0 {
 		req.Header.Set("If-Match", api.ETag(k.r.IfMatch))

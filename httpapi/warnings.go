@@ -185,7 +185,7 @@ func literalPath(m state.Match) string {
 }
 
 func (a *adviser) backend(b *state.Backend) {
-	if p, ok := a.after.Pool(b.Pool); strings.Contains(b.Address, "/bigbluebutton") && (!ok || !p.IsBBB()) {
+	if p, ok := a.after.Pool(b.Pool); b.AdminState != state.AdminStopped && b.AdminState != state.AdminDecommissioned && strings.Contains(b.Address, "/bigbluebutton") && (!ok || !p.IsBBB()) {
 		a.add("backend %q has the address of a BigBlueButton server, but pool %q is none of such servers, so it gets no meetings: `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", b.ID, b.Pool, b.ID)
 	}
 	addr, err := state.ParseAddress(b.Address)

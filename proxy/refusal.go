@@ -30,7 +30,7 @@ func refusal(status int, code, detail string, k stats.Kind, closes bool) *Refusa
 var (
 	refuseNotReady    = refusal(503, "not_ready", "this node has no configuration yet", stats.NoBackend, false)
 	refuseNoRoute     = refusal(404, "no_route", "no route matches this request", stats.NoRoute, false)
-	refuseNoBackend   = refusal(503, "no_backend", "no backend can take this request now", stats.NoBackend, false)
+	refuseNoBackend   = refusal(503, "no_backend", "no backend can take this request now: the route's pool has no backends, or none that is usable; lbctl status says which pool, and why", stats.NoBackend, false)
 	refuseFenced      = refusal(503, "fenced", "this node has had no word of the cluster for longer than fence_after, so it sends nothing new to backends", stats.NoBackend, false)
 	refuseAmbiguous   = action.Ambiguous
 	refuseLoop        = refusal(508, "loop_detected", "the request has been through this cluster several times: a backend sends it back", stats.BadRequest, false)

@@ -180,6 +180,7 @@ func (a *app) connect() (*client.Client, error) {
 	cfg.Local, cfg.Consistency = true, a.consistency
 	cfg.UserAgent = "lbctl/" + buildinfo.Version()
 	cfg.Warn = func(text string) { a.notef("warning: %s", clean(text)) }
+	cfg.Progress = func(text string) { a.notef("%s", clean(text)) }
 	if a.transport != nil {
 		cfg.Transport = a.transport
 	}

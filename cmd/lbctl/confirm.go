@@ -19,7 +19,9 @@ func (a *app) sayConfirm(index uint64, by *time.Time) {
 		return
 	}
 	command := "lbctl"
-	if a.api != "" {
+	if a.context != "" {
+		command += " --context " + clean(a.context)
+	} else if a.api != "" {
 		command += " --api " + clean(a.api)
 	}
 	fmt.Fprintf(a.stdout, "It is undone at %s (in %s) unless you type:\n\n  %s confirm %d\n\n", by.In(a.now().Location()).Format("15:04:05"), short(max(by.Sub(a.now()), 0)), command, index)

@@ -115,6 +115,7 @@ func (a *app) useContext() error {
 	if err != nil {
 		return err
 	}
+	a.context = name
 	if a.api = firstOf(a.api, c.API); a.api == "" {
 		return usagef("context %q in %s has no api", name, a.contextsFile())
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/textfile"
 )
 
 // field is a flag that stands for a field of an object.
@@ -146,7 +144,7 @@ func (a *app) value(cmd *cobra.Command, fd field) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return a.readLines(path)
+		return a.readAddresses(path)
 	case usersField:
 		path, _ := f.GetString(fd.flag) // it is registered
 		return a.accounts(fd.flag, path, "password_hash", checkPassword)
@@ -177,24 +175,6 @@ func (a *app) pages(cmd *cobra.Command, flag string) (any, error) {
 			return nil, err
 		}
 		out[name] = text
-	}
-	return out, nil
-}
-
-// readLines reads a list with an entry a line.
-func (a *app) readLines(path string) ([]string, error) {
-	text, err := a.readFile(path)
-	if err != nil {
-		return nil, err
-	}
-	out := []string{}
-	for line := range strings.Lines(text) {
-		if i := strings.IndexAny(line, "#;"); i >= 0 {
-			line = line[:i]
-		}
-		if line = strings.TrimSpace(line); line != "" {
-			out = append(out, line)
-		}
 	}
 	return out, nil
 }
@@ -248,56 +228,33 @@ func (a *app) parseOpts(s string) (map[string]any, error) {
 	if !ok {
 		return nil, invalidError(`-j must be a JSON object, such as '{"weight":2}'`)
 	}
+	if name := repeatedName(json.NewDecoder(strings.NewReader(s))); name != "" {
+		a.notef("warning: %s has %q twice; the last one counts", clean(from), name)
+	}
 	return doc, nil
 }
 
-// readFile reads the text of a file, or of standard input, for a field or a small document.
-func (a *app) readFile(path string) (string, error) { return a.readText(path, api.MaxBody) }
-
-// readPEM reads a PEM file. What stands between its blocks is for people, and may be in any encoding.
-func (a *app) readPEM(path string) (string, error) {
-	b, err := a.readBytes(path, api.MaxBody)
-	if err != nil {
-		return "", err
+// repeatedName reads one value of valid JSON, and returns the first name that one of its objects has twice.
+func repeatedName(d *json.Decoder) string {
+	d.UseNumber()
+	open, _ := d.Token()
+	if _, nested := open.(json.Delim); !nested {
+		return ""
 	}
-	text, err := textfile.DecodePEM(b)
-	if err != nil {
-		return "", invalidError(fmt.Sprintf("%s: %s", path, err))
-	}
-	return text, nil
-}
-
-// readText reads a text of at most limit bytes.
-func (a *app) readText(path string, limit int) (string, error) {
-	b, err := a.readBytes(path, limit)
-	if err != nil {
-		return "", err
-	}
-	text, err := textfile.Decode(b)
-	if err != nil {
-		return "", invalidError(fmt.Sprintf("%s: %s", path, err))
-	}
-	return text, nil
-}
-
-func (a *app) readBytes(path string, limit int) ([]byte, error) {
-	in := a.stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
+	for seen := map[json.Token]bool{}; d.More(); {
+		if open == json.Delim('{') {
+			name, _ := d.Token()
+			if seen[name] {
+				return fmt.Sprint(name)
+			}
+			seen[name] = true
 		}
-		defer f.Close()
-		in = f
+		if name := repeatedName(d); name != "" {
+			return name
+		}
 	}
-	b, err := io.ReadAll(io.LimitReader(in, int64(limit)+1))
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	case len(b) > limit:
-		return nil, fmt.Errorf("read %s: it is over %d MiB", path, limit>>20)
-	}
-	return b, nil
+	_, _ = d.Token() // the closing bracket
+	return ""
 }
 
 // checkNames refuses fields that the object does not have. What is below them the API checks.

@@ -43,11 +43,24 @@ WebSockets too. Without on or off: show what is in maintenance.`,
 		sub.Flags().String("route", "", "requests of this route")
 		sub.Flags().String("frontend", "", "requests to the hosts of this frontend")
 		sub.Flags().Bool("all", false, "all requests to all routes")
-		sub.MarkFlagsOneRequired("route", "frontend", "all")
-		sub.MarkFlagsMutuallyExclusive("route", "frontend", "all")
+		sub.PreRunE = oneScope
 		cmd.AddCommand(sub)
 	}
 	return cmd
+}
+
+// oneScope insists on a value, too: --route "$UNSET" must not mean everything.
+func oneScope(cmd *cobra.Command, _ []string) error {
+	given := 0
+	for _, name := range []string{"route", "frontend", "all"} {
+		if f := cmd.Flag(name); f.Value.String() != f.DefValue {
+			given++
+		}
+	}
+	if given != 1 {
+		return usagef("%s needs one of --route ID, --frontend ID and --all", cmd.CommandPath())
+	}
+	return nil
 }
 
 // switchMaintenance puts what one flag names into maintenance; nil ends it.

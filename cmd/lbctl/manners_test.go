@@ -51,6 +51,9 @@ func TestMistakes(t *testing.T) {
 		add route --pool p --header 'X-A=~(' --timeout-total 30
 		add pool P --algorithm leastconn
 		token create --role admin --expires-in 30d
+		apply lb.yaml
+		maintenance on --route=
+		show backends --admin-state up
 		show routes
 		show routes --pool p
 		show nodes --sort-by age
@@ -205,6 +208,12 @@ func TestContexts(t *testing.T) {
 			t.Errorf("%s lbctl %s: cluster and token are %q, want %s", tt.env, tt.flags, got, tt.want)
 		}
 	}
+	w.must("lbctl context set real --api " + w.srv.URL)
+	w.env, w.stdin = w.env[:1], "pools: [{id: p}]"
+	if got := w.must("lbctl apply -f - --confirm-within 1m --context real").stdout; !strings.Contains(got, "lbctl --context real confirm") {
+		t.Errorf("the command to confirm with lacks the context: %s", got)
+	}
+	w.must("lbctl context delete real")
 	w.must("lbctl context delete prod")
 	for _, line := range []string{"status --context prod", "context use prod", "context set new", "context set lab --token t", "context set lab --ca-file none"} {
 		if got := w.line("lbctl " + line); got.code != exitUsage {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"runtime"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -63,6 +64,9 @@ func (a *app) completionCmd() *cobra.Command {
 
 // noArgs refuses objects where a command takes none.
 func noArgs(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 && slices.Contains(fileCommands(), cmd.Name()) {
+		return usagef("%s takes each file after -f: -f %s", cmd.CommandPath(), args[0])
+	}
 	if len(args) > 0 {
 		return usagef("%s takes no %q", cmd.CommandPath(), args[0])
 	}

@@ -109,6 +109,12 @@ func asTyped(cmd *cobra.Command, e api.FieldError) string {
 	if cmd == nil {
 		return e.String()
 	}
+	var parameter string
+	if _, err := fmt.Sscanf(e.Message, "parameter %q", &parameter); err == nil && e.Pointer == "" {
+		if flag := strings.ReplaceAll(parameter, "_", "-"); cmd.Flags().Changed(flag) {
+			return strings.Replace(e.Message, fmt.Sprintf("parameter %q", parameter), "--"+flag, 1)
+		}
+	}
 	inJSON := cmd.Flags().Changed("opts")
 	var best *pflag.Flag
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -123,6 +129,8 @@ func asTyped(cmd *cobra.Command, e api.FieldError) string {
 		return fmt.Sprintf("the %s %s", e.Pointer[1:], e.Message)
 	case best == nil:
 		return e.String()
+	case strings.HasPrefix(e.Message, "the "): // a sentence of its own
+		return fmt.Sprintf("--%s: %s", best.Name, e.Message)
 	}
 	if key, ok := strings.CutPrefix(e.Pointer, best.Annotations[setsField][0]+"/"); ok && best.Value.Type() != "stringSlice" {
 		return fmt.Sprintf("--%s (%s) %s", best.Name, key, e.Message)

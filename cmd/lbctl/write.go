@@ -161,7 +161,10 @@ func (a *app) deleteCmd() *cobra.Command {
 		sub := n.command("Remove "+n.one(), refArg(n)+"...")
 		sub.Args = wantArgs(1, -1, refArg(n))
 		sub.ValidArgsFunction = a.completeIDs(n)
-		usage := "without asking back"
+		usage := "has no effect on this kind of object"
+		if n.name == "frontend" {
+			usage = "also if it has meetings, which go on, or recordings, which are deleted"
+		}
 		if n.name == "pool" {
 			usage = "also if routes name it; its backends are removed at once"
 		}

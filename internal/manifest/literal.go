@@ -112,6 +112,9 @@ func member(typ reflect.Type, name string) reflect.Type {
 var decimal = regexp.MustCompile(`^([-+]?)0+([0-9]+)$`)
 
 func scalar(n *yaml.Node, typ reflect.Type) {
+	if typ != nil && typ.Kind() == reflect.Int && n.Value != "" && strings.Trim(n.Value, "0123456789") == "" {
+		n.Style, n.Tag = 0, "!!int" // templates put numbers in quotes
+	}
 	if n.Style != 0 { // quoted, a block, or with a tag of its own
 		return
 	}
@@ -119,6 +122,11 @@ func scalar(n *yaml.Node, typ reflect.Type) {
 	case tag == "!!null":
 	case tag == "!!timestamp", typ != nil && typ.Kind() == reflect.String:
 		n.Tag = "!!str"
+	case typ != nil && typ.Kind() == reflect.Bool:
+		var b bool
+		if n.Decode(&b) == nil { // also yes, no, on and off, as Ansible's users write them
+			n.Tag, n.Value = "!!bool", strconv.FormatBool(b)
+		}
 	case tag == "!!int":
 		if d := decimal.FindStringSubmatch(n.Value); d != nil {
 			n.Value = d[1] + d[2]

@@ -15,6 +15,7 @@ import (
 	"io"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +53,7 @@ func Read(sources []Source, schema Schema) (*Manifest, error) {
 	for _, s := range sources {
 		docs, err := documents(s.Text, schema)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", s.Name, err)
+			return nil, fmt.Errorf("%s: %w%s", s.Name, err, likelyCause(s.Text, err))
 		}
 		if strings.Trim(s.Text, "-. \t\r\n") == "" {
 			m.blank = append(m.blank, s.Name)
@@ -180,4 +181,28 @@ func yamlDocuments(text string, schema Schema) ([]document, error) {
 		}
 		out = append(out, doc)
 	}
+}
+
+// mistakes are lines that editors and copying leave, and that the YAML parser reports in other words or at another line.
+var mistakes = []struct {
+	line *regexp.Regexp
+	fix  string
+}{
+	{regexp.MustCompile("(?m)^```"), "is a fence of Markdown: remove it"},
+	{regexp.MustCompile(`(?m)^[ \t]*/[/*]`), "is a comment of another language: begin it with #"},
+	{regexp.MustCompile(`(?m)(^ *|:|-)\x{a0}`), "has no-break spaces, as copied from a web page: use plain spaces"},
+	{regexp.MustCompile(`(?m)^ *\t+[\w-]`), "is indented with a tab: YAML takes spaces only"},
+}
+
+// likelyCause is what to add to the error about a text that cannot be read; "" if nothing stands out.
+func likelyCause(text string, err error) string {
+	if strings.Contains(err.Error(), "already defined") {
+		return "; if files were joined, put a line with --- between them"
+	}
+	for _, m := range mistakes {
+		if at := m.line.FindStringIndex(text); at != nil {
+			return fmt.Sprintf("; line %d %s", 1+strings.Count(text[:at[0]], "\n"), m.fix)
+		}
+	}
+	return ""
 }

@@ -13,7 +13,7 @@ import (
 const pkcs7 = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07"
 
 // DecodePEM returns certificates and keys as PEM that encoding/pem reads whole. It takes what [Decode] takes, any encoding between
-// the blocks, files that were joined with their byte order marks or without a line end, and certificates in DER.
+// the blocks, files that were joined with their byte order marks or without a line end, and DER.
 func DecodePEM(b []byte) (string, error) {
 	if certs, err := x509.ParseCertificates(b); err == nil && len(certs) > 0 {
 		var out []byte
@@ -21,6 +21,9 @@ func DecodePEM(b []byte) (string, error) {
 			out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
 		}
 		return string(out), nil
+	}
+	if key := derKey(b); key != "" {
+		return string(pem.EncodeToMemory(&pem.Block{Type: key, Bytes: b})), nil
 	}
 	if bytes.Contains(b[:min(len(b), 32)], []byte(pkcs7)) {
 		return "", errors.New("this is PKCS #12 or #7, not PEM: convert it with openssl pkcs12 -nodes -in FILE.pfx, or openssl pkcs7 -inform der -print_certs -in FILE.p7b")
@@ -30,6 +33,20 @@ func DecodePEM(b []byte) (string, error) {
 		text = strings.ToValidUTF8(string(b), "?")
 	}
 	return strings.NewReplacer("\ufeff", "\n", "----------BEGIN ", "-----\n-----BEGIN ").Replace(text), nil
+}
+
+// derKey is the type of the PEM block for a private key in DER, "" for anything else.
+func derKey(b []byte) string {
+	if _, err := x509.ParsePKCS8PrivateKey(b); err == nil {
+		return "PRIVATE KEY"
+	}
+	if _, err := x509.ParsePKCS1PrivateKey(b); err == nil {
+		return "RSA PRIVATE KEY"
+	}
+	if _, err := x509.ParseECPrivateKey(b); err == nil {
+		return "EC PRIVATE KEY"
+	}
+	return ""
 }
 
 // ReadPEM reads the file at a path with [DecodePEM].

@@ -1,6 +1,6 @@
 // Package textfile reads files that people make with editors and shells of any system: settings, secrets, documents.
 //
-// [Decode] turns their bytes into text and leaves plain UTF-8 as it is; [DecodePEM] does so for certificates and keys.
+// [Decode] turns their bytes into text; [DecodePEM] does so for certificates and keys.
 // [Secret] reads a file that holds one secret, and [Exposed] tells whether others on this host can read it.
 package textfile
 
@@ -20,9 +20,18 @@ import (
 // ErrEmpty says that a file holds no secret.
 var ErrEmpty = errors.New("is empty")
 
-// Decode returns the text of a file: UTF-8 with or without a byte order mark, or UTF-16 with one, as PowerShell
-// writes it. Anything else is refused, since each byte that is not understood would be lost.
+// Decode returns the text of a file: UTF-8 with or without a byte order mark, or UTF-16, as PowerShell
+// writes it. Anything else is refused, since each byte that is not understood would be lost. The marks of files that were joined are
+// dropped, and if all lines end in CR alone, as in a spreadsheet's "CSV (Macintosh)", they get LF instead.
 func Decode(b []byte) (string, error) {
+	text, err := toUTF8(b)
+	if !strings.Contains(text, "\n") {
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
+	return strings.ReplaceAll(text, "\n\ufeff", "\n"), err
+}
+
+func toUTF8(b []byte) (string, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte{0xEF, 0xBB, 0xBF}):
 		b = b[3:]
@@ -30,6 +39,8 @@ func Decode(b []byte) (string, error) {
 		return decode16(b[2:], binary.LittleEndian)
 	case bytes.HasPrefix(b, []byte{0xFE, 0xFF}):
 		return decode16(b[2:], binary.BigEndian)
+	case len(b) >= 4 && b[0] != 0 && b[1] == 0 && b[2] != 0 && b[3] == 0: // no mark, but no text has NULs
+		return decode16(b, binary.LittleEndian)
 	}
 	if utf8.Valid(b) {
 		return string(b), nil

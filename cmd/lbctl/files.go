@@ -1,0 +1,92 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/textfile"
+)
+
+// readFile reads the text of a file, or of standard input, for a field or a small document.
+func (a *app) readFile(path string) (string, error) { return a.readText(path, api.MaxBody) }
+
+// readPEM reads a PEM file. What stands between its blocks is for people, and may be in any encoding.
+func (a *app) readPEM(path string) (string, error) {
+	b, err := a.readBytes(path, api.MaxBody)
+	if err != nil {
+		return "", err
+	}
+	text, err := textfile.DecodePEM(b)
+	if err != nil {
+		return "", invalidError(fmt.Sprintf("%s: %s", path, err))
+	}
+	return text, nil
+}
+
+// readText reads a text of at most limit bytes.
+func (a *app) readText(path string, limit int) (string, error) {
+	b, err := a.readBytes(path, limit)
+	if err != nil {
+		return "", err
+	}
+	text, err := textfile.Decode(b)
+	if err != nil {
+		return "", invalidError(fmt.Sprintf("%s: %s", path, err))
+	}
+	return text, nil
+}
+
+func (a *app) readBytes(path string, limit int) ([]byte, error) {
+	in := a.stdin
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		in = f
+	}
+	b, err := io.ReadAll(io.LimitReader(in, int64(limit)+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	case len(b) > api.MaxApply:
+		return nil, fmt.Errorf("read %s: it is over %d MiB: split it, and apply the parts one after the other, without --prune", path, limit>>20)
+	case len(b) > limit:
+		return nil, fmt.Errorf("read %s: it is over %d MiB", path, limit>>20)
+	}
+	return b, nil
+}
+
+// readAddresses reads a list with an address a line, which may be the first column of a spreadsheet. Comments begin with # or ;.
+func (a *app) readAddresses(path string) ([]string, error) {
+	text, err := a.readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	out := []string{}
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(strings.TrimSpace(line), "#")
+		cells := strings.FieldsFunc(strings.ReplaceAll(line, `"`, ""), func(r rune) bool { return r == ',' || r == ';' || r == '\t' })
+		if len(cells) == 0 || line[0] == ';' {
+			continue
+		}
+		for _, cell := range cells[1:] {
+			cell, _, _ = strings.Cut(strings.Trim(cell, " /"), "/")
+			_, noAddress := netip.ParseAddr(cell)
+			if bits, err := strconv.Atoi(cell); noAddress == nil || err == nil && bits <= 128 && !strings.Contains(cells[0], "/") {
+				return nil, invalidError(fmt.Sprintf("%s: line %d has more than one address, or a prefix length in a column of its own: write one a line, such as 10.0.0.0/24", path, i+1))
+			}
+		}
+		out = append(out, strings.TrimSpace(cells[0]))
+	}
+	if len(out) == 0 {
+		a.notef("warning: there is no address in %s", clean(path))
+	}
+	return out, nil
+}
