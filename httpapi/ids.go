@@ -71,7 +71,13 @@ func sameObject(v *state.View, spec state.Spec) string {
 		}
 		return ""
 	}
-	for o := range v.All(spec.Kind()) {
+	candidates := v.All(spec.Kind())
+	if r, ok := spec.(*state.RouteSpec); ok {
+		candidates = func(yield func(state.Object) bool) {
+			v.RoutesAt(r.Match)(func(o *state.Route) bool { return yield(o) })
+		}
+	}
+	for o := range candidates {
 		other := o.Spec()
 		other.SetID(spec.ObjectID())
 		if reflect.DeepEqual(other, spec) {

@@ -108,9 +108,8 @@ type adviser struct {
 	usable        map[string]bool // by pool: some backend takes requests as far as operators say
 	members       func() []Member
 	listeners     func() []netip.AddrPort
-	until         time.Time                 // names are looked up
-	byPath        map[string][]*state.Route // see rivals
-	sharers       map[string]*sharers       // by pool; see identity
+	until         time.Time           // names are looked up
+	sharers       map[string]*sharers // by pool; see identity
 }
 
 func (a *adviser) route(r *state.Route) {
