@@ -54,7 +54,7 @@ func TestPortable_grpc(t *testing.T) {
 	GRPC(t, newPortable, nil)
 }
 
-// TestPortable_h2spec holds what docs/limits.md says of this engine.
+// TestPortable_h2spec holds what docs/protocols.md says of this engine.
 func TestPortable_h2spec(t *testing.T) {
 	t.Parallel()
 	H2Spec(t, newPortable,
