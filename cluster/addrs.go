@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"io/fs"
 	"maps"
 	"os"
@@ -131,6 +133,21 @@ func (b *addressBook) claims() map[string]claim {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.entries)
+}
+
+// digest is equal on nodes that know the same claims, and never 0.
+func (b *addressBook) digest() (sum uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var buf []byte
+	for id, c := range b.entries {
+		buf = binary.BigEndian.AppendUint64(buf[:0], c.Epoch)
+		buf = append(append(append(buf, id...), 0), c.Addr...)
+		h := fnv.New64a()
+		_, _ = h.Write(buf) // never fails
+		sum += h.Sum64()
+	}
+	return max(sum, 1)
 }
 
 // others returns the addresses of all nodes but this one, sorted.

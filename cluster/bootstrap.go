@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -93,7 +94,7 @@ func (n *Node) tryForm(ctx context.Context, all []found, lookErr error) error {
 			continue
 		}
 		if f.Expect != want {
-			n.log.Warn("a node waits for another number of nodes", "node", f.NodeID, "addr", f.addr, "its_bootstrap_expect", f.Expect, "bootstrap_expect", want)
+			lookErr = errors.Join(lookErr, fmt.Errorf("a node waits for another number of nodes: %s at %s has --bootstrap-expect %d", f.NodeID, f.addr, f.Expect))
 			continue
 		}
 		servers = append(servers, server{ID: f.NodeID, Addr: f.Claim.Addr})

@@ -117,7 +117,7 @@ func TestBootstrapExpect_otherNumber(t *testing.T) {
 		m.start()
 	}
 	eventually(t, "the log names the node that differs", func() bool {
-		return strings.Contains(all[0].log.String(), "a node waits for another number of nodes") && strings.Contains(all[0].log.String(), "its_bootstrap_expect=2")
+		return strings.Contains(all[0].log.String(), "a node waits for another number of nodes") && strings.Contains(all[0].log.String(), "has --bootstrap-expect 2")
 	})
 	if all[0].ClusterID() != "" {
 		t.Error("a cluster was started")

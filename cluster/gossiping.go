@@ -188,23 +188,16 @@ func (n *Node) hearGossip(g *gossip.Gossip) {
 // in gossip. memberlist does not find dead members again by itself, and a name
 // that moved is not found by its old address.
 func (n *Node) joinGossip(g *gossip.Gossip) {
-	alive := make(map[string]bool)
-	for _, m := range g.Members() {
-		alive[m.ID] = m.Status == gossip.Alive || m.Status == gossip.Suspect
-	}
-	var addrs []string
-	for _, s := range n.servers() {
-		id := string(s.ID)
-		if id != n.ID() && !alive[id] && n.live(id) {
-			addrs = append(addrs, n.book.lookup(id))
-		}
-	}
-	if len(addrs) == 0 {
-		return
-	}
 	ctx, cancel := context.WithTimeout(n.ctx, 2*n.timing.RPC)
 	defer cancel()
-	if _, err := g.Join(ctx, addrs); err != nil && n.ctx.Err() == nil {
-		n.log.Debug("join gossip", "error", err)
+	heard := n.gossiped()
+	for _, id := range n.Live() {
+		if s := heard[id].Status; id == n.ID() || s == gossip.Alive || s == gossip.Suspect || ctx.Err() != nil {
+			continue
+		}
+		if _, err := g.Join(ctx, []string{n.book.lookup(id)}); err != nil && n.ctx.Err() == nil {
+			n.log.Debug("join gossip", "error", err)
+		}
+		heard = n.gossiped() // one member tells of all the others
 	}
 }

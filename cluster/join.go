@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -57,9 +58,9 @@ func (n *Node) enter() {
 		case errors.Is(err, ErrJoinRefused), errors.Is(err, ErrStoreFailed):
 			n.fail(err)
 			return
-		case err != nil && err.Error() != logged && n.ctx.Err() == nil:
+		case err != nil && joinReason(err) != logged && n.ctx.Err() == nil:
 			n.log.Warn("not in a cluster yet, trying again", "error", err)
-			logged = err.Error()
+			logged = joinReason(err)
 		}
 		if n.cfg.BootstrapExpect > 1 || err == nil {
 			wait = n.timing.Retry
@@ -77,6 +78,11 @@ func (n *Node) enter() {
 		n.setJoinError(nil)
 	}
 }
+
+var sourcePort = regexp.MustCompile(`:\d+->`)
+
+// joinReason is an error without what differs from one attempt to the next.
+func joinReason(err error) string { return sourcePort.ReplaceAllString(err.Error(), "->") }
 
 func (n *Node) setJoinError(err error) {
 	n.joinErrMu.Lock()
@@ -132,6 +138,7 @@ func (n *Node) look(ctx context.Context) (all []found, err error) {
 	}
 	wg.Wait()
 	slices.SortFunc(all, func(a, b found) int { return strings.Compare(a.NodeID, b.NodeID) })
+	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(joinReason(a), joinReason(b)) })
 	return all, errors.Join(errs...)
 }
 

@@ -31,13 +31,8 @@ type Member struct {
 // Members lists Raft's configuration, joined with what gossip and the nodes'
 // own answers say, sorted by id. It does not wait for anybody.
 func (n *Node) Members() []Member {
-	heard := make(map[string]gossip.Member)
-	if g := n.gossip.Load(); g != nil {
-		for _, m := range g.Members() {
-			heard[m.ID] = m
-		}
-	}
 	leader, _ := n.leader()
+	heard, overview := n.gossiped(), n.peers.get(leader).Overview
 	var all []Member
 	for _, s := range n.servers() {
 		id := string(s.ID)
@@ -55,12 +50,31 @@ func (n *Node) Members() []Member {
 			if !p.at.IsZero() {
 				m.LastContact = time.Since(p.at)
 			}
+			if p.up && !m.Leader {
+				m.AppliedIndex = max(p.Applied, overview.applied(id))
+			}
+			if !p.tried && !gossiped && !m.Leader { // nothing speaks for its death yet
+				m.Status = string(gossip.Suspect)
+			}
+			// Each node drains while it stops, which says nothing once it has.
+			meta.Draining = meta.Draining && m.Status != string(gossip.Left)
 		}
 		m.API, m.Proxy, m.Version, m.Draining, m.Started = meta.API, meta.Proxy, meta.Version, meta.Draining, meta.Started
 		all = append(all, m)
 	}
 	slices.SortFunc(all, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return all
+}
+
+// gossiped is what gossip says of the members, by id.
+func (n *Node) gossiped() map[string]gossip.Member {
+	heard := make(map[string]gossip.Member)
+	if g := n.gossip.Load(); g != nil {
+		for _, m := range g.Members() {
+			heard[m.ID] = m
+		}
+	}
+	return heard
 }
 
 // memberStatus weighs gossip's view against whether the node answers us: an

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -20,6 +21,8 @@ type statusRequest struct {
 	Expect int              `json:"expect,omitempty"`
 	Claim  claim            `json:"claim"`
 	Known  map[string]claim `json:"known,omitempty"`
+	// Digest stands for the claims that the node knows: who has the same needs no Known. The first release sends none.
+	Digest uint64 `json:"digest,omitempty"`
 }
 
 // nodeStatus is what a node says about itself.
@@ -53,6 +56,9 @@ type nodeStatus struct {
 	Keys  ringName         `json:"keys"`
 	Meta  gossip.Meta      `json:"meta"`
 	Known map[string]claim `json:"known,omitempty"`
+
+	Digest   uint64   `json:"digest,omitempty"`
+	Overview overview `json:"overview,omitzero"`
 }
 
 // serveStatus never waits for anything.
@@ -68,7 +74,12 @@ func (n *Node) serveStatus(_ context.Context, p transport.Peer, req statusReques
 	s := n.ownStatus(id)
 	_, s.Member = n.server(p.NodeID)
 	if same {
-		s.Known = n.book.claims()
+		if s.Digest = n.book.digest(); s.Digest != req.Digest {
+			s.Known = n.book.claims()
+		}
+		if n.IsLeader() {
+			s.Overview = n.peers.overview()
+		}
 	}
 	if id.Phase == phaseNew && n.cfg.BootstrapExpect > 1 {
 		s.Heard = n.promises.heard()
@@ -111,12 +122,19 @@ func (n *Node) learn(id string, c claim, known map[string]claim) {
 
 // ask asks the node at addr for its status.
 func (n *Node) ask(ctx context.Context, addr string) (nodeStatus, error) {
+	return n.askKnowing(ctx, addr, 0)
+}
+
+// askKnowing asks a node that has last answered with this digest.
+func (n *Node) askKnowing(ctx context.Context, addr string, digest uint64) (nodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.RPC)
 	defer cancel()
 	id := n.dir.get()
 	req := statusRequest{Phase: id.Phase, Expect: n.cfg.BootstrapExpect, Claim: n.book.own()}
 	if id.ClusterID != "" {
-		req.Known = n.book.claims()
+		if req.Digest = n.book.digest(); req.Digest != digest {
+			req.Known = n.book.claims()
+		}
 	}
 	s, err := callJSON[nodeStatus](ctx, n.mux, addr, methodStatus, req)
 	if err != nil {
@@ -156,6 +174,7 @@ type peer struct {
 	at    time.Time     // of the last answer, zero without
 	since time.Time     // answers have come without a break since then
 	up    bool          // the last question was answered
+	tried bool          // a question has been answered or has failed
 }
 
 // answered lets those go on who wait for the answer.
@@ -196,6 +215,7 @@ func (t *peerTable) end(id string, s nodeStatus, ok bool, now time.Time) (change
 		return false
 	}
 	p.answered()
+	p.tried, s.Known = true, nil
 	if !ok {
 		changed, p.up = p.up, false
 		return changed
@@ -246,9 +266,12 @@ func (t *peerTable) keep(servers []raft.Server) {
 func (n *Node) poll() {
 	tick := time.NewTicker(n.timing.Poll)
 	defer tick.Stop()
-	for {
-		n.pollOnce()
+	joined := n.joined
+	for round := rand.N(1 << 16); ; round++ {
+		n.pollOnce(round)
 		select {
+		case <-joined:
+			joined = nil
 		case <-tick.C:
 		case <-n.ctx.Done():
 			return
@@ -256,18 +279,18 @@ func (n *Node) poll() {
 	}
 }
 
-func (n *Node) pollOnce() {
+func (n *Node) pollOnce(round int) {
 	servers := n.servers()
 	n.noteJoined()
 	n.keepMembers(servers)
-	for _, s := range servers {
-		if id := string(s.ID); id != n.ID() {
-			n.spawn(func() { n.askPeer(n.ctx, id) })
-		}
+	leader, _ := n.leader()
+	r := pollRound{number: round, self: n.ID(), leader: leader, servers: servers, peer: n.peers.get, gossip: n.gossiped()}
+	for _, id := range r.due() {
+		n.spawn(func() { n.askPeer(n.ctx, id) })
 	}
 	// Without a leader the others may all have moved; whoever answers at the
 	// configured addresses knows more.
-	if id, _ := n.leader(); id == "" {
+	if leader == "" {
 		n.spawn(func() {
 			for _, addr := range expand(n.ctx, n.cfg.Join) {
 				if addr != n.Advertise() {
@@ -306,7 +329,7 @@ func (n *Node) askPeer(ctx context.Context, id string) {
 		}
 		return
 	}
-	s, err := n.ask(ctx, addr)
+	s, err := n.askKnowing(ctx, addr, n.peers.get(id).Digest)
 	// Another node may have taken over the address.
 	ok := err == nil && s.NodeID == id && s.ClusterID == n.ClusterID()
 	if n.peers.end(id, s, ok, time.Now()) {
@@ -341,12 +364,16 @@ func (n *Node) refresh(ctx context.Context) {
 }
 
 // live reports whether a member answers. One that has just missed a question
-// still counts for a moment.
+// still counts for a moment, and the leader does before it was asked.
 func (n *Node) live(id string) bool {
 	if id == n.ID() {
 		return !n.dead()
 	}
 	p := n.peers.get(id)
+	if !p.tried {
+		leader, _ := n.leader()
+		return id == leader
+	}
 	return p.up || !p.at.IsZero() && time.Since(p.at) < 2*n.timing.Poll
 }
 

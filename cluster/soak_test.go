@@ -72,6 +72,8 @@ type soakCluster struct {
 	net *faultNet
 	log *logBuffer
 
+	disks sync.Map // *disk by node
+
 	mu    sync.Mutex
 	nodes map[string]*soakNode
 }
@@ -80,7 +82,7 @@ type soakCluster struct {
 func (n *soakNode) Propose(ctx context.Context, cmd []byte) ([]byte, uint64, error) {
 	resp, index, err := n.Node.Propose(ctx, cmd)
 	switch {
-	case errors.Is(err, ErrNoLeader):
+	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrStoreFull): // certainly not taken
 		err = fmt.Errorf("%w: %w", state.ErrNoLeader, err)
 	case errors.Is(err, ErrOutcomeUnknown):
 		err = fmt.Errorf("%w: %w", state.ErrOutcomeUnknown, err)
@@ -102,6 +104,7 @@ func (c *soakCluster) start(id string, change func(*Config)) *soakNode {
 func (c *soakCluster) run(cfg Config) *soakNode {
 	c.t.Helper()
 	c.net.attach(&cfg)
+	cfg.Reserve, cfg.freeSpace = testReserve, c.diskOf(cfg.NodeID).free
 	log := slog.New(slog.NewTextHandler(c.log, nil)).With("self", cfg.NodeID)
 	n := &soakNode{cfg: cfg, fault: make(chan func() error, 1)}
 	n.machine = lbfsm.NewFSM(lbfsm.Config{Logger: log, Fatal: func(err error) { c.t.Errorf("%s: %v", cfg.NodeID, err) }})
@@ -128,6 +131,13 @@ func (c *soakCluster) run(cfg Config) *soakNode {
 	defer c.mu.Unlock()
 	c.nodes[cfg.NodeID] = n
 	return n
+}
+
+func (c *soakCluster) diskOf(id string) *disk {
+	roomy := &disk{}
+	roomy.left.Store(100 * testReserve)
+	d, _ := c.disks.LoadOrStore(id, roomy)
+	return d.(*disk)
 }
 
 // again starts another life on the same directory.
@@ -482,9 +492,11 @@ func soak(t *testing.T, length time.Duration, seed uint64, faults []soakFault) {
 	clients.Go(func() { stale = c.staleReads(stop) })
 	clients.Go(func() { c.settled(h, stop) })
 
-	c.fail(length, rng, &epoch, faults)
-	close(stop)
-	clients.Wait()
+	func() {
+		defer clients.Wait()
+		defer close(stop)
+		c.fail(length, rng, &epoch, faults)
+	}()
 	c.settle(h, epoch.Load())
 	c.sameState()
 	all, unknown := h.Count()

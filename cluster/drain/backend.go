@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	drainMethod   = "drain"
-	drainTimeout  = time.Second            // for one member's answer
-	drainPauseMin = 2 * time.Millisecond   // between the first two looks
-	drainPauseMax = 100 * time.Millisecond // between later ones
-	drainShown    = time.Second            // for the leader to write down that a backend is idle
+	drainMethod    = "drain"
+	drainTimeout   = time.Second            // for one member's answer
+	drainPauseMin  = 2 * time.Millisecond   // between the first two looks
+	drainPauseMax  = 100 * time.Millisecond // between later ones
+	drainPauseEach = 5 * time.Millisecond   // or so much for each member, if that is longer
+	drainShown     = time.Second            // for the leader to write down that a backend is idle
 )
 
 // Store is the replicated state.
@@ -97,7 +98,8 @@ func (b *Backends) shown(ctx context.Context, backendID string) {
 
 func (b *Backends) await(ctx context.Context, backendID string, index uint64, idle bool) Status {
 	st := b.look(context.WithoutCancel(ctx), backendID, index, idle) // also for a wait of no time there is an answer
-	for pause := drainPauseMin; !st.Reached; pause = min(2*pause, drainPauseMax) {
+	longest := max(drainPauseMax, drainPauseEach*time.Duration(len(st.Confirmed)+len(st.Unconfirmed)))
+	for pause := drainPauseMin; !st.Reached; pause = min(2*pause, longest) {
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:

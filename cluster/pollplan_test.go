@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/gossip"
+	"github.com/lbnode/lbnode/cluster/transport"
+)
+
+func TestPollRound_due(t *testing.T) {
+	t.Parallel()
+	type peers = map[string]*peer
+	for _, tc := range []struct {
+		name   string
+		change func(r *pollRound, own, leaders peers)
+		want   string
+	}{
+		{"at rest", func(*pollRound, peers, peers) {}, "0 50"},
+		{"a voter", func(r *pollRound, _, _ peers) { r.self = "1" }, "0 2 50"},
+		{"the leader", func(r *pollRound, _, _ peers) { r.self = "0" }, "all"},
+		{"a small cluster", func(r *pollRound, _, _ peers) { r.servers = r.servers[:meshSize] }, "all"},
+		{"no leader", func(r *pollRound, _, _ peers) { r.leader = "" }, "0 1 2 50"},
+		{"down or full here", func(_ *pollRound, own, _ peers) { own["7"].up, own["8"].Full = false, true }, "0 7 8 50"},
+		{"down or full for the leader", func(_ *pollRound, _, l peers) { l["7"].up, l["8"].Full = false, true }, "0 7 8 50"},
+		{"gossip knows better", func(r *pollRound, _, _ peers) {
+			r.gossip = map[string]gossip.Member{
+				"6": {Status: gossip.Alive}, "7": {Status: gossip.Left}, "8": {Status: gossip.Alive, Meta: gossip.Meta{Draining: true}},
+			}
+		}, "0 7 8 50"},
+	} {
+		own, leaders := &peerTable{m: peers{}}, &peerTable{m: peers{}}
+		r := pollRound{number: 150, self: "9", leader: "0", peer: own.get}
+		for i := range 100 {
+			id, suffrage := fmt.Sprint(i), raft.Nonvoter
+			if i < 3 {
+				suffrage = raft.Voter
+			}
+			r.servers = append(r.servers, raft.Server{ID: raft.ServerID(id), Suffrage: suffrage})
+			own.m[id], leaders.m[id] = &peer{up: true}, &peer{up: true, nodeStatus: nodeStatus{Applied: uint64(min(i, 20))}}
+		}
+		tc.change(&r, own.m, leaders.m)
+		o := leaders.overview()
+		own.m["0"].Overview = o
+		got := strings.Join(r.due(), " ")
+		if len(r.due()) == len(r.servers)-1 {
+			got = "all"
+		}
+		if got != tc.want {
+			t.Errorf("%s: asks %s, want %s", tc.name, got, tc.want)
+		}
+		if o.applied("4") != 4 || o.applied("70") != 20 {
+			t.Errorf("%s: members 4 and 70 have applied %d and %d, want 4 and 20", tc.name, o.applied("4"), o.applied("70"))
+		}
+	}
+}
+
+func TestStatus_addressesOnlyIfTheyDiffer(t *testing.T) {
+	t.Parallel()
+	a := single(t, "a")
+	for digest, want := range map[uint64]int{0: 1, 7: 1, a.book.digest(): 0} {
+		s, err := a.serveStatus(t.Context(), transport.Peer{Identity: transport.Identity{NodeID: "b", ClusterID: a.ClusterID()}}, statusRequest{Digest: digest})
+		if err != nil || len(s.Known) != want {
+			t.Errorf("digest %d: %d addresses, %v; want %d", digest, len(s.Known), err, want)
+		}
+	}
+}
+
+// A node that has just joined calls nobody dead only because it has not asked yet.
+func TestMembers_rightAfterJoin(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "b")
+	cfg.Join, cfg.NonVoter, cfg.Timing.Poll = []string{single(t, "a").Advertise()}, true, 2*testTimeout
+	b := start(t, cfg)
+	b.waitJoined()
+	if m := b.Members()[0]; m.Status == "dead" {
+		t.Errorf("the leader is shown as %+v", m)
+	}
+	eventually(t, "b has asked before its next round", func() bool { return b.peers.get("a").up })
+}
+
+func TestJoinReason(t *testing.T) {
+	t.Parallel()
+	reason := func(port int) string {
+		return joinReason(fmt.Errorf("read tcp 10.0.0.1:%d->10.0.0.2:7946: connection reset by peer", port))
+	}
+	if reason(40001) != reason(40002) || !strings.Contains(reason(1), "10.0.0.2:7946") {
+		t.Errorf("one failure reads as %q and %q", reason(40001), reason(40002))
+	}
+}

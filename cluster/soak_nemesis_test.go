@@ -1,0 +1,275 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// TestSoak_memberships changes the members under faults that overlap, none mended before the end of a history.
+func TestSoak_memberships(t *testing.T) {
+	t.Parallel()
+	length, seed := soakLength(t)
+	m := &nemesis{rng: rand.New(rand.NewPCG(seed, 99)), doomed: map[string]bool{}}
+	soak(t, length, seed, []soakFault{{"a history of memberships", m.history}})
+}
+
+// nemesis makes histories. Only the test's goroutine uses it.
+type nemesis struct {
+	*soakCluster
+	rng    *rand.Rand
+	joined int
+	doomed map[string]bool // members whose removal was asked for
+	down   []*soakNode
+	calls  sync.WaitGroup
+	gone   sync.Map // members whose removal was acknowledged
+}
+
+func (m *nemesis) history(c *soakCluster, hold func()) {
+	m.soakCluster = c
+	steps := []func() string{
+		m.join, m.join, m.removeOne, m.removeOne, m.removeWhenFull, m.fill, m.killOne, m.killOne, m.restart, m.restart, m.restart, m.cut, m.mend, m.transfer,
+	}
+	var told []string
+	if m.rng.IntN(3) == 0 {
+		told = append(told, m.wipe()) // first, while it is certain that a majority keeps its disks
+	}
+	for len(told) < 10 {
+		if m.reap(); len(m.alive()) == 0 {
+			m.restart()
+		}
+		if what := steps[m.rng.IntN(len(steps))](); what != "" {
+			told = append(told, what)
+			pause(m.t.Context(), time.Duration(m.rng.IntN(1<<(4+m.rng.IntN(7))))*time.Millisecond)
+		}
+	}
+	m.t.Log(strings.Join(told, "; "))
+	hold()
+	m.calls.Wait()
+	m.mend()
+	for len(m.down) > 0 {
+		m.restart()
+	}
+	for m.agree(); len(m.pick().Voters()) < 3; m.agree() {
+		m.add(func(*Config) {})
+	}
+}
+
+// pick is a running node, the leader at least every other time.
+func (m *nemesis) pick() *soakNode {
+	all := m.alive()
+	n, lead := all[m.rng.IntN(len(all))], m.rng.IntN(2) == 0
+	if i := slices.IndexFunc(all, (*soakNode).IsLeader); lead && i >= 0 {
+		return all[i]
+	}
+	return n
+}
+
+// seeds are the addresses of all nodes, running or not.
+func (m *nemesis) seeds() []string {
+	addrs := m.addrs()
+	for _, n := range m.down {
+		addrs = append(addrs, n.Advertise())
+	}
+	return addrs
+}
+
+func (m *nemesis) add(change func(*Config)) string {
+	m.joined++
+	return m.start(fmt.Sprintf("n%d", m.joined), func(cfg *Config) { cfg.Join = m.seeds(); change(cfg) }).ID()
+}
+
+func (m *nemesis) join() string {
+	if len(m.seeds()) >= 6 {
+		return ""
+	}
+	return "join " + m.add(func(cfg *Config) { cfg.NonVoter = m.rng.IntN(5) == 0 })
+}
+
+// call does not wait for the answer, so that the next faults meet the call under way.
+func (m *nemesis) call(f func(context.Context)) {
+	m.calls.Go(func() {
+		ctx, cancel := context.WithTimeout(m.t.Context(), slowdown*2*time.Second)
+		defer cancel()
+		f(ctx)
+	})
+}
+
+func (m *nemesis) removeOne() string {
+	by := m.pick()
+	ids := by.MemberIDs()
+	if len(ids) < 3 {
+		return ""
+	}
+	id := ids[m.rng.IntN(len(ids))]
+	m.doomed[id] = true
+	m.call(func(ctx context.Context) {
+		if by.Remove(ctx, id, false) == nil {
+			m.gone.Store(id, true)
+		}
+	})
+	return "remove " + id
+}
+
+func (m *nemesis) removeWhenFull() string {
+	for _, n := range m.alive() {
+		m.diskOf(n.ID()).left.Store(0)
+	}
+	return strings.TrimSuffix("fill all, "+m.removeOne(), ", ")
+}
+
+func (m *nemesis) fill() string {
+	id := m.pick().ID()
+	m.diskOf(id).left.Store(int64(m.rng.IntN(2)) * testReserve) // with or without the reserve
+	return "fill " + id
+}
+
+func (m *nemesis) killOne() string {
+	n := m.pick()
+	n.kill()
+	m.down = append(m.down, n)
+	return "kill " + n.ID()
+}
+
+func (m *nemesis) restart() string {
+	if len(m.down) == 0 {
+		return ""
+	}
+	n := m.down[0]
+	m.down = m.down[1:]
+	if n.dir.get().Phase == phaseRemoved {
+		m.ended(n, ErrRemoved)
+		return m.restart()
+	}
+	n.cfg.Join = m.seeds()
+	m.again(n)
+	return "restart " + n.ID()
+}
+
+// wipe replaces a member as lbnode rejoin does.
+func (m *nemesis) wipe() string {
+	n := m.pick()
+	m.drop(n)
+	out, err := Rejoin(Rejoining{DataDir: n.cfg.DataDir, Force: true, Now: time.Now()})
+	must(m.t, err)
+	cfg := n.cfg
+	cfg.NodeID, cfg.Join = out.New, m.seeds()
+	m.run(cfg)
+	return "replace " + out.Old
+}
+
+func (m *nemesis) cut() string {
+	id := m.pick().ID()
+	m.net.split([]string{id}, slices.DeleteFunc(idsOf(m.alive()), func(other string) bool { return other == id }))
+	return "cut off " + id
+}
+
+func (m *nemesis) mend() string {
+	m.net.heal()
+	for _, d := range m.disks.Range {
+		d.(*disk).left.Store(100 * testReserve)
+	}
+	return "mend links and disks"
+}
+
+func (m *nemesis) transfer() string {
+	by := m.pick()
+	m.call(func(ctx context.Context) { _ = by.Transfer(ctx, "") })
+	return "transfer"
+}
+
+// reap ends the nodes whose process would exit.
+func (m *nemesis) reap() {
+	for _, n := range m.alive() {
+		select {
+		case err := <-n.Failed():
+			m.ended(n, err)
+		default:
+		}
+	}
+}
+
+func (m *nemesis) ended(n *soakNode, err error) {
+	if !errors.Is(err, ErrRemoved) || !m.doomed[n.ID()] {
+		m.t.Errorf("%s has ended: %v", n.ID(), err)
+	}
+	m.drop(n)
+}
+
+// agree waits until there is no disagreement.
+func (m *nemesis) agree() {
+	for begun := time.Now(); ; pause(m.t.Context(), 20*time.Millisecond) {
+		m.reap()
+		err := m.disagreement()
+		if err == nil {
+			return
+		}
+		if time.Since(begun) > testTimeout {
+			for _, n := range m.alive() {
+				m.t.Logf("%s, %s: %+v, members %v, joining: %v", n.ID(), n.dir.get().Phase, n.Status(), n.servers(), n.JoinError())
+			}
+			m.t.Fatal(err)
+		}
+	}
+}
+
+// disagreement is nil if each node has on disk, committed and in force that the members are the nodes that run, and that those vote who want to.
+func (m *nemesis) disagreement() error {
+	var want []raft.Server
+	for _, n := range m.alive() {
+		s := raft.Server{ID: raft.ServerID(n.ID()), Address: raft.ServerAddress(n.Advertise())}
+		if n.cfg.NonVoter {
+			s.Suffrage = raft.Nonvoter
+		}
+		want = append(want, s)
+	}
+	same := func(got []raft.Server) bool {
+		return len(got) == len(want) && !slices.ContainsFunc(got, func(s raft.Server) bool { return !slices.Contains(want, s) })
+	}
+	for _, n := range m.alive() {
+		if !n.isIn.Load() || !n.Status().Healthy {
+			return fmt.Errorf("%s is in no healthy cluster", n.ID())
+		}
+		index, stored, err := n.storedMembers()
+		_, gone := m.gone.Load(n.ID())
+		switch {
+		case err != nil:
+			return fmt.Errorf("%s: %w", n.ID(), err)
+		case gone:
+			return fmt.Errorf("%s runs although it was removed", n.ID())
+		case !same(stored) || !same(n.servers()):
+			return fmt.Errorf("%s has stored %v and goes by %v, want %v", n.ID(), stored, n.servers(), want)
+		case index != n.Node.store.conf.Load() || index > n.Status().CommitIndex:
+			return fmt.Errorf("%s has its members in entry %d, takes it for %d, and has committed %d", n.ID(), index, n.Node.store.conf.Load(), n.Status().CommitIndex)
+		}
+	}
+	return nil
+}
+
+// storedMembers reads the newest configuration from the node's own log and snapshots, as a start would.
+func (n *soakNode) storedMembers() (index uint64, servers []raft.Server, err error) {
+	snaps, err := n.Node.store.snaps.List()
+	if err != nil {
+		return 0, nil, err
+	}
+	var covered uint64
+	if len(snaps) > 0 {
+		covered, index, servers = snaps[0].Index, snaps[0].ConfigurationIndex, snaps[0].Configuration.Servers
+	}
+	i, err := n.Node.store.LastIndex()
+	for ; err == nil && i > covered; i-- {
+		var l raft.Log
+		if err = n.Node.store.GetLog(i, &l); err == nil && l.Type == raft.LogConfiguration {
+			return i, raft.DecodeConfiguration(l.Data).Servers, nil
+		}
+	}
+	return index, servers, err
+}

@@ -1,0 +1,196 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// crowdedTime is formTime for dozens of nodes on one machine.
+const crowdedTime = 3 * time.Minute
+
+// Fifty hosts of which five vote, with 10,000 checked backends.
+func TestSoak_fiftyNodes(t *testing.T) {
+	soakOnly(t)
+	c, b := manyNodes(t, 50, func(int) string { return "" })
+	last := c.nodes[49]
+	few := c.traffic("no backends")
+	c.drainsEnd(b, last)
+
+	// They are checked seldom, as one machine makes the probes of all voters.
+	c.leader().must(201, http.MethodPut, "/pools/many", api.PoolInput{ID: "many", Health: &api.HealthCheckInput{Type: "tcp", Interval: "2m", Timeout: "10s"}})
+	for part := range 10 {
+		var backends []api.BackendInput
+		for i := range 1000 {
+			backends = append(backends, api.BackendInput{ID: fmt.Sprintf("backend-%d%03d", part, i), Pool: "many", Address: fmt.Sprintf("http://%s/%d/%d", b.addr, part, i)})
+		}
+		c.write(http.MethodPost, "/apply", map[string]any{"backends": backends})
+	}
+	for _, n := range c.nodes {
+		eventually(t, crowdedTime, n.name+" finds the last backend up", func() error {
+			if got, err := n.backend("backend-9999"); err != nil || got.Verdict != "up" {
+				return fmt.Errorf("%q, %v", got.Verdict, err)
+			}
+			return nil
+		})
+	}
+	c.traffic("after 10,000 backends were added")
+	if many := c.traffic("10,000 backends"); many > 2*few {
+		t.Errorf("a node sends %d B/s with 10,000 backends, and %d with none", many, few)
+	}
+	c.drainsEnd(b, last)
+
+	begun, dead := time.Now(), []*node{c.leader(), c.nodes[20]}
+	for _, n := range dead {
+		n.kill()
+	}
+	c.seeAlive(48)
+	t.Logf("all know of a dead leader and a dead non-voter after %s", time.Since(begun))
+	c.drainsEnd(b, last)
+}
+
+// More hosts than gossip serves, a third of them of the first release, under a leader of either version.
+func TestSoak_manyMixedNodes(t *testing.T) {
+	soakOnly(t)
+	old := binaryOf(t, firstRelease)
+	c, b := manyNodes(t, 21, func(i int) string { return []string{old, "", ""}[i%3] })
+	for _, leader := range c.nodes[:2] {
+		if c.leader() != leader {
+			c.write(http.MethodPost, "/cluster/transfer-leader", map[string]string{"to": leader.name})
+		}
+		t.Logf("%s leads", c.leader().name)
+		c.drainsEnd(b, c.nodes[18])
+		c.drainsEnd(b, c.nodes[19])
+	}
+}
+
+// manyNodes starts a cluster whose first five hosts vote, with a route to a pool without checks, and a server for it.
+func manyNodes(t *testing.T, hosts int, binary func(host int) string) (*cluster, *backend) {
+	t.Helper()
+	raw, _ := os.ReadFile("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
+	if limit, err := strconv.Atoi(strings.TrimSpace(string(raw))); err == nil && limit < 2*hosts*hosts {
+		t.Skipf("all namespaces share one ARP table: needs sysctl net.ipv4.neigh.default.gc_thresh3=%d", 2*hosts*hosts)
+	}
+	l, key, c := newLAN(t, hosts), keyFile(t), &cluster{t: t}
+	begun := time.Now()
+	for i := range hosts {
+		n := l.node(i, "--cluster-key-file", key)
+		if i > 0 {
+			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
+		}
+		if i >= 5 {
+			n.flags = append(n.flags, "--non-voter")
+		}
+		n.binary, c.nodes = binary(i), append(c.nodes, n)
+		n.start()
+	}
+	c.seeAlive(hosts)
+	t.Logf("%d nodes see each other after %s", hosts, time.Since(begun))
+	c.write(http.MethodPut, "/pools/web", api.PoolInput{ID: "web", Health: &api.HealthCheckInput{Type: "none"}})
+	c.write(http.MethodPut, "/routes/all", api.RouteInput{BackendPool: "web"})
+	return c, startBackend(t, "b1", "10.199.2.254:8001", func(addr string) (ln net.Listener, err error) {
+		err = inNetns(l.sw(), func() (err error) { ln, err = net.Listen("tcp", addr); return err })
+		return ln, err
+	})
+}
+
+// write repeats a change that meets an election.
+func (c *cluster) write(method, path string, body any) {
+	c.t.Helper()
+	eventually(c.t, crowdedTime, method+" "+path, func() error {
+		a, err := c.alive()[0].call(method, path, body)
+		if err != nil || a.status >= 500 {
+			return fmt.Errorf("%s, %v", a, err)
+		}
+		if a.status >= 400 {
+			c.t.Fatalf("%s %s: %s", method, path, a)
+		}
+		return nil
+	})
+}
+
+// seeAlive waits until each node sees five voters, and so many members alive.
+func (c *cluster) seeAlive(want int) {
+	c.t.Helper()
+	for _, n := range c.alive() {
+		eventually(c.t, crowdedTime, n.name+" sees the members", func() error {
+			members, err := n.members()
+			alive, voters := 0, 0
+			for _, m := range members {
+				if m.Status == "alive" {
+					alive++
+				}
+				if m.Voter {
+					voters++
+				}
+			}
+			if alive != want || voters != 5 {
+				return fmt.Errorf("%d alive, %d voters, %v", alive, voters, err)
+			}
+			return nil
+		})
+	}
+}
+
+// drainsEnd adds a backend and deletes it while a node has a request on it, for longer than a heartbeat of health counts.
+func (c *cluster) drainsEnd(b *backend, busy *node) {
+	t := c.t
+	t.Helper()
+	c.write(http.MethodPut, "/backends/b1", api.BackendInput{ID: "b1", Pool: "web", Address: b.addr})
+	c.health(formTime, "b1", api.Healthy)
+	c.reach([]*backend{b}, busy)
+	b.holdAgain()
+	long := busy.hold("/hold", b)
+	c.write(http.MethodDelete, "/backends/b1", nil)
+	gone := func() error {
+		if a, err := busy.call(http.MethodGet, "/backends/b1", nil); err != nil || a.status != http.StatusNotFound {
+			return fmt.Errorf("%s, %v", a, err)
+		}
+		return nil
+	}
+	if poll(8*time.Second, gone) == nil {
+		t.Fatalf("the backend is gone while %s has a request on it", busy.name)
+	}
+	b.release()
+	long.finished(t)
+	begun := time.Now()
+	eventually(t, 10*time.Second, "the backend is gone", gone)
+	t.Logf("deleted %s after the last request, on %s", time.Since(begun), busy.name)
+}
+
+// traffic logs what nodes send and receive on their link to the others for 20 s, and returns the mean that one sends in a second.
+func (c *cluster) traffic(when string) (mean int) {
+	const seconds = 20
+	counters := func(n *node) (in, out int) {
+		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", n.cmd.Process.Pid))
+		_, line, found := strings.Cut(string(raw), " c0:")
+		if !found {
+			c.t.Fatalf("no counters of %s: %v", n.name, err)
+		}
+		fields := strings.Fields(line)
+		in, _ = strconv.Atoi(fields[0])
+		out, _ = strconv.Atoi(fields[8])
+		return in, out
+	}
+	roles := map[*node]string{c.leader(): "the leader", c.followers()[0]: "a voter", c.nodes[len(c.nodes)-1]: "a non-voter"}
+	ins, outs := make([]int, len(c.nodes)), make([]int, len(c.nodes))
+	for i, n := range c.nodes {
+		ins[i], outs[i] = counters(n)
+	}
+	<-time.After(seconds * time.Second)
+	for i, n := range c.nodes {
+		in, out := counters(n)
+		mean += (out - outs[i]) / seconds / len(c.nodes)
+		if role := roles[n]; role != "" {
+			c.t.Logf("%s: %s sends %d B/s and receives %d", when, role, (out-outs[i])/seconds, (in-ins[i])/seconds)
+		}
+	}
+	return mean
+}
