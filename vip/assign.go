@@ -15,6 +15,9 @@ const (
 	interval = 150 * time.Millisecond           // between two beats
 	silence  = 3*interval + 20*time.Millisecond // without a beat, after which a node counts as gone
 
+	slowInterval = 3 * time.Second // between two beats from one bystander to another
+	meshSize     = 16              // up to so many members there are no bystanders
+
 	steadyAfter = 5 * time.Second  // able without a gap, before a node is preferred again
 	lossWindow  = 10 * time.Minute // in which losses count
 	maxLosses   = 3                // in it, after which a node is held down
@@ -42,11 +45,19 @@ type Seen struct {
 	Lost  []time.Duration // when it last lost addresses by a failure
 }
 
+// heardUntil is from when on a node's silence counts.
+func (s *Seen) heardUntil() time.Duration {
+	if s.Beat.Slow {
+		return s.At + slowInterval
+	}
+	return s.At
+}
+
 // silent says that a node counts as gone.
 func (t *Table) silent(now time.Duration, id string) bool {
 	at := t.Awake
 	if s := t.Nodes[id]; s != nil {
-		at = max(at, s.At)
+		at = max(at, s.heardUntil())
 	}
 	return now-at > silence
 }

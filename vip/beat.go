@@ -22,6 +22,8 @@ type Beat struct {
 	Holds   map[string]string `json:"holds,omitempty"`   // by vip, held or lingering: the MAC that has it; for anycast the interface
 	Lingers map[string]int    `json:"lingers,omitempty"` // by vip that it held: connections that it still serves
 	Kept    []string          `json:"kept,omitempty"`    // vips that it holds though no majority of the voters answers
+
+	Slow bool `json:"slow,omitempty"` // the next beat comes after slowInterval
 }
 
 // Entry is where clients reach a node from outside, for answers of DNS. The leader commits it: see [state.Node].
@@ -40,9 +42,10 @@ type Claim struct {
 
 // reply is a node's answer to a beat. Grants are those for Asks, in their order.
 type reply struct {
-	Index  uint64     `json:"index,omitempty"` // of the newest set of voters in its log
-	Voters [][]string `json:"voters,omitempty"`
-	Grants []Answer   `json:"grants,omitempty"`
+	Index     uint64     `json:"index,omitempty"` // of the newest set of voters in its log
+	Voters    [][]string `json:"voters,omitempty"`
+	Grants    []Answer   `json:"grants,omitempty"`
+	Bystander bool       `json:"bystander,omitempty"` // see Keeper.bystander
 }
 
 func encode(v any) []byte {

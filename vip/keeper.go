@@ -86,6 +86,7 @@ type Keeper struct {
 	checks     map[string]*check // by vip: what this node found out about holding it
 	peers      map[string]*peer
 	counters   Counters
+	voters     [][]string // as of the last step
 	ticked     time.Duration
 	named      map[string]state.VIPStatus // by vip, as last seen
 }
@@ -220,7 +221,7 @@ func (k *Keeper) step(ctx context.Context, work *sync.WaitGroup, v *state.View) 
 			k.table.Awake = now
 		}
 	}
-	k.ticked = now
+	k.ticked, k.voters = now, sets
 	k.voter.Forget(now)
 	k.follow(ctx, work, members)
 	k.noteLosses(v, now)
@@ -304,7 +305,7 @@ func (k *Keeper) hear(node string, b Beat, at heardAt) reply {
 		s = &Seen{Since: now}
 		k.table.Nodes[node] = s
 	}
-	if now-s.At > silence || !s.Beat.Ready {
+	if now-s.heardUntil() > silence || !s.Beat.Ready {
 		s.Since = now
 	}
 	s.At, s.Beat = now, b
@@ -313,7 +314,7 @@ func (k *Keeper) hear(node string, b Beat, at heardAt) reply {
 	for _, c := range b.Released {
 		k.voter.Release(now, c.Address, c.Epoch)
 	}
-	r := reply{Index: at.index, Voters: at.sets, Grants: make([]Answer, len(b.Asks))}
+	r := reply{Index: at.index, Voters: at.sets, Grants: make([]Answer, len(b.Asks)), Bystander: k.bystander()}
 	for i, c := range b.Asks {
 		r.Grants[i] = k.voter.Ask(now, c.Address, c.Epoch, b.Lasts)
 	}

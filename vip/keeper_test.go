@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,8 +20,10 @@ import (
 
 // lab is three keepers with gates and a network of their own, in the time of a bubble.
 type lab struct {
-	t     *testing.T
-	began time.Time
+	t       *testing.T
+	began   time.Time
+	members []string // the first three vote
+	beats   atomic.Int64
 
 	mu      sync.Mutex
 	view    *state.View
@@ -36,14 +40,18 @@ type lab struct {
 
 var web = netip.MustParseAddr("10.0.0.100")
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T) *lab { return newLabOf(t, 3) }
+
+func newLabOf(t *testing.T, members int) *lab {
 	l := &lab{
 		t: t, began: time.Now(), view: state.NewView(), keepers: map[string]*Keeper{}, cut: map[string]bool{}, drains: map[string]bool{}, permits: map[string]gate.Permit{},
 		placed: map[string]gate.Presence{}, fails: map[string]error{}, stuck: map[string]time.Duration{}, hears: map[string]func(netip.Addr, gate.Link, net.HardwareAddr){},
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	for _, id := range []string{"n1", "n2", "n3"} {
+	for i := range members {
+		id := "n" + strconv.Itoa(i+1)
+		l.members = append(l.members, id)
 		n := labNode{l, id}
 		l.keepers[id] = New(Config{
 			Node: id, Peers: n, Store: l, Now: l.now, Log: slog.New(slog.DiscardHandler), Linger: 10 * time.Second,
@@ -129,8 +137,8 @@ type labNode struct {
 	id string
 }
 
-func (n labNode) Members() []string              { return []string{"n1", "n2", "n3"} }
-func (n labNode) VoterSet() (uint64, [][]string) { return 1, [][]string{n.Members()} }
+func (n labNode) Members() []string              { return n.members }
+func (n labNode) VoterSet() (uint64, [][]string) { return 1, [][]string{n.members[:3]} }
 
 func (n labNode) Ask(ctx context.Context, to string, beat []byte) ([]byte, error) {
 	n.mu.Lock()
@@ -141,6 +149,7 @@ func (n labNode) Ask(ctx context.Context, to string, beat []byte) ([]byte, error
 		return nil, ctx.Err()
 	}
 	time.Sleep(time.Millisecond)
+	n.beats.Add(1)
 	return n.keepers[to].Answer(n.id, beat)
 }
 
@@ -445,4 +454,33 @@ func must(v *state.VIP, ok bool) *state.VIP {
 		panic("there is no such vip")
 	}
 	return v
+}
+
+// Bystanders tell each other seldom, find nobody silent for that, and take over as fast as any node.
+func TestKeeper_manyMembers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const members = 24
+		l := newLabOf(t, members)
+		time.Sleep(2 * time.Second)
+		l.addAs(state.VIPSpec{Nodes: []string{"n8", "n9"}})
+		first, _ := l.moved("")
+		time.Sleep(time.Second)
+		l.beats.Store(0)
+		for range slowInterval / interval {
+			time.Sleep(interval)
+			if silent := l.keepers["n20"].Silent(); len(silent) > 0 {
+				t.Fatalf("a bystander finds %v silent", silent)
+			}
+		}
+		if got, all := l.beats.Load(), int64(members*(members-1)*slowInterval/interval); got > all*2/5 {
+			t.Errorf("%d beats, want at most two fifths of %d", got, all)
+		}
+		l.mu.Lock()
+		l.cut[first] = true
+		l.mu.Unlock()
+		if _, took := l.moved(first); took > time.Second {
+			t.Errorf("the address moved after %s, want at most a second", took)
+		}
+	})
 }

@@ -12,6 +12,8 @@ import (
 type peer struct {
 	stop context.CancelFunc
 	kick chan struct{} // cap 1: tell it now
+
+	bystander bool // by its last answer; only tell uses it
 }
 
 // answerWithin bounds a beat. What takes longer renews nothing.
@@ -31,10 +33,17 @@ func (k *Keeper) follow(ctx context.Context, work *sync.WaitGroup, members []str
 			continue
 		}
 		ctx, stop := context.WithCancel(ctx)
-		p := &peer{stop, make(chan struct{}, 1)}
+		p := &peer{stop: stop, kick: make(chan struct{}, 1)}
 		k.peers[id] = p
 		work.Go(func() { k.tell(ctx, id, p) })
 	}
+}
+
+// bystander says that this node is one of many, and neither votes nor holds an address. What two such nodes hear of each other
+// decides no lease, and at the full pace it would cost the square of their number.
+func (k *Keeper) bystander() bool {
+	votes := slices.ContainsFunc(k.voters, func(set []string) bool { return slices.Contains(set, k.cfg.Node) })
+	return len(k.peers) >= meshSize && len(k.voters) > 0 && !votes && len(k.holds) == 0
 }
 
 // tellAll has every member told now.
@@ -58,15 +67,16 @@ func (k *Keeper) tell(ctx context.Context, id string, p *peer) {
 		case <-ctx.Done():
 			return
 		}
-		next.Reset(k.tellOnce(ctx, id))
+		next.Reset(k.tellOnce(ctx, id, p))
 	}
 }
 
 // tellOnce returns when to do so again.
-func (k *Keeper) tellOnce(ctx context.Context, id string) time.Duration {
+func (k *Keeper) tellOnce(ctx context.Context, id string, p *peer) time.Duration {
 	k.mu.Lock()
 	asked := k.cfg.Now()
 	b := k.beat(asked)
+	b.Slow = p.bystander && k.bystander()
 	k.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -79,9 +89,15 @@ func (k *Keeper) tellOnce(ctx context.Context, id string) time.Duration {
 	defer k.mu.Unlock()
 	if err == nil {
 		k.learn(id, b, r, asked)
-		k.hurry()
+		if len(b.Asks) > 0 {
+			k.hurry()
+		}
 	}
 	again := interval
+	p.bystander = r.Bystander
+	if b.Slow && p.bystander {
+		again = slowInterval
+	}
 	if k.urgent() {
 		again = askAgain
 	}
