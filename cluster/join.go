@@ -23,7 +23,9 @@ import (
 // forgotten entries that it acknowledged. Only when the answer was yes, and is
 // noted on disk, does the node adopt the cluster's id, so that Raft may talk to
 // it, and asks to be added. That one may be repeated until it is answered: a
-// member of this id and address can only be this node.
+// member of this id and address can only be this node. A node that was removed
+// before it knew that it was in is not added again: it would come to its removal
+// in the log and stop, and stay a member.
 
 const (
 	stepAsk = "ask"
@@ -33,18 +35,20 @@ const (
 )
 
 type joinRequest struct {
-	Step     string   `json:"step"`
-	ID       string   `json:"id"`
-	Addr     string   `json:"addr"`
-	NonVoter bool     `json:"non_voter,omitempty"`
-	Version  string   `json:"version,omitempty"`
-	Proto    [2]uint8 `json:"proto"`              // lowest and highest command protocol
-	Replaces string   `json:"replaces,omitempty"` // the member that the node was before Rejoin; it is to go first
+	Step      string   `json:"step"`
+	ID        string   `json:"id"`
+	Addr      string   `json:"addr"`
+	NonVoter  bool     `json:"non_voter,omitempty"`
+	Version   string   `json:"version,omitempty"`
+	Proto     [2]uint8 `json:"proto"`                // lowest and highest command protocol
+	Replaces  string   `json:"replaces,omitempty"`   // the member that the node was before Rejoin; it is to go first
+	NotBefore uint64   `json:"not_before,omitempty"` // ConfIndex of the answer to the first question
 }
 
 type joinResponse struct {
 	ClusterID string `json:"cluster_id"`
 	ConfIndex uint64 `json:"conf_index"`
+	Removed   bool   `json:"removed,omitempty"` // the node was added since NotBefore, and removed again
 }
 
 // enter brings a node that is in no configuration into one, however long it takes.
@@ -144,6 +148,11 @@ func (n *Node) look(ctx context.Context) (all []found, err error) {
 
 // tryEnter makes one attempt; nil means that there is nothing to do but wait.
 func (n *Node) tryEnter(ctx context.Context) error {
+	n.entering.Lock()
+	defer n.entering.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	all, lookErr := n.look(ctx)
 	id := n.dir.get()
 	clusters := make(map[string][]string) // addresses by cluster
@@ -241,6 +250,7 @@ func (n *Node) join(ctx context.Context, step string, addrs []string) error {
 // the leader it names.
 func (n *Node) askLeader(ctx context.Context, step string, addrs []string) (resp joinResponse, err error) {
 	req := joinRequest{Step: step, ID: n.ID(), Addr: n.Advertise(), NonVoter: n.dir.get().NonVoter || n.cfg.NonVoter, Version: n.cfg.Meta.Version, Proto: n.cfg.Meta.Proto, Replaces: n.dir.get().Replaces}
+	req.NotBefore = n.dir.get().NotBefore
 	var errs []error
 	for _, addr := range addrs {
 		for range maxRedirects + 1 {
@@ -255,6 +265,9 @@ func (n *Node) askLeader(ctx context.Context, step string, addrs []string) (resp
 			break
 		}
 		if err == nil {
+			if resp.Removed {
+				n.removed("removed while it was joining")
+			}
 			return resp, nil
 		}
 		if err = fromRemote(err); errors.Is(err, ErrJoinRefused) {
@@ -306,6 +319,9 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 	}
 	defer n.endMembership()
 	prev := n.store.conf.Load()
+	if prev > n.raft.Load().CommitIndex() { // an id is not free by a removal that may be undone
+		return joinResponse{}, fmt.Errorf("%w: the last change of the members is not committed yet", ErrBusy)
+	}
 	member, in := n.server(req.ID)
 	resp := joinResponse{ClusterID: self.ClusterID, ConfIndex: prev}
 	switch {
@@ -314,6 +330,10 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 	case in && string(member.Address) != req.Addr:
 		return refuse("another node %s has joined from %s in the meantime: use a new --name", req.ID, member.Address)
 	case in:
+		return resp, nil
+	}
+	if last, ok := n.lastListed.Load(req.ID); ok && req.NotBefore > 0 && last.(uint64) > req.NotBefore {
+		resp.Removed = true
 		return resp, nil
 	}
 	if other := taken(n.servers(), req.Addr); other != "" {
@@ -329,4 +349,11 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 	return resp, n.change(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
 		return r.AddNonvoter(raft.ServerID(req.ID), raft.ServerAddress(req.Addr), prev, limit)
 	})
+}
+
+// noteMembers hears of each committed configuration, in log order.
+func (n *Node) noteMembers(index uint64, conf raft.Configuration) {
+	for _, s := range conf.Servers {
+		n.lastListed.Store(string(s.ID), index)
+	}
 }

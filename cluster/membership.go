@@ -218,7 +218,8 @@ func (n *Node) safeToRemove(id string, force bool) error {
 			continue
 		}
 		left++
-		if n.live(string(s.ID)) {
+		// Not live: that counts a voter for a moment after it has failed to answer.
+		if string(s.ID) == n.ID() || n.peers.get(string(s.ID)).up {
 			alive++
 		} else {
 			dead = append(dead, string(s.ID))
@@ -272,7 +273,7 @@ func (n *Node) tellRemoved(addr string, index uint64) {
 }
 
 func (n *Node) serveRemoved(_ context.Context, p transport.Peer, req removedRequest) (empty, error) {
-	if id := n.dir.get(); id.Phase == phaseMember && req.ConfIndex > id.MemberSince {
+	if id := n.dir.get(); id.Phase == phaseMember && req.ConfIndex > id.MemberSince || id.Phase == phaseJoining && req.ConfIndex > id.NotBefore {
 		n.spawn(func() { n.removed("removed by the leader " + p.NodeID) })
 	}
 	return empty{}, nil

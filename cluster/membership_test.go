@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -287,5 +288,50 @@ func TestChange_stalePrevious(t *testing.T) {
 	wantError(t, err, ErrBusy)
 	if now := leader.store.conf.Load(); now <= prev {
 		t.Errorf("the index of the configuration went from %d to %d", prev, now)
+	}
+}
+
+// A node whose disk is full does not learn from the log that it is in, and goes on asking to be added.
+func TestRemove_whileJoining(t *testing.T) {
+	t.Parallel()
+	a := single(t, "a")
+	a.propose("x")
+	cfg := testConfig(t, "b")
+	cfg.Join, cfg.Reserve, cfg.freeSpace = []string{a.Advertise()}, testReserve, (&disk{}).free
+	b := start(t, cfg)
+	eventually(t, "b is added", func() bool { return len(a.servers()) == 2 })
+	b.kill()
+	must(t, a.Remove(t.Context(), "b", false))
+	b = b.again(func(cfg *Config) { cfg.Addr = "127.0.0.1:0" }) // where the leader's notice does not reach it
+	wantError(t, b.failure(), ErrRemoved, "joining")
+	if got := a.MemberIDs(); len(got) != 1 {
+		t.Errorf("members = %v, want only a", got)
+	}
+}
+
+func TestRemove_rightAfterADeath(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	leader := leaderOf(t, all)
+	rest := others(all, leader)
+	rest[0].kill()
+	leader.refresh(t.Context()) // takes an answer that was under way
+	wantError(t, leader.CheckRemove(t.Context(), rest[1].ID()), ErrNotSafe, rest[0].ID())
+}
+
+func TestStop_whileJoining(t *testing.T) {
+	t.Parallel()
+	a := single(t, "a")
+	for _, id := range []string{"b", "c", "d"} {
+		cfg := testConfig(t, id)
+		cfg.Join, cfg.NonVoter = []string{a.Advertise()}, true
+		m := start(t, cfg)
+		for begun := time.Now(); m.ClusterID() == "" && time.Since(begun) < testTimeout; {
+			runtime.Gosched() // Raft starts a millisecond later
+		}
+		m.kill()
+		if r := m.raft.Load(); r != nil && r.State() != raft.Shutdown {
+			t.Errorf("Raft of %s is %s after the stop", id, r.State())
+		}
 	}
 }

@@ -39,6 +39,9 @@ type Node struct {
 	isIn   atomic.Bool   // joined is closed
 
 	committedVoters atomic.Pointer[[]string] // by the latest configuration that is known to be committed
+	lastVoters      atomic.Pointer[decodedVoters]
+	entering        sync.Mutex // held over an attempt to get into a cluster, which may start Raft and gossip
+	lastListed      sync.Map   // by node id: index of the newest committed configuration that has it
 
 	ctx      context.Context // ends when Stop begins to close things
 	cancel   context.CancelFunc
@@ -150,7 +153,10 @@ func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
 	n.lead.init(n)
 	n.states = gossipStates{meta: cfg.Meta, states: make(map[string]gossip.State), send: make(map[string]func([]byte))}
 	n.states.meta.Voter = false // until it is known
-	n.fsm = &fsm{FSM: cfg.FSM, onConf: n.onConfiguration}
+	n.fsm = &fsm{FSM: cfg.FSM, onConf: func(index uint64, conf raft.Configuration) {
+		n.noteMembers(index, conf)
+		n.onConfiguration(index, conf)
+	}}
 	defer func() {
 		if err != nil {
 			n.cancel()

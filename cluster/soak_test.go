@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,14 +55,16 @@ type soakNode struct {
 	machine    *lbfsm.FSM
 	comparison *lbfsm.Comparison
 
-	bolt  boltStore
-	fault chan func() error // taken by the next write to disk
-	dead  atomic.Bool       // is told to end
-	gone  atomic.Bool       // has ended
+	hangUp context.CancelFunc // closes its connections at once, also over links that are cut
+	bolt   boltStore
+	fault  chan func() error // taken by the next write to disk
+	dead   atomic.Bool       // is told to end
+	gone   atomic.Bool       // has ended
 }
 
 func (n *soakNode) kill() {
 	n.dead.Store(true)
+	n.hangUp()
 	_ = n.stop(context.Background(), false)
 	n.gone.Store(true)
 }
@@ -107,6 +110,16 @@ func (c *soakCluster) run(cfg Config) *soakNode {
 	cfg.Reserve, cfg.freeSpace = testReserve, c.diskOf(cfg.NodeID).free
 	log := slog.New(slog.NewTextHandler(c.log, nil)).With("self", cfg.NodeID)
 	n := &soakNode{cfg: cfg, fault: make(chan func() error, 1)}
+	var life context.Context
+	life, n.hangUp = context.WithCancel(context.Background())
+	dial := cfg.dial
+	cfg.dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, addr)
+		if err == nil {
+			context.AfterFunc(life, func() { conn.Close() })
+		}
+		return conn, err
+	}
 	n.machine = lbfsm.NewFSM(lbfsm.Config{Logger: log, Fatal: func(err error) { c.t.Errorf("%s: %v", cfg.NodeID, err) }})
 	n.store = lbfsm.NewStore(n.machine, n, time.Now)
 	cfg.FSM, cfg.Logger = n.machine, log

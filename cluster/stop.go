@@ -50,6 +50,12 @@ func (n *Node) doStop(ctx context.Context, graceful bool) error {
 	if !graceful {
 		errs = append(errs, n.mux.Close())
 	}
+	// Raft and gossip that are just being started would outlive the store.
+	within(context.Background(), shutdownWithin, func() {
+		n.entering.Lock()
+		defer n.entering.Unlock()
+		n.fence()
+	})
 	down := n.shutdownRaft()
 	if !down {
 		errs = append(errs, errors.New("raft did not stop in time"))

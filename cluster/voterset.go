@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 
@@ -41,7 +42,18 @@ func (n *Node) votersAt(index uint64) ([]string, error) {
 	case err != nil:
 		return nil, err
 	}
-	return votersIn(raft.DecodeConfiguration(l.Data)), nil
+	last := n.lastVoters.Load()
+	if last == nil || !bytes.Equal(last.entry, l.Data) {
+		last = &decodedVoters{l.Data, votersIn(raft.DecodeConfiguration(l.Data))}
+		n.lastVoters.Store(last)
+	}
+	return slices.Clone(last.voters), nil
+}
+
+// decodedVoters spares decoding all members for each beat of each member.
+type decodedVoters struct {
+	entry  []byte
+	voters []string
 }
 
 func votersIn(conf raft.Configuration) []string {
