@@ -166,6 +166,8 @@ func (n *Node) checkRemoval(id identity, s nodeStatus) {
 type peerTable struct {
 	mu sync.Mutex
 	m  map[string]*peer
+
+	seeds sync.Map // configured addresses at which a question is under way
 }
 
 type peer struct {
@@ -291,13 +293,23 @@ func (n *Node) pollOnce(round int) {
 	// Without a leader the others may all have moved; whoever answers at the
 	// configured addresses knows more.
 	if leader == "" {
-		n.spawn(func() {
-			for _, addr := range expand(n.ctx, n.cfg.Join) {
-				if addr != n.Advertise() {
-					n.spawn(func() { _, _ = n.ask(n.ctx, addr) })
-				}
-			}
-		})
+		n.spawn(func() { n.askSeeds(servers) })
+	}
+}
+
+// askSeeds asks the configured addresses at which no member is asked anyway, each once at a time. A question that overlaps another
+// needs a connection of its own, and on a busy machine their handshakes would keep each other and the election from ending.
+func (n *Node) askSeeds(members []raft.Server) {
+	for _, addr := range expand(n.ctx, n.cfg.Join) {
+		if addr == n.Advertise() || slices.ContainsFunc(members, func(s raft.Server) bool { return n.book.lookup(string(s.ID)) == addr }) {
+			continue
+		}
+		if _, asked := n.peers.seeds.LoadOrStore(addr, true); !asked {
+			n.spawn(func() {
+				defer n.peers.seeds.Delete(addr)
+				_, _ = n.ask(n.ctx, addr)
+			})
+		}
 	}
 }
 

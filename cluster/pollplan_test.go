@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -89,5 +92,25 @@ func TestJoinReason(t *testing.T) {
 	}
 	if reason(40001) != reason(40002) || !strings.Contains(reason(1), "10.0.0.2:7946") {
 		t.Errorf("one failure reads as %q and %q", reason(40001), reason(40002))
+	}
+}
+
+func TestAskSeeds_oneAtATime(t *testing.T) {
+	t.Parallel()
+	var dials atomic.Int32
+	cfg := testConfig(t, "a")
+	cfg.Join = []string{"127.0.0.1:1"}
+	cfg.dial = func(ctx context.Context, _ string) (net.Conn, error) {
+		dials.Add(1)
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	a := prepare(t, cfg)
+	for range 20 {
+		a.askSeeds(nil)
+	}
+	eventually(t, "the question has timed out", func() bool { _, asked := a.peers.seeds.Load(cfg.Join[0]); return !asked })
+	if got := dials.Load(); got != 1 {
+		t.Errorf("%d connections to an address that does not answer, want 1", got)
 	}
 }
