@@ -44,6 +44,10 @@ func (b *inbox) pass(rpc raft.RPC) {
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		rpc.Command = b.skipKnown(req)
+	case *raft.RequestPreVoteRequest:
+		req.ID = b.candidateID(req.ID, req.LastLogIndex, req.LastLogTerm)
+	case *raft.RequestVoteRequest:
+		req.ID = b.candidateID(req.ID, req.LastLogIndex, req.LastLogTerm)
 	case *raft.InstallSnapshotRequest:
 		b.install(rpc, req)
 		return

@@ -35,6 +35,7 @@ type nemesis struct {
 
 func (m *nemesis) history(c *soakCluster, hold func()) {
 	m.soakCluster = c
+	m.agree()
 	steps := []func() string{
 		m.join, m.join, m.removeOne, m.removeOne, m.removeWhenFull, m.fill, m.killOne, m.killOne, m.restart, m.restart, m.restart, m.cut, m.mend, m.transfer,
 	}

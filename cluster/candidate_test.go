@@ -1,0 +1,22 @@
+package cluster
+
+import "testing"
+
+// The voters go from a b c to a c d while c is down. Then a dies, and c has to vote for a node that it has never heard of.
+func TestElection_voterMissedAPromotion(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	a, b, c := all[0], all[1], all[2]
+	c.kill()
+	d := join(t, "d", a, b)
+	eventually(t, "d votes", func() bool { return len(d.Voters()) == 4 })
+	eventually(t, "b is removed", func() bool {
+		_ = a.Remove(t.Context(), "b", false)
+		return len(d.Voters()) == 3
+	})
+	b.kill()
+	a.kill()
+	c = c.again(nil)
+	d.proposeUntil("with two of three")
+	sameState(t, []*member{c, d})
+}
