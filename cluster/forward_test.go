@@ -16,7 +16,10 @@ func TestPropose_leaderNeverAnswers(t *testing.T) {
 	rest := others(all, deaf)
 	taken := make(chan struct{}, 1)
 	deaf.mux.Handle(methodPropose, func(ctx context.Context, _ transport.Peer, _ []byte) ([]byte, error) {
-		taken <- struct{}{}
+		select {
+		case taken <- struct{}{}:
+		default: // it leads again
+		}
 		<-ctx.Done()
 		return nil, ctx.Err()
 	})

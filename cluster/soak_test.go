@@ -256,7 +256,7 @@ func (c *soakClient) read(n *soakNode, register string, level linear.Level) {
 	}
 	index, err := ask(ctx)
 	if err == nil {
-		err = n.store.Wait(ctx, index)
+		err = n.WaitApplied(ctx, index)
 	}
 	if err != nil {
 		return // answered as unavailable
