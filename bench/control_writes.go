@@ -42,6 +42,10 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 	t := table{head: []string{"clients, through", "of"}}
 	for _, q := range all {
 		t.head = append(t.head, q.name)
+		// Connections, heaps and histories reach their sizes.
+		if _, err := q.turn(ctx, writeLoad{maxWriters, "follower"}, 10*l.cfg.Warm); err != nil {
+			return "", fmt.Errorf("%s: %w", q.name, err)
+		}
 	}
 	for _, w := range loads {
 		turns := make([][]written, len(all))

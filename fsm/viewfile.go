@@ -58,36 +58,41 @@ func (f ViewFile) Save(v *state.View) (err error) {
 	return os.Rename(w.Name(), f.Path)
 }
 
-// bytesPerInterval bounds what is written on average: a large view that keeps changing is saved less often.
-const bytesPerInterval = 1 << 20
+// Saving costs as much as the view is large, so a view that keeps changing is saved less often.
+const (
+	bytesPerInterval = 1 << 20 // that are written on average
+	burst            = 50      // entries in an interval: the file would be old at once, so it waits for the end
+	maxIntervals     = 30      // that the file is behind
+)
 
 // Follow saves the newest view at most once per interval until ctx ends, and then a last time. Errors go
 // to report; the next interval tries again.
 func (f ViewFile) Follow(ctx context.Context, s *Store, interval time.Duration, report func(error)) {
 	var saved weak.Pointer[state.View]
-	t := time.NewTimer(interval)
-	defer t.Stop()
-	for last := false; !last; {
+	var owed, behind int64 // intervals: for the size of the last file, and since the view is another
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for last := false; !last; owed-- {
+		before := s.View().Index
 		select {
-		case <-t.C:
+		case <-tick.C:
 		case <-ctx.Done():
 			last = true
 		}
-		t.Reset(interval)
 		v := s.View()
 		if v.Index == 0 || v == saved.Value() {
+			continue
+		}
+		if behind++; !last && behind < maxIntervals && (owed > 0 || before > 0 && v.Index-before >= burst) {
 			continue
 		}
 		if err := f.Save(v); err != nil {
 			report(fmt.Errorf("save %s: %w", f.Path, err))
 			continue
 		}
-		saved = weak.Make(v)
+		saved, behind = weak.Make(v), 0
 		if info, err := os.Stat(f.Path); err == nil {
-			t.Reset(interval * time.Duration(min(1+info.Size()/bytesPerInterval, maxIntervals)))
+			owed = 1 + info.Size()/bytesPerInterval
 		}
 	}
 }
-
-// maxIntervals bounds how far the file is behind.
-const maxIntervals = 30
