@@ -69,42 +69,59 @@ func applyDocument(c *call) (answer, error) {
 		}
 	}
 	out := api.ApplyResult{DryRun: dry, Index: v.Index, Kept: d.kept}
+	d.refs, d.confirmWithin = append(d.refs, refsOf(d.ops[listed:])...), within
+	return d.carryOut(out)
+}
+
+// maxPlanned is up to how many operations are tried on a copy first, which keeps refusals out of the log and doubles the work.
+const maxPlanned = 10_000
+
+// carryOut makes the change, or says what it would be.
+func (d *desired) carryOut(out api.ApplyResult) (_ answer, err error) {
+	c, v := d.c, d.v
 	var changes []state.ObjectChange
 	if len(d.ops) == 0 {
 		c.advise(v, v, d.refs)
-		if ch, ok := c.doneBefore(v); ok && !dry { // by this very request, which is here again
-			out.Applied, out.Index, changes, out.ConfirmBy = true, ch.Index, ch.Objects, c.confirmBy(ch.Index)
+		if ch, ok := c.doneBefore(v); ok && !out.DryRun { // by this very request, which is here again
+			out.Applied, out.Index, changes, out.ConfirmBy = true, ch.Index, ch.Names().Objects, c.confirmBy(ch.Index)
 		}
 		return answer{body: withChanges(out, changes), view: v}, nil
 	}
-	d.confirmWithin = within
-	progress("planning the change of %d objects", len(d.ops))
-	// What would happen is what Apply says on a copy; nothing of it is kept.
-	next, res := state.Apply(v, v.Index+1, v.Term, state.Command{
-		Type: state.TypeTxn, At: c.now(), Ops: d.ops, ConfirmWithin: state.Duration(within), Scope: c.who.pools, Undelete: true, Protocol: state.CommandProtocol,
-	})
-	if res.Refusal != nil {
-		return answer{}, d.explain(res.Refusal)
-	}
-	if ch, ok := next.Change(v.Index + 1); ok && !ch.Truncated {
-		changes = ch.Objects
-	} else if ok {
-		changes = changedNames(v, next)
-	}
-	if err := fallbackErrors(next, d.ops, d.value); err != nil {
-		return answer{}, err
-	}
 	c.adviseMasks(d.ops)
-	c.advise(v, next, append(d.refs, refsOf(d.ops[listed:])...))
-	if dry {
-		return answer{body: withChanges(out, changes), view: v}, nil
+	planned := out.DryRun || len(d.ops) <= maxPlanned || d.confirmWithin > 0 || slices.ContainsFunc(d.ops, fallsBack)
+	if planned {
+		if changes, err = d.plan(); err != nil || out.DryRun {
+			return answer{body: withChanges(out, changes), view: v}, err
+		}
 	}
-	progress("replicating the change of %d objects", len(d.ops))
-	if res, err = c.submit(&d.batch, "apply"); err != nil {
+	d.progress("replicating the change of %d objects", len(d.ops))
+	res, err := c.submit(&d.batch, "apply")
+	if err != nil {
 		return answer{}, err
+	}
+	if now := c.s.cfg.Store.View(); !planned {
+		c.advise(v, now, d.refs)
+		changes = changesOf(now, res)
 	}
 	out.Applied, out.Index, out.ConfirmBy = true, res.Index, c.confirmBy(res.Index)
 	return answer{body: withChanges(out, changes)}, nil
+}
+
+// plan is what Apply says on a copy; nothing of it is kept.
+func (d *desired) plan() ([]state.ObjectChange, error) {
+	c, v := d.c, d.v
+	d.progress("planning the change of %d objects", len(d.ops))
+	next, res := state.Apply(v, v.Index+1, v.Term, state.Command{
+		Type: state.TypeTxn, At: c.now(), Ops: d.ops, ConfirmWithin: state.Duration(d.confirmWithin), Scope: c.who.pools, Undelete: true, Protocol: state.CommandProtocol,
+	})
+	if res.Refusal != nil {
+		return nil, d.explain(res.Refusal)
+	}
+	if err := fallbackErrors(next, d.ops, d.value); err != nil {
+		return nil, err
+	}
+	c.advise(v, next, d.refs)
+	return changesOf(next, res), nil
 }
 
 // progressStep is after how many objects a client hears how far they are checked.
@@ -137,21 +154,25 @@ func (c *call) waitLarge() error {
 	}
 }
 
-// changedNames lists what is different in the next view, without what the objects were and are: for changes that are too
-// large to show.
-func changedNames(v, next *state.View) (out []state.ObjectChange) {
-	for _, k := range state.Kinds() {
-		for _, id := range next.Changed(v, k) {
-			o := state.ObjectChange{Kind: k, ID: id, Effect: state.EffectUpdated}
-			switch {
-			case v.Get(k, id) == nil:
-				o.Effect = state.EffectCreated
-			case next.Get(k, id) == nil:
-				o.Effect = state.EffectDeleted
-			}
-			out = append(out, o)
+// changesOf lists what a command has changed; only the names if that is too large to show.
+func changesOf(v *state.View, res state.Result) (out []state.ObjectChange) {
+	if ch, ok := v.Change(res.Index); ok && !ch.Truncated {
+		return ch.Names().Objects
+	}
+	for _, op := range res.Ops {
+		if op.Effect != state.EffectUnchanged && (op.Kind != state.KindPool || op.Effect != state.EffectCreated) {
+			out = append(out, state.ObjectChange{Kind: op.Kind, ID: op.ID, Effect: op.Effect})
 		}
 	}
+	for p := range v.Pools() { // some come without an operation
+		if p.CreateIndex == res.Index {
+			out = append(out, state.ObjectChange{Kind: state.KindPool, ID: p.ID, Effect: state.EffectCreated})
+		}
+	}
+	kinds := state.Kinds()
+	slices.SortFunc(out, func(a, b state.ObjectChange) int {
+		return cmp.Or(slices.Index(kinds, a.Kind)-slices.Index(kinds, b.Kind), strings.Compare(a.ID, b.ID))
+	})
 	return out
 }
 
