@@ -278,3 +278,31 @@ func TestViewFile_followsAndLoads(t *testing.T) {
 		t.Errorf("Load of half a file = %v, want an error that names it", err)
 	}
 }
+
+func TestViewFile_waitsForTheEndOfABurst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f, s := newStore(t)
+		file := ViewFile{Path: filepath.Join(t.TempDir(), "view")}
+		go file.Follow(t.Context(), s, time.Second, func(err error) { t.Error(err) })
+		// after lets a second with so many entries pass, and says whether the file has them.
+		after := func(entries uint64) bool {
+			synctest.Wait()
+			v := *s.View()
+			v.Index += entries
+			f.Seed(&v)
+			<-time.After(time.Second)
+			synctest.Wait()
+			saved, err := file.Load()
+			return err == nil && saved.Index == v.Index
+		}
+		if !after(1) || !after(2) || after(burst) || !after(0) {
+			t.Error("want single changes saved within a second, and a burst at its end")
+		}
+		for i := 1; i <= maxIntervals; i++ {
+			if saved := after(burst); saved != (i == maxIntervals) {
+				t.Errorf("second %d of an endless burst: saved = %v", i, saved)
+			}
+		}
+	})
+}

@@ -90,8 +90,6 @@ type bbbTrees struct {
 	recordings recordingTree
 }
 
-func newBBBTrees() bbbTrees { return bbbTrees{} }
-
 // Meeting returns a tenant's meeting by its own id.
 func (v *View) Meeting(frontend, id string) (*Meeting, bool) {
 	return v.bbb.meetings.Get(MeetingKey{Frontend: frontend, ID: id}.key())

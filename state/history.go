@@ -167,13 +167,13 @@ func (j *journal) touch(t *txn, k Kind, id string) {
 func (j *journal) change(t *txn, index uint64, c Command) *Change {
 	out := &Change{Index: index, At: c.At, Actor: c.Actor, RequestID: c.RequestID, Note: c.Note, Objects: make([]ObjectChange, 0, len(j.before))}
 	for _, r := range slices.SortedFunc(maps.Keys(j.before), ref.compare) {
-		before, after := j.before[r], t.get(r.kind, r.id)
-		if before == nil && after == nil || before != nil && after != nil && reflect.DeepEqual(before.Spec(), after.Spec()) {
+		before, after := specOrNil(j.before[r]), specOrNil(t.get(r.kind, r.id))
+		if reflect.DeepEqual(before, after) {
 			continue
 		}
 		o := ObjectChange{Kind: r.kind, ID: r.id}
 		if out.size <= j.most || len(out.Objects) < maxTruncated { // else it is only counted, and then cut off
-			o.Before, o.After = specJSON(before), specJSON(after)
+			o.Before, o.After = encodeSpec(before), encodeSpec(after)
 			o.Effect = effectOf(o.Before, o.After)
 			out.size += o.size()
 		}
@@ -197,11 +197,18 @@ func happened(c Command, res Result) *Change {
 	return out
 }
 
-func specJSON(o Object) json.RawMessage {
+func specOrNil(o Object) Spec {
 	if o == nil {
 		return nil
 	}
-	b, err := json.Marshal(o.Spec())
+	return o.Spec()
+}
+
+func encodeSpec(s Spec) json.RawMessage {
+	if s == nil {
+		return nil
+	}
+	b, err := json.Marshal(s)
 	if err != nil { // specs are plain structs: nothing in them can fail
 		return json.RawMessage(`{}`)
 	}

@@ -28,7 +28,7 @@ func mergePatch(target Spec, patch json.RawMessage) (json.RawMessage, error) {
 	if !ok {
 		return nil, errors.New("a patch must be a JSON object")
 	}
-	doc := membersOf(cur)
+	doc := make(members, 0, usualMembers).of(cur)
 	for _, name := range sortedKeys(changes) {
 		var old json.RawMessage
 		if i := doc.find(name); i >= 0 {
@@ -81,7 +81,7 @@ func (o ObjectChange) Fields() []string {
 	if o.Before == nil || o.After == nil {
 		return nil
 	}
-	before, after := membersOf(o.Before), membersOf(o.After)
+	before, after := make(members, 0, usualMembers).of(o.Before), make(members, 0, usualMembers).of(o.After)
 	return differing("", before.unlike(after), after.unlike(before))
 }
 
@@ -112,9 +112,12 @@ type member struct {
 
 type members []member
 
-// membersOf splits the JSON of a struct: it is valid, and the names at its top level have no escapes.
-func membersOf(object []byte) members {
-	out, text := make(members, 0, 12), string(object)
+// usualMembers fit on the stack.
+const usualMembers = 20
+
+// of adds the members of the JSON of a struct: it is valid, and the names at its top level have no escapes.
+func (ms members) of(object []byte) members {
+	out, text := ms, string(object)
 	depth, start, colon := 0, strings.IndexByte(text, '{')+1, 0
 	for i := start; i < len(text); i++ {
 		switch c := text[i]; {

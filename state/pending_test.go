@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -335,3 +336,5 @@ func TestGolden_pending(t *testing.T) {
 		t.Errorf("a pending change without content = %v, want ErrSnapshot", err)
 	}
 }
+
+func specJSON(o Object) json.RawMessage { return encodeSpec(specOrNil(o)) }

@@ -44,7 +44,7 @@ type kept struct {
 
 // NewView returns the empty view.
 func NewView() *View {
-	return &View{trees: map[Kind]btree.Map[string, Object]{}, bbb: newBBBTrees()}
+	return &View{trees: map[Kind]btree.Map[string, Object]{}}
 }
 
 // Protocol is the lowest command protocol of which a program understands all that is in the view, and all that the log
