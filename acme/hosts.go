@@ -65,7 +65,7 @@ func uncovered(v *state.View) (out []string) {
 
 // followHosts makes certificates for hosts that have none, if an issuer is to see to that.
 func (l *Leader) followHosts(ctx context.Context) {
-	views, seen := l.cfg.Store.Watch(ctx), uint64(0)
+	views, seen := l.cfg.Store.Watch(ctx), state.NewView()
 	made, refused := []time.Time{}, map[string]bool{}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -76,15 +76,16 @@ func (l *Leader) followHosts(ctx context.Context) {
 				return
 			}
 		case <-timer.C:
-			seen = 0
+			seen = state.NewView()
 		case <-ctx.Done():
 			return
 		}
 		v := l.cfg.Store.View()
-		if v.ConfigGen == seen {
+		news := v.ConfigGen != seen.ConfigGen && slices.ContainsFunc([]state.Kind{state.KindIssuer, state.KindCertificate, state.KindFrontend, state.KindRoute},
+			func(k state.Kind) bool { return len(v.Changed(seen, k)) > 0 })
+		if seen = v; !news {
 			continue
 		}
-		seen = v.ConfigGen
 		issuer := ""
 		for i := range v.Issuers() {
 			if i.Hosts {
