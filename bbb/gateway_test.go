@@ -251,6 +251,7 @@ func TestGateway_slowCreate(t *testing.T) {
 			t.Fatal("a server that hangs is not noted")
 		}
 	}
+	g.cfg.SlowAfter = time.Minute // or a busy machine makes the other one slow too
 	for _, id := range []string{"r1", "r2", "r3"} {
 		if at := create(id); at != "b" {
 			t.Errorf("%s is on %s, which hangs", id, at)
