@@ -41,6 +41,9 @@ func importRecordings(c *call) (answer, error) {
 		}
 		defer func() { <-c.s.largeBody }()
 	}
+	if err := c.s.cfg.Room(len(body)); err != nil {
+		return answer{}, err
+	}
 	var in api.RecordingsInput
 	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
 		return answer{}, err

@@ -354,7 +354,8 @@ func (a *app) postImport(ctx context.Context, m *b3Import, path string, doc any)
 	if m.dry {
 		q.Set("dry_run", "true")
 	}
-	return a.do(ctx, client.Request{Method: http.MethodPost, Path: path, Query: q, Body: body})
+	// A body that names its type may be as large as a backup.
+	return a.do(ctx, client.Request{Method: http.MethodPost, Path: path, Query: q, Body: body, ContentType: "application/json"})
 }
 
 // importObjects applies backends and frontends. Those that the cluster refuses are taken out of m.

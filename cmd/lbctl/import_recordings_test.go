@@ -54,10 +54,10 @@ func TestImportB3scale_recordings(t *testing.T) {
 	imports("--replace-recordings", first, 0, "3 updated", first)
 
 	many := first
-	for i := range 3000 { // over a megabyte, and several commands
+	for i := range 4000 { // a file and a request over a megabyte, and several commands
 		many += fmt.Sprintf(" r%04d=protected", i)
 	}
-	imports("", many, 0, "3000 created", many)
+	imports("", many, 0, "4000 created", many)
 
 	w.stdin = b3Recordings("nobody", "x=published")
 	if got := w.line(`lbctl import b3scale -`); got.code != 8 || !strings.Contains(got.stderr, `there is no frontend "nobody"`) {
