@@ -34,8 +34,8 @@ SOAK_SECONDS ?= 600
 SOAK_SEED ?= $(shell date +%s)
 soak: ## clients on a cluster whose network, disks, processes and members fail, for SOAK_SECONDS each in one process and over real ones
 	@echo "SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED)"
-	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+900))s -run '^TestSoak' ./cluster
-	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+1500))s -run '^TestSoak' ./e2e
+	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$((2*$(SOAK_SECONDS)+900))s -run '^TestSoak' ./cluster ./health
+	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+2400))s -run '^TestSoak' ./e2e
 
 crowd: ## 100,000 simulated people on 300 simulated BigBlueButton servers; docs/bbb.md has the figures
 	$(GO) test -count=1 -v -timeout 15m -run '^TestCrowd' ./e2e -e2e.crowd=100000

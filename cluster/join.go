@@ -32,6 +32,8 @@ const (
 	stepAdd = "add"
 	// maxRedirects bounds how often a joining node is sent on to the leader.
 	maxRedirects = 3
+	// maxLooked is up to how many nodes that it has only heard of a joining node asks all; of more it asks two.
+	maxLooked = 7
 )
 
 type joinRequest struct {
@@ -108,10 +110,15 @@ type found struct {
 	nodeStatus
 }
 
-// look asks every address that might be a member's.
+// look asks addresses that might be a member's.
 func (n *Node) look(ctx context.Context) (all []found, err error) {
 	addrs := append(expand(ctx, n.cfg.Join), n.promises.heard()...)
-	addrs = append(addrs, n.book.others()...)
+	others := n.book.others()
+	if len(others) > maxLooked { // dozens that join at once have heard of each other
+		rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+		others = others[:2]
+	}
+	addrs = append(addrs, others...)
 	slices.Sort(addrs)
 	addrs = slices.Compact(addrs)
 	var mu sync.Mutex

@@ -90,6 +90,7 @@ func manyNodes(t *testing.T, hosts int, binary func(host int) string) (*cluster,
 		}
 		n.binary, c.nodes = binary(i), append(c.nodes, n)
 		n.start()
+		eventually(t, crowdedTime, n.name+" is ready", n.ready) // one machine makes the handshakes of all
 	}
 	c.seeAlive(hosts)
 	t.Logf("%d nodes see each other after %s", hosts, time.Since(begun))
