@@ -178,6 +178,7 @@ func (a *app) connect() (*client.Client, error) {
 		return nil, err
 	}
 	cfg.Local, cfg.Consistency = true, a.consistency
+	cfg.MaxAnswer = 1 << 30 // /stats has 80 MB for 100,000 backends
 	cfg.UserAgent = "lbctl/" + buildinfo.Version()
 	cfg.Warn = func(text string) { a.notef("warning: %s", clean(text)) }
 	cfg.Progress = func(text string) { a.notef("%s", clean(text)) }

@@ -64,3 +64,12 @@ func TestApply_progress(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestPrintYAML_textStaysText(t *testing.T) {
+	t.Parallel()
+	var b strings.Builder
+	const want = "- plain\n- \"true\"\n- \"null\"\n- \"off\"\n- \"1.10\"\n- 'a: b'\n"
+	if err := printYAML(&b, []byte(`["plain","true","null","off","1.10","a: b"]`)); err != nil || b.String() != want {
+		t.Errorf("printYAML = %q, %v, want %q", b.String(), err, want)
+	}
+}

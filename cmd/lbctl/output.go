@@ -97,6 +97,10 @@ func yamlNode(d *json.Decoder) (*yaml.Node, error) {
 		}
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: tag, Value: v.String()}, nil
 	default:
+		// Encode runs an emitter and a parser. Only short words such as "no", and what begins like a number, need its rules for quotes.
+		if s, ok := v.(string); ok && len(s) > len("off") && s[0] >= 'a' && s[0] <= 'z' && s == clean(s) {
+			return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}, nil
+		}
 		n := &yaml.Node{}
 		err := n.Encode(v)
 		return n, err

@@ -19,7 +19,7 @@ import (
 	"github.com/lbnode/lbnode/client"
 )
 
-// frameTimeout is how long one question for a frame may take.
+// frameTimeout bounds the questions that a hanging node could hold a frame up with. Lists, which may be long, have --timeout.
 const frameTimeout = 3 * time.Second
 
 func (a *app) topCmd() *cobra.Command {
@@ -99,11 +99,11 @@ func (t *top) heads() *printer {
 
 // look asks for everything at once.
 func (t *top) look(ctx context.Context) (*frame, error) {
-	ctx, cancel := context.WithTimeout(ctx, frameTimeout)
+	brief, cancel := context.WithTimeout(ctx, frameTimeout)
 	defer cancel()
 	fr := &frame{at: t.now(), per: map[string]api.Stats{}}
 	var err error
-	if fr.cluster, err = fetch[api.Cluster](ctx, t.app, "/cluster", nil); err != nil {
+	if fr.cluster, err = fetch[api.Cluster](brief, t.app, "/cluster", nil); err != nil {
 		return nil, err
 	}
 	query := url.Values{}
@@ -122,6 +122,8 @@ func (t *top) look(ctx context.Context) (*frame, error) {
 			return nil, err
 		}
 	}
+	ctx, cancelNodes := context.WithTimeout(ctx, frameTimeout)
+	defer cancelNodes()
 	var mu sync.Mutex
 	for _, n := range fr.nodes {
 		if n.Status == "dead" || n.Status == "left" {
