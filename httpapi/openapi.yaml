@@ -10,7 +10,8 @@ info:
     Any node answers everything. A write that reaches a follower is forwarded inside the cluster, and the node that was asked
     answers once it has itself applied the result. Every path is also there under /v1.
 
-    Every GET but the probes takes `consistency`, `min_index` and `timeout`.
+    Every GET but the probes takes `consistency`, `min_index` and `timeout`. Its JSON is compressed for `Accept-Encoding: gzip`.
+    A write that would exceed the limit of objects (`--max-objects`) or the memory of the node gets 413.
 
     Answers leave no field out; lists and maps are never null; durations are strings such as "1.5s". Errors are problems (RFC 9457) with a
     stable `code`. A problem with `outcome: unknown` means that the change may or may not have been made: repeat the request with the
@@ -1402,6 +1403,7 @@ paths:
         Objects that are already so are not touched. With `prune`, what the document does not list is deleted, backends by draining; a section
         that is left out is not touched. With `dry_run` nothing is changed: the answer says what would be. Refused with 412 when an object has
         changed since the difference was found. The body may have 16 MiB. Of a change that makes more than 8 MiB the answer lists the names alone.
+        With `Prefer: progress` a body of more than 1 MiB gets interim answers 102, each with a sentence in `X-Lbnode-Progress`.
       parameters:
         - {$ref: "#/components/parameters/DryRun"}
         - {$ref: "#/components/parameters/Prune"}

@@ -1,8 +1,12 @@
 package node
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 	"testing"
+
+	"github.com/lbnode/lbnode/stats"
 )
 
 // TestForget_keepsWhatIsThere deletes a route and a backend: their counters go, the others stay.
@@ -15,18 +19,16 @@ func TestForget_keepsWhatIsThere(t *testing.T) {
 		call(t, "PUT", api+"/backends/"+id, `{"address":"127.0.0.1:1"}`)
 		call(t, "PUT", api+"/routes/"+id, `{"match":{"path":"/`+id+`"},"backend_pool":"default"}`)
 	}
-	eventually(t, "counters of both", func() bool {
-		s := n.requests.Snapshot("one")
-		return len(s.Routes) == 2 && len(s.Backends) == 2
-	})
+	counts := func(ids ...string) bool {
+		of := func(s stats.Scope) []string { return slices.Sorted(maps.Keys(maps.Collect(n.requests.Handles(s)))) }
+		return slices.Equal(of(stats.Route), ids) && slices.Equal(of(stats.Backend), ids)
+	}
+	eventually(t, "counters of both", func() bool { return counts("gone", "kept") })
 	n.forget(n.store.View())
 	call(t, "DELETE", api+"/routes/gone", "")
 	call(t, "DELETE", api+"/backends/gone?force=true", "")
 	eventually(t, "counters of one", func() bool {
 		n.forget(n.store.View())
-		s := n.requests.Snapshot("one")
-		_, route := s.Routes["kept"]
-		_, backend := s.Backends["kept"]
-		return len(s.Routes) == 1 && len(s.Backends) == 1 && route && backend
+		return counts("kept")
 	})
 }
