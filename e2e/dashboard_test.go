@@ -253,6 +253,7 @@ func dashboardObjects(t *testing.T) {
 	p.do("Remove", "Removed token")
 	n.must(401, http.MethodGet, "/whoami", nil, "Authorization", "Bearer "+gone)
 	p.click("Sign out")
+	p.holds("performance.getEntriesByType('navigation')[0].type === 'reload'")
 	p.fill("Token", old)
 	p.click("Sign in")
 	p.see(".signin .alert", "token")
@@ -316,6 +317,11 @@ func dashboardLarge(t *testing.T) {
 	n.shows("/backends/server-200", `"admin_state":"ready"`, `"tags":[]`)
 	p.visit("routes")
 	p.see("tbody tr", "route-100") // the first of the longest paths
+	p.click("Select route-100")
+	p.see(".foot", "1 selected")
+	p.visit("pools")
+	p.visit("routes")
+	p.see(".foot", "!selected")
 	p.visit(fmt.Sprint("history/", applied.Index))
 	p.see("main", "720 created")
 	p.holds("document.body.scrollHeight < 4000")
@@ -390,6 +396,8 @@ func dashboardMeetings(t *testing.T) {
 		eventually(t, formTime, "create "+id, func() error { return n.create(id) })
 	}
 	p := newTab(t, n.api)
+	p.visit("meetings/forecast")
+	p.see("main", "3 of 3 are kept")
 	p.visit("meetings")
 	p.audit()
 	p.do("End maths/1", "Ended 1 meeting")

@@ -35,6 +35,7 @@ const endpoints = {
   useKey: 'POST /cluster/keys/{id}/use',
   removeKey: 'DELETE /cluster/keys/{id}',
   meetings: 'GET /meetings?frontend&backend&limit&after',
+  forecast: 'GET /meeting-forecast',
   endMeeting: 'DELETE /meetings/{id}?frontend',
   endMeetings: 'DELETE /meetings?frontend&backend',
   callbacks: 'GET /callbacks?limit&after',

@@ -154,7 +154,7 @@ function outcome(d) {
     else d.changed();
   };
   return [
-    p.editor && h('h3', {}, 'What will change'),
+    (p.editor || objects) && h('h3', {}, 'What will change'),
     data.status && !data.status.cluster.leader && !d.sent && alert('warn', 'the cluster has no leader, so it takes no changes now.'),
     failure && alert(d.sent || !p.editor ? 'bad' : 'idle', failureText(d)),
     way && button(way.action, insist, { class: 'danger' }),

@@ -23,6 +23,9 @@ export function stateOfGrid(kind, pool = '') {
   return grids.get(name);
 }
 
+// Ticks that were forgotten far down a list must not be part of the next change.
+addEventListener('hashchange', () => grids.forEach((g) => g.ticked.clear()));
+
 const filterOf = ({ kind, pool, q, state }) => ({ kind, pool, q, state });
 
 function change(g, to) {

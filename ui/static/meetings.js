@@ -3,7 +3,7 @@
 import { propose } from './dialog.js';
 import { h } from './dom.js';
 import { ago, count, plural } from './format.js';
-import { badge, bar, button, empty, link, may, simpleTable, waiting } from './parts.js';
+import { alert, badge, bar, button, empty, link, may, simpleTable, waiting } from './parts.js';
 import { redraw, use } from './store.js';
 
 const filter = { frontend: '', backend: '' };
@@ -18,7 +18,22 @@ function paged(what, values, none, heads, cells) {
   ];
 }
 
-export function meetings() {
+// forecast is what would become of the meetings on the servers, for those who move from another balancer. It asks every server, so only once.
+function forecast() {
+  const slot = use('forecast', 'forecast', {}, 0);
+  const all = slot.answer?.meetings ?? [];
+  const lost = all.filter((m) => m.outcome !== 'kept');
+  return [
+    bar('Forecast of meetings', slot.answer && h('span', { class: 'sub' }, `${count(all.length - lost.length)} of ${count(all.length)} are kept`)),
+    slot.answer?.silent.map((s) => alert('warn', `backend ${s.backend} does not list its meetings: ${s.error}`)),
+    slot.answer?.watching.map((pool) => alert('idle', `pool ${pool} is only watched.`)),
+    h('div', { class: 'card' }, !slot.answer ? waiting(slot) : lost.length === 0 ? empty('No meeting that the servers list would be lost.')
+      : simpleTable('Meetings that are not kept', ['Meeting', 'Frontend', 'Backend', 'Outcome', '#Attendees'], lost.map((m) => [m.id, m.frontend, link('backend', m.backend), `${m.outcome}: ${m.reason}`, count(m.attendees)]))),
+  ];
+}
+
+export function meetings(part) {
+  if (part === 'forecast') return forecast();
   const end = (name, what, values) => propose({
     title: `End ${name}?`, text: 'Everybody is disconnected. This cannot be undone.', action: 'End', danger: true, request: { what, values },
     done: (r) => `Ended ${plural(r.ended, 'meeting')}${r.later > 0 ? `; ${r.later} more when their servers answer` : ''}`,
@@ -26,7 +41,7 @@ export function meetings() {
   const input = (name) => h('input', { type: 'search', value: filter[name], placeholder: `Id of a ${name}`, 'aria-label': `Id of a ${name}`, oninput: (e) => ((filter[name] = e.target.value.trim()), (pages.meetings = []), redraw()) });
   const whose = Object.values(filter).filter(Boolean).join(' on ');
   return [
-    bar('Meetings', null, may() && whose && button('End all of these', () => end(`all meetings of ${whose}`, 'endMeetings', { ...filter }), { class: 'danger' })),
+    bar('Meetings', null, button('Forecast', () => (location.hash = 'meetings/forecast')), may() && whose && button('End all of these', () => end(`all meetings of ${whose}`, 'endMeetings', { ...filter }), { class: 'danger' })),
     h('div', { class: 'card' }, h('div', { class: 'tools' }, input('frontend'), input('backend')),
       paged('meetings', { ...filter }, 'No meetings on BigBlueButton servers.', ['Meeting', 'Frontend', 'Backend', 'State', '#Attendees', '#Age', '#'], (m) => [
         [m.name || m.id, m.name && h('code', { class: 'sub' }, m.id)], link('frontend', m.frontend), link('backend', m.backend), badge(m.running ? 'ok' : 'idle', m.running ? 'running' : m.state), count(m.attendees), ago(m.created),

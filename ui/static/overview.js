@@ -54,7 +54,7 @@ function findings() {
 function trouble() {
   const part = use('trouble', 'rows', { kind: 'backend', state: 'trouble', sort: 'state', limit: 60 }).answer;
   const groups = Map.groupBy(part?.rows ?? [], (r) => `${r.state} ${remark(r)?.replace(r.text, '').replace(/[\d.:]+/g, '')}`);
-  const all = () => void Object.assign(stateOfGrid('backend'), { state: 'trouble', q: '', top: 0, ticked: new Set() });
+  const all = () => void Object.assign(stateOfGrid('backend'), { state: 'trouble', q: '', top: 0 });
   return groups.size > 0 && card('Backends to look at', aside(h('a', { href: '#backends', onclick: all }, `${count(part.matches)} of ${plural(part.total, 'backend')}`)),
     h('ul', { class: 'list' }, [...groups.values()].slice(0, shown).map((rows) => h('li', {}, stateOf(rows[0]),
       h('span', { class: 'grow' }, rows.slice(0, 3).map((r, i) => [i > 0 && ', ', link('backend', r.id)]), rows.length > 3 && ` and ${part.matches > part.rows.length ? 'at least ' : ''}${rows.length - 3} more`, h('span', { class: 'sub' }, remark(rows[0])))))));
