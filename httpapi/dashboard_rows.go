@@ -171,6 +171,11 @@ func (m *rowMaker) facts(pool string) diagnose.Pool {
 		for _, f := range m.c.poolFacts(m.v) {
 			m.pools[f.ID] = f
 		}
+		for _, r := range m.v.BuiltInRoutes() {
+			f := m.pools[r.BackendPool]
+			f.Routes = append(f.Routes, r.ID)
+			m.pools[r.BackendPool] = f
+		}
 	}
 	return m.pools[pool]
 }
