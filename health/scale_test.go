@@ -83,7 +83,13 @@ func hundredNodes(t *testing.T, voters, backends int) {
 		defer w.lead(w.nodes[0])()
 		w.change(func() { w.loss = 0.05 })
 		w.grow(100)
-		w.fill(backends, nil)
+		// All but 200 are probed seldom: a probe that finds nothing new sends nothing, and takes most of the test's time.
+		w.fill(200, nil)
+		rest := []state.Op{op(t, state.VerbPut, state.KindPool, "rest", map[string]any{"health": map[string]any{"interval": "10m"}})}
+		for i := 200; i < backends; i++ {
+			rest = append(rest, op(t, state.VerbPut, state.KindBackend, backendID(i), map[string]any{"address": "127.0.0.1:9", "pool": "rest"}))
+		}
+		w.ops(rest...)
 		voter, last := w.nodes[1], w.nodes[99]
 		after(time.Duration(backends)*rushGap + 10*time.Second)
 		for i := range backends {
