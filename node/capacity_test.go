@@ -37,8 +37,13 @@ func TestCapacity_admit(t *testing.T) {
 		ops     string
 		refused bool
 	}{
-		{4, "put d, put d", false}, {4, "put d, create e", true}, {3, "put d, delete a", false}, {3, "put d, delete x", true},
-		{1, "put a, patch b", false}, {1, "delete a", false}, {1, "put d", true},
+		{4, "put d, put d", false},
+		{4, "put d, create e", true},
+		{3, "put d, delete a", false},
+		{3, "put d, delete x", true},
+		{1, "put a, patch b", false},
+		{1, "delete a", false},
+		{1, "put d", true},
 	} {
 		err := capacity{maxObjects: c.limit}.admit(v, txn(c.ops))
 		if errors.Is(err, state.ErrTooLarge) != c.refused || c.refused && !strings.Contains(err.Error(), fmt.Sprint("the limit is ", c.limit)) {
