@@ -43,7 +43,7 @@ func getHealth(c *call) (answer, error) {
 // poolFacts says how requests find each pool.
 func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 	routes := map[string][]string{}
-	for r := range v.Routes() {
+	for _, r := range slices.AppendSeq(v.BuiltInRoutes(), v.Routes()) {
 		for _, p := range slices.Compact(slices.Sorted(slices.Values(r.Pools()))) {
 			routes[p] = append(routes[p], r.ID)
 		}

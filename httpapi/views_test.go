@@ -305,3 +305,13 @@ func TestStats_ofOneNode(t *testing.T) {
 	h.do(http.MethodGet, "/stats?scope=node&node=n9", "").problem(http.StatusNotFound, api.CodeNotFound)
 	h.do(http.MethodGet, "/stats?node=n1", "").at("", "goes with scope=node only")
 }
+
+func TestHealth_tenantsWithoutServers(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPost, "/pools", `{"id":"bbb","type":"bbb"}`).want(http.StatusCreated)
+	h.do(http.MethodPost, "/frontends", `{"id":"school","key":"school","secret":"0123456789abcdef0123"}`).want(http.StatusCreated)
+	if got := h.do(http.MethodGet, "/health", "").want(http.StatusOK).body; !strings.Contains(got, "1 route leads to it") {
+		t.Errorf("GET /health = %s, want the pool named, with its built-in route", got)
+	}
+}
