@@ -38,8 +38,15 @@ func document(backends, routes int) map[string][]any {
 // sizes measures what large configurations cost one node.
 func (l *controlLab) sizes(ctx context.Context) (string, error) {
 	t := table{head: []string{"backends + routes"}, rows: [][]string{
-		{"apply, CPU s"}, {"memory 10 s later, MiB"}, {"memory at the peak, MiB"}, {"/metrics, MB · CPU s"}, {"/stats, MB · CPU s"}, {"/backends, MB · CPU s"},
-		{"/routes, MB · CPU s"}, {"memory after these, MiB"}, {"ready after a restart, s"},
+		{"apply, CPU s"},
+		{"memory 10 s later, MiB"},
+		{"memory at the peak, MiB"},
+		{"/metrics, MB · CPU s"},
+		{"/stats, MB · CPU s"},
+		{"/backends, MB · CPU s"},
+		{"/routes, MB · CPU s"},
+		{"memory after these, MiB"},
+		{"ready after a restart, s"},
 	}}
 	for _, s := range []size{{10_000, 0}, {50_000, 0}, {100_000, 0}, {10_000, 50_000}} {
 		if !l.wants(fmt.Sprintf("size-%d-%d", s.backends, s.routes)) {
