@@ -37,7 +37,7 @@ soak: ## clients on a cluster whose network, disks, processes and members fail, 
 	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$((2*$(SOAK_SECONDS)+900))s -run '^TestSoak' ./cluster ./health
 	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+2400))s -run '^TestSoak' ./e2e
 
-crowd: ## 100,000 simulated people on 300 simulated BigBlueButton servers; docs/bbb.md has the figures
+crowd: ## 100,000 simulated people on 300 simulated BigBlueButton servers; docs/bigbluebutton/setup.md has the figures
 	$(GO) test -count=1 -v -timeout 15m -run '^TestCrowd' ./e2e -e2e.crowd=100000
 
 lint: ## formatting and static analysis

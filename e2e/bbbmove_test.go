@@ -48,7 +48,7 @@ func (m *move) lbctl(args ...string) {
 	m.ctl.run(0, append([]string{"--api", "http://" + m.nodes[0].api}, args...)...)
 }
 
-// imports takes over what b3scalectl prints, as docs/bbb-migration.md says.
+// imports takes over what b3scalectl prints, as docs/bigbluebutton/migration.md says.
 func (m *move) imports() {
 	m.t.Helper()
 	write := func(name string, v any) string {

@@ -16,13 +16,13 @@ import (
 	"github.com/lbnode/lbnode/bbb/sign"
 )
 
-// The playback host of docs/bbb-recordings.md lets everybody see what b3scale did, and no more. What is uploaded is played
+// The playback host of docs/bigbluebutton/recordings.md lets everybody see what b3scale did, and no more. What is uploaded is played
 // by the player in the folder of recordings.
 func TestBBB_playback(t *testing.T) {
 	t.Parallel()
 	const public, host = "https://" + publicName, "https://" + playbackName
 	addr, own, files := freeAddr(t), t.TempDir(), t.TempDir()
-	outside := startNginx(t, []string{"b3scale-api.md", "bbb-recordings.md"}, "127.0.0.1:42353", addr, "/srv/recordings", files, "/var/bigbluebutton", files)
+	outside := startNginx(t, []string{"bigbluebutton/b3scale-api.md", "bigbluebutton/recordings.md"}, "127.0.0.1:42353", addr, "/srv/recordings", files, "/var/bigbluebutton", files)
 	c := newB3Cluster(t, 1, "--bbb-addr", addr, "--recordings-dir", own)
 	n := c.nodes[0]
 	n.start()

@@ -38,7 +38,7 @@ type crowd struct {
 type room struct{ key, id string }
 
 // TestCrowd_neverInTheLog wants what comes and goes in meetings to stay out of the log. With -e2e.crowd=100000 it measures
-// what docs/bbb.md says of 300 servers with 5,000 meetings.
+// what docs/bigbluebutton/setup.md says of 300 servers with 5,000 meetings.
 func TestCrowd_neverInTheLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts processes")

@@ -21,12 +21,12 @@ import (
 	"github.com/lbnode/lbnode/internal/certtest"
 )
 
-// The configuration of nginx in docs/b3scale-api.md, as it stands there but for addresses and files: b3scale's API and tenants'
+// The configuration of nginx in docs/bigbluebutton/b3scale-api.md, as it stands there but for addresses and files: b3scale's API and tenants'
 // calls pass, nothing else does, and servers are told the public address.
 func TestLocal_nginx(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	outside := startNginx(t, []string{"b3scale-api.md"}, "127.0.0.1:42353", addr)
+	outside := startNginx(t, []string{"bigbluebutton/b3scale-api.md"}, "127.0.0.1:42353", addr)
 	c := newB3Cluster(t, 1, "--bbb-addr", addr)
 	n := c.nodes[0]
 	n.start()
