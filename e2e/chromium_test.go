@@ -225,10 +225,10 @@ func (p *tab) upload(pattern string) {
 	p.must("DOM.setFileInputFiles", cdp{"files": files, "objectId": input.Result.ObjectID})
 }
 
-// audit wants no sideways scrolling and, if LBNODE_TEST_AXE names axe.min.js, no finding of axe-core.
+// audit wants no sideways scrolling and, if AXE_CORE_JS names axe.min.js, no finding of axe-core.
 func (p *tab) audit() {
 	p.t.Helper()
-	if file := os.Getenv("LBNODE_TEST_AXE"); file != "" && p.until("() => typeof axe") == "undefined" {
+	if file := os.Getenv("AXE_CORE_JS"); file != "" && p.until("() => typeof axe") == "undefined" {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			p.t.Fatal(err)
