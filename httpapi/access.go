@@ -168,7 +168,7 @@ func (s *Server) accessOf(e endpoint) access {
 	if e.path == "/metrics" && s.cfg.Access.MetricsOpen {
 		return access{}
 	}
-	if a, listed := accessTable()[e.method+" "+e.path]; listed {
+	if a, listed := s.access[e.method+" "+e.path]; listed {
 		return a
 	}
 	return access{role: state.RoleAdmin}

@@ -18,7 +18,8 @@ import (
 type Server struct {
 	cfg     Config
 	router  *mux.Router
-	openAPI []byte
+	openAPI func() ([]byte, error) // made when it is first asked for
+	access  map[string]access
 	origin  http.CrossOriginProtection
 	streams *streams
 	zips    sync.Pool // of *gzip.Writer
@@ -31,11 +32,8 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, streams: newStreams(), largeBody: make(chan struct{}, 1)}
-	var err error
-	if s.openAPI, err = openAPIJSON(cfg.Version, s.endpoints()); err != nil {
-		return nil, fmt.Errorf("read the OpenAPI document: %w", err)
-	}
+	s := &Server{cfg: cfg, access: accessTable(), streams: newStreams(), largeBody: make(chan struct{}, 1)}
+	s.openAPI = sync.OnceValues(func() ([]byte, error) { return openAPIJSON(cfg.Version, s.endpoints()) })
 	s.router = s.newRouter()
 	return s, nil
 }

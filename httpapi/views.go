@@ -224,4 +224,7 @@ func readyz(c *call) (answer, error) {
 }
 
 // getOpenAPI does GET /openapi.json.
-func getOpenAPI(c *call) (answer, error) { return answer{body: c.s.openAPI}, nil }
+func getOpenAPI(c *call) (answer, error) {
+	doc, err := c.s.openAPI()
+	return answer{body: doc}, err
+}
