@@ -193,6 +193,7 @@ func testAccounting(t *testing.T, mk New) {
 	}
 	// With one of two backends dead, a request goes first to the one or to the other by its client's address, and
 	// all of these come from one.
+	snap.Backends["half0"] = w.p.Stats().Backend("half0").Snapshot() // a snapshot lacks what was never used
 	tried := snap.Backends["half0"].Classes[0]
 	if tried != 0 && tried != 6 {
 		t.Errorf("%d of 6 requests of one client went to the dead backend, want all or none", tried)
