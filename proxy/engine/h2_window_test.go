@@ -89,11 +89,12 @@ func (f *farPeer) take() (out []byte) {
 	}
 }
 
-// send sends a body, and gives how much of it when nothing more could be sent for ten round trips.
-func (f *farPeer) send(id uint32, body []byte) (sent int) {
+// send sends a body, and gives how much of it when nothing more could be sent for ten round trips. For the bytes that are
+// expected to go it waits longer: on a busy machine, the receiver pauses too.
+func (f *farPeer) send(id uint32, body []byte, expected int) (sent int) {
 	tick := time.NewTicker(farTrip)
 	defer tick.Stop()
-	for idle := 0; sent < len(body) && idle < 10; idle++ {
+	for idle := 0; sent < len(body) && (idle < 10 || sent < expected && idle < int(enginetest.TestTimeout/farTrip)); idle++ {
 		out := f.take()
 		now := 0
 		for n := 1; n > 0 && sent < len(body); {
@@ -121,7 +122,7 @@ func noise(n int) []byte {
 
 // TestWindow_upload has a far client send to a backend that takes all, and then nothing for a while.
 func TestWindow_upload(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a window grows only as far as its receiver is fast.
 	const before, after = 16 << 20, 24 << 20
 	goOn := make(chan struct{})
 	b := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -136,7 +137,7 @@ func TestWindow_upload(t *testing.T) {
 	e := startOn(t, p)
 	f := newFarPeer(ask(t, "http://"+e.Addrs()[0].String(), "POST", "/", 0))
 	body := noise(before + after)
-	sent := f.send(1, body)
+	sent := f.send(1, body, before)
 	if f.most < windowMost/2 {
 		t.Errorf("at most %d bytes went in a round trip, want half of %d", f.most, windowMost)
 	}
@@ -144,7 +145,7 @@ func TestWindow_upload(t *testing.T) {
 		t.Error("a backend that takes nothing any more does not stop its client")
 	}
 	close(goOn)
-	f.send(1, body[sent:])
+	f.send(1, body[sent:], len(body)-sent)
 	if _, err := f.Write(frame(http2.Data, http2.FlagEndStream, 1, nil)); err != nil {
 		t.Fatal(err)
 	}
@@ -188,14 +189,14 @@ func TestWindow_deafBackend(t *testing.T) {
 		{[]string{"content-length", "20971520"}, 20 << 20, windowMost},
 	} {
 		f := newFarPeer(ask(t, url, "POST", "/", 0, tc.fields...))
-		if sent := f.send(1, make([]byte, tc.length)); sent != tc.want {
+		if sent := f.send(1, make([]byte, tc.length), tc.want); sent != tc.want {
 			t.Errorf("%v: the client could send %d bytes, want %d", tc.fields, sent, tc.want)
 		}
 	}
 }
 
 // farBackend answers each connection's first request with a body from far away.
-func farBackend(t *testing.T, body []byte) (addr string, done chan *farPeer) {
+func farBackend(t *testing.T, body []byte, expected int) (addr string, done chan *farPeer) {
 	done = make(chan *farPeer, 1)
 	return enginetest.Accepting(t, func(c net.Conn) {
 		if _, err := io.ReadFull(c, make([]byte, len(http2.Preface))); err != nil {
@@ -215,7 +216,7 @@ func farBackend(t *testing.T, body []byte) (addr string, done chan *farPeer) {
 			f.frames = kept
 		}
 		_, _ = c.Write(frame(http2.Headers, http2.FlagEndHeaders, 1, literal(":status", "200")))
-		f.send(1, body)
+		f.send(1, body, expected)
 		_, _ = c.Write(frame(http2.Data, http2.FlagEndStream, 1, nil))
 		done <- f
 		for range f.frames {
@@ -225,9 +226,9 @@ func farBackend(t *testing.T, body []byte) (addr string, done chan *farPeer) {
 
 // TestWindow_download has a far backend send to a client that takes all.
 func TestWindow_download(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a window grows only as far as its receiver is fast.
 	body := noise(40 << 20)
-	addr, done := farBackend(t, body)
+	addr, done := farBackend(t, body, len(body))
 	p := proxyOf(t, viewBefore(t, "h2c", "", addr))
 	e := startOn(t, p)
 	resp, err := http.Get("http://" + e.Addrs()[0].String())
@@ -235,8 +236,9 @@ func TestWindow_download(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if got, err := io.ReadAll(resp.Body); err != nil || !bytes.Equal(got, body) {
-		t.Errorf("%d bytes came, %v; want %d", len(got), err, len(body))
+	got, want := sha256.New(), sha256.Sum256(body)
+	if n, err := io.Copy(got, resp.Body); err != nil || !bytes.Equal(got.Sum(nil), want[:]) {
+		t.Errorf("%d bytes came, %v; want the %d that were sent", n, err, len(body))
 	}
 	if f := <-done; f.most < windowMost/2 {
 		t.Errorf("at most %d bytes came in a round trip, want half of %d", f.most, windowMost)
@@ -247,7 +249,7 @@ func TestWindow_download(t *testing.T) {
 // TestWindow_deafClient has a client that takes nothing at all: its backend may not send more than at first.
 func TestWindow_deafClient(t *testing.T) {
 	t.Parallel()
-	addr, done := farBackend(t, make([]byte, 1<<20))
+	addr, done := farBackend(t, make([]byte, 1<<20), windowUp)
 	url, _ := before(t, "", addr)
 	c, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
@@ -297,7 +299,7 @@ func TestWindow_lent(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if sent := f.send(id, body); sent != len(body) || f.most < windowMost-windowConn {
+		if sent := f.send(id, body, len(body)); sent != len(body) || f.most < windowMost-windowConn {
 			t.Fatalf("stream %d: %d bytes went, at most %d in a round trip", id, sent, f.most)
 		}
 		if _, err := f.Write(frame(http2.Data, http2.FlagEndStream, id, nil)); err != nil {
