@@ -58,9 +58,10 @@ func TestReads_afterLostEntries(t *testing.T) {
 	wires.split([]string{leader.ID()}, []string{rest[0].ID(), rest[1].ID()})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	deadline, _ := ctx.Deadline()
 	before, lost := leader.store.last.Load(), 0
 	for leader.IsLeader() && lost < 20 {
-		if !leader.spawn(func() { _, _, _ = leader.apply(ctx, []byte("lost")) }) {
+		if !leader.spawn(func() { _, _ = leader.commit([]*proposal{newProposal([]byte("lost"), deadline)}) }) {
 			t.Fatal("the leader has stopped")
 		}
 		lost++

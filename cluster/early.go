@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"runtime"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -25,6 +26,7 @@ func (n *notifier) storing(logs []*raft.Log) {
 	if len(logs) == 0 || slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) {
 		return
 	}
+	defer runtime.Gosched() // the requests leave before this thread waits for the disk
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, f := range n.followers {
@@ -38,7 +40,7 @@ func (n *notifier) storing(logs []*raft.Log) {
 			defer close(e.done)
 			e.err = n.send(id, addr, &e.req, &e.resp)
 		}) {
-			f.early = e
+			f.early, f.storing = e, e.req.PrevLogEntry+uint64(len(e.req.Entries))
 		}
 	}
 }

@@ -7,49 +7,21 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
-// A follower sends a command to the leader at once. Those that come while maxForwards calls are on their way wait for one of
-// them to end and go together: one call, and mostly one write to each disk. Each stays a log entry with an outcome of its own.
-const (
-	maxForwards  = 2
-	maxBatch     = 64       // commands, as many as Raft stores at a time
-	maxBatchable = 16 << 10 // bytes of a command; larger ones go alone
-)
-
-// forwarder has the calls to each leader, by its address.
-type forwarder struct {
-	mu     sync.Mutex
-	queues map[string]*forwardQueue
-}
-
-// forwardQueue lives for as long as there are calls.
-type forwardQueue struct {
-	calls   int
-	waiting []*forwarded
-	singly  bool // the leader is too old for batches
-}
-
-// forwarded is a command that waits for its batch, and then for what the call of methodPropose would have returned.
-type forwarded struct {
-	cmd      []byte
-	deadline time.Time
-	done     chan struct{}
-	answer   []byte
-	err      error
-}
+// maxBatchable is the size of a command, in bytes, above which a follower sends it alone.
+const maxBatchable = 16 << 10
 
 // callPropose is the call of methodPropose, alone or in a batch. ctx has a deadline.
 func (n *Node) callPropose(ctx context.Context, addr string, cmd []byte) ([]byte, error) {
 	if len(cmd) > maxBatchable {
 		return n.callLeader(ctx, addr, methodPropose, cmd)
 	}
-	w := &forwarded{cmd: cmd, done: make(chan struct{})}
-	w.deadline, _ = ctx.Deadline()
-	if n.forwards.enter(addr, w) {
+	deadline, _ := ctx.Deadline()
+	w := newProposal(cmd, deadline)
+	if n.batches.enter(addr, w) {
 		defer n.forwardNext(addr)
 		return n.callLeader(ctx, addr, methodPropose, cmd)
 	}
@@ -60,7 +32,7 @@ func (n *Node) callPropose(ctx context.Context, addr string, cmd []byte) ([]byte
 	case <-n.ctx.Done():
 	}
 	outcome := transport.ErrOutcomeUnknown
-	if n.forwards.withdraw(addr, w) {
+	if n.batches.withdraw(addr, w) {
 		outcome = transport.ErrNotSent
 	}
 	return nil, fmt.Errorf("forward to %s: %w: %w", addr, outcome, errors.Join(ctx.Err(), n.ctx.Err()))
@@ -75,56 +47,9 @@ func (n *Node) callLeader(ctx context.Context, addr, method string, req []byte) 
 	return n.mux.Call(ctx, addr, method, req)
 }
 
-// enter counts a call that the caller may make now, or else queues the command.
-func (f *forwarder) enter(addr string, w *forwarded) (now bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.queues == nil {
-		f.queues = map[string]*forwardQueue{}
-	}
-	q := f.queues[addr]
-	if q == nil {
-		q = &forwardQueue{}
-		f.queues[addr] = q
-	}
-	if q.calls < maxForwards || q.singly {
-		q.calls++
-		return true
-	}
-	q.waiting = append(q.waiting, w)
-	return false
-}
-
-// withdraw reports whether a command still waited, and so will never be sent.
-func (f *forwarder) withdraw(addr string, w *forwarded) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	q := f.queues[addr]
-	if q == nil || !slices.Contains(q.waiting, w) {
-		return false
-	}
-	q.waiting = slices.DeleteFunc(q.waiting, func(other *forwarded) bool { return other == w })
-	return true
-}
-
-// next ends a call, or gives its place to the batch that it returns.
-func (f *forwarder) next(addr string) []*forwarded {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	q := f.queues[addr]
-	batch := slices.Clone(q.waiting[:min(len(q.waiting), maxBatch)])
-	q.waiting = slices.Delete(q.waiting, 0, len(batch))
-	if len(batch) == 0 {
-		if q.calls--; q.calls == 0 {
-			delete(f.queues, addr)
-		}
-	}
-	return batch
-}
-
 // forwardNext follows each call. If the node has stopped, those who wait see that by themselves.
 func (n *Node) forwardNext(addr string) {
-	if batch := n.forwards.next(addr); len(batch) > 0 {
+	if batch := n.batches.next(addr); len(batch) > 0 {
 		n.spawn(func() {
 			defer n.forwardNext(addr)
 			n.forwardBatch(addr, batch)
@@ -134,8 +59,8 @@ func (n *Node) forwardNext(addr string) {
 
 // The request of a batch is a field for each command. The answer has two for each: the code of its error, empty for none,
 // and the answer of methodPropose or the error's text.
-func (n *Node) forwardBatch(addr string, batch []*forwarded) {
-	latest := slices.MaxFunc(batch, func(a, b *forwarded) int { return a.deadline.Compare(b.deadline) })
+func (n *Node) forwardBatch(addr string, batch []*proposal) {
+	latest := slices.MaxFunc(batch, func(a, b *proposal) int { return a.deadline.Compare(b.deadline) })
 	ctx, cancel := context.WithDeadline(n.ctx, latest.deadline)
 	defer cancel()
 	var req []byte
@@ -165,10 +90,8 @@ func (n *Node) forwardBatch(addr string, batch []*forwarded) {
 }
 
 // forwardSingly is for a leader that does not know batches.
-func (n *Node) forwardSingly(ctx context.Context, addr string, batch []*forwarded) {
-	n.forwards.mu.Lock()
-	n.forwards.queues[addr].singly = true
-	n.forwards.mu.Unlock()
+func (n *Node) forwardSingly(ctx context.Context, addr string, batch []*proposal) {
+	n.batches.stopBatching(addr)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for _, w := range batch {
@@ -179,27 +102,22 @@ func (n *Node) forwardSingly(ctx context.Context, addr string, batch []*forwarde
 	}
 }
 
-func (n *Node) serveProposeBatch(ctx context.Context, p transport.Peer, req []byte) ([]byte, error) {
+func (n *Node) serveProposeBatch(ctx context.Context, _ transport.Peer, req []byte) (resp []byte, _ error) {
 	cmds := splitFields(req)
 	if len(cmds) == 0 || len(cmds) > maxBatch {
 		return nil, &transport.RemoteError{Code: codeNotTaken, Msg: "this is no batch of commands"}
 	}
-	answers := make([][]byte, len(cmds))
-	var all sync.WaitGroup
-	for i, cmd := range cmds {
-		all.Go(func() {
-			code := ""
-			answer, err := n.servePropose(ctx, p, cmd)
-			if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
-				code, answer = remote.Code, []byte(remote.Msg)
-			} else if err != nil {
-				code, answer = codeUnknown, []byte(err.Error())
-			}
-			answers[i] = appendField(appendField(nil, []byte(code)), answer)
-		})
+	for _, o := range n.applyHere(ctx, cmds...) {
+		code := ""
+		answer, err := o.forFollower()
+		if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
+			code, answer = remote.Code, []byte(remote.Msg)
+		} else if err != nil {
+			code, answer = codeUnknown, []byte(err.Error())
+		}
+		resp = appendField(appendField(resp, []byte(code)), answer)
 	}
-	all.Wait()
-	return slices.Concat(answers...), nil
+	return resp, nil
 }
 
 func appendField(b, field []byte) []byte {

@@ -83,6 +83,9 @@ func slogLevel(l hclog.Level) slog.Level {
 
 func (h *hclogger) emit(level slog.Level, msg string, args []any) {
 	ctx := context.Background()
+	if msg == "failed to get previous log" { // routine: a follower catches up, or a notice has overtaken its entries
+		level = slog.LevelDebug
+	}
 	if !h.log.Enabled(ctx, level) {
 		return
 	}

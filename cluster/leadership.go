@@ -173,8 +173,7 @@ func (n *Node) initCluster(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timing.ApplyTimeout)
 	defer cancel()
-	_, _, err := n.apply(ctx, n.cfg.InitCommand(n.ClusterID()))
-	return err
+	return n.apply(ctx, n.cfg.InitCommand(n.ClusterID()))[0].err
 }
 
 func (l *leadership) announce(t Term) {

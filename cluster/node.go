@@ -73,7 +73,7 @@ type Node struct {
 	joinErrMu sync.Mutex
 	joinErr   error
 
-	forwards forwarder
+	batches batcher
 }
 
 // bell wakes everybody who waits for something to change.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"runtime"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -10,7 +11,7 @@ import (
 // through a follower waits for that, and so does the effect of any write on the other nodes.
 //
 // A notice is the request without entries that Raft would send later: nodes of every version take it. It commits no more
-// than what the follower has acknowledged in this term, so it may be lost, late or overtaken. Raft never sees its answer.
+// than the entry that it names as the previous one, so it may be lost, late or overtaken. Raft never sees its answer.
 type notifier struct {
 	// committed is the commit index if this node leads in that term with that peer, else 0.
 	committed func(term uint64, peer raft.ServerID) uint64
@@ -27,6 +28,7 @@ type replica struct {
 	// last has the last entry that it has acknowledged as its previous one, and the highest commit index that it was sent.
 	last    raft.AppendEntriesRequest
 	sending bool
+	storing uint64       // the last entry of this term that it was sent early
 	early   *earlyAppend // nil = none
 }
 
@@ -49,6 +51,7 @@ func (n *notifier) acknowledged(id raft.ServerID, addr raft.ServerAddress, req r
 
 // commit is called when the commit index has moved. It does not block.
 func (n *notifier) commit() {
+	defer runtime.Gosched() // the notices leave before this node applies
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, f := range n.followers {
@@ -62,16 +65,24 @@ func (n *notifier) tell(id raft.ServerID, f *replica) {
 	if committed == 0 && n.followers[id] == f {
 		delete(n.followers, id)
 	}
-	index := min(committed, f.last.PrevLogEntry)
+	index := min(committed, max(f.last.PrevLogEntry, f.storing))
 	if f.sending || index <= f.last.LeaderCommitIndex {
 		return
 	}
+	told, ahead := f.last.LeaderCommitIndex, index > f.last.PrevLogEntry
 	f.last.LeaderCommitIndex, f.sending = index, true
 	addr, req := f.addr, f.last
+	if ahead { // the notice waits at the follower until the entries are stored
+		req.PrevLogEntry, req.PrevLogTerm = index, req.Term
+	}
 	n.spawn(func() {
-		_ = n.send(id, addr, &req, new(raft.AppendEntriesResponse)) // Raft's next request says the same
+		var resp raft.AppendEntriesResponse
+		_ = n.send(id, addr, &req, &resp) // Raft's next request says the same
 		n.mu.Lock()
 		defer n.mu.Unlock()
+		if ahead && !resp.Success { // it has overtaken them
+			f.last.LeaderCommitIndex, f.storing = told, 0
+		}
 		f.sending = false
 		n.tell(id, f)
 	})

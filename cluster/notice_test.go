@@ -100,3 +100,23 @@ func TestNotifier_sentEarly(t *testing.T) {
 		})
 	}
 }
+
+// A follower that still writes hears of the commit already, and again if that notice has overtaken the entries.
+func TestNotifier_beforeAcknowledgement(t *testing.T) {
+	t.Parallel()
+	const entries, notice = "2 after 5/2, commit 3", "0 after 7/2, commit 7"
+	for overtakes, want := range map[bool][]string{false: {entries, notice}, true: {entries, notice, "0 after 5/2, commit 5", notice}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLeaderSide()
+			l.storing(appendOf(2, 6, 7).Entries)
+			synctest.Wait()
+			l.index, l.refuses = 9, overtakes
+			l.commit()
+			synctest.Wait()
+			l.acknowledged("b", "", appendOf(2, 6, 7))
+			if synctest.Wait(); !slices.Equal(l.sent, want) {
+				t.Errorf("overtakes %v: sent %q, want %q", overtakes, l.sent, want)
+			}
+		})
+	}
+}

@@ -5,11 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/cluster/transport"
 )
@@ -29,9 +26,10 @@ func (n *Node) Propose(ctx context.Context, cmd []byte) (resp []byte, index uint
 		return nil, 0, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(cmd), MaxCommand)
 	}
 	err = n.onLeader(ctx,
-		func(ctx context.Context) (err error) {
-			resp, index, err = n.applyHere(ctx, cmd)
-			return err
+		func(ctx context.Context) error {
+			o := n.applyHere(ctx, cmd)[0]
+			resp, index = o.answer, o.index
+			return o.err
 		},
 		func(ctx context.Context, addr string) (err error) {
 			id, now := n.leader()
@@ -58,10 +56,7 @@ func (n *Node) onLeader(ctx context.Context, local func(context.Context) error, 
 		ctx, cancel = context.WithTimeout(ctx, n.timing.ApplyTimeout)
 		defer cancel()
 	}
-	giveUp := time.NewTimer(n.timing.NoLeaderWait)
-	defer giveUp.Stop()
-	pause := time.NewTimer(0)
-	defer pause.Stop()
+	giveUp := time.Now().Add(n.timing.NoLeaderWait)
 	for {
 		changed := n.news.wait()
 		err := n.leaderOnce(ctx, local, remote)
@@ -71,11 +66,10 @@ func (n *Node) onLeader(ctx context.Context, local func(context.Context) error, 
 		if n.stopping.Load() || n.dead() {
 			return fmt.Errorf("%w: %w", ErrNoLeader, ErrStopped)
 		}
-		pause.Reset(50 * time.Millisecond)
 		select {
 		case <-changed:
-		case <-pause.C:
-		case <-giveUp.C:
+		case <-time.After(50 * time.Millisecond):
+		case <-time.After(time.Until(giveUp)):
 			return fmt.Errorf("%w for %v: %w", ErrNoLeader, n.timing.NoLeaderWait, err)
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w: %w", ErrNoLeader, ctx.Err(), err)
@@ -97,79 +91,6 @@ func (n *Node) leaderOnce(ctx context.Context, local func(context.Context) error
 	default:
 		return remote(ctx, addr)
 	}
-}
-
-// applyHere commits cmd on this node or answers errNotTaken.
-func (n *Node) applyHere(ctx context.Context, cmd []byte) (resp []byte, index uint64, err error) {
-	if n.stopping.Load() {
-		return nil, 0, errNotTaken
-	}
-	if _, ok := n.lead.ready(ctx); !ok {
-		return nil, 0, fmt.Errorf("%w: %s does not lead", errNotTaken, n.ID())
-	}
-	if err := n.understood(cmd); err != nil {
-		return nil, 0, err
-	}
-	if err := n.admit(cmd); err != nil {
-		return nil, 0, err
-	}
-	return n.apply(ctx, cmd)
-}
-
-// apply hands cmd to Raft.
-func (n *Node) apply(ctx context.Context, cmd []byte) (resp []byte, index uint64, err error) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(n.timing.ApplyTimeout)
-	}
-	// Half of the time for getting into Raft's queue leaves room to say, and to
-	// use, that it did not get in.
-	enqueue := max(time.Until(deadline)/2, time.Millisecond)
-	type result struct {
-		resp  any
-		index uint64
-	}
-	results := make(chan result, 1)
-	err = n.await(ctx, func(r *raft.Raft) raft.Future {
-		f := r.Apply(cmd, enqueue)
-		return futureFunc(func() error {
-			err := f.Error()
-			if err == nil {
-				results <- result{f.Response(), f.Index()}
-			}
-			return err
-		})
-	})
-	if err != nil {
-		return nil, 0, applyError(err)
-	}
-	got := <-results
-	switch r := got.resp.(type) {
-	case []byte:
-		return r, got.index, nil
-	case nil:
-		return nil, got.index, nil
-	case error:
-		return nil, got.index, &ApplyError{Index: got.index, Msg: r.Error()}
-	default:
-		return nil, got.index, &ApplyError{Index: got.index, Msg: fmt.Sprintf("the state machine answered a %T", r)}
-	}
-}
-
-// futureFunc is a raft.Future.
-type futureFunc func() error
-
-func (f futureFunc) Error() error { return f() }
-
-// applyError sorts Raft's errors: only these say that nothing happened.
-// ErrRaftShutdown does not, it also comes for entries that are in the log.
-func applyError(err error) error {
-	switch {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, errSpent), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout),
-		errors.Is(err, ErrStopped) && !errors.Is(err, errAwait):
-		return fmt.Errorf("%w: %w", errNotTaken, err)
-	}
-	return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 }
 
 // A propose request is the command; the answer is the index and the result.
@@ -223,14 +144,16 @@ func (n *Node) whileLeading(ctx context.Context, addr string) (context.Context, 
 }
 
 func (n *Node) servePropose(ctx context.Context, _ transport.Peer, cmd []byte) ([]byte, error) {
-	// The log keeps the command; the request's buffer is the transport's.
-	resp, index, err := n.applyHere(ctx, slices.Clone(cmd))
-	var ae *ApplyError
-	if errors.As(err, &ae) {
+	return n.applyHere(ctx, cmd)[0].forFollower()
+}
+
+// forFollower is the answer to a propose request.
+func (o result) forFollower() ([]byte, error) {
+	if ae, ok := errors.AsType[*ApplyError](o.err); ok {
 		return nil, &transport.RemoteError{Code: codeApply, Msg: string(binary.BigEndian.AppendUint64(nil, ae.Index)) + ae.Msg}
 	}
-	if err != nil {
-		return nil, toRemote(err)
+	if o.err != nil {
+		return nil, toRemote(o.err)
 	}
-	return append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(resp)), index), resp...), nil
+	return append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(o.answer)), o.index), o.answer...), nil
 }

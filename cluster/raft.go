@@ -66,6 +66,7 @@ func (n *Node) raftConfig() *raft.Config {
 	if n.cfg.TrailingLogs > 0 {
 		c.TrailingLogs = n.cfg.TrailingLogs
 	}
+	c.MaxAppendEntries, c.BatchApplyCh = maxBatch, true // or the first command of a batch is stored alone
 	c.ShutdownOnRemove = true
 	c.NoLegacyTelemetry = true
 	c.Logger = newHCLog(n.log)

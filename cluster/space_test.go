@@ -272,7 +272,7 @@ func refill(t *testing.T, all []*member, disks []*disk) {
 func TestSpace_spentLeader(t *testing.T) {
 	t.Parallel()
 	all, disks, leader := spentCluster(t)
-	if _, _, err := leader.apply(t.Context(), []byte("refused")); !errors.Is(err, errNotTaken) {
+	if err := leader.apply(t.Context(), []byte("refused"))[0].err; !errors.Is(err, errNotTaken) {
 		t.Fatalf("a command without room for it: %v, want %v", err, errNotTaken)
 	}
 	for _, m := range all {

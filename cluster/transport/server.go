@@ -39,12 +39,12 @@ func (s *methods) set(name string, m method) {
 func (s *methods) get(name string) (method, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	m, ok := s.by[name]
-	return m, ok
+	m := s.by[name]
+	return m, m.serve != nil
 }
 
 // Handle serves method to members of our own cluster. Method names have 1 to
-// 255 bytes; a second Handle replaces the first.
+// 255 bytes; a second Handle replaces the first, and nil removes it.
 func (m *Mux) Handle(name string, h func(ctx context.Context, p Peer, req []byte) ([]byte, error)) {
 	m.methods.set(name, method{serve: h})
 }
