@@ -26,8 +26,9 @@ type Config struct {
 // FSM implements [raft.BatchingFSM]. ApplyBatch and Restore are called by Raft's one FSM goroutine; everything else may
 // be called concurrently.
 type FSM struct {
-	cfg  Config
-	view atomic.Pointer[state.View]
+	cfg   Config
+	view  atomic.Pointer[state.View]
+	exact atomic.Int32 // calls of From
 
 	mu       sync.Mutex // guards what follows; view is stored under it, too
 	watchers []watcher
@@ -37,6 +38,7 @@ type FSM struct {
 // awaited is somebody who wants the first view from an index on.
 type awaited struct {
 	index uint64
+	exact bool             // the one at that index, even amid entries that were committed together
 	view  chan *state.View // cap 1
 }
 
@@ -54,9 +56,8 @@ func (f *FSM) View() *state.View { return f.view.Load() }
 // snapshot replaces it.
 func (f *FSM) Seed(v *state.View) { f.publish(v) }
 
-// publish makes the last of some successive views the current one.
-func (f *FSM) publish(views ...*state.View) {
-	v := views[len(views)-1]
+// publish makes a view the current one.
+func (f *FSM) publish(v *state.View) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.view.Store(v)
@@ -67,7 +68,7 @@ func (f *FSM) publish(views ...*state.View) {
 	if len(f.awaited) > 0 {
 		f.awaited = slices.DeleteFunc(f.awaited, func(a awaited) bool {
 			if v.Index >= a.index {
-				a.view <- views[slices.IndexFunc(views, func(v *state.View) bool { return v.Index >= a.index })]
+				a.view <- v
 			}
 			return v.Index >= a.index
 		})
@@ -77,12 +78,28 @@ func (f *FSM) publish(views ...*state.View) {
 // From returns the first view that has the log up to index, which is the same on all nodes that apply it entry by entry; or
 // the newest view if that is there already, or when ctx ends.
 func (f *FSM) From(ctx context.Context, index uint64) *state.View {
+	f.exact.Add(1)
+	defer f.exact.Add(-1)
+	return f.await(ctx, awaited{index: index, exact: true})
+}
+
+// wanted says that a call of From waits for this very view.
+func (f *FSM) wanted(v *state.View) bool {
+	if f.exact.Load() == 0 {
+		return false
+	}
 	f.mu.Lock()
-	if v := f.view.Load(); v.Index >= index {
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(f.awaited, func(a awaited) bool { return a.exact && a.index <= v.Index })
+}
+
+func (f *FSM) await(ctx context.Context, a awaited) *state.View {
+	f.mu.Lock()
+	if v := f.view.Load(); v.Index >= a.index {
 		f.mu.Unlock()
 		return v
 	}
-	a := awaited{index, make(chan *state.View, 1)}
+	a.view = make(chan *state.View, 1)
 	f.awaited = append(f.awaited, a)
 	f.mu.Unlock()
 	select {
@@ -109,30 +126,32 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // A view from the view file may be ahead of the snapshot that Raft restored. Entries up to its index are
 // committed and in it already, so they are skipped: the state never goes back.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
-	responses, views, v := make([]any, len(logs)), make([]*state.View, 0, len(logs)), f.View()
-	var err error
+	responses, s, v := make([]any, len(logs)), new(state.Sequence), f.View()
 	for i, l := range logs {
 		if l.Type != raft.LogCommand || l.Index <= v.Index {
 			responses[i] = []byte(`{}`)
 			continue
 		}
-		if v, responses[i], err = f.apply(v, l); err != nil {
-			err = fmt.Errorf("log entry %d: %w", l.Index, err)
-			break
+		var err error
+		if v, responses[i], err = f.apply(s, v, l); err != nil {
+			if i > 0 { // the node ends with all that came before
+				f.ApplyBatch(logs[:i])
+			}
+			f.halt(fmt.Errorf("log entry %d: %w", l.Index, err))
 		}
-		views = append(views, v)
+		if f.wanted(v) {
+			f.publish(v)
+			s = new(state.Sequence)
+		}
 	}
-	if len(views) > 0 {
-		f.publish(views...)
-	}
-	if err != nil {
-		f.halt(err)
+	if v != f.View() {
+		f.publish(v)
 	}
 	return responses
 }
 
 // apply returns the view after an entry and the encoded result, or why this node must not go on.
-func (f *FSM) apply(v *state.View, l *raft.Log) (*state.View, []byte, error) {
+func (f *FSM) apply(s *state.Sequence, v *state.View, l *raft.Log) (*state.View, []byte, error) {
 	cmd, err := state.Decode(l.Data)
 	if errors.Is(err, state.ErrIgnorable) {
 		f.cfg.Logger.Info("skipped a log entry of a newer version", "index", l.Index, "error", err)
@@ -141,7 +160,7 @@ func (f *FSM) apply(v *state.View, l *raft.Log) (*state.View, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	next, res := state.Apply(v, l.Index, l.Term, cmd)
+	next, res := s.Apply(v, l.Index, l.Term, cmd)
 	if res.Refusal != nil && res.Refusal.Code == state.CodeCluster {
 		return nil, nil, res.Refusal
 	}
@@ -197,7 +216,7 @@ func (s snapshot) Release() {}
 
 // Wait returns once this node has applied the log up to index.
 func (f *FSM) Wait(ctx context.Context, index uint64) error {
-	if v := f.From(ctx, index); v.Index < index {
+	if v := f.await(ctx, awaited{index: index}); v.Index < index {
 		return fmt.Errorf("wait for index %d, at %d: %w", index, v.Index, ctx.Err())
 	}
 	return nil

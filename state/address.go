@@ -29,6 +29,9 @@ func ParseAddress(s string) (Address, error) {
 	if len(s) > 1024 {
 		return Address{}, fmt.Errorf("must be at most 1024 bytes long")
 	}
+	if ip, err := netip.ParseAddrPort(s); err == nil && ip.Addr().Is4() && ip.Port() != 0 { // most are, and a URL costs ten times as much
+		return Address{Scheme: "http", Host: s[:strings.IndexByte(s, ':')], Port: ip.Port()}, nil
+	}
 	scheme, rest, isURL := strings.Cut(s, "://")
 	if !isURL {
 		scheme, rest = "http", s

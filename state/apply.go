@@ -7,16 +7,27 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // Apply returns the view after the command at the given log index, and what came of it. A refused command
 // moves the index and is remembered for repeats of its request id; it changes nothing else. The old view
 // stays as it is. Apply accepts any command that [Decode] accepts and never panics.
 func Apply(v *View, index, term uint64, c Command) (next *View, res Result) {
+	return new(Sequence).Apply(v, index, term, c)
+}
+
+// Sequence applies commands in a row, and copies less for it. Of the views that it returns only the newest may be used: the
+// next command changes it. Once a view is shown to others, its sequence has ended.
+type Sequence struct{ batch btree.Batch }
+
+// Apply is [Apply] within the sequence.
+func (s *Sequence) Apply(v *View, index, term uint64, c Command) (next *View, res Result) {
 	if c.Type == TypePart {
 		next, res = applyPart(v, index, term, c)
 	} else {
-		next, res = apply(v, index, term, c, maxHistoryBytes)
+		next, res = s.apply(v, index, term, c, maxHistoryBytes)
 	}
 	next.protocol = max(next.protocol, c.Protocol)
 	return next, res
@@ -40,7 +51,7 @@ func repeated(v *View, index, term uint64, requestID, fingerprint string) (*View
 }
 
 // apply is Apply for a whole command; a change that is larger than most bytes is not kept whole in the history.
-func apply(v *View, index, term uint64, c Command, limit int) (*View, Result) {
+func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*View, Result) {
 	fingerprint := fingerprintOf(c)
 	if next, res, ok := repeated(v, index, term, c.RequestID, fingerprint); ok {
 		return next, res
@@ -98,8 +109,8 @@ func apply(v *View, index, term uint64, c Command, limit int) (*View, Result) {
 		}
 	}
 	next.Index, next.Term = index, term
-	next.remember(c.RequestID, fingerprint, res)
-	next.record(change)
+	next.remember(&s.batch, c.RequestID, fingerprint, res)
+	next.record(&s.batch, change)
 	return next, res
 }
 

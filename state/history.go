@@ -325,7 +325,7 @@ func joinSome(fields []string) string {
 }
 
 // record adds an entry to the history, and forgets the oldest ones beyond the bounds.
-func (v *View) record(c *Change) {
+func (v *View) record(batch *btree.Batch, c *Change) {
 	if c == nil {
 		return
 	}
@@ -336,11 +336,11 @@ func (v *View) record(c *Change) {
 		v.cutLarge()
 		v.largeChange = c.Index
 	}
-	v.history.Set(nil, c.Index, c)
+	v.history.Set(batch, c.Index, c)
 	v.historySize += c.weight()
 	for v.history.Len() > maxHistory || v.historySize > maxHistoryBytes && v.history.Len() > 0 {
 		at, oldest := v.history.Min()
-		v.history.Delete(nil, at)
+		v.history.Delete(batch, at)
 		v.historySize -= oldest.weight()
 		v.historyBase = max(v.historyBase, oldest.Index)
 	}

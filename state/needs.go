@@ -1,15 +1,39 @@
 package state
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 )
 
 // newerFields is what newer returns, made once. It must not be changed.
-var newerFields = sync.OnceValue(newer)
+var newerFields = sync.OnceValue(func() additions { return additionsOf(newer()) })
+
+// additions are what later protocols have added.
+type additions struct {
+	newer   map[string]uint8    // as the function has it
+	members map[string][][]byte // by kind: the quoted names, at the top level, under which any of that is
+}
+
+func additionsOf(newer map[string]uint8) additions {
+	a := additions{newer, map[string][][]byte{}}
+	for _, path := range sortedKeys(newer) {
+		field, _, _ := strings.Cut(path, "=")
+		if parts := strings.Split(field, "."); len(parts) > 1 {
+			a.members[parts[0]] = slices.CompactFunc(append(a.members[parts[0]], []byte(`"`+parts[1]+`"`)), bytes.Equal)
+		}
+	}
+	return a
+}
+
+// mayBeIn is false of most values, which then need not be decoded. An escape may spell any name.
+func (a additions) mayBeIn(kind string, raw []byte) bool {
+	return bytes.Contains(raw, []byte(`\u`)) || slices.ContainsFunc(a.members[kind], func(name []byte) bool { return bytes.Contains(raw, name) })
+}
 
 // Requires is the lowest protocol of which a program understands an encoded command.
 func Requires(cmd []byte) uint8 {
@@ -26,8 +50,8 @@ func Requires(cmd []byte) uint8 {
 
 // needs is the protocol that the newest of what a command says came with, 1 if all of it is old. payload is the
 // command in JSON.
-func (c Command) needs(payload []byte, newer map[string]uint8) uint8 {
-	s := search{newer, max(c.oldVersion(), c.Protocol, newer["command="+strconv.Itoa(int(c.Type))])}
+func (c Command) needs(payload []byte, a additions) uint8 {
+	s := search{a, max(c.oldVersion(), c.Protocol, a.newer["command="+strconv.Itoa(int(c.Type))])}
 	if c.Type == TypeBBB && c.Note != "" { // the field is old, its entry in the history is not
 		s.needs = max(s.needs, 3)
 	}
@@ -62,15 +86,15 @@ func (c Command) outline() []byte {
 }
 
 // objectNeeds is needs for a single object.
-func objectNeeds(k Kind, raw []byte, newer map[string]uint8) uint8 {
-	s := search{newer: newer}
+func objectNeeds(k Kind, raw []byte, a additions) uint8 {
+	s := search{additions: a}
 	s.object(k, raw)
 	return s.needs
 }
 
 // search looks for what is newer.
 type search struct {
-	newer map[string]uint8
+	additions
 	needs uint8
 }
 
@@ -81,7 +105,7 @@ func (s *search) object(k Kind, raw []byte) {
 
 func (s *search) value(path string, raw []byte) {
 	var v any
-	if json.Unmarshal(raw, &v) == nil { // an operation without a value has none
+	if s.mayBeIn(path, raw) && json.Unmarshal(raw, &v) == nil { // an operation without a value has none
 		s.fields(path, v)
 	}
 }

@@ -150,12 +150,12 @@ func applyPart(v *View, index, term uint64, c Command) (*View, Result) {
 	if whole.Type != TypeTxn && whole.Type != TypeRestore {
 		return refuse(CodeInvalid, "a command of type %d does not come in parts", whole.Type)
 	}
-	return apply(&next, index, term, whole, maxLargeChange)
+	return new(Sequence).apply(&next, index, term, whole, maxLargeChange)
 }
 
 // Preview says what a command would change, kept as whole as if it came in parts; nil = nothing.
 func Preview(v *View, c Command) (*Change, *Refusal) {
-	next, res := apply(v, v.Index+1, v.Term, c, maxLargeChange)
+	next, res := new(Sequence).apply(v, v.Index+1, v.Term, c, maxLargeChange)
 	if res.Refusal != nil {
 		return nil, res.Refusal
 	}

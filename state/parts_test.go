@@ -146,7 +146,7 @@ func TestParts_history(t *testing.T) {
 			ops = append(ops, parse(t, fmt.Sprintf(`put route %s%d {"match":{"path":"/%s"},"backend_pool":"p"}`, id, i, strings.Repeat("x", 1000))))
 		}
 		c := Command{Type: TypeTxn, At: at, Ops: ops}
-		next, res := apply(l.view, l.view.Index+1, 1, c, maxLargeChange)
+		next, res := new(Sequence).apply(l.view, l.view.Index+1, 1, c, maxLargeChange)
 		if res.Refusal != nil {
 			t.Fatal(res.Refusal.Errors)
 		}

@@ -224,6 +224,7 @@ func TestNeeds(t *testing.T) {
 		{"pool", `{"zone":"z"}`, 1},
 		{"pool", `{"health":{"type":"http","body":"ok"}}`, 5},
 		{"pool", `{"algorithm":"maglev","health":{"body":"ok"}}`, 6},
+		{"pool", `{"\u0061lgorithm":"maglev"}`, 6},
 		{"pool", `{"algorithm":"random"}`, 1},
 		{"route", `{"match":[{"headers":{"a":"b"}}]}`, 9},
 		{"route", `{"redirect":{"host":"{{www.{sub}"}}`, 11},
@@ -237,17 +238,17 @@ func TestNeeds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := c.needs(payload, newer); got != tc.want {
+		if got := c.needs(payload, additionsOf(newer)); got != tc.want {
 			t.Errorf("needs(%s %s) = %d, want %d", tc.kind, tc.value, got, tc.want)
 		}
-		if got := objectNeeds(Kind(tc.kind), []byte(tc.value), newer); tc.want > 2 && got != tc.want {
+		if got := objectNeeds(Kind(tc.kind), []byte(tc.value), additionsOf(newer)); tc.want > 2 && got != tc.want {
 			t.Errorf("objectNeeds(%s %s) = %d, want %d", tc.kind, tc.value, got, tc.want)
 		}
 	}
-	if got := (Command{}).needs([]byte(`{"dry":true}`), newer); got != 8 {
+	if got := (Command{}).needs([]byte(`{"dry":true}`), additionsOf(newer)); got != 8 {
 		t.Errorf("needs of a new field of commands = %d, want 8", got)
 	}
-	if got := (Command{Type: 10}).needs([]byte(`{}`), newer); got != 10 {
+	if got := (Command{Type: 10}).needs([]byte(`{}`), additionsOf(newer)); got != 10 {
 		t.Errorf("needs of a new type of commands = %d, want 10", got)
 	}
 	if raw, err := Encode(Command{Type: TypeTxn, Protocol: 4}); err != nil || Requires(raw) != 4 {
@@ -256,7 +257,7 @@ func TestNeeds(t *testing.T) {
 	if raw, err := Encode(orderedEnd()); err != nil || Requires(raw) != 3 {
 		t.Errorf("an order that leaves an entry in the history needs %d (%v), want 3", Requires(raw), err)
 	}
-	if got := (Command{Restore: &Restoration{needs: 5}}).needs([]byte(`{}`), newer); got != 5 {
+	if got := (Command{Restore: &Restoration{needs: 5}}).needs([]byte(`{}`), additionsOf(newer)); got != 5 {
 		t.Errorf("needs of a restoration = %d, want that of its objects, 5", got)
 	}
 }
@@ -284,11 +285,11 @@ func TestSpecsProtocol(t *testing.T) {
 	newer := map[string]uint8{"backend.tags": 5, "pool.algorithm=random": 4}
 	l := newLog(t)
 	l.must(parseAll(t, `put pool p {"algorithm":"random"}`)...)
-	if got := l.view.specsProtocol(newer); got != FirstProtocol {
+	if got := l.view.specsProtocol(additionsOf(newer)); got != FirstProtocol {
 		t.Errorf("a state without a newer command needs %d, want %d", got, FirstProtocol)
 	}
 	l.view.protocol = 6
-	if got := l.view.specsProtocol(newer); got != 4 {
+	if got := l.view.specsProtocol(additionsOf(newer)); got != 4 {
 		t.Errorf("the pool needs %d, want 4", got)
 	}
 	if got := l.view.SpecsProtocol(); got != FirstProtocol {

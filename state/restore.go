@@ -75,7 +75,7 @@ func (v *View) Specs() iter.Seq[Spec] {
 // SpecsProtocol is the lowest command protocol of which a program understands everything that operators say.
 func (v *View) SpecsProtocol() uint8 { return v.specsProtocol(newerFields()) }
 
-func (v *View) specsProtocol(newer map[string]uint8) uint8 {
+func (v *View) specsProtocol(newer additions) uint8 {
 	needs := uint8(FirstProtocol)
 	if v.Protocol() == needs { // no object can hold what no command has said
 		return needs

@@ -345,14 +345,14 @@ func readHeader(sc *bufio.Scanner, sum hash.Hash, understood uint8) (snapshotHea
 // load puts one record into the transaction without changing it.
 func (t *txn) load(rec snapshotRecord) error {
 	if rec.Result != nil {
-		t.v.remember(rec.Result.RequestID, rec.Result.Fingerprint, rec.Result.Result)
+		t.v.remember(t.batch, rec.Result.RequestID, rec.Result.Fingerprint, rec.Result.Result)
 		return nil
 	}
 	if rec.Change != nil {
 		if err := rec.Change.loaded(); err != nil {
 			return err
 		}
-		t.v.record(rec.Change)
+		t.v.record(t.batch, rec.Change)
 		return nil
 	}
 	if rec.Pending != nil {

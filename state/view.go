@@ -155,11 +155,10 @@ func (v *View) Changed(old *View, k Kind) []string { return btree.Diff(old.trees
 // maxResults bounds the remembered results: by position in the log, so that every node forgets alike.
 const maxResults = 4096
 
-func (v *View) remember(requestID, fingerprint string, r Result) {
+func (v *View) remember(batch *btree.Batch, requestID, fingerprint string, r Result) {
 	if requestID == "" {
 		return
 	}
-	batch := new(btree.Batch)
 	v.results.Set(batch, requestID, &kept{RequestID: requestID, Fingerprint: fingerprint, Result: r})
 	v.byResult.Set(batch, r.Index, requestID)
 	for v.byResult.Len() > maxResults {
