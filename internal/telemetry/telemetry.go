@@ -15,7 +15,6 @@ import (
 	"sync"
 
 	metrics "github.com/armon/go-metrics"
-	gmprom "github.com/armon/go-metrics/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
@@ -54,19 +53,13 @@ var libraries sync.Once
 // lb_memberlist_…. Only the first call of a process has an effect, since those libraries know one sink.
 func ExportLibraries(reg prometheus.Registerer) (err error) {
 	libraries.Do(func() {
-		var sink *gmprom.PrometheusSink
-		if sink, err = newSink(reg); err != nil {
+		var s *sink
+		if s, err = newSink(reg); err != nil {
 			return
 		}
-		cfg := metrics.DefaultConfig("lb")
+		cfg := metrics.DefaultConfig("")
 		cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false
-		_, err = metrics.NewGlobal(cfg, sink)
+		_, err = metrics.NewGlobal(cfg, s)
 	})
 	return err
-}
-
-// newSink makes what the libraries report to. It forgets nothing: a quiet cluster reports hardly anything, and alerts
-// must not lose their series for that.
-func newSink(reg prometheus.Registerer) (*gmprom.PrometheusSink, error) {
-	return gmprom.NewPrometheusSinkFrom(gmprom.PrometheusOpts{Registerer: reg, Expiration: 0, Name: "lb_libraries"})
 }

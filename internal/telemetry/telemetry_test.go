@@ -54,9 +54,9 @@ func TestLibraries_stay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sink.SetGauge([]string{"lb", "raft", "peers"}, 3)
-		sink.IncrCounter([]string{"lb", "raft", "apply"}, 1)
-		sink.AddSample([]string{"lb", "raft", "commitTime"}, 1)
+		sink.SetGauge([]string{"raft", "peers"}, 3)
+		sink.IncrCounter([]string{"raft", "apply"}, 1)
+		sink.AddSample([]string{"raft", "commitTime"}, 1)
 		time.Sleep(24 * time.Hour)
 		if n, err := testutil.GatherAndCount(reg, "lb_raft_peers", "lb_raft_apply", "lb_raft_commitTime"); err != nil || n != 3 {
 			t.Errorf("gathered %d metrics a day later, %v; want 3", n, err)
