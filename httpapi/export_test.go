@@ -23,7 +23,7 @@ func (s *Server) Operations() []Operation {
 }
 
 // Router is the router itself.
-func (s *Server) Router() *mux.Router { return s.router }
+func (s *Server) Router() *mux.Router { return s.newRouter(s.endpoints()) }
 
 // ReadOnly lists the fields of a kind that no operator writes.
 func ReadOnly(k state.Kind) []string { return resourceOf(k).readOnly }

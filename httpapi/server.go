@@ -17,8 +17,8 @@ import (
 // Server is the admin API as an http.Handler. It may be used by any number of goroutines.
 type Server struct {
 	cfg     Config
-	router  *mux.Router
-	openAPI func() ([]byte, error) // made when it is first asked for
+	routers map[string]func() *mux.Router // by section
+	openAPI func() ([]byte, error)        // made when it is first asked for
 	access  map[string]access
 	origin  http.CrossOriginProtection
 	streams *streams
@@ -34,15 +34,15 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, access: accessTable(), streams: newStreams(), largeBody: make(chan struct{}, 1)}
 	s.openAPI = sync.OnceValues(func() ([]byte, error) { return openAPIJSON(cfg.Version, s.endpoints()) })
-	s.router = s.newRouter()
+	s.routers = s.newRouters()
 	return s, nil
 }
 
-// newRouter registers every endpoint at its bare path and under /v1.
-func (s *Server) newRouter() *mux.Router {
+// newRouter registers endpoints at their bare paths and under /v1.
+func (s *Server) newRouter(endpoints []endpoint) *mux.Router {
 	r := mux.NewRouter().UseEncodedPath().SkipClean(true)
 	for _, prefix := range []string{"", versionPrefix} {
-		for _, e := range s.endpoints() {
+		for _, e := range endpoints {
 			methods := []string{e.method}
 			if e.method == http.MethodGet {
 				methods = append(methods, http.MethodHead)
@@ -53,6 +53,32 @@ func (s *Server) newRouter() *mux.Router {
 	r.NotFoundHandler = s.handler(endpoint{handle: notFound})
 	r.MethodNotAllowedHandler = s.handler(endpoint{handle: methodNotAllowed})
 	return r
+}
+
+// newRouters makes a router for each section, when it is first needed: one tries its paths in turn, each an expression.
+func (s *Server) newRouters() map[string]func() *mux.Router {
+	sections := map[string][]endpoint{"": nil}
+	for _, e := range s.endpoints() {
+		sections[sectionOf(e.path)] = append(sections[sectionOf(e.path)], e)
+	}
+	routers := map[string]func() *mux.Router{}
+	for name, endpoints := range sections {
+		routers[name] = sync.OnceValue(func() *mux.Router { return s.newRouter(endpoints) })
+	}
+	return routers
+}
+
+// sectionOf is the first segment of a path, after the version.
+func sectionOf(path string) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(path, versionPrefix+"/"), "/"), "/")
+	return name
+}
+
+func (s *Server) routerFor(r *http.Request) *mux.Router {
+	if router, ok := s.routers[sectionOf(r.URL.EscapedPath())]; ok {
+		return router()
+	}
+	return s.routers[""]()
 }
 
 const versionPrefix = "/v1"
@@ -78,7 +104,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			slog.String("path", r.URL.EscapedPath()), slog.Int("status", rec.status), slog.Int64("bytes", rec.bytes),
 			slog.Duration("duration", s.cfg.Now().Sub(start)), slog.String("request_id", id), slog.String("client", r.RemoteAddr))
 	}()
-	s.router.ServeHTTP(rec, withoutTrailingSlash(r))
+	s.routerFor(r).ServeHTTP(rec, withoutTrailingSlash(r))
 }
 
 // recovered answers for a handler that panicked. The process goes on: one bad request must not stop a node.
@@ -160,7 +186,7 @@ func methodNotAllowed(c *call) (answer, error) {
 		r := *c.r
 		r.Method = m
 		var match mux.RouteMatch
-		if c.s.router.Match(&r, &match) && match.MatchErr == nil {
+		if c.s.routerFor(&r).Match(&r, &match) && match.MatchErr == nil {
 			allowed = append(allowed, m)
 		}
 	}
