@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/internal/config"
@@ -53,18 +52,7 @@ func newBackups(n *Node, cfg config.Config) *backups {
 }
 
 // Box implements httpapi.Backups.
-func (b *backups) Box() (*seal.Keyring, bool) {
-	ring := b.n.cluster.KeyRing()
-	keys := make([][]byte, len(ring))
-	for i, k := range ring {
-		keys[i] = k[:]
-	}
-	keyring, err := seal.New(keys...)
-	if err != nil { // there is always a key, and of the right length
-		panic(err)
-	}
-	return keyring, ring[0] == transport.LabKey()
-}
+func (b *backups) Box() (*seal.Keyring, bool) { return b.n.box() }
 
 // Status implements httpapi.Backups.
 func (b *backups) Status() api.BackupStatus {

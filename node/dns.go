@@ -63,6 +63,7 @@ func (n *Node) followZones(ctx context.Context) {
 	defer look.Stop()
 	var compiled uint64
 	var without []string
+	hadZones := true
 	for {
 		select {
 		case _, ok := <-views:
@@ -79,7 +80,10 @@ func (n *Node) followZones(ctx context.Context) {
 			continue
 		}
 		compiled, without = gen, gone
-		n.zones.table.Store(n.answers(v, gone))
+		if some := v.Len(state.KindZone) > 0; some || hadZones {
+			n.zones.table.Store(n.answers(v, gone))
+			hadZones = some
+		}
 		if n.zones.server != nil {
 			n.zones.server.Update(n.zones.table.Load())
 		}

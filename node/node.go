@@ -81,6 +81,7 @@ type Node struct {
 
 	b3Secret   atomic.Pointer[[]byte] // of --b3scale-jwt-secret-file
 	keyChanges keyChanges
+	sealing    atomic.Pointer[sealingKeys]
 
 	comparison *fsm.Comparison
 	guards     guardMetrics

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/cluster/transport"
@@ -32,7 +33,28 @@ func (n *Node) pair(flags, cert, key string) (*tlsstore.Pair, error) {
 }
 
 // box seals and opens with the current cluster keys. open says that the first one is the well-known key of labs.
-func (n *Node) box() (keyring *seal.Keyring, open bool) { return (&backups{n: n}).Box() }
+func (n *Node) box() (keyring *seal.Keyring, open bool) {
+	ring, made := n.cluster.KeyRing(), n.sealing.Load()
+	if made == nil || !slices.Equal(made.ring, ring) {
+		keys := make([][]byte, len(ring))
+		for i, k := range ring {
+			keys[i] = k[:]
+		}
+		keyring, err := seal.New(keys...)
+		if err != nil { // there is always a key, and of the right length
+			panic(err)
+		}
+		made = &sealingKeys{ring, keyring}
+		n.sealing.Store(made)
+	}
+	return made.keyring, ring[0] == transport.LabKey()
+}
+
+// sealingKeys are what was last derived from the cluster keys.
+type sealingKeys struct {
+	ring    []transport.Key
+	keyring *seal.Keyring
+}
 
 // ticketSecrets are the cluster keys, from which those of session tickets are derived; none in a lab, whose key
 // everybody knows.
