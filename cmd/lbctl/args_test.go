@@ -90,6 +90,9 @@ func TestHelp_everywhere(t *testing.T) {
 		if got.code != exitDone || got.stderr != "" || !strings.Contains(got.stdout, "Usage:") {
 			t.Errorf("%s --help = exit %d, stderr %q", cmd.CommandPath(), got.code, got.stderr)
 		}
+		if !strings.Contains(got.stdout, "\nFlags:\n") || cmd.HasAvailableSubCommands() != strings.Contains(got.stdout, "\nAvailable Commands:\n") {
+			t.Errorf("%s --help lacks the headings that programs look for:\n%s", cmd.CommandPath(), got.stdout)
+		}
 		for _, c := range cmd.Commands() {
 			walk(c)
 		}

@@ -55,14 +55,16 @@ func flagSections() []section {
 // manyFlags is the number from which the flags of a command are listed in sections.
 const manyFlags = 25
 
-// printUsage is the help below a command's description. The flags of all commands are listed once, by lbctl --help.
+// printUsage is the help below a command's description. On a terminal it has sections, and the flags of all commands are listed
+// once, by lbctl --help. Programs get cobra's layout, which they parse.
 func (a *app) printUsage(cmd *cobra.Command) error {
-	use, width := cmd.UseLine(), 0
+	t := a.terminal()
+	if t == nil {
+		return new(cobra.Command).UsageFunc()(cmd)
+	}
+	use := cmd.UseLine()
 	if cmd.HasAvailableSubCommands() {
 		use = cmd.CommandPath() + " COMMAND [flags]"
-	}
-	if t := a.terminal(); t != nil {
-		width = columns(t)
 	}
 	w := cmd.OutOrStderr()
 	fmt.Fprintf(w, "Usage:\n  %s\n", use)
@@ -72,7 +74,7 @@ func (a *app) printUsage(cmd *cobra.Command) error {
 	if cmd.HasExample() {
 		fmt.Fprintf(w, "\nExamples:\n%s\n", cmd.Example)
 	}
-	fmt.Fprint(w, commandsHelp(cmd), flagsHelp(cmd, width))
+	fmt.Fprint(w, commandsHelp(cmd), flagsHelp(cmd, columns(t)))
 	if cmd.HasParent() {
 		fmt.Fprintln(w, "\nFor the flags of all commands, such as --api, -o and --dry, see lbctl --help.")
 	} else {

@@ -200,3 +200,10 @@ func TestTerminal_live(t *testing.T) {
 		}
 	}
 }
+
+func TestTerminal_helpHasSections(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.onTerminal(100, "lbctl --help").until("Run the cluster:")
+	w.onTerminal(100, "lbctl add pool --help").until("Health checks:")
+}
