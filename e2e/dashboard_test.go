@@ -146,7 +146,7 @@ func dashboardTraffic(t *testing.T) {
 
 	// The charts have what happened before the page was opened.
 	p.must("Page.navigate", cdp{"url": "http://" + n.api + "/ui/?again"})
-	p.see(".tally", "2xx", "5xx", "Maintenance", "Unauthorized")
+	p.see(".tally", "2xx", "401 Unauthorized", "503 Service Unavailable", "Maintenance")
 	p.until("() => document.querySelector('.plot').focus()")
 	p.press("ArrowLeft", 37)
 	p.holds("document.querySelectorAll('.cursor').length === 5")

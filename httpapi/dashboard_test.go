@@ -74,12 +74,12 @@ func TestDashboard_rowsAndChart(t *testing.T) {
 		}
 	}
 	var chart struct {
-		Lines   map[string][]float64
-		Errors  map[string]int
-		Missing []string
+		Lines         map[string][]float64
+		Codes, Errors map[string]int
+		Missing       []string
 	}
 	lenient(t, h.do(http.MethodGet, "/dashboard/chart?kind=pool&id=a", ""), &chart)
-	if got, want := fmt.Sprint(chart.Lines["requests"], chart.Lines["failed"], chart.Errors, chart.Missing), "[60] [20] map[timeout:100] [n3]"; got != want {
+	if got, want := fmt.Sprint(chart.Lines["requests"], chart.Lines["failed"], chart.Codes, chart.Errors, chart.Missing), "[60] [20] map[504 Gateway Timeout:100] map[timeout:100] [n3]"; got != want {
 		t.Errorf("chart = %s, want %s", got, want)
 	}
 	for _, bad := range []string{"rows", "rows?kind=pool&sort=-", "rows?kind=pool&limit=1001", "chart?kind=token", "object?kind=x"} {

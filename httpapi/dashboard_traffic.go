@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"time"
 
@@ -99,6 +100,7 @@ type chart struct {
 	Step     float64               `json:"step"` // seconds
 	Lines    map[string][]float64  `json:"lines"`
 	Statuses []uint64              `json:"statuses"` // in the whole time, by hundreds; 0 = none
+	Codes    map[string]uint64     `json:"codes"`    // likewise, by "404 Not Found"
 	Errors   map[string]uint64     `json:"errors"`   // likewise, by kind
 	Nodes    map[string]rowTraffic `json:"nodes"`    // likewise
 	Missing  []string              `json:"missing"`
@@ -148,7 +150,10 @@ func chartOf(reports map[string]timeline.Report, step time.Duration) chart {
 			out.Errors[kind] += n
 		}
 	}
-	out.Statuses = all[:timeline.Failed]
+	out.Statuses, out.Codes = all[:timeline.Failed], map[string]uint64{}
+	for status, n := range all.Statuses() {
+		out.Codes[fmt.Sprint(status, " ", http.StatusText(status))] = n
+	}
 	for i := range steps {
 		s := &steps[i]
 		rate := func(n uint64) float64 { return float64(n) / out.Step }

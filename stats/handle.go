@@ -22,8 +22,8 @@ type Outcome struct {
 	Status   int           // status sent on; 0 = none; above 599 = 5xx
 	Kind     Kind          // OK, or what went wrong
 	Duration time.Duration // from the complete head to the last byte; negative = keep out of the histogram (tunnels)
-	BytesIn  uint64        // received from the client, head included
-	BytesOut uint64        // sent to the client, head included
+	BytesIn  uint64        // of the request's body
+	BytesOut uint64        // of the response's body
 	End      time.Time     // when it ended, by the registry's clock; zero = ask that clock
 	Shard    int           // 1 + index of the event loop that calls; 0 = choose one by the goroutine
 }
@@ -45,17 +45,18 @@ type ring [ringSlots]atomic.Uint64
 func (s *shard) class(n int) *atomic.Uint64 { return &s.classes[(n+classes-2)%classes] }
 
 // Handle is the set of counters of one route, of one backend or of the node. Every method may be called
-// concurrently, blocks on nothing and allocates nothing (but for what Hist.Record says).
+// concurrently, blocks on nothing and allocates nothing (but for its first errors, and what Hist.Record says).
 type Handle struct {
-	shards []shard // length is a power of two
-	hists  []Hist  // one, or as many as shards
-	reg    *Registry
-	active atomic.Pointer[atomic.Int64] // see CountedBy
-	errs   [kindCount]atomic.Uint64
-	failed atomic.Pointer[ring] // nil until a request fails, which for most handles is never
-	_      [cacheLine]byte
-	conns  atomic.Int64
-	opened atomic.Uint64
+	shards   []shard // length is a power of two
+	hists    []Hist  // one, or as many as shards
+	reg      *Registry
+	active   atomic.Pointer[atomic.Int64] // see CountedBy
+	errs     [kindCount]atomic.Uint64
+	failed   atomic.Pointer[ring]         // nil until a request fails, which for most handles is never
+	statuses atomic.Pointer[statusCounts] // likewise, until a 4xx or 5xx
+	_        [cacheLine]byte
+	conns    atomic.Int64
+	opened   atomic.Uint64
 }
 
 // newHandle makes a handle with a histogram for each copy of the counters.
@@ -168,20 +169,21 @@ func (h *Handle) Add(o Outcome) {
 	}
 	sec := second(h.reg.start, o.End)
 	s.ring.tick(sec)
-	if class == classes-1 || class == 0 && o.Kind != ClientGone {
-		h.fail(sec)
+	if class >= 1 && class <= 3 {
+		return
+	}
+	h.countStatus(o.Status)
+	if class == classes-1 || class == 0 && o.Kind != ClientGone { // a 5xx, or no answer although the client waited
+		loadOrNew(&h.failed).tick(sec)
 	}
 }
 
-// fail counts a request that got a 5xx, or no answer although its client waited for one.
-func (h *Handle) fail(sec uint64) {
-	r := h.failed.Load()
-	if r == nil {
-		if r = new(ring); !h.failed.CompareAndSwap(nil, r) {
-			r = h.failed.Load()
-		}
+// loadOrNew makes counters at their first use.
+func loadOrNew[T any](p *atomic.Pointer[T]) *T {
+	if p.Load() == nil {
+		p.CompareAndSwap(nil, new(T))
 	}
-	r.tick(sec)
+	return p.Load()
 }
 
 // Count counts an event of kind k that is no end of a request, such as a retry.

@@ -124,6 +124,8 @@ func (r *Recorder) read(k stats.Key, h *stats.Handle) Packed {
 	}
 	var now, before Sample
 	copy(now[:], classes[:])
+	statuses := h.Statuses()
+	copy(now[firstStatus:], statuses[:])
 	now[BytesIn], now[BytesOut] = h.Bytes()
 	for _, kind := range r.kinds {
 		now[firstKind+int(kind)] = h.Errors(kind)

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"maps"
 	"strconv"
 	"testing"
 	"time"
@@ -61,7 +62,7 @@ func TestRecorder_failuresAndNewCounters(t *testing.T) {
 	t.Parallel()
 	reg, r := newRecorder(0)
 	for step := range int64(2) {
-		for _, o := range []stats.Outcome{{Status: 502}, {Kind: stats.Timeout}, {Kind: stats.ClientGone}, {Status: 404}} {
+		for _, o := range []stats.Outcome{{Status: 502}, {Kind: stats.Timeout}, {Kind: stats.ClientGone}, {Status: 404}, {Status: 499}} {
 			reg.Route("r").Add(o)
 		}
 		r.Record(step + 1)
@@ -71,8 +72,11 @@ func TestRecorder_failuresAndNewCounters(t *testing.T) {
 	if s := sumOf(got.Steps...); len(got.Steps) != 2 || s[Failed] != 4 || got.Errors["timeout"] != 2 {
 		t.Errorf("%d steps, %d failed, errors %v; want 2, 4 and two timeouts", len(got.Steps), s[Failed], got.Errors)
 	}
-	if firstKind+len(stats.Kinds()) >= firstBucket {
-		t.Error("a Sample has no room for all kinds of errors")
+	if got, want := sumOf(got.Steps...).Statuses(), (map[int]uint64{404: 2, 502: 2}); !maps.Equal(got, want) {
+		t.Errorf("Statuses() = %v, want %v", got, want)
+	}
+	if firstKind+len(stats.Kinds()) >= firstStatus || firstStatus+len(stats.ErrorStatuses()) > firstBucket {
+		t.Error("a Sample has no room for all kinds of errors and statuses")
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	MilliRate   = 12 // in Report.Minute: thousandths of a request per second, in the last two steps
 
 	firstKind   = 16 // by stats.Kind, which other nodes may number differently: reports have names
+	firstStatus = 64 // by stats.ErrorStatuses
 	firstBucket = 96
 	bucketWidth = 16 // buckets of stats in one of these: four for each power of two
 )
@@ -57,6 +58,17 @@ func (s *Sample) Requests() (n uint64) {
 		n += c
 	}
 	return n
+}
+
+// Statuses counts the single 4xx and 5xx that have occurred.
+func (s *Sample) Statuses() map[int]uint64 {
+	out := map[int]uint64{}
+	for i, status := range stats.ErrorStatuses() {
+		if n := s[firstStatus+i]; n > 0 {
+			out[status] = n
+		}
+	}
+	return out
 }
 
 // Quantile is the latency that the share q of the requests stayed within; 0 = none was measured. It is interpolated in a bucket

@@ -88,11 +88,16 @@ function chart({ title, format, gaps, lines }, past, changes) {
 // answers are statuses and kinds of errors.
 function answers(past) {
   const all = past.statuses.reduce((a, b) => a + b);
-  const line = (text, tone, n) => n > 0 && h('li', { 'data-key': text }, h('span', {}, text), meter([tone, Math.min(1, n / all)]), h('span', { class: 'number' }, count(n)), h('span', { class: 'number sub' }, all > 0 && percent(n / all)));
+  const line = (text, tone, n) => n > 0 && h('li', { 'data-key': text }, h('span', { class: 'cut', title: text }, text), meter([tone, Math.min(1, n / all)]), h('span', { class: 'number' }, count(n)), h('span', { class: 'number sub' }, all > 0 && percent(n / all)));
   const tones = ['bad', 'idle', 'ok', 'accent', 'warn', 'bad'];
+  const ofClass = (c) => {
+    const codes = Object.entries(past.codes).filter(([text]) => text.startsWith(c));
+    const other = codes.reduce((left, [, n]) => left - n, past.statuses[c]);
+    return [...codes, [c === 0 ? 'No answer' : `${codes.length > 0 ? 'Other ' : ''}${c}xx`, other]].map(([text, n]) => line(text, tones[c], n));
+  };
   const errors = Object.entries(past.errors).sort((a, b) => b[1] - a[1]);
   return h('div', { class: 'tally' }, h('h3', {}, `Statuses and errors, ${covered(past)}`),
-    all === 0 ? empty('No requests.') : h('ul', {}, [1, 2, 3, 4, 5, 0].map((c) => line(c ? `${c}xx` : 'No answer', tones[c], past.statuses[c]))),
+    all === 0 ? empty('No requests.') : h('ul', {}, [1, 2, 3, 4, 5, 0].map(ofClass)),
     errors.length > 0 && h('ul', {}, errors.map(([kind, n]) => line(label(kind), 'idle', n))));
 }
 
