@@ -97,7 +97,7 @@ func (j *jail) serve(user string, args ...string) (stop func()) {
 		default:
 		}
 		out, err := j.try("/usr/bin/lbctl", "status")
-		if err == nil && !strings.HasPrefix(out, "All is well") {
+		if err == nil && !strings.Contains(out, ": 1 of 1 voter alive") {
 			err = errors.New(out)
 		}
 		return err

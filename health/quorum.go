@@ -170,10 +170,10 @@ func decide(v *state.View, b *state.Backend, reporters []report, voters int) (st
 	if to == state.VerdictUnknown || to == b.Verdict {
 		return state.StateChange{}, false
 	}
-	return state.StateChange{
-		ID: b.ID, Gen: b.Gen, From: b.Verdict, To: to,
-		Text: fmt.Sprintf("%d of %d nodes: %s", n, voters, why),
-	}, true
+	if voters > 1 { // the text stays when others join, where "1 of 1" would mislead
+		why = fmt.Sprintf("%d of %d nodes: %s", n, voters, why)
+	}
+	return state.StateChange{ID: b.ID, Gen: b.Gen, From: b.Verdict, To: to, Text: why}, true
 }
 
 // commonReason is what most of those say who say down; among equals, the first.

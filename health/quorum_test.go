@@ -72,7 +72,7 @@ func TestTally(t *testing.T) {
 	}{
 		{"nobody says anything", "a=up", "n1 n2 n3", nil, "", ""},
 		{"no voters", "a=up", "", []string{"n1: a=down"}, "", ""},
-		{"one node decides alone", "a=unknown", "n1", []string{"n1: a=up"}, "a→up (1 of 1 nodes: passing)", ""},
+		{"one node decides alone", "a=unknown", "n1", []string{"n1: a=up"}, "a→up (passing)", ""},
 		{
 			"majority says down", "a=up", "n1 n2 n3",
 			[]string{"n1: a=down/connection_refused", "n2: a=down/connection_refused", "n3: a=up"},

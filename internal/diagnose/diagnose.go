@@ -68,11 +68,18 @@ func rank(level string) int {
 // text is the whole in one line.
 func (f Facts) text(h api.ServiceHealth) string {
 	if h.Level == api.LevelOK {
-		usable, all := 0, 0
+		usable, all, routes := 0, 0, 0
 		for _, p := range f.Pools {
-			usable, all = usable+p.Usable, all+p.Backends
+			usable, all, routes = usable+p.Usable, all+p.Backends, routes+len(p.Routes)
 		}
-		return fmt.Sprintf("All is well: %d of %s alive, %d of %s usable", f.Cluster.LiveVoters, count(len(f.Cluster.Voters), "voter"), usable, count(all, "backend"))
+		voters := fmt.Sprintf("%d of %s alive", f.Cluster.LiveVoters, count(len(f.Cluster.Voters), "voter"))
+		switch {
+		case all == 0:
+			return "No backends yet: " + voters + "; `lbctl add backend HOST:PORT` adds one"
+		case routes == 0:
+			return "No route to a backend: " + voters + "; `lbctl add route --pool POOL` adds one"
+		}
+		return fmt.Sprintf("All is well: %s, %d of %s usable", voters, usable, count(all, "backend"))
 	}
 	same := 0
 	for _, o := range h.Findings {

@@ -46,6 +46,8 @@ func TestOf(t *testing.T) {
 		level, want string // the findings' codes
 		text        string
 	}{
+		"empty":       {func(f *Facts) { f.Pools = nil }, "ok", "", "No backends yet: 3 of 3 voters alive; `lbctl add backend HOST:PORT` adds one"},
+		"no route":    {pool(Pool{Backends: 1, Usable: 1}), "ok", "", "No route to a backend: 3 of 3 voters alive; `lbctl add route --pool POOL` adds one"},
 		"all is well": {func(*Facts) {}, "ok", "", "All is well: 3 of 3 voters alive, 3 of 3 backends usable"},
 
 		"not formed":      {func(f *Facts) { f.Cluster = api.Cluster{Node: "n1"}; f.Nodes, f.Pools = nil, nil }, "critical", "no_cluster", "node n1 belongs to no cluster yet"},
