@@ -60,6 +60,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	var err error
 	a.cmd, err = root.ExecuteContextC(ctx)
+	err = a.withNearestID(ctx, err)
 	if a.cancel != nil {
 		a.cancel()
 	}

@@ -112,7 +112,7 @@ For another cluster, secrets included, take "lbctl snapshot".`,
 			case formatJSON:
 				return printJSON(a.stdout, resp.Body)
 			case "", formatYAML:
-				return printYAML(a.stdout, resp.Body)
+				return manifest.WriteYAML(a.stdout, resp.Body)
 			}
 			return usagef("%s takes -o yaml or -o json, got %q", cmd.CommandPath(), a.output)
 		},

@@ -132,6 +132,12 @@ func (a *app) transferCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			var before api.Cluster
+			if in.To == "" && !a.dry {
+				if before, err = fetch[api.Cluster](cmd.Context(), a, "/cluster", nil); err != nil {
+					return err
+				}
+			}
 			resp, err := a.do(cmd.Context(), client.Request{Method: http.MethodPost, Path: "/cluster/transfer-leader", Body: body})
 			if err != nil {
 				return err
@@ -139,10 +145,26 @@ func (a *app) transferCmd() *cobra.Command {
 			if a.output == formatJSON || a.output == formatYAML {
 				return a.emitDocument(resp.Body)
 			}
-			fmt.Fprintf(a.stdout, "leadership handed to %s\n", clean(firstOf(in.To, "the best voter")))
+			fmt.Fprintf(a.stdout, "leadership handed to %s\n", clean(a.newLeader(cmd.Context(), in.To, before.Leader)))
 			return nil
 		},
 	}
+}
+
+// newLeader names who leads after a transfer. The node that answers may hear of it a moment later.
+func (a *app) newLeader(ctx context.Context, named string, old *api.Leader) string {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	for named == "" && ctx.Err() == nil {
+		if c, err := fetch[api.Cluster](ctx, a, "/cluster", nil); err == nil && c.Leader != nil && (old == nil || c.Leader.ID != old.ID) {
+			return c.Leader.ID
+		}
+		select {
+		case <-time.After(a.pollPause):
+		case <-ctx.Done():
+		}
+	}
+	return firstOf(named, "the best voter")
 }
 
 func (a *app) nodeCmd() *cobra.Command {
@@ -189,11 +211,15 @@ func (a *app) warnOfQuorum(ctx context.Context, removed string) {
 
 func (a *app) showNodesCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "nodes", Aliases: []string{"node"}, Short: "Show the members of the cluster", Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use: "nodes [NODE]", Aliases: []string{"node"}, Short: "Show the members of the cluster, or one of them", Args: wantArgs(0, 1, "NODE"),
+		Example: "  lbctl show node n1",
+		RunE: func(cmd *cobra.Command, args []string) error {
 			resp, err := a.get(cmd.Context(), "/nodes", nil)
 			if err != nil {
 				return err
+			}
+			if len(args) == 1 {
+				return a.showNode(resp, args[0])
 			}
 			switch a.output {
 			case formatJSON, formatYAML:
@@ -213,6 +239,26 @@ func (a *app) showNodesCmd() *cobra.Command {
 			return nil
 		},
 	}
+}
+
+// showNode prints one member out of the list of all.
+func (a *app) showNode(list *client.Response, id string) error {
+	all, err := client.Decode[[]json.RawMessage](list)
+	if err != nil {
+		return err
+	}
+	for _, raw := range all {
+		one := *list
+		one.Body = raw
+		if n, err := client.Decode[api.Node](&one); err != nil || n.ID == id {
+			return emitAnswer(a, &one, a.describeNode)
+		}
+	}
+	return notFoundError("node", id)
+}
+
+func (a *app) describeNode(n api.Node) {
+	printTable(a.stdout, nodeColumns(a), []api.Node{n}, a.output != formatTable)
 }
 
 // nodesSummary names the nodes that need somebody.

@@ -58,6 +58,14 @@ func invalidError(detail string, errs ...api.FieldError) error {
 	}}
 }
 
+// notFoundError is an object that lbctl itself has not found in a list, in the form of the API's.
+func notFoundError(kind, id string) error {
+	return &localProblem{api.Problem{
+		Type: "about:blank", Title: http.StatusText(http.StatusNotFound), Status: http.StatusNotFound,
+		Detail: fmt.Sprintf("there is no %s %q", kind, id), Code: api.CodeNotFound, Outcome: api.OutcomeNotApplied,
+	}}
+}
+
 // localProblem is a problem that no node was asked about.
 type localProblem struct{ p api.Problem }
 
@@ -73,6 +81,8 @@ func exitCode(err error) int {
 		return exitDone
 	case errors.As(err, &usage):
 		return exitUsage
+	case errors.As(err, &local) && local.p.Code == api.CodeNotFound:
+		return exitNotFound
 	case errors.As(err, &local):
 		return exitInvalid
 	}

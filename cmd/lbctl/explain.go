@@ -25,7 +25,7 @@ against the others, and where it would go now. Nothing is sent, and nobody's tur
 	}
 	f := cmd.Flags()
 	f.StringVarP(&q.Method, "method", "X", "GET", "method of the request")
-	f.StringArrayVarP(&q.Headers, "header", "H", nil, "a header, as `'Name: value'`; may be repeated")
+	f.StringArrayVarP(&q.Headers, "header", "H", nil, "a header, as 'Name: value'; may be repeated")
 	f.StringVar(&q.ClientIP, "client-ip", "", "address of the client (default: this machine's, as the node sees it)")
 	f.BoolVar(&all, "all-nodes", false, "ask every node")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

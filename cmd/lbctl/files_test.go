@@ -11,6 +11,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/internal/manifest"
 )
 
 // Files are read whole, or the message names the line and the cause.
@@ -69,7 +70,7 @@ func TestPrintYAML_textStaysText(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	const want = "- plain\n- \"true\"\n- \"null\"\n- \"off\"\n- \"1.10\"\n- 'a: b'\n"
-	if err := printYAML(&b, []byte(`["plain","true","null","off","1.10","a: b"]`)); err != nil || b.String() != want {
-		t.Errorf("printYAML = %q, %v, want %q", b.String(), err, want)
+	if err := manifest.WriteYAML(&b, []byte(`["plain","true","null","off","1.10","a: b"]`)); err != nil || b.String() != want {
+		t.Errorf("manifest.WriteYAML = %q, %v, want %q", b.String(), err, want)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/manifest"
 )
 
 // Every form of output, of a small cluster in which something is wrong.
@@ -198,13 +199,13 @@ func TestPrintYAML(t *testing.T) {
 	t.Parallel()
 	const in = `{"a":"yes","b":"1.0","c":"","d":null,"e":[],"f":{},"g":18446744073709551615,"h":1e3,"i":"x: y\n\u001b","j":[[1],{"k":true}],"l":"\ud83d\ude00","~":"#"}`
 	var out bytes.Buffer
-	if err := printYAML(&out, []byte(in)); err != nil {
+	if err := manifest.WriteYAML(&out, []byte(in)); err != nil {
 		t.Fatal(err)
 	}
 	golden(t, "yaml", out.String())
 	for _, bad := range []string{``, `{`, `{"a":}`, `[1,`} {
-		if err := printYAML(io.Discard, []byte(bad)); err == nil {
-			t.Errorf("printYAML(%q) = nil, want an error", bad)
+		if err := manifest.WriteYAML(io.Discard, []byte(bad)); err == nil {
+			t.Errorf("manifest.WriteYAML(%q) = nil, want an error", bad)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/manifest"
 )
 
 func (a *app) showHealthCmd() *cobra.Command {
@@ -145,7 +146,7 @@ func (a *app) printHealth(lines []healthLine, verbose bool) {
 // emitDocument prints an answer that is no object with an id.
 func (a *app) emitDocument(body []byte) error {
 	if a.output == formatYAML {
-		return printYAML(a.stdout, body)
+		return manifest.WriteYAML(a.stdout, body)
 	}
 	return printJSON(a.stdout, body)
 }

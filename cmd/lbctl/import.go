@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/b3import"
 )
 
 func (a *app) importCmd() *cobra.Command {
@@ -58,199 +58,6 @@ import had and this one has not is unpublished.`,
 	return cmd
 }
 
-// b3Object is a backend, a frontend or a recording as b3scale's API shows it.
-type b3Object struct {
-	ID  string `json:"id"`
-	BBB struct {
-		Host   string `json:"host"`
-		Key    string `json:"key"`
-		Secret string `json:"secret"`
-	} `json:"bbb"`
-	AdminState string     `json:"admin_state"`
-	LoadFactor float64    `json:"load_factor"`
-	AgentRef   *string    `json:"agent_ref"`
-	Active     *bool      `json:"active"`
-	AccountRef *string    `json:"account_ref"`
-	Settings   b3Settings `json:"settings"`
-
-	Recording  *b3Recording `json:"recording"`
-	FrontendID string       `json:"frontend_id"` // of a recording
-
-	file string
-}
-
-// name is what b3scale's operator calls it.
-func (o b3Object) name() string {
-	if o.BBB.Key != "" {
-		return fmt.Sprintf("frontend %q", o.BBB.Key)
-	}
-	return "backend " + o.BBB.Host
-}
-
-type b3Settings struct {
-	Tags                []string             `json:"tags"`
-	RequiredTags        []string             `json:"required_tags"`
-	DefaultPresentation *api.Presentation    `json:"default_presentation"`
-	AttendeesLimit      *struct{ Limit int } `json:"attendees_limit"`
-	CreateDefault       map[string]string    `json:"create_default_params"`
-	CreateOverride      map[string]string    `json:"create_override_params"`
-	JoinDefault         map[string]string    `json:"join_default_params"`
-	JoinOverride        map[string]string    `json:"join_override_params"`
-	Recordings          *struct {
-		Visibility *string `json:"visibility_override"`
-	} `json:"recordings"`
-}
-
-var errNoList = errors.New("there is no JSON list of b3scale's objects: is it the output of `b3scalectl show --json backends` or `... frontends`, or of its API?")
-
-// parseB3scale reads what b3scalectl printed, of one call or of several in one text. It says on standard output which
-// settings it uses; that is skipped.
-func parseB3scale(text string) ([]b3Object, error) {
-	start := strings.IndexByte(text, '[')
-	if start < 0 {
-		return nil, errNoList
-	}
-	var out []b3Object
-	for rest := text[start:]; rest != ""; {
-		var list []b3Object
-		d := json.NewDecoder(strings.NewReader(rest))
-		err := d.Decode(&list)
-		if errors.As(err, new(*json.UnmarshalTypeError)) { // such as the tags in what a b3scalectl prints that knows no --json
-			return nil, fmt.Errorf("%w (%w)", errNoList, err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, list...)
-		_, rest, _ = strings.Cut("\n"+strings.TrimSpace(rest[d.InputOffset():]), "\n[")
-		if rest != "" {
-			rest = "[" + rest
-		}
-	}
-	for i, o := range out {
-		if o.Recording == nil && (o.BBB.Host == "") == (o.BBB.Key == "") {
-			return nil, fmt.Errorf("object %d (%s) is no backend, frontend or recording of b3scale", i, o.ID)
-		}
-	}
-	return out, nil
-}
-
-// existing is what the cluster has, by what tells b3scale's objects apart.
-type existing struct {
-	backends  map[string]api.Backend // by addressOf
-	frontends map[string]string      // id by key
-	pool      map[string]any         // as it is answered; nil = there is none
-	bbb       bool                   // it is one of BigBlueButton servers
-	old       bool                   // a member knows neither types of pools nor the watching mode
-}
-
-// addressOf is the same for all addresses that a BigBlueButton server can have here: of its host, of its path, of its API.
-func addressOf(s string) string {
-	s = strings.TrimSuffix(strings.TrimRight(strings.ToLower(s), "/"), "/api")
-	return strings.TrimSuffix(s, "/bigbluebutton")
-}
-
-// document is what b3scale's objects are here, for /apply.
-func (e existing) document(objects []b3Object, pool string) (doc map[string]any, notes []string) {
-	backends, frontends := []any{}, []any{}
-	for _, o := range objects {
-		if o.BBB.Key != "" {
-			frontends = append(frontends, e.frontend(o))
-			continue
-		}
-		b, note := e.backend(o, pool)
-		backends = append(backends, b)
-		if note != "" {
-			notes = append(notes, note)
-		}
-	}
-	doc = map[string]any{"backends": backends, "frontends": frontends}
-	if p := e.poolFor(pool); len(backends) > 0 && p != nil {
-		doc["pools"] = []any{p}
-	}
-	return doc, notes
-}
-
-// poolFor is the pool for b3scale's servers; nil = it stays as it is. It is watched when it gets its first ones, and keeps
-// what the operator has set.
-func (e existing) poolFor(id string) map[string]any {
-	if e.bbb && (e.old || len(e.backends) > 0) {
-		return nil
-	}
-	p := map[string]any{"id": id}
-	maps.Copy(p, e.pool)
-	if !e.bbb {
-		p["health"] = map[string]any{"type": "bbb"}
-	}
-	if !e.old {
-		bbb := map[string]any{}
-		was, _ := p["bbb"].(map[string]any)
-		maps.Copy(bbb, was)
-		bbb["watching"] = true
-		p["type"], p["bbb"] = "bbb", bbb
-	}
-	return p
-}
-
-func (e existing) backend(o b3Object, pool string) (b map[string]any, note string) {
-	bbb := map[string]any{"secrets": []string{o.BBB.Secret}}
-	if o.AgentRef != nil {
-		bbb["agent_ref"] = *o.AgentRef
-	}
-	b = map[string]any{"id": strings.ToLower(o.ID), "address": o.BBB.Host, "pool": pool, "load_factor": o.LoadFactor, "bbb": bbb}
-	if o.LoadFactor <= 0 {
-		b["load_factor"] = 1
-	}
-	if len(o.Settings.Tags) > 0 {
-		b["tags"] = o.Settings.Tags
-	}
-	if old, ok := e.backends[addressOf(o.BBB.Host)]; ok {
-		b["id"], b["address"] = old.ID, old.Address
-		return b, ""
-	}
-	switch o.AdminState {
-	case "ready", "stopped", "init":
-		b["admin_state"] = o.AdminState
-	default: // decommissioned there: it is not to be lost here before somebody has looked
-		b["admin_state"] = "stopped"
-		note = fmt.Sprintf("%s is %q in b3scale and gets stopped here", o.BBB.Host, o.AdminState)
-	}
-	return b, note
-}
-
-func (e existing) frontend(o b3Object) map[string]any {
-	s := o.Settings
-	bbb := map[string]any{}
-	set := func(key string, v any, ok bool) {
-		if ok {
-			bbb[key] = v
-		}
-	}
-	set("disabled", true, o.Active != nil && !*o.Active)
-	set("default_presentation", s.DefaultPresentation, s.DefaultPresentation != nil && s.DefaultPresentation.URL != "")
-	set("create_default", s.CreateDefault, len(s.CreateDefault) > 0)
-	set("create_override", s.CreateOverride, len(s.CreateOverride) > 0)
-	set("join_default", s.JoinDefault, len(s.JoinDefault) > 0)
-	set("join_override", s.JoinOverride, len(s.JoinOverride) > 0)
-	if o.AccountRef != nil {
-		set("account_ref", *o.AccountRef, *o.AccountRef != "")
-	}
-	if s.AttendeesLimit != nil {
-		set("attendees_limit", s.AttendeesLimit.Limit, s.AttendeesLimit.Limit > 0)
-	}
-	if s.Recordings != nil && s.Recordings.Visibility != nil {
-		set("recording_visibility", *s.Recordings.Visibility, *s.Recordings.Visibility != "")
-	}
-	f := map[string]any{"id": strings.ToLower(o.ID), "key": o.BBB.Key, "secret": o.BBB.Secret, "bbb": bbb}
-	if len(s.RequiredTags) > 0 {
-		f["required_tags"] = s.RequiredTags
-	}
-	if id, ok := e.frontends[o.BBB.Key]; ok {
-		f["id"] = id
-	}
-	return f
-}
-
 // maxB3File bounds a file, in bytes: b3scalectl prints some kilobytes for each recording.
 const maxB3File = 512 << 20
 
@@ -259,8 +66,8 @@ type b3Import struct {
 	pool         string
 	dry, replace bool
 
-	objects, recordings []b3Object // the first are backends and frontends
-	have                existing
+	objects, recordings []b3import.Object // the first are backends and frontends
+	have                b3import.Existing
 }
 
 func (a *app) importB3scale(cmd *cobra.Command, files []string, m *b3Import) (err error) {
@@ -271,12 +78,12 @@ func (a *app) importB3scale(cmd *cobra.Command, files []string, m *b3Import) (er
 			return err
 		}
 		size += len(text)
-		more, err := parseB3scale(text)
+		more, err := b3import.Parse(text)
 		if err != nil {
 			return invalidError(fmt.Sprintf("%s: %s", file, err))
 		}
 		for _, o := range more {
-			if o.file = file; o.Recording != nil {
+			if o.File = file; o.Recording != nil {
 				m.recordings = append(m.recordings, o)
 			} else {
 				m.objects = append(m.objects, o)
@@ -307,8 +114,8 @@ func (a *app) importB3scale(cmd *cobra.Command, files []string, m *b3Import) (er
 	return applied
 }
 
-func (a *app) readExisting(ctx context.Context, pool string) (existing, error) {
-	have := existing{backends: map[string]api.Backend{}, frontends: map[string]string{}}
+func (a *app) readExisting(ctx context.Context, pool string) (b3import.Existing, error) {
+	have := b3import.Existing{Backends: map[string]api.Backend{}, Frontends: map[string]string{}}
 	c, err := a.connect()
 	if err != nil {
 		return have, err
@@ -318,7 +125,7 @@ func (a *app) readExisting(ctx context.Context, pool string) (existing, error) {
 			return have, err
 		}
 		if b.Pool == pool {
-			have.backends[addressOf(b.Address)] = b
+			have.Backends[b3import.AddressOf(b.Address)] = b
 		}
 	}
 	for f, err := range c.Frontends().All(ctx, api.MaxLimit) {
@@ -326,7 +133,7 @@ func (a *app) readExisting(ctx context.Context, pool string) (existing, error) {
 			return have, err
 		}
 		if f.Key != "" {
-			have.frontends[f.Key] = f.ID
+			have.Frontends[f.Key] = f.ID
 		}
 	}
 	resp, err := a.get(ctx, client.Path("pools", pool), nil)
@@ -340,8 +147,8 @@ func (a *app) readExisting(ctx context.Context, pool string) (existing, error) {
 	if err != nil {
 		return have, err
 	}
-	have.bbb = p.IsBBB()
-	have.pool, err = client.Decode[map[string]any](resp)
+	have.BBB = p.IsBBB()
+	have.Pool, err = client.Decode[map[string]any](resp)
 	return have, err
 }
 
@@ -361,11 +168,11 @@ func (a *app) postImport(ctx context.Context, m *b3Import, path string, doc any)
 // importObjects applies backends and frontends. Those that the cluster refuses are taken out of m.
 func (a *app) importObjects(ctx context.Context, m *b3Import) error {
 	for {
-		doc, notes := m.have.document(m.objects, m.pool)
+		doc, notes := m.have.Document(m.objects, m.pool)
 		resp, err := a.postImport(ctx, m, "/apply", doc)
-		if !m.have.old && tooOld(err) {
+		if !m.have.Old && tooOld(err) {
 			a.notef("a node of an older version has no watching mode, and may end classes of b3scale: upgrade all nodes")
-			m.have.old = true
+			m.have.Old = true
 			continue
 		}
 		sound, why := withoutRefused(m.objects, err)
@@ -383,7 +190,7 @@ func (a *app) importObjects(ctx context.Context, m *b3Import) error {
 			a.notef("%s", clean(n))
 		}
 		err = a.saidApply(resp)
-		if err == nil && doc["pools"] != nil && !m.have.old && !m.dry {
+		if err == nil && doc["pools"] != nil && !m.have.Old && !m.dry {
 			a.noteWatching(m.pool)
 			a.notef("`lbctl show meetings --forecast` says what becomes of each running class")
 		}
@@ -400,7 +207,7 @@ func tooOld(err error) bool {
 }
 
 // withoutRefused leaves out the objects with which the cluster finds fault, and says what it was: the others are not to wait for them.
-func withoutRefused(objects []b3Object, err error) (sound []b3Object, why []string) {
+func withoutRefused(objects []b3import.Object, err error) (sound []b3import.Object, why []string) {
 	failed, ok := errors.AsType[*client.Error](err)
 	if !ok || failed.Problem.Code != api.CodeInvalid {
 		return objects, nil
@@ -419,7 +226,7 @@ func withoutRefused(objects []b3Object, err error) (sound []b3Object, why []stri
 			continue
 		}
 		e := failed.Problem.Errors[i]
-		why = append(why, fmt.Sprintf("%s: %s is left out: its %s %s", o.file, o.name(), strings.TrimPrefix(strings.TrimPrefix(e.Pointer, pointer), "/"), e.Message))
+		why = append(why, fmt.Sprintf("%s: %s is left out: its %s %s", o.File, o.Name(), strings.TrimPrefix(strings.TrimPrefix(e.Pointer, pointer), "/"), e.Message))
 	}
 	return sound, why
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/internal/importer"
+	"github.com/lbnode/lbnode/internal/manifest"
 )
 
 // proxyImport is how the configuration of another proxy is taken over.
@@ -109,7 +110,7 @@ func (a *app) writePlan(plan *importer.Plan, path string) error {
 	for line := range strings.Lines(strings.TrimLeft(notes.String(), "\n")) {
 		text.WriteString(strings.TrimRight("# "+line, " \n") + "\n")
 	}
-	if err := printYAML(&text, body); err != nil {
+	if err := manifest.WriteYAML(&text, body); err != nil {
 		return err
 	}
 	if path == "-" {

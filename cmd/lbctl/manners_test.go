@@ -239,3 +239,17 @@ func TestFirstRoute(t *testing.T) {
 		add route --host *.example.org --path /ä/a-very-long-path/that-has/more-than-an-id-can-hold --pool users-service --request-id c
 		show routes -o name`))
 }
+
+func TestNames(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.populate()
+	golden(t, "names", w.typeAll(`
+		show node n2
+		show node n2 -o name
+		show node n22
+		show backend user-v1
+		disable backend bbb2 nothing-like-it
+		set pool usres --rise 1
+		delete route wbe`))
+}

@@ -41,7 +41,7 @@ cluster in the place of another balancer.`,
 			if err != nil {
 				return err
 			}
-			return a.printMeetings(resp)
+			return emitAnswer(a, resp, a.printMeetings)
 		}
 		if backend != "" {
 			return usagef("%s: --backend filters the list; it makes no sense with %s", cmd.CommandPath(), ids[0])
@@ -51,7 +51,7 @@ cluster in the place of another balancer.`,
 			if err != nil {
 				return err
 			}
-			return a.describeMeeting(resp)
+			return emitAnswer(a, resp, a.describeMeeting)
 		})
 	}
 	return cmd
@@ -73,24 +73,10 @@ func meetingQuery(frontend, backend string) url.Values {
 	return q
 }
 
-func (a *app) printMeetings(resp *client.Response) error {
-	all, err := client.Decode[[]api.Meeting](resp)
-	if err != nil {
-		return err
-	}
-	a.noteStale(resp)
-	switch a.output {
-	case formatJSON, formatYAML:
-		return a.emitDocument(resp.Body)
-	case formatName:
-		for _, m := range all {
-			fmt.Fprintln(a.stdout, clean(m.ID))
-		}
-		return nil
-	}
+func (a *app) printMeetings(all []api.Meeting) {
 	if len(all) == 0 {
 		a.notef("there are no meetings")
-		return nil
+		return
 	}
 	printTable(a.stdout, []column[api.Meeting]{
 		{head: "MEETING", cell: func(m api.Meeting) string { return m.ID }},
@@ -103,7 +89,6 @@ func (a *app) printMeetings(resp *client.Response) error {
 		{head: "INTERNAL", cell: func(m api.Meeting) string { return m.InternalID }, wide: true},
 		{head: "ON SERVER", cell: func(m api.Meeting) string { return m.ServerID }, wide: true},
 	}, all, a.output == formatWide)
-	return nil
 }
 
 // meetingState tells a meeting that waits for its first attendee from one that runs.
@@ -114,19 +99,7 @@ func meetingState(m api.Meeting) string {
 	return m.State
 }
 
-func (a *app) describeMeeting(resp *client.Response) error {
-	m, err := client.Decode[api.Meeting](resp)
-	if err != nil {
-		return err
-	}
-	a.noteStale(resp)
-	switch a.output {
-	case formatJSON, formatYAML:
-		return a.emitDocument(resp.Body)
-	case formatName:
-		fmt.Fprintln(a.stdout, clean(m.ID))
-		return nil
-	}
+func (a *app) describeMeeting(m api.Meeting) {
 	printFacts(a.stdout, []fact{
 		{"Meeting", m.ID},
 		{"Name", firstOf(m.Name, "-")},
@@ -138,7 +111,6 @@ func (a *app) describeMeeting(resp *client.Response) error {
 		{"On server", m.ServerID},
 		{"Internal id", firstOf(m.InternalID, "-")},
 	})
-	return nil
 }
 
 func (a *app) endCmd() *cobra.Command {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/internal/strictjson"
 )
 
@@ -99,6 +101,33 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 		}
 	})
 	return firstOf(flags[name], flags[strictjson.Nearest(name, sortedKeys(flags))])
+}
+
+// withNearestID adds the id that may have been meant to the error about an object that is not there.
+func (a *app) withNearestID(ctx context.Context, err error) error {
+	const maxHints = 3                       // each costs a request
+	if several, ok := err.(multiError); ok { //nolint:errorlint // as in exitCode
+		for i := range several[:min(len(several), maxHints)] {
+			several[i] = a.withNearestID(ctx, several[i])
+		}
+		return several
+	}
+	if exitCode(err) != exitNotFound || a.output == formatJSON {
+		return err
+	}
+	var kind, id string
+	p, _ := problemOf(err)
+	if n, _ := fmt.Sscanf(p.Detail, "there is no %s %q", &kind, &id); n < 2 || kind == "meeting" || kind == "callback" { // these end by themselves
+		return err
+	}
+	var ids []string
+	for _, o := range a.objectsAt(ctx, client.Path(kind+"s")) {
+		ids = append(ids, fmt.Sprint(o["id"]))
+	}
+	if near := strictjson.Nearest(id, ids); near != "" && near != id {
+		return &hintedError{err, strings.TrimSpace(fmt.Sprintf("did you mean %q? %s", near, hintFor(err)))}
+	}
+	return err
 }
 
 // setsField is the annotation of a flag with the JSON pointer of its field.

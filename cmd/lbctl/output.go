@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"github.com/lbnode/lbnode/client"
 )
 
 // The values of -o. "" is the text for people.
@@ -52,59 +52,6 @@ func printJSON(w io.Writer, body []byte) error {
 	}
 	fmt.Fprintf(w, "%s\n", buf.Bytes())
 	return nil
-}
-
-// printYAML writes a JSON body as YAML, its fields in the same order.
-func printYAML(w io.Writer, body []byte) error {
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.UseNumber()
-	doc, err := yamlNode(d)
-	if err != nil {
-		return fmt.Errorf("read the answer: %w", err)
-	}
-	e := yaml.NewEncoder(w)
-	e.SetIndent(2)
-	if err := e.Encode(doc); err != nil {
-		return fmt.Errorf("write YAML: %w", err)
-	}
-	return e.Close()
-}
-
-func yamlNode(d *json.Decoder) (*yaml.Node, error) {
-	token, err := d.Token()
-	if err != nil {
-		return nil, err
-	}
-	switch v := token.(type) {
-	case json.Delim:
-		n := &yaml.Node{Kind: yaml.MappingNode}
-		if v == '[' {
-			n.Kind = yaml.SequenceNode
-		}
-		for d.More() { // keys and values of a mapping alternate, as in yaml.Node
-			child, err := yamlNode(d)
-			if err != nil {
-				return nil, err
-			}
-			n.Content = append(n.Content, child)
-		}
-		_, err := d.Token()
-		return n, err
-	case json.Number:
-		tag := "!!int"
-		if strings.ContainsAny(v.String(), ".eE") {
-			tag = "!!float"
-		}
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: tag, Value: v.String()}, nil
-	default:
-		// Encode runs an emitter and a parser. Only short words such as "no", and what begins like a number, need its rules for quotes.
-		if s, ok := v.(string); ok && len(s) > len("off") && s[0] >= 'a' && s[0] <= 'z' && s == clean(s) {
-			return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}, nil
-		}
-		n := &yaml.Node{}
-		err := n.Encode(v)
-		return n, err
-	}
 }
 
 // clean keeps what other machines said from steering the terminal or breaking lines.
@@ -153,4 +100,24 @@ func yesNo(b bool) string {
 		return "yes"
 	}
 	return "no"
+}
+
+// emitAnswer prints an answer in the format that -o names: as it came, as its ids, or as text.
+func emitAnswer[T any](a *app, resp *client.Response, text func(T)) error {
+	v, err := client.Decode[T](resp)
+	if err != nil {
+		return err
+	}
+	a.noteStale(resp)
+	switch a.output {
+	case formatJSON, formatYAML:
+		return a.emitDocument(resp.Body)
+	case formatName:
+		if bytes.HasPrefix(resp.Body, []byte("[")) {
+			return printIDs(a.stdout, resp.Body)
+		}
+		return printIDs(a.stdout, asList(resp.Body))
+	}
+	text(v)
+	return nil
 }

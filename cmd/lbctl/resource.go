@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -170,7 +171,7 @@ func (a *app) emit(n *resource, body []byte) error {
 	case formatJSON:
 		return printJSON(a.stdout, body)
 	case formatYAML:
-		return printYAML(a.stdout, body)
+		return manifest.WriteYAML(a.stdout, body)
 	case formatName:
 		return printIDs(a.stdout, all)
 	case formatTable, formatWide:
