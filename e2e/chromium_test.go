@@ -29,6 +29,8 @@ type tab struct {
 	serial    int
 	session   string
 	downloads string
+	width     int
+	scheme    string
 }
 
 // needChromium finds the browser, or skips the test.
@@ -90,6 +92,7 @@ type cdp = map[string]any
 
 type cdpResult struct {
 	TargetID, SessionID string
+	Data                []byte
 	Result              struct {
 		Value                 json.RawMessage
 		Description, ObjectID string
@@ -154,6 +157,7 @@ func (p *tab) until(function string, args ...any) (text string) {
 }
 
 func (p *tab) screen(width int, scheme string) {
+	p.width, p.scheme = width, scheme
 	p.must("Emulation.setDeviceMetricsOverride", cdp{"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false})
 	p.must("Emulation.setEmulatedMedia", cdp{"features": []cdp{{"name": "prefers-color-scheme", "value": scheme}}})
 }
@@ -221,8 +225,41 @@ func (p *tab) upload(pattern string) {
 		}
 		return nil
 	})
-	input := p.must("Runtime.evaluate", cdp{"expression": "document.querySelector('dialog [type=file]')"})
-	p.must("DOM.setFileInputFiles", cdp{"files": files, "objectId": input.Result.ObjectID})
+	p.choose("document.querySelector('dialog [type=file]')", files...)
+}
+
+// choose gives files to the input that an expression finds.
+func (p *tab) choose(input string, files ...string) {
+	p.t.Helper()
+	p.holds(input + " !== null")
+	p.must("DOM.setFileInputFiles", cdp{"files": files, "objectId": p.must("Runtime.evaluate", cdp{"expression": input}).Result.ObjectID})
+}
+
+// revealed returns the secret that a dialog shows, and closes it.
+func (p *tab) revealed() string {
+	p.t.Helper()
+	text := p.until("() => document.querySelector('dialog[open] [readonly]').value")
+	p.click("Close")
+	p.holds("!document.querySelector('dialog')")
+	return text
+}
+
+// pictures saves the page, wide and narrow, light and dark, if DASHBOARD_PICTURES names a directory.
+func (p *tab) pictures() {
+	p.t.Helper()
+	dir := os.Getenv("DASHBOARD_PICTURES")
+	if dir == "" {
+		return
+	}
+	defer p.screen(p.width, p.scheme)
+	name := strings.ReplaceAll(fmt.Sprint(p.t.Name(), "-", p.until("() => location.hash.slice(1)"), "-", p.serial), "/", "-")
+	for i := range 4 {
+		p.screen([]int{1440, 390}[i/2], []string{"light", "dark"}[i%2])
+		file := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", name, p.width, p.scheme))
+		if err := os.WriteFile(file, p.must("Page.captureScreenshot", cdp{}).Data, 0o644); err != nil {
+			p.t.Fatal(err)
+		}
+	}
 }
 
 // audit wants no sideways scrolling and, if AXE_CORE_JS names axe.min.js, no finding of axe-core.
@@ -239,4 +276,5 @@ func (p *tab) audit() {
 	if findings := strings.TrimSpace(p.until("tab.audit")); findings != "" {
 		p.t.Error(findings)
 	}
+	p.pictures()
 }

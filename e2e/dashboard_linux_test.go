@@ -1,6 +1,11 @@
 package e2e
 
 import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strconv"
 	"testing"
 
@@ -22,10 +27,58 @@ func TestDashboard_keysAndUpgrade(t *testing.T) {
 	p.see("main", next+" in use", "!"+old)
 
 	p.visit("nodes/n1")
-	p.do("Upgrade", "Upgrading n1")
-	n.logged(tabTimeout, "the new process serves", "pid=")
-	pid, _ := strconv.Atoi(successorPID.FindStringSubmatch(n.log())[1])
-	n.adopt(pid)
+	for i, upgrade := range []func(){
+		func() { p.do("Upgrade", "Upgrading n1") },
+		func() { ctl{t: t}.run(0, "--api", n.api, "node", "upgrade", "n1") },
+	} {
+		before := n.exited
+		upgrade()
+		eventually(t, tabTimeout, "a new process serves", func() error {
+			found := successorPID.FindAllStringSubmatch(n.log(), -1)
+			if len(found) <= i {
+				return errors.New("the log names none")
+			}
+			pid, err := strconv.Atoi(found[i][1])
+			n.adopt(pid)
+			return err
+		})
+		<-before
+		eventually(t, tabTimeout, "it is ready", n.ready)
+	}
 	p.visit("nodes")
 	p.see("body", "n1 alive", "n1 leads")
+}
+
+// A virtual address is moved in the dashboard, and back with lbctl.
+func TestDashboard_moveVIP(t *testing.T) {
+	needChromium(t)
+	l, key, c := newLAN(t, 2), keyFile(t), &cluster{t: t}
+	first := l.node(0, "--cluster-key-file", key)
+	c.nodes = []*node{first, l.node(1, "--cluster-key-file", key, "--join", first.cluster)}
+	for _, n := range c.nodes {
+		n.proxy = "0.0.0.0:8080"
+		n.start()
+	}
+	c.formed(c.nodes...)
+	tunnel := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: first.api}) },
+		Transport: &http.Transport{DialContext: dialFrom(first.netns), DisableKeepAlives: true},
+	})
+	t.Cleanup(tunnel.Close)
+	p := newTab(t, tunnel.Listener.Addr().String())
+	p.visit("vips")
+	p.do("Add virtual address", "Added", "Address", virtualAddr, "Id", "web")
+	c.needsPrivileges()
+	p.see(".grid", "held", "!not held")
+	p.pictures()
+	p.visit("vips/web")
+	p.see("main", "holds it", "could")
+	from := c.holding("")
+	to := c.except(from)[0]
+	p.see("main", to.name+" could")
+	p.do("Move", "Moved "+virtualAddr, "To node", to.name)
+	p.see("main", to.name+" holds it", from.name+" could")
+	ctl{t: t}.run(0, "--api", tunnel.URL, "move", "vip", "web", "--to", from.name)
+	p.see("main", from.name+" holds it", to.name+" → "+from.name)
+	p.audit()
 }

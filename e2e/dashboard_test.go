@@ -25,6 +25,7 @@ func TestDashboard(t *testing.T) {
 	t.Run("large", dashboardLarge)
 	t.Run("cluster", dashboardCluster)
 	t.Run("meetings", dashboardMeetings)
+	t.Run("files", dashboardFiles)
 	t.Run("hostile", dashboardHostile)
 }
 
@@ -55,6 +56,7 @@ func dashboardTraffic(t *testing.T) {
 	t.Parallel()
 	n, b := newCluster(t, 1).nodes[0], newBackend(t, "b1")
 	p := newTab(t, n.api)
+	p.see("#top", "No backends yet")
 	p.click("Add backend")
 	p.fill("Address", b.addr, "Id", "b1", "Pool", "web", "Weight", "-3")
 	p.see("#field-weight-hint", "Must")
@@ -183,7 +185,10 @@ func dashboardObjects(t *testing.T) {
 	views := strings.Fields("overview backends backends/b1 nodes nodes/n1 history explain meetings callbacks tokens settings files")
 	for _, k := range kinds {
 		p.visit(k.path)
-		p.do("Add "+k.noun, "Added "+k.noun, append(k.more, "Id", "x.test")...)
+		p.click("Add " + k.noun)
+		p.fill(append(k.more, "Id", "x.test")...)
+		p.holds("!document.querySelector('.field .hint:empty')")
+		p.submit("Added " + k.noun)
 		p.do("Edit x.test", "Saved "+k.noun, k.field, k.value)
 		n.shows("/"+k.path+"/x.test", k.value)
 		views = append(views, k.path, k.path+"/x.test")
@@ -199,15 +204,21 @@ func dashboardObjects(t *testing.T) {
 		p.audit()
 	}
 	p.screen(1440, "light")
-	p.visit("settings")
-	p.do("Begin maintenance", "has begun")
+	p.visit("routes")
+	p.do("Maintenance of all routes", "has begun")
 	n.proxies(503)
-	p.do("End maintenance", "has ended")
+	p.do("End it", "has ended")
+	n.proxies(200)
 
 	p.visit("files")
-	p.click("Export", "Apply")
-	p.upload("*.json")
-	p.see(".plan", "Nothing would change")
+	for _, format := range []string{"JSON", "YAML"} {
+		p.click("Export "+format, "Apply")
+		p.upload("*." + strings.ToLower(format))
+		p.holds("document.querySelector('textarea').value.includes('731')")
+		p.see(".plan", "Nothing would change")
+		p.click("Cancel")
+	}
+	p.click("Apply")
 	p.fill("YAML or JSON", "networks:\n  - {id: y, description: 1.10}")
 	p.submit("1 object changed")
 	n.shows("/networks/y", `"1.10"`)
@@ -225,29 +236,21 @@ func dashboardObjects(t *testing.T) {
 	p.upload("*.backup")
 	p.see(".plan", "8 created")
 	p.submit("Restored: 8 objects")
-	p.visit("certificates")
-	p.do("Add certificate", "Added", "Id", "ordered", "Names", "o.example.org", "Issuers", "x.test")
-	n.shows("/certificates/ordered", `"status":"failing"`) // nobody listens at its issuer
-	p.visit("certificates/ordered")
-	p.do("Renew", "Asked for a new certificate")
 
-	revealed := func() string {
-		text := p.until("() => document.querySelector('dialog [readonly]').value")
-		p.click("Close")
-		return text
-	}
 	p.visit("tokens")
 	p.do("Add token", "Added token root", "Id", "root")
-	old := revealed()
+	old := p.revealed()
 	p.see("#top", "token/root")
 	p.visit("tokens/root")
 	p.do("Rotate", "Rotated")
-	revealed()
+	p.revealed()
 	p.visit("tokens")
 	p.do("Add token", "Added token guest", "Id", "guest")
-	viewer := revealed()
+	viewer := p.revealed()
 	p.do("Add token", "Added token gone", "Id", "gone")
-	gone := revealed()
+	gone := p.revealed()
+	p.see(".grid", "gone")
+	p.audit()
 	p.visit("tokens/gone")
 	p.do("Edit", "Saved token", "Expires at", "2099-01-01T12:00")
 	p.do("Remove", "Removed token")
@@ -262,7 +265,7 @@ func dashboardObjects(t *testing.T) {
 	p.click("Sign in")
 	for _, view := range views {
 		p.visit(view)
-		p.holds("![...document.querySelectorAll('main button')].some((b) => /^(Add|Edit|Remove|Disable|Drain|Begin|Apply|Save|Restore|Install|Leave)\\b/.test(b.textContent))")
+		p.holds("![...document.querySelectorAll('main button')].some((b) => /^(Add|Edit|Remove|Disable|Drain|Begin|Apply|Save|Restore|Install|Leave|Maintenance|From|End)\\b/.test(b.textContent))")
 	}
 	p.visit("tokens")
 	p.see("main", "needs the role admin", "!root")
@@ -297,6 +300,7 @@ func dashboardLarge(t *testing.T) {
 			t.Errorf("a look at %s costs %d bytes, want at most 50000", view, size)
 		}
 		p.holds("document.querySelectorAll('tr').length < 100")
+		p.pictures()
 	}
 	p.until("() => document.querySelector('.viewport').scrollTo(0, 1e6)")
 	p.see(".grid", "server-499", "!server-000")
@@ -336,6 +340,9 @@ func dashboardCluster(t *testing.T) {
 	var queue []api.Callback
 	n.read("/callbacks", &queue)
 	p.visit("callbacks")
+	p.click("Tries")
+	p.see(".grid", "end room", "waiting")
+	p.audit()
 	p.do("Retry callback "+queue[0].ID, "tried again")
 	p.do("Drop callback "+queue[0].ID, "Dropped")
 	p.see("main", "Nothing waits")
@@ -352,6 +359,8 @@ func dashboardCluster(t *testing.T) {
 	next := w.followers()[0].name
 	p.do("Make leader "+next, "Handed leadership")
 	p.see("#top", next+" leads")
+	said, _ := ctl{t: t}.run(0, "--api", n.api, "cluster", "transfer-leader")
+	p.see("#top", strings.TrimSpace(strings.TrimPrefix(said, "leadership handed to "))+" leads")
 	next = w.followers()[0].name
 	p.do("Drain "+next, "Draining")
 	p.see(".grid", next+" drained")
@@ -392,17 +401,22 @@ func dashboardCluster(t *testing.T) {
 func dashboardMeetings(t *testing.T) {
 	t.Parallel()
 	n := newCampus(t, 1).nodes[0]
-	for _, id := range []string{"maths/1", "arts", "law"} {
+	for _, id := range []string{"maths/1", "arts", "law", "music"} {
 		eventually(t, formTime, "create "+id, func() error { return n.create(id) })
 	}
 	p := newTab(t, n.api)
 	p.visit("meetings/forecast")
-	p.see("main", "3 of 3 are kept")
+	p.see("main", "4 of 4 are kept")
 	p.visit("meetings")
 	p.audit()
 	p.do("End maths/1", "Ended 1 meeting")
-	p.fill("Id of a frontend", "uni")
-	p.do("End all of these", "Ended 2 meetings")
+	p.click("Id")
+	p.see("[aria-sort=ascending]", "Id")
+	p.click("Id")
+	p.see("tbody tr", "music")
+	ctl{t: t}.run(0, "--api", n.api, "end", "meeting", "music")
+	p.see(".grid", "!music")
+	p.do("End several", "Ended 2 meetings", "Of frontend", "uni")
 	p.see("main", "No meetings")
 }
 

@@ -147,6 +147,9 @@ func accessTable() map[string]access {
 		"POST /dashboard/preview":  bound,
 		"POST /dashboard/manifest": bound,
 		"POST /dashboard/hash":     bound,
+		"POST /dashboard/mint":     operator,
+		"POST /dashboard/import":   operator,
+		"GET /dashboard/export":    viewer,
 
 		"GET /snapshot":          admin,
 		"PUT /snapshot":          admin,

@@ -38,6 +38,10 @@ func listCallbacks(c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	return answer{body: c.callbackAnswers(callbacks), view: v, header: header}, nil
+}
+
+func (c *call) callbackAnswers(callbacks []*state.Callback) []api.Callback {
 	var progress map[string]CallbackProgress
 	if len(callbacks) > 0 {
 		ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.StatsTimeout)
@@ -48,7 +52,7 @@ func listCallbacks(c *call) (answer, error) {
 	for i, cb := range callbacks {
 		out[i] = callbackAnswer(cb, progress[cb.ID])
 	}
-	return answer{body: out, view: v, header: header}, nil
+	return out
 }
 
 func callbackAnswer(c *state.Callback, p CallbackProgress) api.Callback {

@@ -26,8 +26,8 @@ type Outages struct {
 	Time  time.Duration
 }
 
-// dashboardEndpoints serve the page of the same binary. Their answers are as large as a screen, whatever the size of the
-// cluster, and change with the page: that is why their types are not in package api. None changes anything.
+// dashboardEndpoints serve the page of the same binary. Views get answers as large as a screen, whatever the size of the
+// cluster. All change with the page: that is why their types are not in package api. None changes anything.
 func dashboardEndpoints() []endpoint {
 	return []endpoint{
 		{method: http.MethodGet, path: "/dashboard/status", lone: true, handle: dashboardStatus},
@@ -38,6 +38,9 @@ func dashboardEndpoints() []endpoint {
 		{method: http.MethodPost, path: "/dashboard/preview", params: []string{"of", paramID, paramForce}, handle: dashboardPreview},
 		{method: http.MethodPost, path: "/dashboard/manifest", handle: dashboardManifest},
 		{method: http.MethodPost, path: "/dashboard/hash", handle: dashboardHash},
+		{method: http.MethodPost, path: "/dashboard/mint", handle: dashboardMint},
+		{method: http.MethodPost, path: "/dashboard/import", handle: dashboardImport},
+		{method: http.MethodGet, path: "/dashboard/export", handle: dashboardExport},
 	}
 }
 
@@ -81,7 +84,7 @@ func dashboardStatus(c *call) (answer, error) {
 	}
 	return answer{view: v, body: map[string]any{
 		"health": health, "findings": findings, "problems": problems, "worst": worst, "cluster": c.clusterAnswer().body, "nodes": nodes,
-		"pending": pending, "counts": counts, "changed": changed, "now": c.now(),
+		"pending": pending, "counts": counts, "changed": changed, "now": c.now(), "maintenance": c.inMaintenance(settingsAnswer(v.Settings()).Maintenance),
 	}}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/auth"
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/internal/password"
 	"github.com/lbnode/lbnode/internal/strictjson"
@@ -154,4 +155,9 @@ func dashboardHash(c *call) (answer, error) {
 		return answer{}, invalid(err.Error())
 	}
 	return answer{body: map[string]string{"password_hash": hash, "hash": fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(text)))}}, nil
+}
+
+// dashboardMint makes a token for --api-token-file. It opens nothing until a node is started with it.
+func dashboardMint(c *call) (answer, error) {
+	return answer{body: map[string]string{"token": auth.Mint("bootstrap")}}, c.noBody()
 }

@@ -36,6 +36,8 @@ type row struct {
 	rowTraffic
 
 	Pool    string   `json:"pool,omitempty"`    // of a backend
+	Backend string   `json:"backend,omitempty"` // of a meeting
+	URL     string   `json:"url,omitempty"`     // of a callback
 	Off     bool     `json:"off,omitempty"`     // a backend that is not enabled
 	Pools   []string `json:"pools,omitempty"`   // of a route
 	Usable  int      `json:"usable,omitempty"`  // backends of a pool
@@ -53,7 +55,7 @@ func (r *row) complete() {
 	if r.rest != nil {
 		r.rest()
 	}
-	for _, text := range []*string{&r.Why, &r.Text, &r.Detail} {
+	for _, text := range []*string{&r.Why, &r.Text, &r.Detail, &r.URL} {
 		if len(*text) > maxText {
 			*text = strings.ToValidUTF8((*text)[:maxText], "") + "…"
 		}
@@ -81,6 +83,10 @@ func (m *rowMaker) all(kind string) (rows []*row, _ error) {
 		return m.nodes(), nil
 	case "change":
 		return m.changes(), nil
+	case "meeting":
+		return m.meetings(), nil
+	case "callback":
+		return m.callbacks(), nil
 	}
 	res, err := m.c.readableKind()
 	if err != nil {
@@ -235,8 +241,12 @@ func (m *rowMaker) route(r *row, o *state.Route) {
 	m.maintenance(r, a.Maintenance)
 }
 
+func (c *call) inMaintenance(is api.Maintenance) bool {
+	return is.On && (is.Until == nil || is.Until.After(c.now()))
+}
+
 func (m *rowMaker) maintenance(r *row, is api.Maintenance) {
-	if is.On && (is.Until == nil || is.Until.After(m.c.now())) {
+	if m.c.inMaintenance(is) {
 		r.is(toneWarn, "maintenance")
 	}
 }
@@ -282,6 +292,8 @@ func (m *rowMaker) other(r *row, answer any) {
 		r.Detail = join(holders)
 		if r.is(toneOK, "held"); len(holders) == 0 {
 			r.is(toneBad, "not held")
+		} else if a.Why != "" {
+			r.Why = "last move: " + a.Why
 		}
 	}
 }

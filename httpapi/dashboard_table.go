@@ -76,7 +76,7 @@ func (r *row) fits(words []string, state string) bool {
 	if len(words) == 0 {
 		return true
 	}
-	text := strings.ToLower(strings.Join(append([]string{r.ID, r.State, r.Pool, r.Text, r.Detail, r.Why, r.keywords}, r.Pools...), " "))
+	text := strings.ToLower(strings.Join(append([]string{r.ID, r.State, r.Pool, r.Backend, r.URL, r.Text, r.Detail, r.Why, r.keywords}, r.Pools...), " "))
 	return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) })
 }
 
@@ -89,6 +89,8 @@ func rowOrder(column string) (func(a, b *row) int, error) {
 	orders := map[string]func(a, b *row) int{
 		"id":      rowsBy(func(r *row) string { return r.ID }),
 		"pool":    rowsBy(func(r *row) string { return r.Pool }),
+		"backend": rowsBy(func(r *row) string { return r.Backend }),
+		"url":     rowsBy(func(r *row) string { return r.URL }),
 		"text":    rowsBy(func(r *row) string { return r.Text }),
 		"detail":  rowsBy(func(r *row) string { return r.Detail }),
 		"number":  rowsBy(func(r *row) int { return r.Number }),

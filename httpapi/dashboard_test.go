@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -120,4 +122,28 @@ func TestDashboard_access(t *testing.T) {
 	h.do(http.MethodGet, "/dashboard/rows?kind=token", "", operator).problem(http.StatusForbidden, api.CodeForbidden)
 	h.do(http.MethodGet, "/dashboard/object?kind=token&id=o", "", operator).problem(http.StatusForbidden, api.CodeForbidden)
 	h.do(http.MethodPost, previewOf("PATCH /tokens/{id}")+"&id=o", `{"role":"admin"}`, operator).problem(http.StatusForbidden, api.CodeForbidden)
+}
+
+// An import sees what was sent along, and neither the files nor the environment of the node. Setenv forbids t.Parallel.
+func TestDashboard_importReadsNothingHere(t *testing.T) {
+	h := newHarness(t)
+	file, site := filepath.Join(t.TempDir(), "site.conf"), "server { location / { proxy_pass http://private.test:80; } }"
+	if err := os.WriteFile(file, []byte(site), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("UPSTREAM", "private.test:80")
+	for _, in := range []map[string]any{
+		{"format": "nginx", "text": "include " + file + ";", "files": map[string]any{file: []any{map[string]string{"name": "a", "text": site}}}},
+		{"format": "nginx", "text": "http { include " + file + "; include " + filepath.Dir(file) + "/*; }"},
+		{"format": "haproxy", "text": "listen a\n mode http\n bind :443 ssl crt " + file + "\n errorfile 503 " + file + "\n server s ${UPSTREAM}"},
+	} {
+		body, _ := json.Marshal(in)
+		var got map[string]any
+		lenient(t, h.do(http.MethodPost, "/dashboard/import", string(body)), &got)
+		if strings.Contains(fmt.Sprint(got), "private.test") != (in["files"] != nil) || !strings.Contains(fmt.Sprint(got["named"]), file) {
+			t.Errorf("import of %s = %v", body, got)
+		}
+	}
+	h.do(http.MethodPost, "/dashboard/import", `{"format":"envoy","text":"x"}`).at("/format", "must be one of")
+	h.do(http.MethodPost, "/dashboard/import", `{"format":"b3scale","text":" "}`).problem(http.StatusBadRequest, api.CodeInvalid)
 }

@@ -3,9 +3,13 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -24,12 +28,7 @@ func exportDocument(c *call) (answer, error) {
 
 // exportAll is the part of the document about one kind; nil = none.
 func (res resource) exportAll(v *state.View) any {
-	objects := slices.DeleteFunc(slices.Collect(v.All(res.kind)), func(o state.Object) bool {
-		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || found(v, b)) { // it is about to go, or comes by itself
-			return true
-		}
-		return res.holds != nil && !res.holds(o)
-	})
+	objects := res.exported(v)
 	one := func(o state.Object) any {
 		raw, err := res.export(o)
 		if err != nil {
@@ -38,12 +37,61 @@ func (res resource) exportAll(v *state.View) any {
 		return []byte(raw)
 	}
 	switch {
-	case !res.config || len(objects) == 0:
+	case len(objects) == 0:
 		return nil
 	case res.only != "":
 		return one(objects[0])
 	}
 	return listOf(objects, one)
+}
+
+// exported are the objects of a kind that an export has.
+func (res resource) exported(v *state.View) []state.Object {
+	if !res.config {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Collect(v.All(res.kind)), func(o state.Object) bool {
+		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || found(v, b)) { // it is about to go, or comes by itself
+			return true
+		}
+		return res.holds != nil && !res.holds(o)
+	})
+}
+
+// dashboardExport answers with the configuration as YAML, in one part for each object: so the node never holds all of it.
+func dashboardExport(c *call) (answer, error) {
+	v := c.s.cfg.Store.View()
+	var objects []state.Object
+	for _, k := range state.KindsByDependency() {
+		objects = append(objects, configured(k).exported(v)...)
+	}
+	var last state.Kind
+	parts := listOf(objects, func(o state.Object) any {
+		text, err := configured(o.Kind()).exportYAML(o)
+		if err != nil {
+			return err
+		}
+		if o.Kind() == last { // the list has its name already
+			_, text, _ = strings.Cut(text, "\n")
+		}
+		last = o.Kind()
+		return text
+	})
+	return answer{view: v, body: objectOf(maps.All(map[string]any{"parts": parts}))}, nil
+}
+
+// exportYAML is a document with one object.
+func (res resource) exportYAML(o state.Object) (string, error) {
+	raw, err := res.export(o)
+	if err != nil {
+		return "", err
+	}
+	if res.only == "" {
+		raw = fmt.Appendf(nil, "[%s]", raw)
+	}
+	var text strings.Builder
+	err = manifest.WriteYAML(&text, fmt.Appendf(nil, "{%q:%s}", res.path[1:], raw))
+	return text.String(), err
 }
 
 // found says that the leader sees to a backend, by what the DNS has.

@@ -7,5 +7,5 @@
 // What cannot be said is never guessed: it is a [Remark] with its lines and what to do. Where leaving something out would let
 // somebody in who was kept out, the route is closed instead.
 //
-// Only lbctl uses it. Files come in by [Files]; nothing here asks a node or writes.
+// lbctl and the dashboard use it. Files come in by [Files]; nothing here asks a node or writes.
 package importer

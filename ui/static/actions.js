@@ -15,6 +15,8 @@ const hasMaintenance = (kind) => ['route', 'frontend', 'settings'].includes(kind
 // rowActions are the few that have room in a table.
 export function rowActions(kind, r) {
   const style = { about: r.id, class: 'quiet' };
+  if (kind === 'meeting') return button('End', () => endMeetings(`meeting ${r.id} of ${r.detail}`, { request: { what: 'endMeeting', values: { id: r.id, frontend: r.detail } } }), style);
+  if (kind === 'callback') return callbackActions(r);
   if (kind === 'node') return everydayNodeActions(data.status.nodes.find((n) => n.id === r.id), style);
   return [kind === 'backend' && switchButton(r, style), button('Edit', () => edit(kind, r.id), style)];
 }
@@ -84,7 +86,7 @@ function remove(kind, ids, after) {
   propose(p);
 }
 
-function beginMaintenance(kind, ids, after) {
+export function beginMaintenance(kind, ids, after) {
   const name = nameOf(kind, ids);
   propose({
     title: `Begin maintenance of ${name}?`, text: 'New requests get 503, and browsers a page that says why. What runs goes on.', action: 'Begin', danger: true, done: `Maintenance of ${name} has begun`, undo: true, after,
@@ -93,9 +95,21 @@ function beginMaintenance(kind, ids, after) {
   });
 }
 
-function endMaintenance(kind, ids, after) {
+export function endMaintenance(kind, ids, after) {
   const name = nameOf(kind, ids);
   propose({ title: `End maintenance of ${name}?`, action: 'End', done: `Maintenance of ${name} has ended`, undo: true, after, request: patchEach(kind, ids, { maintenance: { on: false, until: null } }) });
+}
+
+export const endMeetings = (name, p) => propose({
+  title: `End ${name}?`, text: 'Everybody is disconnected. This cannot be undone.', action: 'End', danger: true, unrecorded: true, ...p,
+  done: (r) => `Ended ${plural(r.ended, 'meeting')}${r.later > 0 ? `; ${r.later} more when their servers answer` : ''}`,
+});
+
+function callbackActions(r) {
+  const act = (action, what, done) => button(action, () => propose({
+    title: `${action} this callback?`, text: [r.url, r.why && `The last try: ${r.why}`], action, done, unrecorded: true, request: { what, values: { id: r.id } },
+  }), { about: `callback ${r.id}`, class: 'quiet' });
+  return [act('Retry', 'retryCallback', `The callback is tried again${r.state === 'failed' ? '' : ' when its turn comes'}`), act('Drop', 'dropCallback', 'Dropped the callback')];
 }
 
 const order = (n, action, what, p, style) => button(action, () => propose({ action, request: { what, values: { id: n.id } }, ...p }), style);

@@ -14,6 +14,9 @@ const endpoints = {
   preview: 'POST /dashboard/preview?of&id&force',
   manifest: 'POST /dashboard/manifest',
   hash: 'POST /dashboard/hash',
+  mint: 'POST /dashboard/mint',
+  import: 'POST /dashboard/import',
+  exportYAML: 'GET /dashboard/export',
   get: 'GET /{kinds}/{id}',
   create: 'POST /{kinds}',
   patch: 'PATCH /{kinds}/{id}',
@@ -34,11 +37,10 @@ const endpoints = {
   installKey: 'POST /cluster/keys',
   useKey: 'POST /cluster/keys/{id}/use',
   removeKey: 'DELETE /cluster/keys/{id}',
-  meetings: 'GET /meetings?frontend&backend&limit&after',
+  importRecordings: 'POST /recordings/import',
   forecast: 'GET /meeting-forecast',
   endMeeting: 'DELETE /meetings/{id}?frontend',
   endMeetings: 'DELETE /meetings?frontend&backend',
-  callbacks: 'GET /callbacks?limit&after',
   retryCallback: 'POST /callbacks/{id}/retry',
   dropCallback: 'DELETE /callbacks/{id}',
   export: 'GET /apply',
@@ -116,7 +118,7 @@ async function send(name, values, options) {
 const warningsOf = (headers) => [...(headers.get('Warning') ?? '').matchAll(/299 lbnode "((?:[^"\\]|\\.)*)"/g)].map(([, text]) => text.replace(/\\(.)/g, '$1'));
 
 // call sends a request: what names an endpoint, values fill its path and query, and those that are empty are left out. With the same
-// key it happens once, however often it is sent. Of a file the answer is a Blob; next is where a list goes on.
+// key it happens once, however often it is sent. Of a file the answer is a Blob.
 export async function call({ what, values = {}, body, key, note, ifMatch, file }) {
   const headers = {};
   const upload = body instanceof Blob;
@@ -126,10 +128,9 @@ export async function call({ what, values = {}, body, key, note, ifMatch, file }
   if (body) headers['Content-Type'] = upload ? 'application/vnd.lbnode.backup' : 'application/json';
   const timeout = upload || file ? fileTimeout : endpoints[what].startsWith('GET') ? readTimeout : writeTimeout;
   const response = await send(what, values, { headers, body: upload ? body : JSON.stringify(body), signal: AbortSignal.timeout(timeout) });
-  const link = /<(.*)>/.exec(response.headers.get('Link'));
   try {
     const answer = file ? await response.blob() : JSON.parse((await response.text()) || 'null');
-    return { answer, warnings: warningsOf(response.headers), next: link && new URL(link[1], root).searchParams.get('after') };
+    return { answer, warnings: warningsOf(response.headers) };
   } catch {
     throw new Failure(0, { detail: 'the answer broke off' });
   }

@@ -1,5 +1,6 @@
 // The page: its head, what must be said above everything, and the view that the address names.
 
+import { endMaintenance } from './actions.js';
 import { token } from './api.js';
 import { h, show, svg } from './dom.js';
 import { explain } from './explain.js';
@@ -7,7 +8,7 @@ import { files } from './files.js';
 import { capital, clock, count, plural, when } from './format.js';
 import { history, keep, undo, undoRequest } from './history.js';
 import { kinds } from './kinds.js';
-import { callbacks, meetings } from './meetings.js';
+import { meetings } from './meetings.js';
 import { nodes } from './nodes.js';
 import { notices } from './notices.js';
 import { list, page, settings } from './objects.js';
@@ -20,8 +21,8 @@ const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(
 const menu = {
   '': [view('overview', 'Overview', overview), ofKind('backend'), ofKind('pool'), ofKind('route'), ofKind('frontend'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
   'TLS and network': [ofKind('certificate'), ofKind('issuer'), ofKind('network'), ofKind('vip'), ofKind('zone')],
-  BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', callbacks)],
-  Cluster: [ofKind('token'), view('settings', 'Settings', settings), view('files', 'Apply and backup', files)],
+  BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', () => list('callback'))],
+  Cluster: [ofKind('token'), view('settings', 'Settings', settings), view('files', 'Import and backup', files)],
 };
 let menuOpen = false; // on narrow screens
 
@@ -57,7 +58,9 @@ function condition() {
   if (denied) return { tone: 'idle', text: 'Not signed in' };
   if (broken) return { tone: 'bad', text: 'No answer' };
   if (!status) return { tone: 'idle', text: 'Connecting' };
-  return { tone: toneOf[status.health.level], text: status.problems ? plural(status.problems, 'problem') : 'All is well', title: status.health.text };
+  const { level, text } = status.health;
+  if (status.problems) return { tone: toneOf[level], text: plural(status.problems, 'problem'), title: text };
+  return { tone: text.startsWith('All is well') ? 'ok' : 'idle', text: text.split(':')[0], title: text };
 }
 
 function head(health) {
@@ -91,6 +94,7 @@ function banners() {
   return status && [
     !status.cluster.leader && banner('leader', 'bad', h('strong', {}, 'The cluster has no leader. '), 'Traffic goes on by what each node knows; nothing can be changed until a majority of the voters is back.'),
     status.cluster.leader && status.cluster.stale && banner('stale', 'warn', 'This node has not heard from the others yet; what you see comes from its disk.'),
+    status.maintenance && banner('maintenance', 'warn', h('strong', {}, 'All routes are in maintenance. '), 'New requests get 503. ', may() && button('End it', () => endMaintenance('settings', ['cluster']))),
     status.pending.map((p) => banner(`pending ${p.index}`, 'warn', link('change', p.index, `Change ${p.index}`), ` undoes itself at ${when(p.confirm_by)} unless you keep it: ${p.summary.replace(/(, )?to be confirmed by \S+:/, '')} `,
       may([]) && [button('Keep it', () => keep(p)), button('Undo now', () => undo(p.index))])),
   ];

@@ -34,8 +34,10 @@ export function reveal(title, text, secret) {
 //   title, text, action, danger  what it says; objects are differences to show where the API has no dry run
 //   request                      as call takes it, or a function of what was chosen that gives it
 //   choices                      each a select of options, [text, values], or an input with a name
+//   unrecorded                   the history will not have it, so it takes no note
 //   editor                       draws controls of the caller's own
 //   insist                       by the code of a refusal, a way on: {action, and values to send along or a function to run}
+//   send, besides                send takes the place of call where one request is not all; besides draws what the others do
 //   done, undo, after            the notice of success, whether it offers the way back, and what to do with the answer
 export function propose(p) {
   const d = { p, element: modal(p.editor && 'editor'), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', key: newKey(), round: 0, max: p.editor ? 10 : 3, warnings: [] };
@@ -92,7 +94,7 @@ async function submit(d) {
     if (!d.sent?.unknown) d.sent = { ...(await requestOf(d)), key: d.key, note: d.note };
     d.key = newKey();
     sent = d.sent;
-    const { answer, warnings } = await call(sent);
+    const { answer, warnings } = await (p.send ?? call)(sent);
     d.element.close();
     d.element.remove();
     notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings, request: p.undo && sent.key, drains: p.drains, index: answer?.index });
@@ -117,7 +119,7 @@ const showPlan = (d) => d.element.querySelector('.plan').scrollIntoView({ block:
 function failureText({ failure, sent }) {
   const why = failure.message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
     .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + pointer.replaceAll('/', ' › '));
-  if (!sent) return `${why}.`;
+  if (!sent) return why.replace(/[^?]$/, '$&.');
   return sent.unknown ? `Nobody knows yet whether this has happened: ${why}. Trying again is safe: it happens once.` : `Nothing was changed: ${why}.`;
 }
 
@@ -126,7 +128,7 @@ function view(d) {
   const choose = (i, values) => ((d.chosen[i] = values), d.changed());
   const choice = (c, i) => h('label', {}, h('span', {}, c.label), c.options
     ? h('select', { oninput: (e) => choose(i, c.options[e.target.selectedIndex][1]) }, c.options.map(([name]) => h('option', {}, name)))
-    : h('input', { placeholder: c.placeholder, autocomplete: 'off', oninput: (e) => choose(i, { [c.name]: e.target.value.trim() || undefined }) }));
+    : h('input', { type: c.type, placeholder: c.placeholder, autocomplete: 'off', oninput: (e) => choose(i, { [c.name]: (c.type ? e.target.value : e.target.value.trim()) || undefined }) }));
   return h('form', { onsubmit: (e) => (e.preventDefault(), submit(d)), novalidate: true, 'aria-busy': String(Boolean(d.checking || d.busy)) },
     h('h2', { id: 'question' }, p.title),
     h('div', { class: 'panes', inert: d.busy },
@@ -135,7 +137,7 @@ function view(d) {
         [p.text].flat().map((line) => line && h('p', {}, line)),
         h('div', { class: 'plan', 'data-key': 'plan' }, outcome(d)),
         h('div', { class: 'choices', 'data-key': 'choices' }, p.choices?.map(choice),
-          h('label', {}, h('span', {}, 'Note for the history'), h('input', { placeholder: 'optional', autocomplete: 'off', oninput: (e) => void (d.note = e.target.value.trim()) }))))),
+          !p.unrecorded && h('label', {}, h('span', {}, 'Note for the history'), h('input', { placeholder: 'optional', autocomplete: 'off', oninput: (e) => void (d.note = e.target.value.trim()) }))))),
     h('footer', {},
       h('span', { class: 'sub', role: 'status' }, d.checking ? 'Checking…' : d.leaving && 'Escape again discards what you typed.'),
       p.editor && d.warnings.length > 0 && button(plural(d.warnings.length, 'warning'), () => showPlan(d), { class: 'warn' }),
@@ -146,6 +148,7 @@ function view(d) {
 function outcome(d) {
   const { p, failure } = d;
   const objects = p.objects ?? (!failure && d.plan?.objects);
+  const besides = objects && p.besides?.();
   const way = p.insist?.[failure?.code];
   const insist = async () => {
     Object.assign(d.forced, way.values);
@@ -162,7 +165,8 @@ function outcome(d) {
     d.plan?.pools?.filter((r) => !d.warnings.some((w) => w.includes(`pool "${r.id}"`))).sort((a, b) => (a.usable ?? 0) - (b.usable ?? 0)).slice(0, 5).map((r) => alert(r.usable ? 'idle' : r.tone, `pool ${r.id} is left with ${plural(r.usable ?? 0, 'usable backend')}${r.why ? `: ${r.why}` : ''}.`)),
     d.plan?.kept?.length > 0 && h('p', { class: 'sub' }, `Kept while backends drain: ${d.plan.kept.join(', ')}.`),
     d.plan?.backup && h('p', { class: 'sub' }, `Written by ${d.plan.backup.node} on ${new Date(d.plan.backup.time).toLocaleString()}, with ${d.plan.backup.objects} objects.`),
-    objects && (objects.length > 0 ? differences(objects, d.max) : h('p', { class: 'sub' }, 'Nothing would change.')),
+    besides,
+    objects && (objects.length > 0 ? differences(objects, d.max) : !besides && h('p', { class: 'sub' }, 'Nothing would change.')),
     objects?.length > d.max && button('Show more', () => ((d.max += 50), d.draw())),
     p.editor && !objects && !failure && h('p', { class: 'sub' }, 'The node checks what you type, and shows the result here.'),
   ];

@@ -22,9 +22,10 @@ export const reversed = (o) => ({ ...o, before: o.after, after: o.before, effect
 
 // Of an object that is new or gone, only what is not the default is shown.
 function difference(o) {
+  const shown = (field) => (o.fields?.some((f) => f.startsWith(`${field}/`)) ? h('ins', {}, 'changed') : values(at(o.before, field), at(o.after, field)));
   return h('div', { class: 'difference', 'data-key': `${o.kind}/${o.id}` },
     h('p', {}, `${o.kind} `, h('strong', {}, o.id), badge(tones[effectOf(o)], effectOf(o) === o.effect ? o.effect : 'drains, then deleted')),
-    h('dl', {}, (o.effect === 'updated' ? o.fields : o.set).map((field) => h('div', {}, h('dt', {}, field.slice(1).replaceAll('/', ' › ')), h('dd', {}, values(at(o.before, field), at(o.after, field)))))));
+    h('dl', {}, (o.effect === 'updated' ? o.fields : o.set).map((field) => h('div', {}, h('dt', {}, field.slice(1).replaceAll('/', ' › ')), h('dd', {}, shown(field))))));
 }
 
 function values(before, after) {

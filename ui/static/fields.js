@@ -3,6 +3,7 @@
 import { ask } from './api.js';
 import { h } from './dom.js';
 import { capital, label } from './format.js';
+import { hintOf } from './hints.js';
 import { button } from './parts.js';
 import { at, isBlank, put, text } from './values.js';
 
@@ -10,19 +11,11 @@ const pem = ['certificate', 'private_key', 'ca', 'account_key'];
 const pools = ['pool', 'backend_pool', 'fallback'];
 const hashed = { password_hash: ['Password', /^(\$\w+\$|\{SHA\})/], hash: ['Key', /^sha256:/] }; // with what a hash looks like
 
-// What the API's description leaves unsaid, by kind and pointer.
-const hints = {
-  'backend/pool': 'an existing one, or a new name', 'backend/weight': 'its share of the requests in its pool',
-  'backend/id': 'chosen for you if left empty', 'route/id': 'chosen for you if left empty', 'zone/id': 'the name, such as lb.example.org',
-  'route/match/host': 'such as www.example.org or *.example.org; empty: any', 'route/match/path': 'this path and all below it, unless Match › Path type says otherwise',
-  'pool/health/rise': 'good checks in a row that make it healthy', 'pool/health/fall': 'failed checks in a row that make it unhealthy',
-};
-
 // field is a control with its label, its hint, and what the API says against it.
 export function field(form, f, title, errors) {
   const id = `field${f.pointer.replaceAll('/', '-')}`;
   const many = f.type === 'object' || Boolean(f.items?.properties);
-  const hint = [hints[form.kind + f.pointer] ?? f.description, f.items?.enum?.join(', '), f.type === 'array' && !many && 'one a line'].filter(Boolean).join('; ');
+  const hint = [hintOf(form.kind, f), f.items?.enum?.join(', '), f.type === 'array' && !many && 'one a line'].filter(Boolean).join('; ');
   const set = (value) => {
     put(form.draft, f.pointer, value);
     form.changed(f.pointer);

@@ -1,9 +1,10 @@
-// The whole configuration as a file: export and apply, backup and restore.
+// The whole configuration as a file: export, apply and import, backup and restore. And secrets for files.
 
 import { ask, call } from './api.js';
-import { propose, trial } from './dialog.js';
+import { propose, reveal, trial } from './dialog.js';
 import { h } from './dom.js';
 import { ago, plural } from './format.js';
+import { formats, importFrom } from './import.js';
 import { attempt } from './notices.js';
 import { bar, button, card, download, fieldList, isAdmin, may } from './parts.js';
 import { use } from './store.js';
@@ -13,16 +14,36 @@ const named = (ending) => `lbnode-${new Date().toISOString().slice(0, 19).replac
 
 export function files() {
   const s = use('schedule', 'schedule').answer;
-  const exportAll = () => attempt(async () => download(named('json'), new Blob([JSON.stringify(await ask('export'), null, 2)])));
+  const exportYAML = () => attempt(async () => download(named('yaml'), new Blob((await ask('exportYAML')).parts)));
+  const exportJSON = () => attempt(async () => download(named('json'), new Blob([JSON.stringify(await ask('export'), null, 2)])));
   const save = () => attempt(async () => download(named('backup'), (await call({ what: 'snapshot', file: true })).answer));
   const body = (text, ...buttons) => h('div', { class: 'body' }, h('p', { class: 'sub' }, text), h('div', { class: 'buttons' }, buttons));
-  return [bar('Apply and backup'), h('div', { class: 'columns' },
-    card('Configuration', null, body('What operators have set, without defaults and secrets. Applying shows the plan first, and is one change.', button('Export', exportAll), may([]) && button('Apply', apply))),
+  return [bar('Import and backup'), h('div', { class: 'columns' },
+    card('Configuration', null, body('What operators have set, without defaults and secrets. Applying shows the plan first, and is one change.', button('Export YAML', exportYAML), button('Export JSON', exportJSON), may([]) && button('Apply', apply))),
+    may() && card('Import', null, body('Takes over the configuration of another balancer. It shows the plan first, and each line that it leaves out.',
+      Object.entries(formats).map(([format, { title }]) => button(`From ${title}`, () => importFrom(format))))),
     card('Snapshot', null, body('Everything, with tokens and certificates. Secrets in it are sealed with the cluster key. Only admins save and restore.', isAdmin() && [button('Save', save), button('Restore', restore)]),
       s && fieldList([
         ['Schedule of this node', s.enabled ? `every ${s.interval} into ${s.dir}; ${s.keep} are kept` : 'none'],
         s.last_success && ['Up to date', `${ago(s.last_success)} ago: ${s.last_file}`], s.last_error && ['Last error', h('span', { class: 'bad' }, s.last_error)],
-      ])))];
+      ])),
+    may() && card('Secrets for files', null, body('For the files of a new cluster, and for users in a configuration. Nothing is stored or changed.',
+      button('Make a cluster key', keygen), button('Make a bootstrap token', mint), button('Hash a secret', hash))))];
+}
+
+const keygen = () => reveal('Cluster key', 'Put it into the --cluster-key-file of each node of a new cluster, readable only by lbnode. For this cluster, install it under Nodes.',
+  btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32)))));
+
+const mint = () => attempt(async () => reveal('Bootstrap token', 'It is an admin’s token on each node that has it in its --api-token-file.', (await ask('mint')).token));
+
+function hash() {
+  let field;
+  propose({
+    title: 'Hash a secret', action: 'Hash', done: 'Hashed', unrecorded: true,
+    choices: [{ label: 'It is', options: [['a password', { as: 'password_hash' }], ['an API key', { as: 'hash' }]] }, { label: 'Secret', name: 'text', type: 'password' }],
+    request: ({ as, text }) => ((field = as), { what: 'hash', body: { text } }),
+    after: (made) => reveal('Hash', `This is the value of ${field} in the auth of a route or frontend.`, made[field]),
+  });
 }
 
 const changed = (did) => (r) => (r.applied ? `${did}: ${plural(r.objects.length, 'object')} changed` : 'Nothing had to be changed');

@@ -5,6 +5,7 @@ import { propose, reveal, trial } from './dialog.js';
 import { h } from './dom.js';
 import { field, withHashes } from './fields.js';
 import { capital, label } from './format.js';
+import { hintOf, sectionsOf } from './hints.js';
 import { kinds, noun } from './kinds.js';
 import { attempt } from './notices.js';
 import { badge, button } from './parts.js';
@@ -88,28 +89,26 @@ function editor(form, { changed, draw, failure, plan, submitted }) {
   form.changed = (pointer) => (form.touched.add(pointer), changed());
   form.result = plan?.objects.find((o) => o.kind === form.kind)?.after ?? form.result;
   const errorsOf = (f) => (submitted || form.touched.has(f.pointer) ? [...new Set(failure?.errors.filter((e) => fieldOf(form, e) === f).map((e) => e.message))] : []);
-  const controls = (fields, skip) => h('div', { class: 'controls' }, fields.map((f) => field(form, f, f.pointer.split('/').slice(skip).map(label).join(' › '), errorsOf(f))));
+  const controls = (fields, within) => h('div', { class: 'controls' }, fields.map((f) => field(form, f, f.pointer.split('/').slice(f.pointer.startsWith(`/${within}/`) ? 2 : 1).map(label).join(' › '), errorsOf(f))));
   const first = kinds[form.kind].first.map((name) => form.fields.find((f) => f.pointer === `/${name}`)).filter(Boolean);
   const rest = form.fields.filter((f) => !first.includes(f));
-  const groupOf = (f) => (f.pointer.split('/').length > 2 ? f.pointer.split('/')[1] : '');
-  const group = (name) => {
-    const fields = rest.filter((f) => groupOf(f) === name);
+  const group = ({ title, purpose, names, fields }) => {
     const set = fields.filter((f) => !isBlank(at(form.draft, f.pointer))).length;
     const reset = () => {
       for (const f of fields) put(form.draft, f.pointer, undefined);
       Object.assign(form, { entries: {}, resets: form.resets + 1 });
       changed();
     };
-    return h('details', { 'data-key': `group ${name}` },
-      h('summary', {}, label(name || 'general'), set > 0 && badge('accent', `${set} set`), fields.some((f) => errorsOf(f).length > 0) && badge('bad', 'not valid')),
-      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about)), controls(fields, name ? 2 : 1), set > 0 && button('Reset', reset, { about: label(name || 'general') })));
+    return h('details', { 'data-key': `group ${title}` },
+      h('summary', {}, title, h('span', { class: 'sub' }, purpose), set > 0 && badge('accent', `${set} set`), fields.some((f) => errorsOf(f).length > 0) && badge('bad', 'not valid')),
+      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about)), controls(fields, names.length <= 2 && names[0]), set > 0 && button('Reset', reset, { about: title })));
   };
-  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${f.description ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
+  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${hintOf(form.kind, f) ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
   return [
-    controls(first, 1),
-    rest.length > 8 && h('input', { type: 'search', 'data-key': 'search', 'aria-label': 'Find a setting', placeholder: `Find one of ${rest.length} more settings`, oninput: (e) => ((form.search = e.target.value.trim().toLowerCase()), draw()), onkeydown: (e) => e.key !== 'Enter' }),
-    form.search ? h('div', { 'data-key': 'found' }, found.length > 0 ? controls(found, 1) : h('p', { class: 'hint' }, 'No setting has these words.'))
-      : h('div', { 'data-key': 'groups' }, [...new Set(rest.map(groupOf))].sort().map(group)),
+    controls(first),
+    rest.length > 8 && h('input', { type: 'search', 'data-key': 'search', 'aria-label': 'Find a setting', placeholder: 'Find a further setting', oninput: (e) => ((form.search = e.target.value.trim().toLowerCase()), draw()), onkeydown: (e) => e.key !== 'Enter' }),
+    form.search ? h('div', { 'data-key': 'found' }, found.length > 0 ? controls(found) : h('p', { class: 'hint' }, 'No setting has these words.'))
+      : h('div', { 'data-key': 'groups' }, sectionsOf(form.kind, rest).map(group)),
     h('datalist', { id: 'pools', 'data-key': 'pools' }, form.pools.map((p) => h('option', { value: p.id }))),
   ];
 }

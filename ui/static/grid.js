@@ -49,7 +49,7 @@ export function grid(kind, pool) {
   }, kind === 'change' ? data.status.changed : undefined);
   const part = slot.answer;
   if (!document.getElementById(g.name)) queueMicrotask(() => restoreScroll(g));
-  if (part?.total === 0) return empty(pool ? 'None.' : `None yet. ${kinds[kind].none ?? ''}`);
+  if (part?.total === 0) return empty(pool ? 'None.' : `${kinds[kind].pageless ? '' : 'None yet. '}${kinds[kind].none ?? ''}`);
   return [toolbar(g, part), !part ? waiting(slot) : part.matches === 0 ? empty('Nothing fits the filter.') : rows(g, part), part && footer(g, part)];
 }
 
@@ -86,15 +86,16 @@ function columnsOf(g) {
   const columns = [...kinds[g.kind].columns];
   if (g.kind === 'backend' && !g.pool && !g.grouped) columns.splice(1, 0, { sort: 'pool', head: 'Pool', width: '10%', class: 'wide', cell: (r) => link('pool', r.pool) });
   if (g.kind === 'change' || !mayChange(g.kind)) return columns;
+  const { pageless } = kinds[g.kind];
   const own = (r) => !r.head && mayChange(g.kind, r);
   const tick = (about, checked, onchange) => h('label', {}, h('input', { type: 'checkbox', checked, onchange }), h('span', { class: 'out' }, `Select ${about}`));
   const tickAll = () => attempt(async () => {
     g.ticked = new Set(g.ticked.size > 0 ? [] : (await ask('rows', { ...filterOf(g), limit: maxTicked })).rows.filter(own).map((r) => r.id));
   });
   return [
-    !['node', 'token'].includes(g.kind) && { head: tick('all', g.ticked.size > 0, tickAll), class: 'check', cell: (r) => own(r) && tick(r.id, g.ticked.has(r.id), () => toggle(g.ticked, r.id)) },
+    !pageless && !['node', 'token'].includes(g.kind) && { head: tick('all', g.ticked.size > 0, tickAll), class: 'check', cell: (r) => own(r) && tick(r.id, g.ticked.has(r.id), () => toggle(g.ticked, r.id)) },
     ...columns,
-    { head: h('span', { class: 'out' }, 'Actions'), width: { backend: '128px', node: '190px' }[g.kind] ?? '64px', class: 'actions wide', cell: (r) => own(r) && rowActions(g.kind, r) },
+    { head: h('span', { class: 'out' }, 'Actions'), width: { backend: '128px', callback: '112px', node: '190px' }[g.kind] ?? '64px', class: pageless ? 'actions' : 'actions wide', cell: (r) => own(r) && rowActions(g.kind, r) },
   ].filter(Boolean);
 }
 
@@ -109,7 +110,7 @@ function rows(g, part) {
   return h('div', { id: g.name, 'data-key': 'rows', class: 'viewport', onscroll: (e) => ((g.top = e.target.scrollTop), redraw()) },
     h('table', { class: 'grid', 'aria-label': kinds[g.kind].title, 'aria-rowcount': part.length + 1, style: `--above:${part.offset * rowHeight}px;--below:${below * rowHeight}px` },
       h('thead', {}, h('tr', { 'aria-rowindex': 1 }, columns.map(head))),
-      h('tbody', {}, part.rows.map((r, i) => h('tr', { 'data-key': `${r.head ? 'pool ' : ''}${r.id}`, 'aria-rowindex': part.offset + i + 2, class: r.head ? 'head' : g.ticked.has(r.id) && 'ticked' },
+      h('tbody', {}, part.rows.map((r, i) => h('tr', { 'data-key': `${r.head ? 'pool ' : ''}${r.id}${r.backend ? ` of ${r.detail}` : ''}`, 'aria-rowindex': part.offset + i + 2, class: r.head ? 'head' : g.ticked.has(r.id) && 'ticked' },
         columns.map((c) => h('td', { class: c.class }, r.head ? poolCell(g, c, r) : c.cell(r))))))));
 }
 

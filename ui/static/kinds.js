@@ -1,7 +1,7 @@
 // What the page knows of each kind: its columns, and the fields that its form shows first. The rest comes from the API's schemas.
 
 import { h } from './dom.js';
-import { count, ms, percent, rate, relative, when } from './format.js';
+import { ago, count, ms, percent, rate, relative, when } from './format.js';
 import { isAdmin, link, may, meter } from './parts.js';
 
 // A column has the name by which the API sorts it. Those of class wide are not on phones, those of class wider not on tablets.
@@ -16,6 +16,8 @@ export const usable = (r) => [meter(['ok', r.usable / r.number], ['bad', r.faili
 
 const state = column('state', 'State', null, 'standing', (r) => [stateOf(r), h('span', { class: 'sub wide', title: remark(r) }, remark(r))]);
 const expires = column('time', 'Expires', '130px', 'wide', (r) => (r.time ? h('time', { title: r.time }, relative(r.time)) : '–'));
+const age = (head) => column('time', head, '120px', 'wide sub', (r) => h('time', { title: r.time }, `${ago(r.time)} ago`));
+const tenant = column('detail', 'Frontend', '13%', 'wide', (r) => link('frontend', r.detail));
 const traffic = [
   figure('running', 'Running', 'wider', (r) => r.running && count(r.running)),
   figure('rps', 'Req/s', '', (r) => r.rps && rate(r.rps)),
@@ -23,6 +25,7 @@ const traffic = [
   figure('failed', 'Failed', 'wide', (r) => r.failed && h('span', { class: 'bad', title: `${count(r.failed)} of ${count(r.requests)} in the last minute` }, percent(r.failed / r.requests))),
 ];
 
+// The rows of a kind that is pageless lead nowhere, so phones too show their buttons.
 export const kinds = {
   backend: {
     title: 'Backends', traffic: true, sort: 'state', first: ['address', 'pool', 'id', 'weight', 'tags'],
@@ -47,7 +50,7 @@ export const kinds = {
   certificate: {
     title: 'Certificates', sort: 'state', first: ['id', 'hosts', 'certificate', 'private_key', 'names', 'issuers'], hidden: ['issuer'],
     none: 'Either bring a certificate and its private key, or give names and the issuers to order it from.',
-    columns: [name('certificate', 'Certificate'), state, text('text', 'Names', '25%'), text('detail', 'Issuer', '15%', 'wider'), expires],
+    columns: [name('certificate', 'Certificate'), state, text('text', 'Names', '25%'), text('detail', 'Issuer', '15%', 'wider'), { ...expires, class: '' }],
   },
   issuer: {
     title: 'Issuers', first: ['id', 'directory', 'email', 'challenge', 'hosts'], none: 'An issuer is an ACME authority that gives and renews certificates.',
@@ -68,6 +71,15 @@ export const kinds = {
   token: {
     title: 'Tokens', first: ['id', 'role', 'description', 'expires_at', 'pools'], none: 'The first token must be an admin’s; from then on the API asks everybody for one.',
     columns: [name('token', 'Token'), state, text('text', 'Role', '20%', ''), text('detail', 'Description', '28%'), expires],
+  },
+  meeting: {
+    title: 'Meetings', pageless: true, sort: '-number', none: 'No meetings run on BigBlueButton servers.',
+    columns: [column('text', 'Meeting', null, 'name', (r) => h('span', { title: r.text }, r.text ?? r.id)), text('id', 'Id', '18%', 'mono'), tenant, column('backend', 'Backend', '13%', 'wide', (r) => link('backend', r.backend)),
+      { ...state, width: '100px', class: 'wide' }, age('Created'), figure('number', 'People', '', (r) => count(r.number))],
+  },
+  callback: {
+    title: 'Callbacks', pageless: true, sort: 'state', none: 'Nothing waits to be sent to tenants of BigBlueButton servers.',
+    columns: [text('text', 'Callback', '15%', 'name'), tenant, text('url', 'Goes to', '22%', 'wider mono'), state, age('Queued'), figure('number', 'Tries', 'wide', (r) => count(r.number))],
   },
   settings: { title: 'Settings', first: ['fence_after', 'public_url', 'old_secrets_for'], hidden: ['id'] },
   node: {

@@ -1,22 +1,11 @@
-// BigBlueButton: the meetings that run, and the callbacks that wait for tenants.
+// BigBlueButton: the meetings that run.
 
-import { propose } from './dialog.js';
+import { endMeetings } from './actions.js';
 import { h } from './dom.js';
-import { ago, count, plural } from './format.js';
-import { alert, badge, bar, button, empty, link, may, simpleTable, waiting } from './parts.js';
-import { redraw, use } from './store.js';
-
-const filter = { frontend: '', backend: '' };
-const pages = { meetings: [], callbacks: [] }; // where those up to the present one begin
-
-function paged(what, values, none, heads, cells) {
-  const slot = use(what, what, { ...values, limit: 50, after: pages[what].at(-1) });
-  return [
-    !slot.answer ? waiting(slot) : slot.answer.length === 0 ? empty(none) : simpleTable(what, heads, slot.answer.map(cells)),
-    (slot.next || pages[what].length > 0) && h('div', { class: 'foot' },
-      button('Previous', () => (pages[what].pop(), redraw()), { disabled: pages[what].length === 0 }), button('Next', () => (pages[what].push(slot.next), redraw()), { disabled: !slot.next })),
-  ];
-}
+import { count } from './format.js';
+import { grid } from './grid.js';
+import { alert, bar, button, empty, link, may, simpleTable, waiting } from './parts.js';
+import { use } from './store.js';
 
 // forecast is what would become of the meetings on the servers, for those who move from another balancer. It asks every server, so only once.
 function forecast() {
@@ -34,26 +23,8 @@ function forecast() {
 
 export function meetings(part) {
   if (part === 'forecast') return forecast();
-  const end = (name, what, values) => propose({
-    title: `End ${name}?`, text: 'Everybody is disconnected. This cannot be undone.', action: 'End', danger: true, request: { what, values },
-    done: (r) => `Ended ${plural(r.ended, 'meeting')}${r.later > 0 ? `; ${r.later} more when their servers answer` : ''}`,
+  const endAll = () => endMeetings('all meetings of a frontend or backend', {
+    choices: [{ label: 'Of frontend', name: 'frontend', placeholder: 'id or key' }, { label: 'On backend', name: 'backend', placeholder: 'id or address' }], request: (values) => ({ what: 'endMeetings', values }),
   });
-  const input = (name) => h('input', { type: 'search', value: filter[name], placeholder: `Id of a ${name}`, 'aria-label': `Id of a ${name}`, oninput: (e) => ((filter[name] = e.target.value.trim()), (pages.meetings = []), redraw()) });
-  const whose = Object.values(filter).filter(Boolean).join(' on ');
-  return [
-    bar('Meetings', null, button('Forecast', () => (location.hash = 'meetings/forecast')), may() && whose && button('End all of these', () => end(`all meetings of ${whose}`, 'endMeetings', { ...filter }), { class: 'danger' })),
-    h('div', { class: 'card' }, h('div', { class: 'tools' }, input('frontend'), input('backend')),
-      paged('meetings', { ...filter }, 'No meetings on BigBlueButton servers.', ['Meeting', 'Frontend', 'Backend', 'State', '#Attendees', '#Age', '#'], (m) => [
-        [m.name || m.id, m.name && h('code', { class: 'sub' }, m.id)], link('frontend', m.frontend), link('backend', m.backend), badge(m.running ? 'ok' : 'idle', m.running ? 'running' : m.state), count(m.attendees), ago(m.created),
-        may() && button('End', () => end(`meeting ${m.name || m.id}`, 'endMeeting', { id: m.id, frontend: m.frontend }), { about: m.id }),
-      ])),
-  ];
-}
-
-export function callbacks() {
-  const act = (c, action, what, done) => button(action, () => propose({ title: `${action} this callback?`, text: `${c.method} ${c.url}`, action, done, request: { what, values: { id: c.id } } }), { about: `callback ${c.id}` });
-  return [bar('Callbacks'), h('div', { class: 'card' }, paged('callbacks', {}, 'Nothing waits to be sent to tenants of BigBlueButton servers.', ['Callback', 'Frontend', 'State', '#Tries', '#Age', '#'], (c) => [
-    [`${c.kind} ${c.meeting_id}`, h('code', { class: 'sub' }, c.url)], link('frontend', c.frontend), [badge(c.state === 'failed' ? 'bad' : 'warn', c.state), h('span', { class: 'sub' }, c.error)], count(c.tries), ago(c.since),
-    may() && [act(c, 'Retry', 'retryCallback', 'The callback is tried again'), ' ', act(c, 'Drop', 'dropCallback', 'Dropped the callback')],
-  ]))];
+  return [bar('Meetings', null, button('Forecast', () => (location.hash = 'meetings/forecast')), may() && button('End several', endAll, { class: 'danger' })), h('div', { class: 'card fill' }, grid('meeting'))];
 }

@@ -1,13 +1,13 @@
 // The list of a kind, and the page of one object.
 
-import { objectActions } from './actions.js';
+import { beginMaintenance, objectActions } from './actions.js';
 import { byNode, charts } from './chart.js';
 import { h } from './dom.js';
 import { add } from './form.js';
 import { ago, count, label, ms, plural, relative, span, when } from './format.js';
 import { grid, stateOfGrid } from './grid.js';
 import { kinds, mayChange, noun, stateOf } from './kinds.js';
-import { address, alert, aside, badge, bar, button, card, empty, fieldList, link, may, simpleTable, waiting } from './parts.js';
+import { address, alert, aside, badge, bar, button, card, download, empty, fieldList, link, may, simpleTable, waiting } from './parts.js';
 import { model, models, said } from './schema.js';
 import { data, redraw, use } from './store.js';
 import { at, text } from './values.js';
@@ -15,7 +15,9 @@ import { at, text } from './values.js';
 let withDefaults = false;
 
 export const list = (kind) => [
-  bar(kinds[kind].title, null, kinds[kind].first && mayChange(kind) && button(`Add ${noun(kind)}`, () => add(kind), { class: 'primary' })),
+  bar(kinds[kind].title, null,
+    ['route', 'frontend'].includes(kind) && may() && !data.status.maintenance && button('Maintenance of all routes', () => beginMaintenance('settings', ['cluster'])),
+    kinds[kind].first && mayChange(kind) && button(`Add ${noun(kind)}`, () => add(kind), { class: 'primary' })),
   h('div', { class: 'card fill' }, grid(kind)),
 ];
 
@@ -30,7 +32,7 @@ export function page(kind, id) {
   const [o, r] = [slot.answer, standing.answer.row];
   const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may([id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
-    bar(crumbs(kind, id), [stateOf(r), ['backend', 'route'].includes(kind) && h('code', { class: 'sub' }, r.text)], mayChange(kind, r) && objectActions(kind, o)),
+    bar(crumbs(kind, id), [stateOf(r), ['backend', 'route', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.text)], mayChange(kind, r) && objectActions(kind, o)),
     kind !== 'backend' && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
     members('backend', { pool: id }),
@@ -53,7 +55,12 @@ function configuration(kind, o) {
   }
   const set = said(kind, o);
   const fields = models[kind].fields.filter((f) => f.pointer !== '/id' && at(withDefaults || kind === 'settings' ? o : set, f.pointer) !== undefined);
-  const value = (f) => (['pool', 'backend_pool', 'fallback'].includes(f.name) && at(o, f.pointer) ? link('pool', at(o, f.pointer)) : h('span', { class: kind !== 'settings' && at(set, f.pointer) === undefined && 'sub' }, text(at(o, f.pointer))));
+  const value = (f) => {
+    const v = at(o, f.pointer);
+    if (v && ['pool', 'backend_pool', 'fallback'].includes(f.name)) return link('pool', v);
+    if (String(v).startsWith('-----BEGIN')) return button('Download PEM', () => download(`${o.id}-${f.name}.pem`, new Blob([v])));
+    return h('span', { class: kind !== 'settings' && at(set, f.pointer) === undefined && 'sub' }, text(v));
+  };
   return card('Configuration', aside(
     kind !== 'settings' && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: withDefaults, onchange: () => ((withDefaults = !withDefaults), redraw()) }), 'Show defaults'),
     h('a', { href: '#history', onclick: () => void Object.assign(stateOfGrid('change'), { q: `${kind}/${o.id}`, top: 0 }) }, 'Its changes')),

@@ -22,7 +22,7 @@ let wake = () => {};
 let outdated = false; // something has changed since the running look began
 let watching = false;
 
-// use returns {answer, failure, next} of a read, and keeps it new for as long as every drawing asks for it. When the values change,
+// use returns {answer, failure} of a read, and keeps it new for as long as every drawing asks for it. When the values change,
 // the old answer stays until the new one is there. With a version it is read again only when that changes.
 export function use(name, what, values = {}, version) {
   if (!slots.has(name)) slots.set(name, {});

@@ -1,0 +1,31 @@
+package httpapi
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+func (m *rowMaker) meetings() (rows []*row) {
+	for meeting := range m.v.Meetings() {
+		a := m.c.meetingAnswer(meeting)
+		r := &row{ID: a.ID, Text: a.Name, Detail: a.Frontend, Backend: a.Backend, Number: a.Attendees, Time: a.Created, keywords: a.ServerID + " " + a.InternalID}
+		if r.is(toneIdle, a.State); a.Running {
+			r.is(toneOK, "running")
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+func (m *rowMaker) callbacks() (rows []*row) {
+	for _, a := range m.c.callbackAnswers(slices.Collect(m.v.Callbacks())) {
+		r := &row{ID: a.ID, Text: strings.TrimSpace(a.Kind + " " + a.MeetingID), Detail: a.Frontend, URL: a.URL, Why: a.Error, Number: a.Tries, Time: a.Since}
+		if r.is(toneWarn, a.State); a.State == api.CallbackFailed {
+			r.Tone = toneBad
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}

@@ -1,0 +1,153 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/b3import"
+	"github.com/lbnode/lbnode/internal/importer"
+	"github.com/lbnode/lbnode/internal/manifest"
+	"github.com/lbnode/lbnode/internal/strictjson"
+)
+
+// importInput is the configuration of another balancer.
+type importInput struct {
+	Format string              `json:"format"`
+	Text   string              `json:"text"`
+	Files  map[string][]upload `json:"files"` // by what the text calls them
+	Rest   string              `json:"rest"`  // of nginx
+	Pool   string              `json:"pool"`  // of b3scale
+}
+
+// importPlan has the bodies of the requests that make an import. The page sends them.
+type importPlan struct {
+	Document     json.RawMessage       `json:"document,omitempty"`
+	Certificates []map[string]string   `json:"certificates,omitempty"`
+	Recordings   []api.RecordingsInput `json:"recordings,omitempty"`
+	YAML         string                `json:"yaml,omitempty"`  // the document, to edit
+	Named        []string              `json:"named,omitempty"` // files that the text names
+	Report       string                `json:"report"`
+	Error        string                `json:"error,omitempty"` // why there is no document; one of the named files may mend it
+}
+
+// dashboardImport translates a configuration as lbctl import does, one at a time.
+func dashboardImport(c *call) (answer, error) {
+	body, err := c.readBody()
+	if err != nil {
+		return answer{}, err
+	}
+	var in importInput
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
+		return answer{}, err
+	}
+	if strings.TrimSpace(in.Text) == "" {
+		return answer{}, invalid("paste a configuration, or choose its file")
+	}
+	if err := c.waitLarge(); err != nil {
+		return answer{}, err
+	}
+	defer func() { <-c.s.largeBody }()
+	translate := map[string]func(importInput) (importPlan, error){"haproxy": importProxy, "nginx": importProxy, "b3scale": c.importB3scale}[in.Format]
+	if translate == nil {
+		return answer{}, strictjson.Errors{{Pointer: "/format", Message: "must be one of haproxy, nginx, b3scale"}}
+	}
+	plan, err := translate(in)
+	if err != nil {
+		plan.Error = err.Error()
+	}
+	return answer{body: plan}, nil
+}
+
+func importProxy(in importInput) (out importPlan, err error) {
+	name, read := "haproxy.cfg", importer.HAProxy
+	if in.Format == "nginx" {
+		name, read = "nginx.conf", func(f importer.Files, paths []string) (*importer.Plan, error) {
+			return importer.Nginx(f, paths, in.Rest)
+		}
+	}
+	files := newUploads(upload{name, in.Text}, in.Files)
+	plan, err := read(files, []string{name})
+	if err != nil {
+		return importPlan{Named: files.named}, err
+	}
+	var report, text strings.Builder
+	for _, cert := range plan.Certificates {
+		chain, noChain := files.Read(cert.Chain)
+		key, noKey := files.Read(cmp.Or(cert.Key, cert.Chain))
+		if errors.Join(noChain, noKey) != nil {
+			fmt.Fprintf(&report, "Certificate %s is left out until you choose its files.\n", cert.ID)
+			continue
+		}
+		out.Certificates = append(out.Certificates, map[string]string{"id": cert.ID, "certificate": chain, "private_key": key})
+	}
+	plan.Report(&report)
+	if out.Document, err = plan.Document(); err != nil {
+		return out, err
+	}
+	err = manifest.WriteYAML(&text, out.Document)
+	out.YAML, out.Named = text.String(), files.named
+	out.Report = strings.NewReplacer( // the advice is written for lbctl
+		"run this where the file is", "choose the file above", "with --rest HOST:PORT", "in this form",
+	).Replace(strings.TrimSpace(report.String()))
+	return out, err
+}
+
+func (c *call) importB3scale(in importInput) (out importPlan, _ error) {
+	all, err := b3import.Parse(in.Text)
+	if err != nil {
+		return out, err
+	}
+	pool := cmp.Or(in.Pool, "bbb")
+	have, err := c.existingFor(pool)
+	if err != nil {
+		return out, err
+	}
+	var objects, recordings []b3import.Object
+	for _, o := range all {
+		if o.Recording != nil {
+			recordings = append(recordings, o)
+		} else {
+			objects = append(objects, o)
+		}
+	}
+	doc, notes := have.Document(objects, pool)
+	if doc["pools"] != nil {
+		notes = append(notes, fmt.Sprintf("Pool %s is only watched until a tenant calls. Meetings › Forecast says what becomes of each running class.", pool))
+	}
+	tenants := have.ByTenant(objects, recordings)
+	for _, key := range slices.Sorted(maps.Keys(tenants)) {
+		out.Recordings = append(out.Recordings, b3import.Recordings(cmp.Or(have.Frontends[key], key), tenants[key]))
+	}
+	out.Report = strings.Join(notes, "\n")
+	out.Document, err = json.Marshal(doc)
+	return out, err
+}
+
+func (c *call) existingFor(pool string) (b3import.Existing, error) {
+	v := c.latest()
+	have := b3import.Existing{Backends: map[string]api.Backend{}, Frontends: map[string]string{}}
+	for b := range v.PoolBackends(pool) {
+		have.Backends[b3import.AddressOf(b.Address)] = backendSaid(&b.BackendSpec)
+	}
+	for f := range v.Frontends() {
+		if f.Key != "" {
+			have.Frontends[f.Key] = f.ID
+		}
+	}
+	p, ok := v.Pool(pool)
+	if !ok {
+		return have, nil
+	}
+	have.BBB = p.IsBBB()
+	raw, err := resourceOf(p.Kind()).export(p)
+	if err == nil {
+		err = json.Unmarshal(raw, &have.Pool)
+	}
+	return have, err
+}

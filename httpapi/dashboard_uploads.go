@@ -1,0 +1,68 @@
+package httpapi
+
+import (
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+)
+
+// upload is a file that the browser has sent.
+type upload struct {
+	Name string `json:"name"`
+	Text string `json:"text"`
+}
+
+// uploads are all the files that an import sees: never those of this node, nor its environment. It notes each path that a
+// configuration names, so that the page can ask for it.
+type uploads struct {
+	texts map[string]string   // by path
+	lists map[string][]string // paths, by the path, folder or pattern that they were given for
+	named []string
+}
+
+func newUploads(main upload, given map[string][]upload) *uploads {
+	u := &uploads{texts: map[string]string{}, lists: map[string][]string{}, named: []string{}}
+	for name, files := range given {
+		for _, f := range files {
+			at := name
+			if strings.ContainsAny(name, "*?[") {
+				at = path.Join(path.Dir(name), f.Name)
+			} else if len(files) > 1 || strings.HasSuffix(name, "/") {
+				at = path.Join(name, f.Name)
+			}
+			u.texts[at], u.lists[name] = f.Text, append(u.lists[name], at)
+		}
+		slices.Sort(u.lists[name])
+	}
+	u.texts[main.Name] = main.Text
+	return u
+}
+
+func (u *uploads) note(name string) {
+	const maxNamed = 200
+	if len(u.named) < maxNamed && path.Base(name) != "mime.types" && !slices.Contains(u.named, name) {
+		u.named = append(u.named, name)
+	}
+}
+
+// Read implements [importer.Files].
+func (u *uploads) Read(name string) (string, error) {
+	text, ok := u.texts[name]
+	if !ok || u.lists[name] != nil {
+		u.note(name)
+	}
+	if !ok {
+		return "", &fs.PathError{Op: "read", Path: name, Err: fs.ErrNotExist}
+	}
+	return text, nil
+}
+
+// Glob implements [importer.Files].
+func (u *uploads) Glob(pattern string) ([]string, error) {
+	u.note(pattern)
+	return u.lists[pattern], nil
+}
+
+// Env implements [importer.Files].
+func (*uploads) Env(string) string { return "" }
