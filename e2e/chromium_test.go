@@ -225,7 +225,7 @@ func (p *tab) upload(pattern string) {
 		}
 		return nil
 	})
-	p.choose("document.querySelector('dialog [type=file]')", files...)
+	p.choose("document.querySelector('dialog[open] [type=file]')", files...)
 }
 
 // choose gives files to the input that an expression finds.

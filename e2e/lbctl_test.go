@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -151,4 +152,23 @@ func TestLbctl_commandsAndExitCodes(t *testing.T) {
 	refusesWrites(t, c.nodes[2])
 	l.run(0, "show", "backends")
 	l.run(6, "add", "backend", "127.0.0.1:4", "--id", "b4")
+}
+
+// A configuration of many megabytes is one change as any other. It takes a processor, so no other test runs beside it.
+func TestLbctl_applyLarge(t *testing.T) {
+	const routes = 1200 // more than the names that the history keeps of a change that is too large
+	l := ctl{t: t, env: []string{"LBCTL_API=" + newCluster(t, 1).nodes[0].api}}
+	doc, file := []byte("routes:\n"), filepath.Join(t.TempDir(), "lb.yaml")
+	for i := range routes {
+		doc = fmt.Appendf(doc, "- {id: route-%d, backend_pool: p, request_headers: {set: {X-A: %[2]s, X-B: %[2]s}}}\n", i, strings.Repeat("a", 4000))
+	}
+	if err := os.WriteFile(file, doc, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, _ := l.run(0, "apply", "--prune", "-f", file); !strings.Contains(out, "applied: 1201 created, 0 updated, 0 deleted by change") {
+		t.Errorf("%d bytes: %.200s", len(doc), out)
+	}
+	if out, _ := l.run(0, "show", "routes", "-o", "name"); len(strings.Fields(out)) != routes {
+		t.Errorf("%d routes, want %d", len(strings.Fields(out)), routes)
+	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -153,23 +152,9 @@ routes: [{id: r, match: {headers: {X-Day: 2026-01-15}}, backend_pool: default, t
 	}
 }
 
-// A configuration of many megabytes is one change as any other.
-func TestApply_large(t *testing.T) {
+func TestApply_tooLarge(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	const routes = 1200 // more than the names of which a change that is too large for the history keeps
-	var doc strings.Builder
-	doc.WriteString("routes:\n")
-	for i := range routes {
-		fmt.Fprintf(&doc, "- {id: route-%d, backend_pool: p, request_headers: {set: {X-A: %[2]s, X-B: %[2]s}}}\n", i, strings.Repeat("a", 4000))
-	}
-	w.stdin = doc.String()
-	if got := w.must(`lbctl apply --prune -f -`); !strings.Contains(got.stdout, "applied: 1201 created, 0 updated, 0 deleted by change 2\n") {
-		t.Errorf("%d bytes: %.200s", len(w.stdin), got.stdout)
-	}
-	if n := w.store.View().Len(state.KindRoute); n != routes {
-		t.Errorf("%d routes, want %d", n, routes)
-	}
 	w.stdin = "#" + strings.Repeat("x", api.MaxApply)
 	if got := w.line(`lbctl apply -f -`); got.code != 1 || !strings.Contains(got.stderr, "over 16 MiB") {
 		t.Errorf("too much: %+v", got)

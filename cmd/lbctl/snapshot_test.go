@@ -70,7 +70,7 @@ func TestSnapshot_saveInspectRestore(t *testing.T) {
 	}
 }
 
-// A large backup over a line of half a Mbit/s, into a cluster that is slow itself, takes longer than any other request
+// A large backup over a line of 400 kbit/s, into a cluster that is slow itself, takes longer than any other request
 // may. The operator reads for a while before the yes, too.
 func TestSnapshot_restoreTakesLong(t *testing.T) {
 	t.Parallel()
@@ -79,7 +79,7 @@ func TestSnapshot_restoreTakesLong(t *testing.T) {
 		for i := range 100 {
 			long[fmt.Sprintf("meta_%d", i)] = strings.Repeat("x", 8000)
 		}
-		for i := range 3 {
+		for i := range 2 {
 			value, err := json.Marshal(map[string]any{"bbb": map[string]any{"create_default": long}})
 			if err != nil {
 				t.Fatal(err)
@@ -92,7 +92,7 @@ func TestSnapshot_restoreTakesLong(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "b.lbbackup")
 		w.must("lbctl snapshot save " + file)
 		w.must("lbctl delete frontend f0")
-		w.srv.Listener.(*wire).rate = 70_000
+		w.srv.Listener.(*wire).rate = 50_000
 		w.store.Fail(apitest.Failure{Takes: 12 * time.Second})
 
 		a, stdout, stderr := w.app()

@@ -59,7 +59,7 @@ func (w *world) onTerminal(cols uint16, line string) *terminal {
 	master, slave := openTerminal(w.t, cols)
 	defer slave.Close()
 	cmd := exec.Command(self, b3test.Split(line)[1:]...)
-	cmd.Env = append([]string{envMain + "=1"}, w.env...)
+	cmd.Env = append([]string{envMain + "=1", "GORACE=atexit_sleep_ms=0"}, w.env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: 0}
 	if err := cmd.Start(); err != nil {
