@@ -65,6 +65,9 @@ func (b *builder) unused() {
 	used := map[string]bool{}
 	for _, r := range b.plan.Routes {
 		used[r.BackendPool] = true
+		if r.Mirror != nil {
+			used[r.Mirror.Pool] = true
+		}
 		for _, s := range r.Split {
 			used[s.Pool] = true
 		}

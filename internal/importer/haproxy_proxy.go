@@ -167,12 +167,17 @@ func (h *haproxy) directive(p *proxy, l line) {
 		if l.word(1) != "none" {
 			p.set["stick"] = l
 		}
-	case "compression", "filter":
-		if name == "filter" && l.word(1) != "compression" {
+	case "compression":
+		p.set[name+" "+strings.TrimSuffix(l.word(1), "-res")] = l
+		if l.word(1) == "offload" || l.word(1) == "direction" && l.word(2) != "response" {
+			h.add(Differs, l.at, "requests go to backends as they came, with their Accept-Encoding")
+		}
+	case "filter":
+		if l.word(1) != "compression" {
 			h.add(LeftOut, l.at, "there are no filters")
 			return
 		}
-		h.add(Differs, l.at, "answers go on as backends send them: have them compress")
+		h.add(Needless, l.at, itself)
 	case "monitor-uri":
 		h.add(LeftOut, l.at, "whether a node is ready says GET /readyz of its admin API; this path goes to the backends")
 	case "errorloc", "errorloc302", "errorloc303", "http-error", "errorfiles":

@@ -118,7 +118,7 @@ func (h *haproxy) backRules(front, b *proxy, own bool) []rule {
 			n = min(n, 10)
 			d.in.Retries = &n
 		}
-		d.in.ErrorPages = h.errorPages(front, b)
+		d.in.ErrorPages, d.in.Compress = h.errorPages(front, b), h.compress(front, b)
 	}}
 	if own {
 		return []rule{last}

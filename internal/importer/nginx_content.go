@@ -33,11 +33,10 @@ func (n *nginx) content(s *scope, m match) []rule {
 		case "stub_status":
 			n.add(Differs, d.at, "GET /metrics of the admin API has the counters of a node")
 			return []rule{{at: d.at, end: nowhere}}
-		case "internal":
-			return []rule{{at: d.at, end: nowhere}}
 		case "try_files":
-			if to := n.named(s, d.word(len(d.words)-1)); to != nil && n.rest == "" {
-				n.add(LeftOut, d.at, "nodes serve no files: %s is asked for them, too", d.word(len(d.words)-1))
+			last := d.word(len(d.words) - 1)
+			if to := s.passing(last); to != nil && strings.HasPrefix(last, "@") && n.rest == "" {
+				n.add(LeftOut, d.at, "nodes serve no files: %s is asked for them, too", last)
 				return n.inside(to, m)
 			}
 		}
@@ -58,11 +57,11 @@ func (n *nginx) content(s *scope, m match) []rule {
 	return nil
 }
 
-// named is the location of a name such as @app, nil if there is none that passes requests on.
-func (n *nginx) named(s *scope, name string) *scope {
-	for at := s; strings.HasPrefix(name, "@") && at != nil; at = at.up {
+// passing is the location of a path or of a name such as @app, nil if there is none that passes requests on.
+func (s *scope) passing(name string) *scope {
+	for at := s; at != nil; at = at.up {
 		for _, l := range at.d.all("location") {
-			if l.word(1) == name && len(l.all("proxy_pass")) > 0 {
+			if l.word(len(l.words)-1) == name && len(l.all("proxy_pass")) > 0 {
 				return &scope{up: at, d: l, vars: map[string]string{}}
 			}
 		}
@@ -86,13 +85,16 @@ func (n *nginx) pass(s *scope, d *directive, m match) []rule {
 		return []rule{n.other(d.at, "where this leads is known only when a request comes, or no HOST:PORT")}
 	}
 	pool := n.poolFor(s, d, scheme, host)
-	timeouts := n.timeouts(s)
+	timeouts, compress, mirror := n.timeouts(s), n.compress(s), n.mirror(s)
+	n.unsaid(s)
 	out := n.fields(s, host)
 	if uri != "" {
 		out = append(out, n.newPath(d, m, uri)...)
 	}
 	out = append(out, n.pages(s)...)
-	return append(out, rule{at: d.at, end: served, change: func(d *draft) { d.in.BackendPool, d.in.Timeouts = pool, timeouts }})
+	return append(out, rule{at: d.at, end: served, change: func(d *draft) {
+		d.in.BackendPool, d.in.Timeouts, d.in.Compress, d.in.Mirror = pool, timeouts, compress, mirror
+	}})
 }
 
 // newPath puts the path of proxy_pass in the place of the location's own.
@@ -115,8 +117,13 @@ func (n *nginx) newPath(d *directive, m match, uri string) []rule {
 			w.ReplacePrefix = uri
 		}
 	}
-	return []rule{{at: d.at, change: func(d *draft) {
+	at := d.at
+	return []rule{{at: at, change: func(d *draft) {
 		r := d.rewrite()
+		if r.Regex != "" { // nginx ignores this path after a rewrite
+			n.add(Differs, at, "requests that the location's rewrite does not match keep their path")
+			return
+		}
 		r.StripPrefix, r.ReplacePrefix, r.Regex, r.Replacement = w.StripPrefix, w.ReplacePrefix, w.Regex, w.Replacement
 	}}}
 }
@@ -320,8 +327,9 @@ func (n *nginx) fields(s *scope, target string) []rule {
 		name, raw := http.CanonicalHeaderKey(d.word(1)), d.word(2)
 		value, known := n.format(s, raw)
 		switch lower := strings.ToLower(name); {
+		case lower == "host" && raw == "$proxy_host": // as without the line
 		case lower == "host":
-			host = cmp.Or(map[string]string{"{host}": "preserve", "$http_host": "preserve"}[value], value)
+			host = cmp.Or(map[string]string{"{host}": "preserve", "{host}:$server_port": "preserve"}[value], value)
 		case slices.Contains([]string{"connection", "upgrade", "x-real-ip", "x-forwarded-for", "x-forwarded-proto", "x-forwarded-host", "x-forwarded-server", "x-request-id", "content-length", "transfer-encoding", "te", "expect"}, lower):
 			n.add(Needless, d.at, itself)
 		case strings.HasPrefix(lower, "x-forwarded-") || raw == "$scheme" || raw == "$server_port" || raw == "$https":

@@ -232,7 +232,7 @@ var ignoredByNginx = []string{
 	"client_header*", "large_client*", "client_body*", "send_timeout", "reset_timedout_connection", "variables_hash*", "map_hash*", "resolver*", "index", "root", "alias", "autoindex*", "expires", "etag",
 	"open_file_cache*", "include", "server_name*", "listen", "location", "server", "upstream", "map", "geo", "set", "if", "return", "rewrite", "rewrite_log", "try_files", "error_page", "add_header", "allow", "deny",
 	"satisfy", "auth_*", "limit_req*", "proxy_pass", "grpc_*", "fastcgi_*", "uwsgi_*", "scgi_*", "memcached_pass", "stub_status", "internal", "underscores_in_headers", "port_in_redirect", "absolute_redirect",
-	"server_name_in_redirect", "merge_slashes", "chunked_transfer_encoding", "aio", "directio", "output_buffers", "postpone_output", "gzip_*", "brotli_*", "proxy_cache_*", "real_ip_recursive", "split_clients",
+	"server_name_in_redirect", "merge_slashes", "chunked_transfer_encoding", "aio", "directio", "output_buffers", "postpone_output", "gzip*", "mirror*", "brotli_*", "proxy_cache_*", "real_ip_recursive", "split_clients",
 	"ignore_invalid_headers", "max_ranges", "lingering_*", "if_modified_since", "recursive_error_pages", "msie*", "proxy_method", "quic*", "http3*", "break", "limit_except", "proxy_redirect", "proxy_cache", "source_charset",
 }
 
@@ -248,9 +248,9 @@ func (n *nginx) known(s *scope) {
 		case "client_max_body_size":
 			n.add(Differs, d.at, "bodies of any size go to the backends, which have to bound them")
 			continue
-		case "gzip", "brotli":
+		case "brotli":
 			if d.word(1) == "on" {
-				n.add(Differs, d.at, "answers go on as backends send them: have them compress")
+				n.add(Differs, d.at, "routes compress with gzip alone: lbctl set route ID --compress TYPES")
 			}
 			continue
 		case "proxy_cache":
@@ -270,9 +270,6 @@ func (n *nginx) known(s *scope) {
 			if !slices.Contains([]string{"x-forwarded-for", "proxy_protocol"}, strings.ToLower(d.word(1))) {
 				n.add(LeftOut, d.at, "the client's address comes from X-Forwarded-For or a PROXY header")
 			}
-			continue
-		case "limit_except":
-			n.add(LeftOut, d.at, "write a route with --method for what is let in, and one for the rest")
 			continue
 		}
 		if !slices.ContainsFunc(ignoredByNginx, func(i string) bool {

@@ -9,19 +9,22 @@ import (
 	"github.com/lbnode/lbnode/internal/password"
 )
 
-// server is what a server does: what stands outside of pathBlocks first, then the location that fits best.
+// server is what a server does: what stands outside of locations first, then the location that fits best.
 func (n *nginx) server(s *scope) []rule {
 	return append(n.access(s.up), n.inside(s, match{})...)
 }
 
 // inside is what a block does: what stands outside of locations first, then the location that fits best, and for the rest its own content.
 func (n *nginx) inside(s *scope, m match) []rule {
+	if d := s.d.all("internal"); len(d) > 0 {
+		return []rule{{at: d[0].at, end: nowhere}}
+	}
 	out := n.early(s)
 	if !ends(out) {
 		out = append(out, n.locations(s)...)
 	}
 	if !ends(out) {
-		out = append(out, n.content(s, m)...)
+		out = slices.Concat(out, n.limitExcept(s), n.content(s, m))
 	}
 	return out
 }
@@ -77,7 +80,7 @@ func (n *nginx) locations(s *scope) []rule {
 	slices.SortStableFunc(prefix, long)
 	for _, f := range first {
 		if slices.ContainsFunc(prefix, func(p pathBlock) bool { return len(p.text) > len(f.text) && strings.HasPrefix(p.text, f.text) }) && len(expr) > 0 {
-			n.add(Differs, f.d.at, "it comes before all pathBlocks with expressions, also for what longer prefixes take")
+			n.add(Differs, f.d.at, "it comes before all locations with expressions, also for what longer prefixes take")
 		}
 	}
 	var out []rule
