@@ -17,8 +17,7 @@ import (
 // The first week of an operator, from the package only: three hosts, the configuration of HAProxy taken over, an alert that fires, and
 // a new version under traffic.
 func TestFirstWeek(t *testing.T) {
-	t.Parallel()
-	s := install(t)
+	s := install(t) // not in parallel: a process has one lab at a time
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		t.Skip("needs prometheus")
 	}

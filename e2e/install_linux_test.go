@@ -173,8 +173,7 @@ func (s *site) says(m *machine, commands, want string) {
 
 // docs/install.md leads from nothing to three hosts with a virtual address: its commands are typed on three systems that have just been installed.
 func TestInstall(t *testing.T) {
-	t.Parallel()
-	s := install(t)
+	s := install(t) // not in parallel: a process has one lab at a time
 	for _, m := range s.hosts {
 		first, _, _ := strings.Cut(s.typed("vip"), "lbctl add vip")
 		m.run(first)

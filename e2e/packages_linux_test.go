@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,6 +27,7 @@ var debianFlag = flag.String("e2e.debian", "", "tar of a clean Debian, for the t
 type jail struct {
 	t           *testing.T
 	root, netns string
+	env         []string // of a node
 }
 
 func newJail(t *testing.T) *jail {
@@ -82,7 +84,7 @@ func (j *jail) serve(user string, args ...string) (stop func()) {
 	j.t.Helper()
 	var log bytes.Buffer
 	cmd := j.command(user, args...)
-	cmd.Env = append(cmd.Env, "LBNODE_DATA_DIR=/var/lib/lbnode") // as the image has it; the unit says the same
+	cmd.Env = append(cmd.Env, j.env...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, childAttr()
 	if err := cmd.Start(); err != nil {
 		j.t.Fatal(err)
@@ -212,13 +214,13 @@ func TestPackages(t *testing.T) {
 	j.has(false, "etc/lbagent", "usr/bin/lbagent")
 }
 
-// The image has all that the node needs, and runs it as its own user.
+// The image has all that the node needs, and runs it as its own user, where the operator's settings say.
 func TestPackages_image(t *testing.T) {
 	t.Parallel()
-	image := built(t, "lbnode_*_image_ARCH.tar")
+	file := built(t, "lbnode_*_image_ARCH.tar")
 	j := newJail(t)
 	blobs := map[string][]byte{}
-	f, err := os.Open(image)
+	f, err := os.Open(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -244,8 +246,8 @@ func TestPackages_image(t *testing.T) {
 	}
 	var config struct {
 		Config struct {
-			User            string
-			Entrypoint, Cmd []string
+			User                 string
+			Entrypoint, Cmd, Env []string
 		}
 	}
 	if err := json.Unmarshal(blobs[manifest[0].Config], &config); err != nil {
@@ -260,5 +262,21 @@ func TestPackages_image(t *testing.T) {
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("unpack the image: %v\n%s", err, out)
 	}
-	j.serve(config.Config.User, append(config.Config.Entrypoint, config.Config.Cmd...)...)()
+	image := config.Config
+	env := slices.DeleteFunc(image.Env, func(v string) bool { return strings.HasPrefix(v, "PATH=") }) // it would hide chroot
+	for _, tt := range []struct {
+		env, args []string
+		want      string
+	}{
+		{args: image.Cmd, want: "*:8080 "},
+		{args: image.Cmd, env: []string{"LBNODE_PROXY_ADDR=0.0.0.0:80"}, want: "*:80 "},
+		{args: []string{"--log-format", "json"}, want: "*:8080 "},
+	} {
+		j.env = slices.Concat(env, tt.env)
+		stop := j.serve(image.User, slices.Concat(image.Entrypoint, tt.args)...)
+		if got := strings.ReplaceAll(j.host("ip", "netns", "exec", j.netns, "ss", "-Hltn"), "0.0.0.0", "*"); !strings.Contains(got, tt.want) {
+			t.Errorf("with %q and %q the node listens on\n%swant %s", tt.env, tt.args, got, tt.want)
+		}
+		stop()
+	}
 }

@@ -1,6 +1,7 @@
 # Three nodes on one host, to try a cluster out: see ../README.md.
 x-node: &node
   image: lbnode:${LBNODE_VERSION:-latest}
+  pull_policy: never # it comes from docker load
   user: "0" # so that it can read the key
   restart: unless-stopped
   stop_grace_period: 60s

@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	dataDir = "/var/lib/lbnode"
-	user    = 65532 // as other images without a base have it
+	dataDir  = "/var/lib/lbnode"
+	defaults = "/etc/lbnode-defaults.yaml" // not in /etc/lbnode, which operators mount over
+	user     = 65532                       // as other images without a base have it
 )
 
 func main() {
@@ -63,6 +64,7 @@ func content(bin, licences string) ([]file, error) {
 	files := []file{
 		{name: "etc/", mode: 0o755},
 		{name: "etc/group", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:\nlbnode:x:%d:\n", user)},
+		{name: strings.TrimPrefix(defaults, "/"), mode: 0o644, data: []byte("proxy-addr: [0.0.0.0:8080]\n")},
 		{name: "etc/lbnode/", mode: 0o755},
 		{name: "etc/passwd", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:0:root:/:/\nlbnode:x:%d:%d:lbnode:%s:/\n", user, user, dataDir)},
 		{name: "etc/ssl/", mode: 0o755},

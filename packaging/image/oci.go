@@ -102,16 +102,16 @@ func (i image) write(w io.Writer) error {
 func (i image) tag() string  { return strings.ReplaceAll(i.version, "+", "-") }
 func (i image) name() string { return "lbnode:" + i.tag() }
 
-// config says how the image is run. Arguments take the place of Cmd; the data directory stays where the volume is.
+// config says how the image is run. It has no Cmd: flags there would beat the operator's variables, and go with the first argument.
 func (i image) config(layer string) map[string]any {
 	created := i.created.Format(time.RFC3339)
 	return map[string]any{
 		"created": created, "architecture": i.arch, "os": "linux",
 		"config": map[string]any{
 			"User": fmt.Sprintf("%d:%d", user, user),
-			"Env":  []string{"PATH=/usr/bin", "LBNODE_DATA_DIR=" + dataDir},
+			"Env":  []string{"PATH=/usr/bin", "LBNODE_DATA_DIR=" + dataDir, "LBNODE_CONFIG=" + defaults},
 
-			"Entrypoint": []string{"/usr/bin/lbnode"}, "Cmd": []string{"--proxy-addr", "0.0.0.0:8080"},
+			"Entrypoint":   []string{"/usr/bin/lbnode"},
 			"ExposedPorts": map[string]any{"8080/tcp": struct{}{}}, "Volumes": map[string]any{dataDir: struct{}{}},
 			"WorkingDir": dataDir, "StopSignal": "SIGTERM",
 			"Labels": map[string]string{
