@@ -33,6 +33,7 @@ func TestRead_actions(t *testing.T) {
 		{name: "method", text: site + "proxy_method POST; } }", left: "the client's method"},
 		{name: "methods for some", text: site + "limit_except GET { allow 10.0.0.0/8; deny all; } } }", want: `"deny":["0.0.0.0/0"`, left: "lets nobody in"},
 		{name: "internal", text: site + "} location /x { proxy_pass http://hidden; internal; } }", not: "hidden"},
+		{name: "internal, by try_files", text: "server { location / { try_files $uri @a; } location @a { internal; proxy_pass http://app; } }", want: `"backend_pool":"app"`, left: "no files"},
 		{name: "internal further out", text: site + "} location /x { internal; location /x/y { proxy_pass http://hidden; } } }", not: "hidden"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -16,9 +16,6 @@ func (n *nginx) server(s *scope) []rule {
 
 // inside is what a block does: what stands outside of locations first, then the location that fits best, and for the rest its own content.
 func (n *nginx) inside(s *scope, m match) []rule {
-	if d := s.d.all("internal"); len(d) > 0 {
-		return []rule{{at: d[0].at, end: nowhere}}
-	}
 	out := n.early(s)
 	if !ends(out) {
 		out = append(out, n.locations(s)...)
@@ -136,6 +133,10 @@ func (n *nginx) where(l *pathBlock) bool {
 		return false
 	}
 	l.set = sets[0]
+	if d := l.d.all("internal"); len(d) > 0 {
+		l.rules = []rule{{at: d[0].at, end: nowhere}}
+		return true
+	}
 	l.rules = n.inside(l.scope, l.set)
 	return true
 }
