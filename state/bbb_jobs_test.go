@@ -117,9 +117,11 @@ func TestCallbacks_bounded(t *testing.T) {
 	if n < 100 || l.view.bbb.callbacks.bytes > maxCallbacksBytes {
 		t.Errorf("full at %d callbacks, %d bytes", n, l.view.bbb.callbacks.bytes)
 	}
-	l.one(finishOp(CallbackFailed, "c001"))
-	l.one(finishOp(CallbackFailed, "c000"))
-	l.one(enqueueOp(big("new")))
+	for _, op := range []BBBOp{finishOp(CallbackFailed, "c001"), finishOp(CallbackFailed, "c000"), enqueueOp(big("new"))} {
+		c := BBB(op)
+		c.At = at.Add(time.Duration(l.view.Index) * time.Second)
+		l.view, _ = Apply(l.view, l.view.Index+1, 1, c)
+	}
 	_, first := l.view.Callback("c000")
 	_, second := l.view.Callback("c001")
 	if first || !second || l.view.LenCallbacks() != n {

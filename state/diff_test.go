@@ -61,8 +61,8 @@ func TestView_changed(t *testing.T) {
 	for i, a := range views {
 		for j, b := range views {
 			for _, k := range []Kind{KindBackend, KindRoute} {
-				if diff := cmp.Diff(different(a, b, k), b.Changed(a, k)); diff != "" {
-					t.Fatalf("Changed from view %d to %d, %s (-want +got):\n%s", i, j, k, diff)
+				if want, got := different(a, b, k), b.Changed(a, k); !slices.Equal(got, want) {
+					t.Fatalf("Changed from view %d to %d, %s (-want +got):\n%s", i, j, k, cmp.Diff(want, got))
 				}
 			}
 		}

@@ -74,9 +74,11 @@ func TestVIP_oneAddress(t *testing.T) {
 	if r := restore("10.0.0.2", "10.0.0.2"); r == nil {
 		t.Error("a backup with one address for two was restored")
 	}
+	var rest []Op
 	for i := range maxVIPs - 2 {
-		l.must(parse(t, fmt.Sprintf(`put vip v%d {"address":"2001:db8::%x"}`, i, i+1)))
+		rest = append(rest, parse(t, fmt.Sprintf(`put vip v%d {"address":"2001:db8::%x"}`, i, i+1)))
 	}
+	l.must(rest...)
 	if r := l.ops(parse(t, `put vip more {"address":"::9"}`)).Refusal; r == nil || !strings.Contains(r.Message, "1024") {
 		t.Errorf("more than fit: %+v", r)
 	}
