@@ -88,7 +88,9 @@ func (l *loop) freshStream(conn *client, id uint32, end http2.Stream, length int
 	}
 	h, c := conn.h2, st.c
 	c.fd, c.idx, c.st, c.state, c.peer, c.used = streamFD, l.takeSlot(slot{c: c}), st, stHead, conn.peer, true
-	*st = stream{c: c, conn: conn, id: id, sendWin: h.peerInit, recvWin: windowStream, win: http2.NewWindow(windowStream, l.now), left: length, end: end == http2.Ended, fresh: true, urgency: http2.Unsaid}
+	*st = stream{} // and filled in place: a literal would be built aside and copied
+	st.c, st.conn, st.id, st.left, st.end, st.fresh, st.urgency = c, conn, id, length, end == http2.Ended, true, http2.Unsaid
+	st.sendWin, st.recvWin, st.win = h.peerInit, windowStream, http2.NewWindow(windowStream, l.now)
 	b := h.bucket(id)
 	st.next, *b = *b, st
 	if h.n == 0 {

@@ -54,8 +54,9 @@ func (l *loop) expected(ev *syscall.EpollEvent) *sock {
 	case at.u != nil && at.u.h2 != nil:
 		s = &at.u.sock
 	case at.u != nil && at.u.e != nil && !at.u.connecting:
-		at.u.e.at.Prefetch(l.shard, l.moment())
-		at.u.e.x.Target.Stats().Prefetch(l.shard, l.moment())
+		now := l.moment()
+		at.u.e.at.Prefetch(l.shard, now)
+		at.u.e.x.Target.Stats().Prefetch(l.shard, now)
 		s = &at.u.sock
 	default:
 		return nil

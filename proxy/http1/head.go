@@ -148,7 +148,9 @@ func (h *Head) add(n Name, value []byte) {
 	if value == nil {
 		value = []byte{} // Get tells an empty value from none
 	}
-	h.fields = append(h.fields, Field{name: n.name, value: value, id: n.id})
+	h.fields = append(h.fields, Field{}) // filled in place: a literal would be built aside and copied
+	f := &h.fields[len(h.fields)-1]
+	f.name, f.value, f.id = n.name, value, n.id
 }
 
 // Drop removes every field with this ID, underscore twins included.

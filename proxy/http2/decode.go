@@ -100,7 +100,7 @@ func (d *Decoder) lookup(i uint64) (entry, bool) {
 	if i -= uint64(firstDynamic); i >= uint64(d.n) {
 		return entry{}, false
 	}
-	e := &d.ents[(d.added-uint32(i))%uint32(len(d.ents))]
+	e := d.numbered(d.added - uint32(i))
 	end := int(e.at) + int(e.name) + int(e.value) + lineExtra
 	return entry{line: d.arena[e.at:end:end], name: int(e.name), kind: e.kind}, true
 }

@@ -134,7 +134,7 @@ func (e *Encoder) Field(dst []byte, id http1.ID, name, value []byte) []byte {
 
 // is tells whether an entry that is in the table is this line.
 func (e *Encoder) is(id uint32, name, value []byte) bool {
-	x := &e.ents[id%uint32(len(e.ents))]
+	x := e.numbered(id)
 	at, mid := int(x.at), int(x.at)+int(x.name)
 	return string(e.arena[at:mid]) == string(name) && string(e.arena[mid:mid+int(x.value)]) == string(value)
 }

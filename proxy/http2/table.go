@@ -1,5 +1,7 @@
 package http2
 
+import "math/bits"
+
 // tableSize is the most that a dynamic table holds, by the measure of RFC 7541 §4.1. It is the value of
 // SETTINGS_HEADER_TABLE_SIZE that holds unless one is sent.
 const (
@@ -127,7 +129,7 @@ func (e *ringEntry) cost() int { return int(e.name) + int(e.value) + overhead }
 // table is a dynamic table (RFC 7541 §2.3.2). Its memory grows with what it holds, up to its bounds. The newest
 // entry has the number added, the oldest is n-1 before it.
 type table struct {
-	ents  []ringEntry // a ring
+	ents  []ringEntry // a ring, whose length is a power of two
 	arena []byte      // a ring as well, of entries in one piece
 	most  int         // the largest limit there can be
 	added uint32      // entries ever
@@ -139,10 +141,12 @@ type table struct {
 
 func newTable(limit int) table { return table{most: limit, limit: limit} }
 
+func (t *table) numbered(n uint32) *ringEntry { return &t.ents[n&uint32(len(t.ents)-1)] }
+
 // evict drops the oldest entries until the others count no more than size.
 func (t *table) evict(size int) {
 	for t.size > size {
-		t.size -= t.ents[(t.added-t.n+1)%uint32(len(t.ents))].cost()
+		t.size -= t.numbered(t.added - t.n + 1).cost()
 		t.n--
 	}
 }
@@ -163,7 +167,7 @@ func (t *table) add(name, value int, k kind, extra int) []byte {
 		return nil
 	}
 	if t.ents == nil {
-		t.ents = make([]ringEntry, t.most/overhead)
+		t.ents = make([]ringEntry, 1<<bits.Len(uint(t.most/overhead-1)))
 	}
 	t.evict(t.limit - cost)
 	size := name + value + extra
@@ -180,7 +184,7 @@ func (t *table) add(name, value int, k kind, extra int) []byte {
 	t.added++
 	t.n++
 	t.size += cost
-	t.ents[t.added%uint32(len(t.ents))] = ringEntry{at: uint16(t.at), name: uint16(name), value: uint16(value), kind: k}
+	*t.numbered(t.added) = ringEntry{at: uint16(t.at), name: uint16(name), value: uint16(value), kind: k}
 	place := t.arena[t.at : t.at+size : t.at+size]
 	t.at += size
 	return place
