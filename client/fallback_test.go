@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 // pipes is a listener in memory.
@@ -58,7 +58,7 @@ func TestDo_darkAddress(t *testing.T) {
 		{"900ms,dark", "900ms:9080", 900 * time.Millisecond},
 		{"900ms,0s:503", "900ms:9080", 1100 * time.Millisecond}, // the faster one cannot help
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var writes []string
 			l := make(pipes)
 			srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -3,13 +3,14 @@ package cluster
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 func TestCallCount(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var c callCount
 		took := func(ctx context.Context) time.Duration {
 			start := time.Now()

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 // leaderSide is a notifier in term 2 whose one follower has the entries up to 5, committed up to 3.
@@ -60,7 +62,7 @@ func TestNotifier_sends(t *testing.T) {
 		"entries, as a follower":   {func(l *leaderSide) { l.term = 3; l.storing(appendOf(2, 6, 7).Entries) }, nil},
 		"a change of who is there": {func(l *leaderSide) { l.storing([]*raft.Log{{Index: 6, Term: 2, Type: raft.LogConfiguration}}) }, nil},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			l := newLeaderSide()
 			c.do(l)
 			if synctest.Wait(); !slices.Equal(l.sent, c.want) {
@@ -87,7 +89,7 @@ func TestNotifier_sentEarly(t *testing.T) {
 		"refused":      {req: appendOf(2, 6, 7), refuses: true},
 		"lost":         {req: appendOf(2, 6, 7), fails: errors.New("timeout")},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			l, got := newLeaderSide(), 0
 			l.refuses, l.fails = c.refuses, c.fails
 			l.storing(appendOf(2, 6, 7).Entries)
@@ -106,7 +108,7 @@ func TestNotifier_beforeAcknowledgement(t *testing.T) {
 	t.Parallel()
 	const entries, notice = "2 after 5/2, commit 3", "0 after 7/2, commit 7"
 	for overtakes, want := range map[bool][]string{false: {entries, notice}, true: {entries, notice, "0 after 5/2, commit 5", notice}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			l := newLeaderSide()
 			l.storing(appendOf(2, 6, 7).Entries)
 			synctest.Wait()

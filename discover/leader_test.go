@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -221,7 +222,7 @@ func after(t *testing.T, s *store, d time.Duration, want string) {
 // TestLeader_follows commits changes only, removes what several answers are without, and drains it.
 func TestLeader_follows(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool, `put backend mine {"pool":"web","address":"10.0.0.9:80"}`), &zone{}
 		z.has("10.0.0.1", "10.0.0.2", "10.0.0.9")
 		lead(t, s, z, func(l *Leader) {
@@ -263,7 +264,7 @@ func TestLeader_follows(t *testing.T) {
 // TestLeader_settings keeps what operators set on backends that were found.
 func TestLeader_settings(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.has("10.0.0.1", "10.0.0.2*5", "10.0.0.3", "10.0.0.4")
 		lead(t, s, z, func(*Leader) {
@@ -293,7 +294,7 @@ func TestLeader_settings(t *testing.T) {
 // TestLeader_failures leaves the pool as it is, and says why, without filling the log.
 func TestLeader_failures(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.fails("ns says SERVFAIL for web.test")
 		said := func(want string) {
@@ -355,7 +356,7 @@ func TestLeader_parts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s, z := newStore(t, pool), &zone{}
 				random := rand.New(rand.NewPCG(1, 2))
 				z.say(func() (a Answer, _ error) {
@@ -386,7 +387,7 @@ func TestLeader_parts(t *testing.T) {
 // TestLeader_next: a new leader goes on with what it finds, and takes nothing out before it has seen several answers itself.
 func TestLeader_next(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.has("10.0.0.1", "10.0.0.2")
 		lead(t, s, z, func(*Leader) { after(t, s, time.Minute, "10.0.0.1-80, 10.0.0.2-80") })

@@ -7,13 +7,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
 // Entries that are applied together share their copies. That must change no view that anybody has seen.
 func TestApplyBatch_asOneByOne(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		singly, together, want := newFSM(t), newFSM(t), map[uint64]*state.View{}
 		var logs []*raft.Log
 		for i := range 1200 { // more than the history keeps

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -78,7 +79,7 @@ func (r *replicas) compare() Compared {
 
 func TestComparison(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a", "b", "c")
 		want := func(what string, w Compared) {
 			t.Helper()
@@ -120,7 +121,7 @@ func TestComparison(t *testing.T) {
 // Under a load of writes no two nodes are at the same index when they are asked; they are compared all the same.
 func TestComparison_whileWriting(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a", "b", "c")
 		ctx, cancel := context.WithCancel(t.Context())
 		var writers sync.WaitGroup
@@ -145,7 +146,7 @@ func TestComparison_whileWriting(t *testing.T) {
 
 func TestFSM_from(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a")
 		f := r.fsms["a"]
 		r.apply(5, putBackend("x", 1), "a")

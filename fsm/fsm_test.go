@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -109,7 +110,7 @@ func TestStore_watchSkipsToTheNewest(t *testing.T) {
 
 func TestFSM_waitGivesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFSM(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -281,7 +282,7 @@ func TestViewFile_followsAndLoads(t *testing.T) {
 
 func TestViewFile_waitsForTheEndOfABurst(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f, s := newStore(t)
 		file := ViewFile{Path: filepath.Join(t.TempDir(), "view")}
 		go file.Follow(t.Context(), s, time.Second, func(err error) { t.Error(err) })

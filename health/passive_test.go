@@ -8,7 +8,7 @@ import (
 )
 
 func TestPassive_vetoUntilAProbePasses(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]
 		w.ops(backendOp(t, "a"))
 		after(time.Second)
@@ -28,7 +28,7 @@ func TestPassive_vetoUntilAProbePasses(t *testing.T) {
 }
 
 func TestPassive_probeThatBeganBeforeDoesNotLift(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]
 		w.set(func(_, _ string) outcome { return outcome{ok: true, latency: 500 * time.Millisecond} })
 		w.ops(backendOp(t, "a"))
@@ -46,7 +46,7 @@ func TestPassive_probeThatBeganBeforeDoesNotLift(t *testing.T) {
 }
 
 func TestPassive_deadBackendGoesDownFast(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.ops(backendOp(t, "a"))
 		after(1100 * time.Millisecond)
@@ -68,7 +68,7 @@ func TestPassive_deadBackendGoesDownFast(t *testing.T) {
 }
 
 func TestPassive_vetoesInARowHoldLonger(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]
 		w.ops(backendOp(t, "a"))
 		after(time.Second)
@@ -93,7 +93,7 @@ func TestPassive_vetoesInARowHoldLonger(t *testing.T) {
 }
 
 func TestPassive_withoutChecksTheVetoEndsByTime(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]
 		w.ops(op(t, state.VerbPut, state.KindPool, "default", map[string]any{"id": "default", "health": map[string]any{"type": "none", "interval": "3s"}}))
 		w.ops(backendOp(t, "a"))
@@ -142,7 +142,7 @@ func TestPassive_errorRun(t *testing.T) {
 }
 
 func TestPassive_brokenConnectionAsksForAProbe(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]
 		w.ops(op(t, state.VerbPut, state.KindPool, "default", map[string]any{"id": "default", "health": map[string]any{"interval": "1h"}}))
 		w.ops(backendOp(t, "a"))
@@ -162,7 +162,7 @@ func TestPassive_brokenConnectionAsksForAProbe(t *testing.T) {
 }
 
 func TestConcurrency_isBounded(t *testing.T) {
-	bubbleWith(t, 1, func(c *Config) { c.Concurrency = 7 }, func(t *testing.T, w *world) {
+	simulateWith(t, 1, func(c *Config) { c.Concurrency = 7 }, func(t *testing.T, w *world) {
 		w.set(func(_, _ string) outcome { return outcome{ok: true, latency: 100 * time.Millisecond} })
 		var ops []state.Op
 		for i := range 200 {

@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -79,7 +79,7 @@ func TestSoak_hundredNodes(t *testing.T) {
 
 // hundredNodes has the same bounds for any number of backends. One packet in twenty is lost.
 func hundredNodes(t *testing.T, voters, backends int) {
-	bubble(t, voters, func(t *testing.T, w *world) {
+	simulate(t, voters, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.change(func() { w.loss = 0.05 })
 		w.grow(100)
@@ -142,7 +142,7 @@ func hundredNodes(t *testing.T, voters, backends int) {
 
 // The first release gossips at any size and neither pulls nor answers pulls.
 func TestScale_withFirstRelease(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		w.change(func() { w.legacy = []string{"n1", "n28", "n29", "n30"} })
 		defer w.lead(w.nodes[0])()
 		w.grow(30)
@@ -158,7 +158,7 @@ func TestScale_withFirstRelease(t *testing.T) {
 }
 
 func TestPull_replacesEveryPacket(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.change(func() { w.loss = 1 })
 		w.grow(4)
@@ -184,7 +184,7 @@ func TestPull_pagesAndIncarnations(t *testing.T) {
 }
 
 func TestObservations_withoutChecks(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		id := backendID(0)
 		w.set(refused)
@@ -220,7 +220,7 @@ func TestScale_memoryAndWork(t *testing.T) {
 		return int(m.HeapAlloc)
 	}
 	for check, limit := range map[string]int{"none": 20, "http": 340} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(t, 0, nil)
 			defer w.close()
 			w.fill(backends, map[string]any{"type": check, "interval": "1h"})

@@ -13,19 +13,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
-// bubble runs a test in fake time with a cluster.
-func bubble(t *testing.T, voters int, fn func(t *testing.T, w *world)) {
+// simulate runs a test in fake time with a cluster.
+func simulate(t *testing.T, voters int, fn func(t *testing.T, w *world)) {
 	t.Helper()
-	bubbleWith(t, voters, nil, fn)
+	simulateWith(t, voters, nil, fn)
 }
 
-func bubbleWith(t *testing.T, voters int, tune func(*Config), fn func(t *testing.T, w *world)) {
+func simulateWith(t *testing.T, voters int, tune func(*Config), fn func(t *testing.T, w *world)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, voters, tune)
 		defer w.close()
 		fn(t, w)
@@ -38,7 +39,7 @@ func after(d time.Duration) {
 }
 
 func TestCluster_firstVerdictIsFast(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		after(5 * time.Second)
 		w.ops(backendOp(t, "a"))
@@ -53,7 +54,7 @@ func TestCluster_firstVerdictIsFast(t *testing.T) {
 }
 
 func TestCluster_firstVerdictOnFailing(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.set(refused)
 		w.ops(backendOp(t, "a"))
@@ -68,7 +69,7 @@ func TestCluster_firstVerdictOnFailing(t *testing.T) {
 }
 
 func TestCluster_downAndUpAgain(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[1])()
 		w.ops(backendOp(t, "a"), backendOp(t, "b"))
 		after(3 * time.Second)
@@ -101,7 +102,7 @@ func TestCluster_downAndUpAgain(t *testing.T) {
 }
 
 func TestCluster_lossyNetworkDoesNotFlap(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.mu.Lock()
 		w.loss, w.latency = 0.3, 200*time.Millisecond
@@ -127,7 +128,7 @@ func TestCluster_lossyNetworkDoesNotFlap(t *testing.T) {
 }
 
 func TestCluster_minorityCannotChangeVerdicts(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		stop := w.lead(w.nodes[0])
 		w.pushPull(2 * time.Second)
 		w.ops(backendOp(t, "a"))
@@ -159,7 +160,7 @@ func TestCluster_minorityCannotChangeVerdicts(t *testing.T) {
 }
 
 func TestCluster_staleVotesDoNotCount(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		w.ops(backendOp(t, "a"))
 		w.set(refused)
 		after(5 * time.Second) // everybody knows of everybody's failures, but nobody leads
@@ -174,7 +175,7 @@ func TestCluster_staleVotesDoNotCount(t *testing.T) {
 }
 
 func TestCluster_sickNodeIsLeftOut(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		ids := []string{"a", "b", "c", "d"}
 		for _, id := range ids {
@@ -197,7 +198,7 @@ func TestCluster_sickNodeIsLeftOut(t *testing.T) {
 }
 
 func TestCluster_newGenerationStartsAfresh(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.set(refused)
 		w.ops(backendOp(t, "a"))
@@ -215,7 +216,7 @@ func TestCluster_newGenerationStartsAfresh(t *testing.T) {
 }
 
 func TestCluster_changedCheckTakesEffectAtOnce(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.ops(op(t, state.VerbPut, state.KindPool, "default", map[string]any{"id": "default", "health": map[string]any{"interval": "1h"}}))
 		w.ops(backendOp(t, "a"))
@@ -240,7 +241,7 @@ func TestCluster_changedCheckTakesEffectAtOnce(t *testing.T) {
 }
 
 func TestCluster_removedBackendIsForgotten(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		w.pushPull(time.Second)
 		w.ops(backendOp(t, "a"), backendOp(t, "b"))
 		after(3 * time.Second)
@@ -264,7 +265,7 @@ func TestCluster_removedBackendIsForgotten(t *testing.T) {
 }
 
 func TestCluster_nonVoterOnlyWatches(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		n4 := w.add("n4", false, nil)
 		w.ops(backendOp(t, "a"))
@@ -298,7 +299,7 @@ func TestCluster_nonVoterOnlyWatches(t *testing.T) {
 }
 
 func TestCluster_drain(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		n4 := w.add("n4", false, nil) // live members count, voters or not
 		w.ops(backendOp(t, "a"))
@@ -331,7 +332,7 @@ func TestCluster_drain(t *testing.T) {
 }
 
 func TestCluster_drainWaitsForAppliedAndIgnoresTheDead(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.ops(backendOp(t, "a"))
 		after(2 * time.Second)
@@ -356,7 +357,7 @@ func TestCluster_drainWaitsForAppliedAndIgnoresTheDead(t *testing.T) {
 }
 
 func TestCluster_noLeaderThenRetry(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.ops(backendOp(t, "a"))
 		after(2 * time.Second)
@@ -379,7 +380,7 @@ func TestCluster_noLeaderThenRetry(t *testing.T) {
 }
 
 func TestLead_endsWithContextAndClose(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		w.lead(w.nodes[0])() // returns when Lead has
 		done := make(chan error)
 		go func() { done <- w.nodes[0].Lead(t.Context()) }()
@@ -398,7 +399,7 @@ func TestLead_endsWithContextAndClose(t *testing.T) {
 // TestCluster_flappingBackendsCostFewEntries is the promise that verdicts never flood the log.
 func TestCluster_flappingBackendsCostFewEntries(t *testing.T) {
 	const backends, minutes = 1000, 2
-	bubble(t, 3, func(t *testing.T, w *world) {
+	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		var ops []state.Op
 		for i := range backends {
@@ -440,7 +441,7 @@ func TestCluster_flappingBackendsCostFewEntries(t *testing.T) {
 
 // TestCluster_firstProbesAreSpread adds thousands of backends at once.
 func TestCluster_firstProbesAreSpread(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		const backends, window = 5000, 100 * time.Millisecond
 		var mu sync.Mutex
 		began, seen, probes := time.Now(), map[string]bool{}, map[time.Duration]int{}
@@ -474,7 +475,7 @@ func TestCluster_firstProbesAreSpread(t *testing.T) {
 
 // TestCluster_shortageIsNoVerdict has a node that is out of descriptors when it wants to probe.
 func TestCluster_shortageIsNoVerdict(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
 		w.ops(backendOp(t, "a"))
 		after(time.Second)
@@ -497,7 +498,7 @@ func TestCluster_shortageIsNoVerdict(t *testing.T) {
 
 // TestCluster_probesBeginTogether looks at how often a node with many backends wakes up for their probes.
 func TestCluster_probesBeginTogether(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	simulate(t, 1, func(t *testing.T, w *world) {
 		const backends = 3000
 		var mu sync.Mutex
 		last, wakes, probes, soonest := map[string]time.Time{}, map[time.Time]int{}, 0, time.Hour

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/reply"
 )
@@ -119,7 +119,7 @@ func TestWorkers_full(t *testing.T) {
 
 func TestWorkers_tooLate(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCrew(t)
 		c.ask("a")
 		time.Sleep(maxIndecision + time.Second)

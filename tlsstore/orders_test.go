@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
 )
@@ -39,7 +39,7 @@ func TestStore_await(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				w := &world{t: t, view: state.NewView()}
 				w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/","dns":{"webhook":"https://127.0.0.1:1/"}}`)})
 				w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example","*.wild.example"]}`)})

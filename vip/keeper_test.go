@@ -11,9 +11,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/vip/gate"
 )
@@ -210,7 +210,7 @@ func (l *lab) addAs(s state.VIPSpec) {
 // A holder that nobody hears loses the address by itself, and another one has it within a second.
 func TestKeeper_failure(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -244,7 +244,7 @@ func TestKeeper_failure(t *testing.T) {
 // A holder that drains hands over at once and goes on serving what it has; the new one knows to whom packets of before belong.
 func TestKeeper_planned(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -299,7 +299,7 @@ func TestKeeper_withoutQuorum(t *testing.T) {
 	for choice, want := range map[state.WithoutQuorum]string{state.QuorumRelease: "", state.QuorumKeep: "n1"} {
 		t.Run(string(choice), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				time.Sleep(2 * time.Second)
 				l.addAs(state.VIPSpec{WithoutQuorum: choice})
@@ -356,7 +356,7 @@ func TestKeeper_withoutQuorum(t *testing.T) {
 // A holder whose kernel fails gives the address back at once, and says why.
 func TestKeeper_kernelFails(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -379,7 +379,7 @@ func TestKeeper_kernelFails(t *testing.T) {
 // A holder without a majority that stood still looks whether another host has taken the address, and goes on.
 func TestKeeper_withoutQuorumStuck(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.addAs(state.VIPSpec{WithoutQuorum: state.QuorumKeep})
@@ -409,7 +409,7 @@ func TestKeeper_withoutQuorumStuck(t *testing.T) {
 // Every usable node has an anycast address. One that drains has its routers told before it leaves, and still takes what comes.
 func TestKeeper_anycast(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.addAs(state.VIPSpec{Mode: state.VIPAnycast, Nodes: []string{"n1", "n2"}})
@@ -459,7 +459,7 @@ func must(v *state.VIP, ok bool) *state.VIP {
 // Bystanders tell each other seldom, find nobody silent for that, and take over as fast as any node.
 func TestKeeper_manyMembers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const members = 24
 		l := newLabOf(t, members)
 		time.Sleep(2 * time.Second)

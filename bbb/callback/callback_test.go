@@ -23,6 +23,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/former"
 	"github.com/lbnode/lbnode/bbb/ids"
 	"github.com/lbnode/lbnode/bbb/sign"
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -164,7 +165,7 @@ func lead(t *testing.T, s *Sender) (stop func()) {
 
 func TestSender_delivers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		r := &receiver{next: func(n int, _ *http.Request, _ string) int { return 200 }}
 		m.enqueue(t, end("a"), end("b"))
@@ -181,7 +182,7 @@ func TestSender_delivers(t *testing.T) {
 
 func TestSender_triesAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		r := &receiver{next: func(n int, _ *http.Request, _ string) int { return []int{0, 500, 302, 200}[min(n, 4)-1] }}
 		m.enqueue(t, end("a"))
@@ -202,7 +203,7 @@ func TestSender_triesAgain(t *testing.T) {
 
 func TestSender_givesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		status := 500
 		r := &receiver{next: func(int, *http.Request, string) int { return status }}
@@ -233,7 +234,7 @@ func TestSender_givesUp(t *testing.T) {
 // What the old leader could not deliver, or could not say that it did, the next one delivers.
 func TestSender_leaderChange(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		r := &receiver{next: func(int, *http.Request, string) int { return 200 }}
 		m.enqueue(t, end("a"))
@@ -270,7 +271,7 @@ func TestSender_secretsAndRefusals(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m, r := newMemory(t), &receiver{next: tc.next}
 				c := end("rec")
 				c.Kind, c.Method, c.Auth, c.Body, c.ContentType = state.CallbackRecording, "POST", state.AuthSigned, `{"record_id":"r-1"}`, formType
@@ -296,7 +297,7 @@ func signedBy(body, secret string) int {
 // A slow tenant holds up nobody else.
 func TestSender_fair(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		m.ops(t, "frontend", "school", `{"key":"school","secret":"x"}`)
 		hang := roundTrip(func(req *http.Request) (*http.Response, error) {

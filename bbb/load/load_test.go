@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/place"
 	"github.com/lbnode/lbnode/bbb/sign"
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -217,7 +217,7 @@ func TestTable_news(t *testing.T) {
 // A server that does not answer delays no other, is asked again at its own pace, and keeps what it listed before.
 func TestPoller_slowServerDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		v := viewOf(t, "a", "slow", "bad")
 		tab := NewTable(time.Now, nil)
 		var mu sync.Mutex
@@ -273,7 +273,7 @@ func TestPoller_slowServerDelaysNoOther(t *testing.T) {
 // not wait for that, and a server that tells none is as good as any.
 func TestPoller_versions(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		v := viewOf(t, "a", "hangs", "hides")
 		tab := NewTable(time.Now, nil)
 		var mu sync.Mutex

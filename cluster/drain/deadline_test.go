@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -45,7 +46,7 @@ func TestClosings(t *testing.T) {
 // What is due is closed until nothing is left, and a change of the deadline counts.
 func TestDeadlines_run(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var closed []string
 		seen := func() []string {

@@ -8,15 +8,16 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 // inBubble runs f in a synctest bubble with a world of its own: a --timeout is over as soon as everybody waits, and not
 // before, however busy the machine is.
 func inBubble(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		wire := newWire()
 		f(t, newWorldOn(t, wire, &http.Transport{DialContext: wire.dial}))
 	})

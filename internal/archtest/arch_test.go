@@ -6,8 +6,10 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,6 +29,7 @@ var rules = map[string]rule{
 	"internal/outcome":        {},
 	"state":                   {ours: []string{"internal/btree", "internal/outcome", "internal/password"}},
 	"internal/btree":          {},
+	"internal/bubble":         {},
 	"internal/memory":         {others: []string{"github.com/KimMachineGun/automemlimit"}},
 	"api":                     {},
 	"stats":                   {ours: []string{"internal/prefetch"}},
@@ -133,11 +136,13 @@ type pkg struct {
 	Standard             bool
 	GoFiles, Imports     []string
 	Deps                 []string
+
+	TestGoFiles, XTestGoFiles []string
 }
 
 func list(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-json=ImportPath,Dir,Doc,Standard,GoFiles,Imports,Deps", module+"...")
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-json=ImportPath,Dir,Doc,Standard,GoFiles,Imports,Deps,TestGoFiles,XTestGoFiles", module+"...")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
@@ -203,6 +208,26 @@ func TestNoInitFunctions(t *testing.T) {
 				if fn, ok := isFunc(d); ok && fn == "init" {
 					t.Errorf("%s/%s has an init function", p.ImportPath, file)
 				}
+			}
+		}
+	}
+}
+
+// Package bubble says how the race detector dies otherwise, once in some hundred runs.
+func TestBubbles_beginInOnePlace(t *testing.T) {
+	t.Parallel()
+	direct := regexp.MustCompile(`synctest\.Test\(`)
+	for _, p := range list(t) {
+		if p.ImportPath == module+"internal/bubble" {
+			continue
+		}
+		for _, file := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
+			code, err := os.ReadFile(filepath.Join(p.Dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if direct.Match(code) {
+				t.Errorf("%s/%s calls synctest.Test; call bubble.Test of internal/bubble", p.ImportPath, file)
 			}
 		}
 	}

@@ -16,11 +16,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 func sign(t testing.TB, alg jose.SignatureAlgorithm, key any, kid string, claims any) string {
@@ -162,7 +163,7 @@ func TestFetch(t *testing.T) {
 	all := pairs(t)
 	one := set(t, jose.JSONWebKey{Key: all["ec"].priv.Public(), KeyID: "1"})
 	two := set(t, jose.JSONWebKey{Key: all["ed"].priv.Public(), KeyID: "2"})
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		i := &issuer{}
 		k := New("https://id.example/keys")
 		k.client.Transport = i

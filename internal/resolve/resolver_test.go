@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 // zone is what all names of a test have in common.
@@ -66,10 +68,10 @@ func known(r *Resolver, host string) string {
 	return "forgotten"
 }
 
-// bubble runs a test in fake time.
-func bubble(t *testing.T, z *zone, cfg Config, run func(t *testing.T, r *Resolver)) {
+// simulate runs a test in fake time.
+func simulate(t *testing.T, z *zone, cfg Config, run func(t *testing.T, r *Resolver)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		cfg.Lookup = z.lookup
 		if cfg.Logger == nil {
 			cfg.Logger = slog.New(slog.DiscardHandler)
@@ -89,7 +91,7 @@ func pass(d time.Duration) {
 func TestResolver_followsTTL(t *testing.T) {
 	t.Parallel()
 	z := &zone{addrs: addrs("10.0.0.1"), ttl: 20 * time.Second}
-	bubble(t, z, Config{}, func(t *testing.T, r *Resolver) {
+	simulate(t, z, Config{}, func(t *testing.T, r *Resolver) {
 		r.Hold("app.test")
 		r.Hold("app.test") // another backend on the same host
 		r.Hold("10.0.0.9") // needs nothing
@@ -130,7 +132,7 @@ func TestResolver_outage(t *testing.T) {
 			t.Parallel()
 			z := &zone{addrs: addrs("10.0.0.1"), ttl: 5 * time.Second}
 			var log strings.Builder
-			bubble(t, z, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, r *Resolver) {
+			simulate(t, z, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, r *Resolver) {
 				r.Hold("app.test")
 				pass(time.Second)
 				z.set(func() { fail(z) })
@@ -159,7 +161,7 @@ func TestResolver_manyNames(t *testing.T) {
 	t.Parallel()
 	const names = 10_000
 	z := &zone{addrs: addrs("10.0.0.1"), ttl: time.Second, latency: time.Millisecond}
-	bubble(t, z, Config{}, func(t *testing.T, r *Resolver) {
+	simulate(t, z, Config{}, func(t *testing.T, r *Resolver) {
 		for i := range names {
 			r.Hold(fmt.Sprintf("app-%d.test", i))
 		}
@@ -185,12 +187,12 @@ func TestResolver_restart(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "names.json")
 	z := &zone{addrs: addrs("10.0.0.1", "fd00::1"), ttl: time.Minute}
-	bubble(t, z, Config{File: file}, func(_ *testing.T, r *Resolver) {
+	simulate(t, z, Config{File: file}, func(_ *testing.T, r *Resolver) {
 		r.Hold("app.test")
 		pass(0)
 	})
 	z.hang = true
-	bubble(t, z, Config{File: file}, func(t *testing.T, r *Resolver) {
+	simulate(t, z, Config{File: file}, func(t *testing.T, r *Resolver) {
 		r.Hold("app.test")
 		r.Hold("new.test")
 		pass(time.Hour)
@@ -202,7 +204,7 @@ func TestResolver_restart(t *testing.T) {
 		}
 	})
 	z.hang = false
-	bubble(t, z, Config{File: file}, func(_ *testing.T, r *Resolver) {
+	simulate(t, z, Config{File: file}, func(_ *testing.T, r *Resolver) {
 		r.Hold("new.test")
 		pass(time.Minute)
 	})
@@ -221,7 +223,7 @@ func TestResolver_damagedFile(t *testing.T) {
 	}
 	z := &zone{addrs: addrs("10.0.0.2"), ttl: time.Minute}
 	var log strings.Builder
-	bubble(t, z, Config{File: file, Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, r *Resolver) {
+	simulate(t, z, Config{File: file, Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, r *Resolver) {
 		r.Hold("app.test")
 		pass(0)
 		if got := known(r, "app.test"); got != "10.0.0.2" {

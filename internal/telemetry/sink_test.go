@@ -4,18 +4,19 @@ import (
 	"fmt"
 	"regexp"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	metrics "github.com/armon/go-metrics"
 	gmprom "github.com/armon/go-metrics/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 // Dashboards rest on what the sink of go-metrics shows.
 func TestSink_asThatOfTheLibrary(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ours, theirs := prometheus.NewRegistry(), prometheus.NewRegistry()
 		own, err := newSink(ours)
 		if err != nil {

@@ -5,11 +5,12 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	metrics "github.com/armon/go-metrics"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 func TestNewLogger_formats(t *testing.T) {
@@ -45,7 +46,7 @@ func TestExportLibraries_reachesTheSameRegistry(t *testing.T) {
 // TestLibraries_stay: what a library has reported once is there for as long as the process.
 func TestLibraries_stay(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		reg, err := NewRegistry("v1")
 		if err != nil {
 			t.Fatal(err)

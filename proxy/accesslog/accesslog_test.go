@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -112,7 +113,7 @@ func TestLog_neverBlocks(t *testing.T) {
 
 func TestClose_leavesAWriterThatStandsStill(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &stuck{entered: make(chan struct{}), release: make(chan struct{})}
 		l, err := New(config(w))
 		if err != nil {

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -114,7 +114,7 @@ func TestAuth(t *testing.T) {
 // TestAuth_remembers has a worker compute each answer once for its time, and again for another hash.
 func TestAuth_remembers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r, env := routeWithAuth(""), &Env{Logins: NewLogins()}
 		a := compileAuth(r, nil, env)
 		right, wrong, unknown := parts{"Authorization": credentials("alice", "secret")}, parts{"Authorization": credentials("alice", "no")}, parts{"Authorization": credentials("x", "never")}

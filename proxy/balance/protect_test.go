@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
@@ -17,7 +17,7 @@ import (
 func TestConformance_slowStart(t *testing.T) {
 	t.Parallel()
 	for _, alg := range state.Algorithms() {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			reg, err := stats.New(stats.Config{Now: time.Now, Shards: 1})
 			if err != nil {
 				t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 // TestIntake reads a body twice: what fits is there again, also when its end comes by itself.
@@ -39,7 +41,7 @@ func (f readerFunc) Read([]byte) (int, error) { return 0, f() }
 // get an answer.
 func TestRequestBody_failure(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		returns := make(chan struct{})
 		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", readerFunc(func() error {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
@@ -80,7 +81,7 @@ func TestAllows(t *testing.T) {
 
 func TestPool_budget(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		s.Update(viewtest.New(t).Put(state.KindPool, `{"id":"p","retry":{"budget_min":1,"budget_percent":50}}`).View())
 		p := s.Pool("p")
@@ -152,7 +153,7 @@ const outlierPool = `{"id":"p","health":{"type":"none"},"slow_start":"10s","outl
 
 func TestOutlier(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		b := viewtest.New(t).Put(state.KindPool, outlierPool).
 			Put(state.KindBackend, `{"id":"a","address":"h:1","pool":"p"}`, `{"id":"b","address":"h:2","pool":"p"}`, `{"id":"c","address":"h:3","pool":"p"}`)
@@ -227,7 +228,7 @@ func TestOutlier(t *testing.T) {
 
 func TestSlowStart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		b := viewtest.New(t).Put(state.KindPool, `{"id":"p","slow_start":"10s"}`).
 			Put(state.KindBackend, `{"id":"a","address":"h:1","pool":"p"}`, `{"id":"b","address":"h:2","pool":"p"}`).Verdict(state.VerdictUp)

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 var address = netip.MustParseAddr("10.0.0.100")
@@ -147,7 +149,7 @@ func TestHook(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				r := &recorder{}
 				n := newNode(r)
 				defer n.close(nil)

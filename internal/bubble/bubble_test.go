@@ -1,0 +1,32 @@
+package bubble
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+)
+
+// With synctest.Test in its place, this ends a binary with the race detector.
+func TestTest_timersThatFireAtOnce(t *testing.T) { // not parallel: it looks at GOMAXPROCS
+	before := runtime.GOMAXPROCS(0)
+	Test(t, func(t *testing.T) {
+		began := time.Now()
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				for range 20_000 {
+					<-time.After(0)
+				}
+				<-time.After(time.Hour)
+			})
+		}
+		wg.Wait()
+		if took := time.Since(began); took != time.Hour {
+			t.Errorf("the bubble's clock went on by %s, want 1h", took)
+		}
+	})
+	if after := runtime.GOMAXPROCS(0); after != before {
+		t.Errorf("GOMAXPROCS = %d after the bubble, want %d", after, before)
+	}
+}
