@@ -57,20 +57,10 @@ func Listen(addrs []string) (*Server, error) {
 
 // listen opens one port for both. Port 0 is any that is free for both.
 func listen(addr string) (net.PacketConn, net.Listener, error) {
-	host, port, err := net.SplitHostPort(addr)
-	for tries := 0; err == nil; tries++ {
-		var p net.PacketConn
-		if p, err = net.ListenPacket("udp", addr); err != nil {
-			break
-		}
-		var l net.Listener
-		if l, err = net.Listen("tcp", p.LocalAddr().String()); err == nil {
-			return p, l, nil
-		}
-		p.Close()
-		if port != "0" || tries == 100 {
-			break
-		}
+	host, port, _ := net.SplitHostPort(addr) // listenBoth says what is wrong with it
+	p, l, err := listenBoth(addr)
+	for tries := 1; port == "0" && errors.Is(err, syscall.EADDRINUSE) && tries < 100; tries++ {
+		p, l, err = listenBoth(addr)
 	}
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE) && wildcard(host):
@@ -78,7 +68,20 @@ func listen(addr string) (net.PacketConn, net.Listener, error) {
 	case errors.Is(err, syscall.EACCES):
 		err = fmt.Errorf("%w: ports below 1024 need the capability CAP_NET_BIND_SERVICE, which the unit in packaging/systemd has", err)
 	}
-	return nil, nil, err
+	return p, l, err
+}
+
+func listenBoth(addr string) (net.PacketConn, net.Listener, error) {
+	p, err := net.ListenPacket("udp", addr)
+	if err != nil {
+		return nil, nil, err
+	}
+	l, err := net.Listen("tcp", p.LocalAddr().String())
+	if err != nil {
+		p.Close()
+		return nil, nil, err
+	}
+	return p, l, nil
 }
 
 func wildcard(host string) bool {

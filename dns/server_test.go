@@ -61,6 +61,28 @@ func TestServer(t *testing.T) {
 	}
 }
 
+// The port that the system chooses for UDP may be taken for TCP.
+func TestListen_anyPort(t *testing.T) { // not parallel: it holds many ports
+	for range 800 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+	}
+	for range 500 {
+		p, l, err := listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p.LocalAddr().String() != l.Addr().String() {
+			t.Errorf("UDP is at %s, TCP at %s", p.LocalAddr(), l.Addr())
+		}
+		p.Close()
+		l.Close()
+	}
+}
+
 // Half of the answers beyond the limit are short ones that send honest clients to TCP, the others are left out.
 func TestServer_forgedSenders(t *testing.T) {
 	t.Parallel()

@@ -128,7 +128,7 @@ func (p *process) stop() {
 
 // freeAddr returns want if nobody listens there, over TCP or UDP, and otherwise a free loopback address.
 func freeAddr(want int) (string, error) {
-	for _, port := range []int{want, 0} {
+	for _, port := range []int{want, 0, 0, 0, 0} { // a port that is free for TCP may be taken for UDP
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			continue
