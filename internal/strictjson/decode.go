@@ -54,7 +54,7 @@ type decoder struct {
 // top is object for the top level.
 func (d *decoder) top(v value, rv reflect.Value) map[string]json.RawMessage {
 	doc := make(map[string]json.RawMessage, len(v.members))
-	rest := value{kind: kindObject}
+	rest := value{kind: kindObject, members: v.members[:0]}
 	for _, m := range v.members {
 		switch {
 		case slices.Contains(d.opt.Ignored, m.name):

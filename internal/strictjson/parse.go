@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -76,9 +77,9 @@ func parse(data []byte, r *report) (value, bool) {
 		r.add("", "%s", err)
 		return value{}, false
 	}
-	p := parser{data: data, report: r}
+	p := parser{data: data, report: r, path: make([]step, 0, 4), open: make([]member, 0, 4)}
 	p.space()
-	v := p.value("", 1)
+	v := p.value()
 	return v, !p.tooDeep
 }
 
@@ -119,6 +120,27 @@ type parser struct {
 	at      int
 	report  *report
 	tooDeep bool
+	path    []step   // to the value that is being read
+	open    []member // of the objects that have not ended yet
+}
+
+// step leads to a member, or to an element of a list.
+type step struct {
+	name  string
+	index int // -1 for a member
+}
+
+// fault reports something about the value that is being read. Only faults pay for a pointer.
+func (p *parser) fault(format string, args ...any) {
+	pointer := ""
+	for _, s := range p.path {
+		if s.index < 0 {
+			pointer += "/" + Escape(s.name)
+		} else {
+			pointer += "/" + strconv.Itoa(s.index)
+		}
+	}
+	p.report.add(pointer, format, args...)
 }
 
 func (p *parser) space() {
@@ -133,16 +155,16 @@ func (p *parser) next() {
 	p.space()
 }
 
-func (p *parser) value(pointer string, depth int) value {
+func (p *parser) value() value {
 	start := p.at
 	var v value
 	switch p.data[p.at] {
 	case '{':
-		v = p.object(pointer, depth)
+		v = p.object()
 	case '[':
-		v = p.array(pointer, depth)
+		v = p.array()
 	case '"':
-		v = value{kind: kindString, str: p.text(pointer)}
+		v = value{kind: kindString, str: p.text()}
 	default:
 		v.kind = p.literal()
 	}
@@ -152,59 +174,64 @@ func (p *parser) value(pointer string, depth int) value {
 }
 
 // deeper reports too many levels once, and says whether to go on.
-func (p *parser) deeper(pointer string, depth int) bool {
-	if depth <= MaxDepth {
+func (p *parser) deeper() bool {
+	if len(p.path) < MaxDepth {
 		return true
 	}
 	if !p.tooDeep {
-		p.report.add(pointer, "nests deeper than %d levels", MaxDepth)
+		p.fault("nests deeper than %d levels", MaxDepth)
 		p.tooDeep = true
 	}
 	p.at = len(p.data)
 	return false
 }
 
-func (p *parser) object(pointer string, depth int) value {
+func (p *parser) object() value {
 	v := value{kind: kindObject}
-	if !p.deeper(pointer, depth) {
+	if !p.deeper() {
 		return v
 	}
-	seen := map[string]bool{}
+	seen, first := map[string]bool{}, len(p.open)
 	p.next()
 	for p.at < len(p.data) && p.data[p.at] != '}' {
-		name := p.text(pointer)
-		at := pointer + "/" + Escape(name)
+		name := p.text()
 		p.space()
 		p.next() // the colon
-		m := member{name, p.value(at, depth+1)}
-		if seen[name] {
-			p.report.add(at, "occurs twice")
+		p.path = append(p.path, step{name, -1})
+		if m := (member{name, p.value()}); seen[name] {
+			p.fault("occurs twice")
 		} else {
 			seen[name] = true
-			v.members = append(v.members, m)
+			p.open = append(p.open, m)
 		}
-		if p.at < len(p.data) && p.data[p.at] == ',' {
-			p.next()
-		}
+		p.leave()
+	}
+	v.members, p.open = slices.Clone(p.open[first:]), p.open[:first]
+	p.at = min(p.at+1, len(p.data))
+	return v
+}
+
+func (p *parser) array() value {
+	v := value{kind: kindList}
+	if !p.deeper() {
+		return v
+	}
+	p.next()
+	for p.at < len(p.data) && p.data[p.at] != ']' {
+		p.path = append(p.path, step{index: len(v.list)})
+		v.list = append(v.list, p.value())
+		p.leave()
 	}
 	p.at = min(p.at+1, len(p.data))
 	return v
 }
 
-func (p *parser) array(pointer string, depth int) value {
-	v := value{kind: kindList}
-	if !p.deeper(pointer, depth) {
-		return v
+// leave ends a member or an element, with the comma behind it.
+func (p *parser) leave() {
+	p.path = p.path[:len(p.path)-1]
+	if p.at < len(p.data) && p.data[p.at] == ',' {
+		p.next()
 	}
-	p.next()
-	for p.at < len(p.data) && p.data[p.at] != ']' {
-		v.list = append(v.list, p.value(pointer+"/"+strconv.Itoa(len(v.list)), depth+1))
-		if p.at < len(p.data) && p.data[p.at] == ',' {
-			p.next()
-		}
-	}
-	p.at = min(p.at+1, len(p.data))
-	return v
 }
 
 func (p *parser) literal() kind {
@@ -222,7 +249,7 @@ func (p *parser) literal() kind {
 }
 
 // text reads a string.
-func (p *parser) text(pointer string) string {
+func (p *parser) text() string {
 	start := p.at
 	for p.at++; p.data[p.at] != '"'; p.at++ {
 		if p.data[p.at] == '\\' {
@@ -235,7 +262,7 @@ func (p *parser) text(pointer string) string {
 		return string(raw[1 : len(raw)-1])
 	}
 	if loneSurrogate(raw) {
-		p.report.add(pointer, "holds half of a surrogate pair: %s", shorten(string(raw)))
+		p.fault("holds half of a surrogate pair: %s", shorten(string(raw)))
 	}
 	var s string
 	_ = json.Unmarshal(raw, &s) // a valid string always decodes
