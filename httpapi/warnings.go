@@ -197,6 +197,9 @@ func (a *adviser) backend(b *state.Backend) {
 	if pool, ok := a.after.Pool(b.Pool); ok && b.Backup && pool.IsBBB() {
 		a.add("backend %q: backup has no effect on BigBlueButton servers, which get meetings by their load; weight 0 keeps new ones away", b.ID)
 	}
+	if old, ok := a.before.Backend(b.ID); ok && old != b && old.Address == b.Address {
+		return // a drain or another weight must not wait for the DNS
+	}
 	if node := a.proxyAt(addr); node != "" {
 		a.add("backend %q is the proxy of node %s: requests come back, and get 508 after a few rounds", b.ID, node)
 	}

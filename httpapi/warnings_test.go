@@ -96,6 +96,26 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+// Finding a loop may take a look-up, for which a drain must not wait.
+func TestWarnings_loopsOnlyForNewAddresses(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for _, tt := range []struct {
+		method, path, body string
+		warns              bool
+	}{
+		{"PUT", "/backends/b", `{"address":"localhost:8080"}`, true},
+		{"POST", "/apply", `{"backends":[{"id":"b","address":"localhost:8080"}]}`, true},
+		{"POST", "/backends/b/disable", "", false},
+		{"PATCH", "/backends/b", `{"address":"127.0.0.1:8080"}`, true},
+	} {
+		got := h.do(tt.method, tt.path, tt.body)
+		if texts := strings.Join(api.Warnings(got.header), "\n"); got.status >= 300 || strings.Contains(texts, "is the proxy of") != tt.warns {
+			t.Errorf("%s %s = %d with warnings %q, want one of a loop: %t", tt.method, tt.path, got.status, texts, tt.warns)
+		}
+	}
+}
+
 // A document that is wrong all over does not make an answer that no client reads.
 func TestWarnings_bounded(t *testing.T) {
 	t.Parallel()
