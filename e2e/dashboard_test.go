@@ -302,6 +302,7 @@ func dashboardLarge(t *testing.T) {
 		p.holds("document.querySelectorAll('tr').length < 100")
 		p.pictures()
 	}
+	p.holds("[...document.querySelectorAll('.grid td.mono')].every((address) => address.scrollWidth <= address.clientWidth)")
 	p.until("() => document.querySelector('.viewport').scrollTo(0, 1e6)")
 	p.see(".grid", "server-499", "!server-000")
 	p.holds("document.querySelector('.viewport').scrollHeight === 520 * 32 + 30")

@@ -30,7 +30,7 @@ export const kinds = {
   backend: {
     title: 'Backends', traffic: true, sort: 'state', first: ['address', 'pool', 'id', 'weight', 'tags'],
     none: 'A backend is a server that answers requests. The first one makes its pool.',
-    columns: [name('backend', 'Backend', '16%'), text('text', 'Address', '165px', 'wide mono'), state, figure('number', 'Weight', 'wider', (r) => !r.head && count(r.number)), ...traffic],
+    columns: [name('backend', 'Backend', '16%'), text('text', 'Address', '21%', 'wide mono'), state, figure('number', 'Weight', 'wider', (r) => !r.head && count(r.number)), ...traffic],
   },
   pool: {
     title: 'Pools', traffic: true, sort: 'state', first: ['id', 'algorithm', 'health/type', 'health/path'],

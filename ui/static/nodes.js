@@ -42,7 +42,7 @@ function keys() {
     choices: [{ label: 'Key', name: 'key', placeholder: 'of lbnode keygen; empty: the cluster makes one' }], request: (body) => ({ what: 'installKey', body }),
   });
   const act = (k, action, what, did, text) => button(action, () => propose({ title: `${action} key ${k.id}?`, text, action, done: confirmed(did), request: { what, values: { id: k.id } } }), { about: `key ${k.id}` });
-  return card('Cluster keys', isAdmin() && aside(button('Install key', install)), !slot.answer ? waiting(slot) : simpleTable('Cluster keys', ['Key', 'Accepted by', 'Used by', '#'], slot.answer.keys.map((k) => [
+  return card('Cluster keys', isAdmin() && aside(button('Install key', install)), !slot.answer ? waiting(slot) : simpleTable('Cluster keys', ['Key', '+Accepted by', '+Used by', '#'], slot.answer.keys.map((k) => [
     [h('code', {}, k.id), ' ', k.in_use && badge('ok', 'in use')], k.nodes.join(', '), k.used_by.join(', ') || '–',
     isAdmin() && !k.in_use && [act(k, 'Use', 'useKey', 'Using', 'All nodes send with it from now on.'), ' ', act(k, 'Remove', 'removeKey', 'Removed', 'No node accepts it any more. Backups that were sealed with it still need it.')],
   ])));

@@ -80,7 +80,7 @@ const about = {
         b.bbb_secrets > 0 && fieldList([['BigBlueButton', b.bbb_version || 'version not known'], ['Meetings', `${count(b.meetings)} with ${plural(b.attendees, 'attendee')}`]]),
         b.source && fieldList([['Found by', b.source]])),
       card('Health checks', aside(outages ? `down ${plural(outages, 'time')}, ${span(down_seconds)} in all` : `not down since ${data.status.cluster.node} started`),
-        observations.length === 0 ? empty('No node has checked it.') : simpleTable('Health checks', ['Node', 'Finds it', 'Last check', '#Running'], observations.toSorted((x, y) => x.node.localeCompare(y.node)).map((o) => [
+        observations.length === 0 ? empty('No node has checked it.') : simpleTable('Health checks', ['Node', 'Finds it', '+Last check', '#Running'], observations.toSorted((x, y) => x.node.localeCompare(y.node)).map((o) => [
           link('node', o.node), h('span', { class: `state ${{ up: 'ok', down: 'bad' }[o.status] ?? 'idle'}` }, o.status, o.since && ` for ${ago(o.since)}`), (o.status !== 'up' && o.error) || ms(o.latency_ms), count(o.in_flight)]))),
     ];
   },

@@ -40,9 +40,9 @@ export function row(key, heads, cells) {
   return h('tr', { 'data-key': key }, cells.map((cell, i) => h('td', { 'data-head': heads[i].text, class: heads[i].class }, cell)));
 }
 
-// simpleTable has heads that are texts, with # in front for numbers, and rows that are lists of cells.
+// simpleTable has heads that are texts, with # in front for numbers and + for others that need their head on phones too, and rows that are lists of cells.
 export function simpleTable(name, texts, rows) {
-  const heads = texts.map((text) => ({ text: text.replace('#', ''), class: text.startsWith('#') && 'number' }));
+  const heads = texts.map((text) => ({ text: text.replace(/^[#+]/, ''), class: { '#': 'number', '+': 'headed' }[text[0]] }));
   return table(name, heads, rows.map((cells, i) => row(i, heads, cells)));
 }
 
