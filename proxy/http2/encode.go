@@ -13,6 +13,8 @@ const (
 	// Lines share a set by their hash. In one of four places the few that a connection repeats hardly ever push each other out.
 	encoderSets = 16
 	encoderWays = 4
+	// encoderPlaces is how many lines of a block are expected again in the next one.
+	encoderPlaces = 16
 	// maxLearnt is the largest entry that is worth its place.
 	maxLearnt = encoderSize / 2
 )
@@ -20,9 +22,17 @@ const (
 // Encoder is the HPACK encoder of one connection. NewEncoder makes one.
 type Encoder struct {
 	table
-	seed maphash.Seed
-	sets *[encoderSets]encoderSet // with the first field that is worth it
-	low  int                      // smallest size since the last block that the decoder must be told; -1 = none
+	seed  maphash.Seed
+	sent  *sentLines // with the first field that is worth it
+	place uint       // counts the lines of this block that may be entries
+	low   int        // smallest size since the last block that the decoder must be told; -1 = none
+}
+
+// sentLines finds the entries of lines that were sent before.
+type sentLines struct {
+	// last has the entry that stood in each place of a block last. Most blocks repeat the one before, and need no hashes then.
+	last [encoderPlaces]uint32
+	sets [encoderSets]encoderSet
 }
 
 // encoderSet is the lines with some hashes that were sent last, the latest first.
@@ -30,13 +40,13 @@ type encoderSet [encoderWays]sentLine
 
 // sentLine remembers a line by its hash: as one that was sent once, and then as an entry.
 type sentLine struct {
-	hash uint64
+	hash uint32
 	id   uint32 // number of the entry; 0 = none
 }
 
 // find gives the place of a line, the first one, after those that were sent before it. A new line has no entry, and drops the one that
 // was not sent for longest.
-func (s *encoderSet) find(hash uint64) (line *sentLine, again bool) {
+func (s *encoderSet) find(hash uint32) (line *sentLine, again bool) {
 	i := 0
 	for i < encoderWays-1 && s[i].hash != hash {
 		i++
@@ -67,7 +77,7 @@ func (e *Encoder) SetLimit(n uint32) {
 
 // Begin begins a header block: it says what the table's size is now, if the peer must know (RFC 7541 §4.2).
 func (e *Encoder) Begin(dst []byte) []byte {
-	if e.low < 0 {
+	if e.place = 0; e.low < 0 {
 		return dst
 	}
 	if e.low < e.limit {
@@ -109,19 +119,24 @@ func (e *Encoder) Field(dst []byte, id http1.ID, name, value []byte) []byte {
 		first = 0x10 // never indexed, by anybody on the way: RFC 7541 §7.1.3
 	case id == http1.ContentLength || id == http1.ContentRange || cost > min(maxLearnt, e.limit):
 	default:
-		if e.sets == nil {
-			e.sets = &[encoderSets]encoderSet{}
+		if e.sent == nil {
+			e.sent = new(sentLines)
+		}
+		last := &e.sent.last[e.place%encoderPlaces]
+		if e.place++; e.is(*last, name, value) {
+			return e.appendIndex(dst, *last)
 		}
 		hash := maphash.Bytes(e.seed, name) ^ maphash.Bytes(e.seed, value)<<1
-		s, again := e.sets[hash%encoderSets].find(hash)
+		s, again := e.sent.sets[hash%encoderSets].find(uint32(hash >> 32))
 		switch {
 		case !again:
-		case s.id != 0 && e.added-s.id < e.n && e.is(s.id, name, value):
-			return appendInt(dst, 0x80, 0x7f, uint32(firstDynamic)+e.added-s.id)
+		case e.is(s.id, name, value):
+			*last = s.id
+			return e.appendIndex(dst, s.id)
 		default:
 			if p := e.add(len(name), len(value), kindPlain, 0); p != nil {
 				copy(p[copy(p, name):], value)
-				s.id = e.added
+				s.id, *last = e.added, e.added
 				first, mask = 0x40, 0x3f
 				// The name's index counts without the entry that is being added. It is a static one anyway.
 			}
@@ -132,8 +147,15 @@ func (e *Encoder) Field(dst []byte, id http1.ID, name, value []byte) []byte {
 	return append(dst, value...)
 }
 
-// is tells whether an entry that is in the table is this line.
+func (e *Encoder) appendIndex(dst []byte, id uint32) []byte {
+	return appendInt(dst, 0x80, 0x7f, uint32(firstDynamic)+e.added-id)
+}
+
+// is tells whether an entry is still in the table, and is this line.
 func (e *Encoder) is(id uint32, name, value []byte) bool {
+	if id == 0 || e.added-id >= e.n {
+		return false
+	}
 	x := e.numbered(id)
 	at, mid := int(x.at), int(x.at)+int(x.name)
 	return string(e.arena[at:mid]) == string(name) && string(e.arena[mid:mid+int(x.value)]) == string(value)

@@ -174,16 +174,16 @@ func TestEncoderSet(t *testing.T) {
 	t.Parallel()
 	var s encoderSet
 	for i, n := range []int{-1, 1, -2, -3, -4, 1, 2, 3, 4, 2, -5, 3, 2, 4, 5, -1, -3} {
-		known, hash := n > 0, uint64(max(n, -n))
+		known, hash := n > 0, uint32(max(n, -n))
 		want := uint32(0)
 		if known {
-			want = 100 + uint32(hash)
+			want = 100 + hash
 		}
 		line, again := s.find(hash)
 		if again != known || line.hash != hash || line.id != want {
 			t.Errorf("line %d: %+v, again = %v; want hash %d, id %d, again = %v", i, *line, again, hash, want, known)
 		}
-		line.id = 100 + uint32(hash)
+		line.id = 100 + hash
 	}
 }
 
