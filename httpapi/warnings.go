@@ -151,14 +151,19 @@ func (a *adviser) route(r *state.Route) {
 
 // stray points to a backend that was probably meant for an empty pool: one that came without a pool.
 func (a *adviser) stray(pool string) string {
-	if missing(a.after, pool) != noBackends {
+	p, ok := a.after.Pool(pool)
+	if !ok || missing(a.after, pool) != noBackends {
 		return ""
 	}
 	for b := range a.after.PoolBackends(state.DefaultPool) {
-		return fmt.Sprintf("; backend %q is in pool %q, and `lbctl set backend %s --pool %s` moves it", b.ID, b.Pool, b.ID, pool)
+		if looksLikeBBB(b) == p.IsBBB() {
+			return fmt.Sprintf("; backend %q is in pool %q, and `lbctl set backend %s --pool %s` moves it", b.ID, b.Pool, b.ID, pool)
+		}
 	}
 	return ""
 }
+
+func looksLikeBBB(b *state.Backend) bool { return strings.Contains(b.Address, "/bigbluebutton") }
 
 // literalPath says what of a path is probably meant as a pattern and is compared as it stands; "" for nothing.
 func literalPath(m state.Match) string {
@@ -184,7 +189,7 @@ func literalPath(m state.Match) string {
 }
 
 func (a *adviser) backend(b *state.Backend) {
-	if p, ok := a.after.Pool(b.Pool); b.AdminState != state.AdminStopped && b.AdminState != state.AdminDecommissioned && strings.Contains(b.Address, "/bigbluebutton") && (!ok || !p.IsBBB()) {
+	if p, ok := a.after.Pool(b.Pool); b.AdminState != state.AdminStopped && b.AdminState != state.AdminDecommissioned && looksLikeBBB(b) && (!ok || !p.IsBBB()) {
 		a.add("backend %q has the address of a BigBlueButton server, but pool %q is none of such servers, so it gets no meetings: `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", b.ID, b.Pool, b.ID)
 	}
 	addr, err := state.ParseAddress(b.Address)

@@ -96,6 +96,17 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+func TestWarnings_strayBackendFitsThePool(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do("PUT", "/backends/a", `{"address":"https://node23.example.org/bigbluebutton/api/"}`).want(http.StatusCreated)
+	h.do("PUT", "/backends/b", `{"address":"10.0.1.15:8080"}`).want(http.StatusCreated)
+	got := strings.Join(api.Warnings(h.do("PUT", "/routes/r", `{"backend_pool":"users"}`).header), "\n")
+	if want := "lbctl set backend b --pool users"; !strings.Contains(got, want) {
+		t.Errorf("warnings = %q, want %q", got, want)
+	}
+}
+
 // Finding a loop may take a look-up, for which a drain must not wait.
 func TestWarnings_loopsOnlyForNewAddresses(t *testing.T) {
 	t.Parallel()
