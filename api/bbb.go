@@ -27,6 +27,7 @@ type PoolBBB struct {
 	YoungAttendees int    `json:"young_attendees"`
 	YoungFor       string `json:"young_for"` // until then a meeting counts as one of at least young_attendees
 	Watching       bool   `json:"watching"`  // another balancer is in charge of the servers, until a tenant calls
+	Exclusive      bool   `json:"exclusive"` // only this cluster creates meetings on the servers, so not all are asked for a new one
 }
 
 // PoolBBBInput is what a client says about that. Empty fields are left out.
@@ -36,6 +37,7 @@ type PoolBBBInput struct {
 	YoungAttendees int    `json:"young_attendees,omitempty"`
 	YoungFor       string `json:"young_for,omitempty"`
 	Watching       bool   `json:"watching,omitempty"`
+	Exclusive      bool   `json:"exclusive,omitempty"`
 }
 
 // Presentation is a document that meetings begin with.

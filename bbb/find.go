@@ -107,15 +107,17 @@ func (g *Gateway) adopt(ctx context.Context, t tenant, id string, i *instance.In
 	return &state.Meeting{Frontend: t.ID, ID: id, ServerID: i.ServerID, BackendID: i.Backend, Confirmed: true, InternalID: i.InternalID, CreateTime: i.CreateTime}
 }
 
-// askAll returns what the servers have under an id. All that are up are asked at once, for FindWithin at most, and no longer
+// askAll returns what the servers have under an id. All that are up and may have it are asked at once, for FindWithin at most, and no longer
 // than until one has the meeting with people in it. Only if none of them has it, the last lists of those count that cannot
 // say: that are down for less than move_after, or did not answer in time.
 func (g *Gateway) askAll(ctx context.Context, v *state.View, serverID string) []*instance.Instance {
 	now := g.cfg.Now()
 	var ask, cannot []string
-	for b := range place.Backends(v, "") {
+	for b, pool := range place.Backends(v, "") {
 		switch {
 		case b.AdminState == state.AdminInit || b.BBB.Secret() == "" || place.Movable(v, b.ID, now):
+		case pool.BBB.Exclusive && !pool.BBB.Watching && g.cfg.Loads.Lacks(b.ID, serverID, v.ConfigGen):
+			// What began there since its list is in the state, which no restore or import has changed meanwhile.
 		case b.Verdict == state.VerdictDown || g.silent.holds(b.ID, now):
 			cannot = append(cannot, b.ID)
 		default:

@@ -1,6 +1,7 @@
 package bbb
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -190,6 +191,49 @@ func TestFind_howOften(t *testing.T) {
 	wants(t, first(w.call(0, "uni", "s1", "create", "meetingID", "room", "name", "Class", "attendeePW", "ap", "moderatorPW", "mp")), "duplicateWarning")
 	if mark := w.servers[1].Calls("create")[0].Params["meta_lbnode-cluster"]; mark == "" || strings.Contains(mark, "c1") {
 		t.Errorf("a create says %q of who makes it", mark)
+	}
+}
+
+// The servers of an exclusive pool are asked only where their last list cannot speak for them.
+func TestFind_exclusive(t *testing.T) {
+	t.Parallel()
+	pool := func(w *world, value string) {
+		op := state.Op{Verb: state.VerbPatch, Kind: state.KindPool, ID: "bbb", Value: []byte(value)}
+		if _, err := w.Do(w.t.Context(), state.Command{Type: state.TypeTxn, Ops: []state.Op{op}}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	list := func(w *world, ids ...string) {
+		var running []load.Running
+		for _, id := range ids {
+			running = append(running, load.Running{ServerID: id})
+		}
+		w.nodes[0].cfg.Loads.Polled("a", running, 0)
+		w.nodes[0].cfg.Loads.AskedAt("a", w.View().Index)
+	}
+	room := ids.Encode("uni", "room")
+	for name, tt := range map[string]struct {
+		before func(*world)
+		asked  int
+	}{
+		"its list lacks it":     {func(w *world) { list(w, "another") }, 0},
+		"its list has it":       {func(w *world) { list(w, room) }, 1},
+		"no list yet":           {func(*world) {}, 1},
+		"the last poll failed":  {func(w *world) { list(w); w.nodes[0].cfg.Loads.Failed("a", errors.New("refused")) }, 1},
+		"a change after a list": {func(w *world) { list(w); w.patch("a", `{"weight":2}`) }, 1},
+		"watched":               {func(w *world) { pool(w, `{"bbb":{"watching":true}}`); list(w) }, 1},
+		"not exclusive":         {func(w *world) { pool(w, `{"bbb":{"exclusive":null}}`); list(w) }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, 1)
+			pool(w, `{"bbb":{"exclusive":true}}`)
+			tt.before(w)
+			w.nodes[0].askAll(t.Context(), w.View(), room)
+			if n := len(w.servers[0].Calls("getMeetingInfo")); n != tt.asked {
+				t.Errorf("the server was asked %d times, want %d", n, tt.asked)
+			}
+		})
 	}
 }
 

@@ -51,7 +51,7 @@ func TestCrowd_neverInTheLog(t *testing.T) {
 	}
 	c := newCrowd(t, servers)
 	before := c.index()
-	took, each := c.each(meetings, func(i int) error {
+	create := func(i int) error {
 		key := c.keys[0]
 		if i%2 == 1 {
 			key = c.keys[1+i%(len(c.keys)-1)]
@@ -60,8 +60,13 @@ func TestCrowd_neverInTheLog(t *testing.T) {
 		return poll(formTime, func() error { // without a leader for a moment, the client is told to try again
 			return c.wants(c.nodes[i%3], c.rooms[i], "create", "<returncode>SUCCESS<", "name", "Room", "meta_bbb-context", "load")
 		})
-	})
+	}
+	some := meetings / 10
+	took, each := c.each(some, create)
 	c.say("create", took, each)
+	c.exclusive()
+	took, each = c.each(meetings-some, func(i int) error { return create(some + i) })
+	c.say("create in an exclusive pool", took, each)
 	t.Logf("log entries for each created meeting: %.2f", float64(c.index()-before)/float64(meetings))
 	for _, s := range c.servers {
 		for _, id := range s.Meetings() {
@@ -141,6 +146,30 @@ func newCrowd(t *testing.T, servers int) *crowd {
 		})
 	}
 	return c
+}
+
+// exclusive makes the pool so, and waits until no node asks servers for a meeting that none of them has listed.
+func (c *crowd) exclusive() {
+	c.t.Helper()
+	c.nodes[0].must(2, http.MethodPatch, "/pools/bbb", map[string]any{"bbb": map[string]any{"exclusive": true}})
+	asked := func() (n int) {
+		for _, s := range c.servers {
+			n += len(s.Calls("getMeetingInfo"))
+		}
+		return n
+	}
+	for _, n := range c.nodes {
+		eventually(c.t, 2*time.Minute, n.name+" has new lists of all servers", func() error {
+			before := asked()
+			if err := c.wants(n, room{c.keys[0], "nowhere"}, "end", "notFound"); err != nil {
+				return err
+			}
+			if more := asked() - before; more > 0 {
+				return fmt.Errorf("%d servers were asked", more)
+			}
+			return nil
+		})
+	}
 }
 
 // ask makes a call of a tenant.

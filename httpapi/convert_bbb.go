@@ -11,7 +11,7 @@ func backendBBBAnswer(b state.BackendBBB) api.BackendBBB {
 
 func poolBBBAnswer(p state.PoolBBB) api.PoolBBB {
 	p = p.WithDefaults()
-	return api.PoolBBB{MoveAfter: p.MoveAfter.String(), Poll: p.Poll.String(), YoungAttendees: p.YoungAttendees, YoungFor: p.YoungFor.String(), Watching: p.Watching}
+	return api.PoolBBB{MoveAfter: p.MoveAfter.String(), Poll: p.Poll.String(), YoungAttendees: p.YoungAttendees, YoungFor: p.YoungFor.String(), Watching: p.Watching, Exclusive: p.Exclusive}
 }
 
 func frontendBBBAnswer(f state.FrontendBBB) api.FrontendBBB {

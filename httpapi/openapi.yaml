@@ -3276,7 +3276,7 @@ components:
     PoolBBB:
       type: object
       description: how meetings are placed, in a pool of BigBlueButton servers
-      required: [move_after, poll, young_attendees, young_for, watching]
+      required: [move_after, poll, young_attendees, young_for, watching, exclusive]
       additionalProperties: false
       properties:
         move_after: {allOf: [{$ref: "#/components/schemas/Duration"}], description: "how long a server must have been failing until its meetings can be created elsewhere"}
@@ -3284,6 +3284,7 @@ components:
         young_attendees: {type: integer, minimum: 1}
         young_for: {allOf: [{$ref: "#/components/schemas/Duration"}], description: "until then a meeting counts as one of at least young_attendees"}
         watching: {type: boolean, description: "another balancer is in charge of the servers: the cluster changes nothing on them by itself; the first call of a tenant ends it"}
+        exclusive: {type: boolean, description: "only this cluster creates meetings on the servers, so a new one need not be looked for on all of them"}
     PoolBBBInput:
       type: object
       additionalProperties: false
@@ -3293,6 +3294,7 @@ components:
         young_attendees: {type: integer, minimum: 0, maximum: 1000000, nullable: true}
         young_for: {allOf: [{$ref: "#/components/schemas/Duration"}], nullable: true}
         watching: {type: boolean, nullable: true}
+        exclusive: {type: boolean, nullable: true}
     FrontendBBB:
       type: object
       description: what the frontend has as a tenant of BigBlueButton servers

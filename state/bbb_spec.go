@@ -73,6 +73,9 @@ type PoolBBB struct {
 	// Watching says that another balancer is in charge of the servers: the cluster follows their meetings, and changes nothing
 	// on them by itself. The first call of a tenant ends it.
 	Watching bool `json:"watching,omitzero"`
+	// Exclusive says that only this cluster creates meetings on the servers, so that they need not all be asked for a new one.
+	// It does not count while they are watched.
+	Exclusive bool `json:"exclusive,omitzero"`
 }
 
 // The defaults of a pool of BigBlueButton servers.

@@ -110,7 +110,7 @@ func newer() map[string]uint8 {
 		out["command.bbb.put_hook."+field] = 3
 	}
 	for _, field := range []string{
-		"pool.type", "pool.type=bbb", "pool.bbb.watching", "settings.playback_url", "settings.player_url",
+		"pool.type", "pool.type=bbb", "pool.bbb.watching", "pool.bbb.exclusive", "settings.playback_url", "settings.player_url",
 		"settings.public_url", "settings.old_secrets_for", "backend.backup", "pool.fallback", "command.changes.from=drain", "command.changes.to=drain",
 		"pool.health.port", "pool.health.headers", "pool.health.authorization", "pool.health.body", "pool.health.drain_statuses", "pool.health.drain_header",
 	} {

@@ -169,8 +169,11 @@ func (p *Poller) poll(ctx context.Context, index uint64, b *state.Backend) {
 		if first {
 			p.cfg.Logger.Warn("a BigBlueButton server does not list its meetings", "backend", b.ID, "error", out.Err)
 		}
-	} else if first {
-		p.cfg.Logger.Info("a BigBlueButton server lists its meetings", "backend", b.ID, "meetings", len(out.Running))
+	} else {
+		p.cfg.Table.AskedAt(b.ID, index)
+		if first {
+			p.cfg.Logger.Info("a BigBlueButton server lists its meetings", "backend", b.ID, "meetings", len(out.Running))
+		}
 	}
 	if p.cfg.Polled != nil {
 		p.cfg.Polled(ctx, out)

@@ -55,6 +55,7 @@ type Table struct {
 
 type server struct {
 	polled   time.Time // of the last list; zero = none yet
+	index    uint64    // of the state before that list was asked for
 	latency  time.Duration
 	err      string // of the last poll; "" = it worked
 	running  map[string]*Running
@@ -97,6 +98,21 @@ func (t *Table) Polled(id string, meetings []Running, latency time.Duration) {
 			s.internal[m.InternalID] = m
 		}
 	}
+}
+
+// AskedAt notes how far the state was before the last list of a server was asked for.
+func (t *Table) AskedAt(id string, index uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.server(id).index = index
+}
+
+// Lacks says that a server's last poll worked, was made since an index above 0, and did not list a meeting.
+func (t *Table) Lacks(backendID, serverID string, since uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.servers[backendID]
+	return s != nil && s.err == "" && s.index >= since && s.running[serverID] == nil
 }
 
 // Failed notes that a server did not give its list. What it listed before stands.

@@ -49,6 +49,8 @@ func poolBBBFacts(p api.Pool) []fact {
 	kind := "BigBlueButton servers"
 	if p.BBB.Watching {
 		kind += ", only watched until a tenant calls"
+	} else if p.BBB.Exclusive {
+		kind += ", of this cluster alone"
 	}
 	return []fact{
 		{"Type", kind},

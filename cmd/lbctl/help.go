@@ -48,7 +48,7 @@ func flagSections() []section {
 		{"Rate limits", "rate-"},
 		{"Access", "allow deny auth- jw key-header keys-file users-file realm client-c"},
 		{"Compression and error pages", "compress error-page replace-errors"},
-		{"BigBlueButton", "young- watching poll move-after"},
+		{"BigBlueButton", "young- watching exclusive poll move-after"},
 	}
 }
 

@@ -74,6 +74,7 @@ func poolResource() *resource {
 			{flag: "young-attendees", path: "bbb.young_attendees", typ: numberField, usage: "a young meeting counts as one of at least so many attendees (default 15)"},
 			{flag: "young-for", path: "bbb.young_for", usage: "how long a meeting is young (default 15m)"},
 			{flag: "watching", path: "bbb.watching", typ: toggleField, usage: "change nothing on the BigBlueButton servers until a tenant calls: another balancer is in charge"},
+			{flag: "exclusive", path: "bbb.exclusive", typ: toggleField, usage: "only this cluster creates meetings on the BigBlueButton servers: do not ask all of them before each new one"},
 			{flag: "tls-skip-verify", path: "tls.skip_verify", typ: toggleField, usage: "do not verify certificates of https backends"},
 			{flag: "tls-server-name", path: "tls.server_name", usage: "name in the certificates of https backends"},
 			{flag: "tls-ca-file", path: "tls.ca", typ: fileField, usage: "PEM file with the authorities of https backends"},
