@@ -161,7 +161,7 @@ func asNobody(t *testing.T, n *node) {
 // While nodes of an earlier version are replaced, lbctl without a token and b3scale's API work through every node, whichever leads.
 func TestSoak_upgradeWithSecret(t *testing.T) {
 	soakOnly(t)
-	old := binaryOf(t, oldRevision(t))
+	old := binaryOf(t, firstRelease)
 	c := newB3Cluster(t, 3)
 	for _, n := range c.nodes {
 		n.binary, n.client.Transport = old, http.DefaultTransport
