@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -78,25 +79,42 @@ func (b *addressBed) watchARP() *arpWatch {
 	return w
 }
 
-// end says for how long a host answered after another one had begun to.
-func (w *arpWatch) end() (two time.Duration) {
+// end says for how long two hosts answered at a time.
+func (w *arpWatch) end() time.Duration {
 	w.stop()
 	w.done.Wait()
-	first, last := map[string]time.Time{}, map[string]time.Time{}
-	for _, a := range w.answers {
-		if first[a.mac].IsZero() {
-			first[a.mac] = a.at
+	return overlap(w.answers)
+}
+
+// overlap is for how long a host went on answering with another one's answers in between. An address that moves away and
+// back is no such case: that takes longer than a pause.
+func overlap(answers []arpAnswer) (two time.Duration) {
+	const pause = 200 * time.Millisecond
+	last, sum := map[string]time.Time{}, map[string]time.Duration{}
+	for i, a := range answers {
+		if gap := a.at.Sub(last[a.mac]); gap < pause && answers[i-1].mac != a.mac {
+			sum[a.mac] += gap
+			two = max(two, sum[a.mac])
 		}
 		last[a.mac] = a.at
 	}
-	for a, begun := range first {
-		for b := range first {
-			if a != b && first[b].Before(begun) {
-				two = max(two, last[b].Sub(begun))
+	return two
+}
+
+func TestOverlap(t *testing.T) {
+	t.Parallel()
+	for hosts, want := range map[string]int{"aaabbb": 0, "aaabbbbbaaa": 0, "aa..bb....aa": 0, "aababb": 2, "aaaabaaa": 2, "abababa": 6} {
+		const step = 50 * time.Millisecond
+		var answers []arpAnswer
+		for i, host := range hosts {
+			if host != '.' {
+				answers = append(answers, arpAnswer{time.Unix(1, 0).Add(time.Duration(i) * step), string(host)})
 			}
 		}
+		if got := overlap(answers); got != time.Duration(want)*step {
+			t.Errorf("overlap(%s) = %s, want %d steps of %s", hosts, got, want, step)
+		}
 	}
-	return two
 }
 
 func (w *arpWatch) last() time.Time {
