@@ -107,9 +107,9 @@ func (g *Gateway) adopt(ctx context.Context, t tenant, id string, i *instance.In
 	return &state.Meeting{Frontend: t.ID, ID: id, ServerID: i.ServerID, BackendID: i.Backend, Confirmed: true, InternalID: i.InternalID, CreateTime: i.CreateTime}
 }
 
-// askAll returns what the servers have under an id. All that are up and may have it are asked at once, for FindWithin at most, and no longer
-// than until one has the meeting with people in it. Only if none of them has it, the last lists of those count that cannot
-// say: that are down for less than move_after, or did not answer in time.
+// askAll returns what the servers have under an id. All that may have it are asked at once, for FindWithin at most, and no longer
+// than until one has the meeting with people in it. Those that are down for longer than move_after are given up. Only if
+// none has it, the last lists of those count that did not answer in time.
 func (g *Gateway) askAll(ctx context.Context, v *state.View, serverID string) []*instance.Instance {
 	now := g.cfg.Now()
 	var ask, cannot []string
@@ -118,7 +118,7 @@ func (g *Gateway) askAll(ctx context.Context, v *state.View, serverID string) []
 		case b.AdminState == state.AdminInit || b.BBB.Secret() == "" || place.Movable(v, b.ID, now):
 		case pool.BBB.Exclusive && !pool.BBB.Watching && g.cfg.Loads.Lacks(b.ID, serverID, v.ConfigGen):
 			// What began there since its list is in the state, which no restore or import has changed meanwhile.
-		case b.Verdict == state.VerdictDown || g.silent.holds(b.ID, now):
+		case g.silent.holds(b.ID, now):
 			cannot = append(cannot, b.ID)
 		default:
 			ask = append(ask, b.ID)
@@ -143,6 +143,12 @@ func (g *Gateway) askAll(ctx context.Context, v *state.View, serverID string) []
 				return
 			}
 			defer func() { <-slots }()
+			ctx := ctx
+			if isDown(v, id) { // it may be back before its health check says so, and another balancer may know that
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, g.cfg.DownWithin)
+				defer cancel()
+			}
 			i, err := g.askOne(ctx, id, serverID)
 			answers <- answer{id, i, err, true}
 		})

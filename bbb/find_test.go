@@ -101,6 +101,29 @@ func TestFind_roomThatMoved(t *testing.T) {
 	}
 }
 
+// A server is back before its health check says so, and b3scale begins a class there at once, as it is the emptiest.
+func TestFind_serverThatIsBack(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	w.nodes[0].cfg.DownWithin = time.Minute
+	w.verdict(0, state.VerdictDown, time.Now())
+	w.b3scale(0, "room", 5)
+	w.call(0, "uni", "s1", "create", "meetingID", "room", "name", "Class", "attendeePW", "ap", "moderatorPW", "mp")
+	if on := w.on("room"); !slices.Equal(on, []int{0}) {
+		t.Errorf("it runs on %v, want only where b3scale began it", on)
+	}
+}
+
+// One that is down indeed is hardly waited for.
+func TestFind_serverThatIsDown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	w.nodes[0].cfg.FindWithin = time.Hour // who waits for that never ends
+	w.verdict(0, state.VerdictDown, time.Now())
+	w.servers[0].Inject(bbbtest.Fault{Call: "getMeetingInfo", Hang: true})
+	wants(t, first(w.call(0, "uni", "s1", "create", "meetingID", "room", "name", "Class")), "SUCCESS")
+}
+
 func (w *world) patch(backend, value string) {
 	w.t.Helper()
 	op := state.Op{Verb: state.VerbPatch, Kind: state.KindBackend, ID: backend, Value: []byte(value)}

@@ -58,13 +58,14 @@ type Config struct {
 	Deadline      time.Duration // of a whole call, but getMeetings
 	ListWithin    time.Duration // getMeetings leaves out servers that take longer
 	FindWithin    time.Duration // how long servers are waited for that are to say whether they have a meeting
+	DownWithin    time.Duration // the same for servers that count as down
 	SlowAfter     time.Duration // a server that takes longer for a create gets new meetings after all others, for a while
 	MaxBody       int64         // bytes of a request's body
 }
 
 // DefaultConfig has every default.
 func DefaultConfig() Config {
-	return Config{Now: time.Now, CatchUpWithin: 2 * time.Second, Deadline: time.Minute, SlowAfter: 5 * time.Second, ListWithin: 5 * time.Second, FindWithin: 3 * time.Second, MaxBody: 32 << 20}
+	return Config{Now: time.Now, CatchUpWithin: 2 * time.Second, Deadline: time.Minute, SlowAfter: 5 * time.Second, ListWithin: 5 * time.Second, FindWithin: 3 * time.Second, DownWithin: 250 * time.Millisecond, MaxBody: 32 << 20}
 }
 
 // Validate names the first field that cannot be used.
@@ -72,8 +73,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.Store == nil, c.Client == nil, c.Loads == nil, c.Log == nil, c.Now == nil:
 		return errors.New("bbb: config: Store, Client, Loads, Log and Now must not be nil")
-	case c.CatchUpWithin <= 0 || c.Deadline <= 0 || c.ListWithin <= 0 || c.FindWithin <= 0 || c.SlowAfter <= 0 || c.MaxBody <= 0:
-		return errors.New("bbb: config: CatchUpWithin, Deadline, ListWithin, FindWithin, SlowAfter and MaxBody must be positive")
+	case c.CatchUpWithin <= 0 || c.Deadline <= 0 || c.ListWithin <= 0 || c.FindWithin <= 0 || c.DownWithin <= 0 || c.SlowAfter <= 0 || c.MaxBody <= 0:
+		return errors.New("bbb: config: CatchUpWithin, Deadline, ListWithin, FindWithin, DownWithin, SlowAfter and MaxBody must be positive")
 	}
 	return nil
 }

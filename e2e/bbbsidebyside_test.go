@@ -110,6 +110,7 @@ func (s *sideBySide) forecast(words ...string) {
 // dies takes a server away with its classes. The one that died before is back by then.
 func (s *sideBySide) dies(server int) {
 	if s.dead >= 0 {
+		s.health(formTime, backendOf(s.dead), api.Unhealthy) // or the verdict may come after its return
 		s.servers[s.dead].Down(false)
 		s.health(formTime, backendOf(s.dead), api.Healthy)
 	}
