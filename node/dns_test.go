@@ -14,8 +14,9 @@ import (
 // lookup asks the name server of a node.
 func lookup(t *testing.T, n *Node, name string) []string {
 	t.Helper()
-	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, n.DNSAddrs()[0].String())
+	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		// By UDP the tests' pace is the server's rate limit, and an answer that it drops costs 5 s.
+		return new(net.Dialer).DialContext(ctx, "tcp", n.DNSAddrs()[0].String())
 	}}
 	addrs, _ := r.LookupHost(t.Context(), name+".")
 	slices.Sort(addrs)
@@ -43,7 +44,7 @@ func TestNode_zones(t *testing.T) {
 		eventually(t, "both nodes in the answers of "+n.ID(), func() bool { return slices.Equal(lookup(t, n, "lb.example.com"), both) })
 	}
 
-	stopped := make(chan struct{})
+	stopped, begun := make(chan struct{}), time.Now()
 	go func() { stop(); close(stopped) }()
 	eventually(t, "one node in the answers", func() bool { return len(lookup(t, a, "lb.example.com")) == 2 })
 	gone := time.Now()
@@ -55,7 +56,7 @@ func TestNode_zones(t *testing.T) {
 		return err != nil
 	})
 	if accepted := time.Since(gone); accepted < time.Second {
-		t.Errorf("the node accepts for %s after it was taken out of the answers, want more than their second", accepted)
+		t.Errorf("the node accepts for %s after it was taken out of the answers, which took %s; want more than their second", accepted, gone.Sub(begun))
 	}
 	<-stopped
 }
