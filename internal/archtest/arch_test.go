@@ -54,7 +54,7 @@ var rules = map[string]rule{
 	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
 	"httpapi":                 {ours: []string{"api", "bbb/move", "internal/outcome", "state", "stats", "internal/auth", "tlsstore", "internal/backup", "internal/seal", "internal/strictjson", "internal/diagnose", "internal/b3import", "internal/importer", "internal/manifest", "internal/timeline", "internal/password", "dns"}, others: []string{"github.com/gorilla/mux", "go.yaml.in/yaml/v3", "golang.org/x/net"}},
 	"proxy/route":             {ours: []string{"state", "stats", "proxy/upstream", "proxy/balance", "proxy/action", "internal/btree", "internal/jwks", "internal/prefetch"}, others: []string{"github.com/cespare/xxhash/v2"}},
-	"proxy/portable":          {ours: []string{"proxy/route", "proxy/action", "proxy/upstream", "proxy", "proxy/connlimit", "proxy/gzip", "proxy/http1", "proxy/proxyproto", "stats", "internal/graceful", "internal/listen"}},
+	"proxy/portable":          {ours: []string{"proxy/route", "proxy/action", "proxy/upstream", "proxy", "proxy/connlimit", "proxy/gzip", "proxy/http1", "proxy/http2", "proxy/proxyproto", "stats", "internal/graceful", "internal/listen"}},
 	"httpapi/apitest":         {ours: []string{"api", "httpapi", "state", "stats", "internal/timeline", "internal/certtest", "internal/seal"}},
 	"client":                  {ours: []string{"api"}},
 	"node":                    {ours: []string{anyOurs}, others: []string{"github.com/prometheus/client_golang"}},

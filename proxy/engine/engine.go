@@ -18,6 +18,7 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
 	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/proxy/portable"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
@@ -48,7 +49,7 @@ type Engine struct {
 	connect     func(ctx context.Context, network, address string) (net.Conn, error)
 	newRing     func() (*ring, error)
 	idleTimeout time.Duration
-	growth      growth
+	growth      http2.Growth
 	portable    *portable.Engine
 	loops       []*loop
 	door        *connlimit.Limiter // counts client connections, those of portable too
@@ -93,7 +94,6 @@ func New(cfg Config) (*Engine, error) {
 		total: cfg.Proxy.Stats().Total(), log: cfg.Proxy.AccessLog(), maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
 		connect: up.Names.Dialer(&net.Dialer{}),
 	}
-	e.growth.left.Store(growthNode)
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
 	if cfg.PlainCalls {
 		e.newRing = func() (*ring, error) { return nil, errPlainCalls }

@@ -415,7 +415,7 @@ func (l *loop) leaveH2(c *client) {
 
 // dropH2 frees what an HTTP/2 connection holds. Its streams have ended.
 func (l *loop) dropH2(c *client) {
-	l.e.growth.take(windowConn - c.h2.win.Size - int(c.h2.lent))
+	l.e.growth.Take(windowConn - c.h2.win.Size - int(c.h2.lent))
 	l.bufs.put(c.h2.out)
 	l.bufs.put(c.h2.block)
 	c.h2 = nil

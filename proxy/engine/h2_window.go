@@ -3,7 +3,6 @@
 package engine
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/http2"
@@ -12,26 +11,15 @@ import (
 // This file is about how large the windows are that bound what is kept of bodies. How they grow is decided by http2.Window.
 
 const (
-	windowStream = 128 << 10 // at first, of a request's body: what is kept of it while its backend does not take it
-	windowConn   = 1 << 20   // at first, of all bodies of a client's connection
-	windowUp     = 256 << 10 // at first, of an answer's body: what is kept of it while its client does not take it
-	windowUpConn = 16 << 20  // of all bodies of a backend's connection; it is given back at once, see DESIGN.md
-	windowMost   = 8 << 20   // of a stream, and of a client's connection
-	growthUp     = 16 << 20  // of all streams of a backend's connection together
-	growthNode   = 256 << 20 // of all windows
-	// growthShare is the part of what is left of growthNode that one window may get, so that a few never take all.
-	growthShare = 8
-	tripPause   = int64(100 * time.Millisecond) // between two measurements
-	nearTrip    = 5 * time.Millisecond          // up to it windowConn is enough at first
+	windowStream = 128 << 10                     // at first, of a request's body: what is kept of it while its backend does not take it
+	windowConn   = 1 << 20                       // at first, of all bodies of a client's connection
+	windowUp     = 256 << 10                     // at first, of an answer's body: what is kept of it while its client does not take it
+	windowUpConn = 16 << 20                      // of all bodies of a backend's connection; it is given back at once, see DESIGN.md
+	windowMost   = 8 << 20                       // of a stream, and of a client's connection
+	growthUp     = 16 << 20                      // of all streams of a backend's connection together
+	tripPause    = int64(100 * time.Millisecond) // between two measurements
+	nearTrip     = 5 * time.Millisecond          // up to it windowConn is enough at first
 )
-
-// growth is what is left for windows to grow. All loops of an engine share it.
-type growth struct{ left atomic.Int64 }
-
-// limit is how large a window of this size may get.
-func (g *growth) limit(size int) int { return size + int(max(g.left.Load()/growthShare, 0)) }
-
-func (g *growth) take(n int) { g.left.Add(int64(-n)) }
 
 // trip measures the round trip of a connection: first by our SETTINGS, then by PINGs behind a WINDOW_UPDATE, so that there are none without
 // large bodies.
@@ -77,10 +65,10 @@ func (l *loop) measure(h *h2conn) {
 
 // growConn says that the client of a connection may send more than before, as its window has grown. So much is known to come.
 func (l *loop) growConn(h *h2conn, rest int) bool {
-	more := h.win.Grow(l.now, http2.Path{Trip: h.trip.time, Rest: rest}, min(windowMost, l.e.growth.limit(h.win.Size)))
+	more := h.win.Grow(l.now, http2.Path{Trip: h.trip.time, Rest: rest}, min(windowMost, l.e.growth.Limit(h.win.Size)))
 	kept := min(more, int(h.lent)) // the client has it already
 	h.lent -= int32(kept)
-	l.e.growth.take(more - kept)
+	l.e.growth.Take(more - kept)
 	h.owed += more - kept
 	return more > kept
 }
@@ -92,12 +80,12 @@ func (l *loop) lend(c *client, body int64) {
 		return
 	}
 	now := h.win.Size + int(h.lent)
-	more := int(min(body, windowMost, int64(l.e.growth.limit(now)))) - now
+	more := int(min(body, windowMost, int64(l.e.growth.Limit(now)))) - now
 	if more <= 0 {
 		return
 	}
 	h.lent += int32(more)
-	l.e.growth.take(more)
+	l.e.growth.Take(more)
 	h.owed += more
 	l.openConn(c)
 }
@@ -109,7 +97,7 @@ func (l *loop) settle(h *h2conn, n int, rest int64) int {
 	}
 	back := min(n, int(h.lent))
 	h.lent -= int32(back)
-	l.e.growth.take(-back)
+	l.e.growth.Take(-back)
 	return n - back
 }
 
@@ -159,8 +147,8 @@ func (l *loop) openLong(st *stream) {
 // openAnswer lets a backend send more of an answer's body.
 func (l *loop) openAnswer(us *upStream) {
 	h := us.conn.h2
-	more := us.win.Grow(l.now, http2.Path{Trip: h.trip.time}, min(windowMost, l.e.growth.limit(us.win.Size), us.win.Size+growthUp-h.growth))
-	l.e.growth.take(more)
+	more := us.win.Grow(l.now, http2.Path{Trip: h.trip.time}, min(windowMost, l.e.growth.Limit(us.win.Size), us.win.Size+growthUp-h.growth))
+	l.e.growth.Take(more)
 	h.growth += more
 	us.owed += more
 	l.roomUp(h, 13+17)

@@ -164,9 +164,9 @@ func TestWindow_upload(t *testing.T) {
 // wantGrowthBack has windows that are no more count no more.
 func wantGrowthBack(t *testing.T, e *Engine) {
 	t.Helper()
-	for end := time.Now().Add(enginetest.TestTimeout); e.growth.left.Load() != growthNode; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(enginetest.TestTimeout); e.growth.Used() != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%d bytes are left for windows to grow, want %d", e.growth.left.Load(), growthNode)
+			t.Fatalf("windows that are gone count with %d bytes", e.growth.Used())
 		}
 	}
 }
@@ -267,17 +267,6 @@ func TestWindow_deafClient(t *testing.T) {
 	}
 }
 
-// TestGrowth has a window take a part of what is left, so that others find something.
-func TestGrowth(t *testing.T) {
-	t.Parallel()
-	var g growth
-	for left, want := range map[int64]int{growthNode: 10 + growthNode/growthShare, 800: 110, 7: 10, 0: 10, -5: 10} {
-		if g.left.Store(left); g.limit(10) != want {
-			t.Errorf("with %d left a window of 10 may grow to %d, want %d", left, g.limit(10), want)
-		}
-	}
-}
-
 // TestWindow_lent has a client send bodies of a known length, for which it is lent room: each goes in two round trips, and what the connection has never
 // grows beyond its bound.
 func TestWindow_lent(t *testing.T) {
@@ -311,7 +300,7 @@ func TestWindow_lent(t *testing.T) {
 		if string(f.answer) != fmt.Sprint(len(body)) {
 			t.Fatalf("stream %d: the backend got %q bytes", id, f.answer)
 		}
-		if used := growthNode - e.growth.left.Load(); used < 0 || used > windowMost-windowConn {
+		if used := e.growth.Used(); used < 0 || used > windowMost-windowConn {
 			t.Errorf("stream %d: windows have grown by %d, want at most %d", id, used, windowMost-windowConn)
 		}
 	}

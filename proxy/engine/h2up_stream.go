@@ -115,7 +115,7 @@ func (l *loop) detach(us *upStream) {
 	l.unwaitUp(us)
 	grown := us.win.Size - windowUp
 	h.growth -= grown
-	l.e.growth.take(-grown)
+	l.e.growth.Take(-grown)
 	us.conn, us.next = nil, nil
 	if h.n--; h.n == 0 || h.pool.first != nil {
 		l.soilUp(conn) // its clock, its end, or those who wait

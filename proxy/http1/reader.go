@@ -125,6 +125,9 @@ func (r *Reader) Complete() bool {
 	return r.scan.state != scanLength && r.scan.state != scanChunked && r.scan.state != scanPass
 }
 
+// HTTP2 says that the connection has begun with the preface of HTTP/2. It is for whoever reads.
+func (r *Reader) HTTP2() bool { return r.scan.http2 }
+
 // Refused gives the reason of the first violation, OK if there was none yet.
 func (r *Reader) Refused() Reason { return Reason(r.refused.Load()) }
 

@@ -47,6 +47,7 @@ type Scanner struct {
 	state scanState
 	why   Reason
 	inMsg bool // the violation is in a body: its head was passed on
+	http2 bool // the preface has come
 	req   Request
 	chunk Chunked
 	left  int64
@@ -136,7 +137,7 @@ func (s *Scanner) start(dst, src []byte) (out, rest []byte) {
 	switch {
 	case n+k == len(preface):
 		dst = append(append(dst, s.hold...), src...)
-		s.hold, s.state = nil, scanPass
+		s.hold, s.state, s.http2 = nil, scanPass, true
 		return dst, nil
 	case k == len(src):
 		s.hold = append(s.hold, src...)

@@ -72,3 +72,14 @@ func TestWindow_Due(t *testing.T) {
 }
 
 const most = 1 << 20
+
+// A window takes a part of what is left, so that others find something.
+func TestGrowth_limit(t *testing.T) {
+	t.Parallel()
+	for left, want := range map[int]int{MaxGrowth: 10 + MaxGrowth/8, 800: 110, 7: 10, 0: 10, -50: 10} {
+		var g Growth
+		if g.Take(MaxGrowth - left); g.Limit(10) != want {
+			t.Errorf("with %d left a window of 10 may grow to %d, want %d", left, g.Limit(10), want)
+		}
+	}
+}

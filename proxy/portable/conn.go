@@ -1,6 +1,7 @@
 package portable
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/connlimit"
 	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -178,6 +180,8 @@ type strictConn struct {
 	stats       *stats.Handle
 	headTimeout time.Duration // for the rest of a head
 	answer      probed
+	growth      *http2.Growth
+	flow        atomic.Pointer[flow] // set by the read that finds the preface of HTTP/2
 
 	mu       sync.Mutex    // guards the rest together with the deadline itself
 	deadline time.Time     // for reading, as net/http has set it
@@ -190,7 +194,7 @@ type strictConn struct {
 // strict guards a connection whose bytes come from src; draw is that of ServeConn, or 0.
 func (e *Engine) strict(c net.Conn, src io.Reader, random uint64) (net.Conn, error) {
 	secure, isTLS := c.(*tls.Conn)
-	s := &strictConn{Conn: c, hurry: &e.hurry, random: random, stats: e.total, headTimeout: e.cfg.Limits.HeadTimeout}
+	s := &strictConn{Conn: c, hurry: &e.hurry, random: random, stats: e.total, headTimeout: e.cfg.Limits.HeadTimeout, growth: &e.growth}
 	var err error
 	if s.reader, err = http1.NewReader(&headSource{src, s}, http1.ScanConfig{Limits: e.cfg.Limits.Head, HTTP2: !isTLS, Cleared: s.noteNames}); err != nil {
 		c.Close() // never: New has validated the limits
@@ -279,6 +283,9 @@ const (
 // Close closes the connection. If a request was refused, what its client still sends is read for a moment
 // first: closing with unread bytes resets the connection, and the client would lose the answer that says why.
 func (c *strictConn) Close() error {
+	if f := c.flow.Load(); f != nil {
+		f.close()
+	}
 	if c.reader.Refused() != http1.OK && !c.hurry.Load() && c.closed.CompareAndSwap(false, true) {
 		if c.CloseWrite() == nil && c.Conn.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
 			_, _ = io.CopyN(io.Discard, c.Conn, lingerBytes) // whatever ends it, the connection is done
@@ -293,7 +300,14 @@ func (c *strictConn) Close() error {
 //
 // A client that has merely ended its sending side has not gone either; see outlast.
 func (c *strictConn) Read(p []byte) (int, error) {
+	if f := c.flow.Load(); f != nil {
+		return f.Read(p)
+	}
 	n, err := c.reader.Read(p)
+	if c.reader.HTTP2() {
+		c.flow.Store(newFlow(io.MultiReader(bytes.NewReader(bytes.Clone(p[:n])), c.reader), c.Conn, c.growth))
+		return c.Read(p)
+	}
 	if err == io.EOF && c.reader.Refused() != http1.OK {
 		scratch := make([]byte, 512)
 		for err = nil; err == nil; {

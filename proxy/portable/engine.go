@@ -19,14 +19,11 @@ import (
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
+	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/stats"
 )
 
 const (
-	// windowConn and windowStream bound the bodies that clients have sent by HTTP/2 and backends have not taken. They never change: clients
-	// that are far away need large ones. net/http allows less than 4 MiB, and one stream is not to stop all others.
-	windowConn   = 4<<20 - 1
-	windowStream = 3 << 20
 	// h2Idle and h2Ping find HTTP/2 clients that vanished without a word.
 	h2Idle = 30 * time.Second
 	h2Ping = 15 * time.Second
@@ -54,6 +51,7 @@ type Engine struct {
 	handed   *handed            // connections that another engine accepted
 	door     *connlimit.Limiter // of client connections
 	open     openConns
+	growth   http2.Growth
 	active   atomic.Int64   // requests and tunnels
 	wake     chan struct{}  // cap 1; written when active falls to 0 while draining
 	serving  sync.WaitGroup // the Serve loops
@@ -94,8 +92,8 @@ func New(cfg Config) (*Engine, error) {
 		Protocols:         &protocols,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          cfg.Limits.Streams,
-			MaxReceiveBufferPerConnection: windowConn,
-			MaxReceiveBufferPerStream:     windowStream,
+			MaxReceiveBufferPerConnection: windowMost + windowSpare,
+			MaxReceiveBufferPerStream:     windowMost,
 			SendPingTimeout:               h2Idle,
 			PingTimeout:                   h2Ping,
 			CountError:                    e.countH2,
@@ -103,6 +101,7 @@ func New(cfg Config) (*Engine, error) {
 		ErrorLog:    log.New(&errorLog{cfg.Logger}, "", 0),
 		BaseContext: func(net.Listener) context.Context { return base },
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			ctx = context.WithValue(ctx, connKey{}, c)
 			if g, ok := c.(Guarded); ok {
 				ctx = WithGuarded(ctx, g)
 			}

@@ -88,6 +88,9 @@ func (p *probed) cut(b []byte) int {
 
 // Write writes what net/http has of an answer.
 func (c *strictConn) Write(b []byte) (int, error) {
+	if f := c.flow.Load(); f != nil {
+		return f.Write(b)
+	}
 	ahead := c.answer.cut(b)
 	n, err := c.Conn.Write(b[ahead:])
 	return ahead + n, err

@@ -9,6 +9,7 @@ import (
 // serve serves a request that net/http has read. Those over HTTP/1.1 have come through an http1.Reader.
 func (e *Engine) serve(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 2 {
+		noteStream(r)
 		if why := judge(r, &e.cfg.Limits.Head); why != http1.OK {
 			e.Refuse(w, r, why)
 			return

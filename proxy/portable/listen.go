@@ -134,14 +134,9 @@ func (t *readyListener) handshake(raw net.Conn) {
 		raw.Close()
 		return
 	}
-	out := net.Conn(c) // HTTP/2: net/http wants to see the *tls.Conn itself
-	if c.ConnectionState().NegotiatedProtocol != "h2" {
-		var err error
-		if out, err = t.e.strict(c, c, 0); err != nil {
-			return
-		}
+	if out, err := t.e.wrap(c, c, 0); err == nil {
+		t.give(out)
 	}
-	t.give(out)
 }
 
 // give hands a connection over.

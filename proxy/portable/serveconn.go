@@ -2,7 +2,6 @@ package portable
 
 import (
 	"bytes"
-	"crypto/tls"
 	"io"
 	"net"
 	"net/netip"
@@ -45,15 +44,11 @@ func (e *Engine) Guard(c net.Conn, client netip.Addr) net.Conn { return e.counte
 // *tls.Conn that stands on such a connection and has its handshake behind it. draw is the route.Request.Draw with which the first
 // request was matched. ServeConn returns once the engine has taken the connection, or closed it because it is shut down.
 func (e *Engine) ServeConn(c net.Conn, ahead []byte, random uint64) {
-	if secure, ok := c.(*tls.Conn); ok && secure.ConnectionState().NegotiatedProtocol == "h2" {
-		e.give(c)
-		return
-	}
 	src := io.Reader(c)
 	if len(ahead) > 0 {
 		src = io.MultiReader(bytes.NewReader(ahead), c)
 	}
-	if c, err := e.strict(c, src, random); err == nil {
+	if c, err := e.wrap(c, src, random); err == nil {
 		e.give(c)
 	}
 }

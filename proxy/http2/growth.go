@@ -1,0 +1,22 @@
+package http2
+
+import "sync/atomic"
+
+const (
+	// MaxGrowth is by how much all windows of an engine may have grown.
+	MaxGrowth = 256 << 20
+	// growthShare is the part of what is left that one window may get, so that a few never take all.
+	growthShare = 8
+)
+
+// Growth counts by how much windows have grown. All connections of an engine share one, and may use it concurrently.
+type Growth struct{ used atomic.Int64 }
+
+// Limit is how large a window of this size may get.
+func (g *Growth) Limit(size int) int { return size + max((MaxGrowth-g.Used())/growthShare, 0) }
+
+// Take counts n bytes, or gives them back if n is negative.
+func (g *Growth) Take(n int) { g.used.Add(int64(n)) }
+
+// Used is what has been taken and not given back.
+func (g *Growth) Used() int { return int(g.used.Load()) }
