@@ -22,10 +22,7 @@ type controlLab struct {
 
 // measureControl returns the tables of the control plane.
 func measureControl(ctx context.Context, cfg Config, host machine, log io.Writer) (string, error) {
-	if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
-		return "", err
-	}
-	dir, err := os.MkdirTemp(cfg.Dir, "control")
+	dir, err := scratch(cfg.Dir, "control")
 	if err != nil {
 		return "", err
 	}
@@ -50,6 +47,14 @@ func measureControl(ctx context.Context, cfg Config, host machine, log io.Writer
 		head += "- " + note + ".\n"
 	}
 	return head + body.String(), nil
+}
+
+// scratch makes a new directory below another one.
+func scratch(below, name string) (string, error) {
+	if err := os.MkdirAll(below, 0o755); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(below, name)
 }
 
 // wants says whether a measurement is asked for, and announces it.

@@ -18,7 +18,7 @@ import (
 
 // Config is one run of the comparison. See parseFlags for the flags and [Config.Validate] for the bounds.
 type Config struct {
-	Part      string // proxy or control; "" = both
+	Part      string // proxy, control or far; "" = all
 	Peers     []string
 	Only      *regexp.Regexp // which workloads, by id
 	Short     bool           // a quick look: fewer workloads, sizes and rounds
@@ -38,8 +38,8 @@ type Config struct {
 // Validate returns the first setting that cannot work.
 func (c Config) Validate() error {
 	switch {
-	case c.Part != "" && c.Part != "proxy" && c.Part != "control":
-		return fmt.Errorf("-part %q must be proxy or control", c.Part)
+	case !slices.Contains([]string{"", "proxy", "control", "far", farInside}, c.Part):
+		return fmt.Errorf("-part %q must be proxy, control or far", c.Part)
 	case len(c.Peers) == 0:
 		return errors.New("-peers must name at least one peer")
 	case c.Rounds < 1 || c.Rounds > 100:
@@ -85,7 +85,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	list := fs.Bool("list", false, "print the workloads and stop")
 	proxyCPUs := fs.String("proxy-cpus", "0", "cores of the proxies, which get as many threads")
 	loadCPUs := fs.String("load-cpus", "1", "cores of origin and load generator")
-	fs.StringVar(&cfg.Part, "part", "", "proxy, or control for the control plane with the ids writes, in-force and size (default both)")
+	fs.StringVar(&cfg.Part, "part", "", "proxy; control for the control plane, with the ids writes, in-force and size; or far for long distances (default all)")
 	fs.BoolVar(&cfg.Short, "short", false, "a quick look: fewer workloads and sizes, 2 rounds of 0.7 s")
 	fs.IntVar(&cfg.Rounds, "rounds", 0, "how often everything is measured (default 3, with -short 2)")
 	fs.DurationVar(&cfg.Time, "time", 0, "length of one measurement, which may be in several turns (default 1s, with -short 700ms)")
@@ -165,6 +165,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, fmt.Errorf("-timeout %s is over", cfg.Timeout))
 	defer cancel()
+	if cfg.Part == farInside {
+		return measureFarInside(ctx, cfg, stdout, stderr)
+	}
 	host := describeMachine() // before the run loads the machine
 	publish := func(m marks, report string) error {
 		fmt.Fprint(stdout, report)
@@ -173,7 +176,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		}
 		return m.replaceReport(cfg.Doc, report)
 	}
-	if cfg.Part != "proxy" { // first: the lab pins this process
+	if cfg.Part == "" || cfg.Part == "far" {
+		if err := publish(farMarks, measureFar(ctx, cfg, stderr)); err != nil || cfg.Part == "far" {
+			return err
+		}
+	}
+	if cfg.Part != "proxy" { // before the lab pins this process
 		report, err := measureControl(ctx, cfg, host, stderr)
 		if err = errors.Join(err, publish(controlMarks, report)); err != nil || cfg.Part == "control" {
 			return err

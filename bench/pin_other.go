@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os/exec"
 )
@@ -12,3 +13,6 @@ var errLinux = errors.New("the comparison needs Linux: it pins processes to core
 func startPinned(*exec.Cmd, []int) error { return errLinux }
 func pinSelf([]int) error                { return errLinux }
 func raiseFileLimit() (int, error)       { return 0, errLinux }
+
+func isolated(context.Context, ...string) (*exec.Cmd, error) { return nil, errLinux }
+func delayLine() (func(), error)                             { return nil, errLinux }

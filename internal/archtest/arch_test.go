@@ -125,7 +125,7 @@ var rules = map[string]rule{
 	"packaging/image":         {others: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	"packaging/licences":      {},
 	"packaging/manual":        {},
-	"bench":                   {ours: []string{"state"}, others: []string{"golang.org/x/sys"}},
+	"bench":                   {ours: []string{"state"}, others: []string{"golang.org/x/sys", "github.com/vishvananda/netlink"}},
 }
 
 // noConsensus lists what must never reach Raft or gossip, not even through another package.

@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file measures large bodies over a long distance, by HTTP/2 beside HTTP/1.1. Packets are delayed, not bytes: TCP has its
+// slow start and its windows, as on a real path.
+
+// farMarks are the lines between which its table stands in the document.
+var farMarks = marks{"<!-- far: begin, written by make bench -->", "<!-- far: end -->"}
+
+const (
+	nearHost = "192.0.2.1"
+	farHost  = "192.0.2.2"
+	farTrip  = 80 * time.Millisecond
+	farMTU   = 9000 // or two cores would be busy with packets alone
+
+	// farInside is the part that runs in the measurement's own network.
+	farInside = "far-inside"
+)
+
+// transfer is one row of the table.
+type transfer struct {
+	name   string
+	scheme string
+	size   int  // MiB
+	answer bool // it comes from a backend that is far away; else from such a client
+}
+
+var transfers = []transfer{
+	{"upload of 8 MiB", "http", 8, false},
+	{"upload of 8 MiB, TLS", "https", 8, false},
+	{"upload of 128 MiB, TLS", "https", 128, false},
+	{"answer of 128 MiB", "http", 128, true},
+}
+
+// measureFar returns the table, or "" with a note in the log if this machine cannot make it.
+func measureFar(ctx context.Context, cfg Config, log io.Writer) string {
+	cmd, err := isolated(ctx, "-part", farInside, "-lbnode", cfg.Node, "-dir", cfg.Dir, "-rounds", strconv.Itoa(cfg.Rounds), "-only", cfg.Only.String())
+	var out []byte
+	if err == nil {
+		cmd.Stderr = log
+		out, err = cmd.Output()
+	}
+	if err != nil {
+		fmt.Fprintln(log, "not measured: long distances, which need curl, user namespaces and /dev/net/tun:", err)
+	}
+	return string(out)
+}
+
+// farLab has a backend that is near and far at once.
+type farLab struct {
+	controlLab
+	cert   certificate
+	origin int // port
+}
+
+func measureFarInside(ctx context.Context, cfg Config, out, log io.Writer) error {
+	l := &farLab{controlLab: controlLab{cfg: cfg, log: log}}
+	if !l.wants("far") {
+		return nil
+	}
+	stop, err := delayLine()
+	if err != nil {
+		return err
+	}
+	defer stop()
+	if l.dir, err = scratch(cfg.Dir, "far"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(l.dir)
+	if l.cert, err = makeCertificate(l.dir); err != nil {
+		return err
+	}
+	origin, err := l.serveBodies()
+	if err != nil {
+		return err
+	}
+	defer origin.Close()
+	t := table{head: []string{"MB/s"}}
+	for _, tr := range transfers {
+		t.rows = append(t.rows, []string{tr.name})
+	}
+	for _, engine := range []string{"auto", "portable"} {
+		t.head = append(t.head, engine+", HTTP/1.1", "HTTP/2")
+		if err := l.addEngine(ctx, &t, engine); err != nil {
+			return err
+		}
+	}
+	_, err = fmt.Fprintf(out, "Medians of %d turns, each on a new connection of curl. Brackets: ratio to HTTP/1.1.\n\n%s", cfg.Rounds, t)
+	return err
+}
+
+// serveBodies starts a backend that takes any body, and answers with as many MiB as the query says.
+func (l *farLab) serveBodies() (*http.Server, error) {
+	ln, err := net.Listen("tcp", ":0")
+	if err != nil {
+		return nil, err
+	}
+	l.origin = ln.Addr().(*net.TCPAddr).Port
+	mib := make([]byte, 1<<20)
+	s := &http.Server{Protocols: new(http.Protocols), ReadHeaderTimeout: nodeUp, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body) // the client sees what goes wrong
+		n, _ := strconv.Atoi(r.URL.RawQuery)
+		for range n {
+			_, _ = w.Write(mib)
+		}
+	})}
+	s.Protocols.SetHTTP1(true)
+	s.Protocols.SetUnencryptedHTTP2(true)
+	go s.Serve(ln) //nolint:errcheck // it ends by Close
+	return s, nil
+}
+
+// addEngine measures two columns.
+func (l *farLab) addEngine(ctx context.Context, t *table, engine string) error {
+	q := &quorum{}
+	defer q.stop()
+	ports, err := l.startFarNode(ctx, q, engine)
+	if err != nil {
+		return err
+	}
+	for i, tr := range transfers {
+		var speeds [2][]float64
+		for range l.cfg.Rounds {
+			for k, protocol := range []string{"http1", "h2c"} {
+				speed, err := l.curl(ctx, tr, protocol, ports[tr.scheme])
+				if err != nil {
+					return fmt.Errorf("%s, %s, %s: %w", engine, tr.name, protocol, err)
+				}
+				speeds[k] = append(speeds[k], speed)
+			}
+		}
+		h1, h2 := median(speeds[0]), median(speeds[1])
+		t.rows[i] = append(t.rows[i], short(h1), fmt.Sprintf("%s (%.2f)", short(h2), h2/h1))
+	}
+	return nil
+}
+
+// startFarNode starts a node with the routes /near, /http1 and /h2c, and returns its ports by scheme.
+func (l *farLab) startFarNode(ctx context.Context, q *quorum, engine string) (map[string]int, error) {
+	dir, p, err := l.place(4)
+	if err != nil {
+		return nil, err
+	}
+	m, err := q.start(dir, p[0], l.cfg.Node, "--engine", engine, "--data-dir", filepath.Join(dir, "data"), "--api-addr", local(p[0]), "--cluster-addr", local(p[1]), "--drain-delay", "0s",
+		"--proxy-addr", ":"+strconv.Itoa(p[2]), "--proxy-tls-addr", ":"+strconv.Itoa(p[3]), "--tls-cert-file", l.cert.Cert, "--tls-key-file", l.cert.Key)
+	if err != nil {
+		return nil, err
+	}
+	var ops []object
+	for _, r := range []struct{ id, host, protocol string }{{"near", "127.0.0.1", "http1"}, {"http1", farHost, "http1"}, {"h2c", farHost, "h2c"}} {
+		ops = append(ops,
+			create("pool", r.id, map[string]any{"protocol": r.protocol}),
+			create("backend", r.id, map[string]any{"pool": r.id, "address": net.JoinHostPort(r.host, strconv.Itoa(l.origin))}),
+			create("route", r.id, map[string]any{"match": map[string]any{"path": "/" + r.id}, "backend_pool": r.id}))
+	}
+	err = poll(ctx, nodeUp, func(ctx context.Context) error {
+		return m.do(ctx, http.MethodPost, "/txn", map[string]any{"ops": ops}, nil)
+	})
+	if err == nil {
+		err = poll(ctx, nodeUp, func(ctx context.Context) error { return m.healthy(ctx, len(ops)/3) })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s", err, m.lastWords())
+	}
+	return map[string]int{"http": p[2], "https": p[3]}, nil
+}
+
+// curl makes a transfer with a protocol on its long way, and returns MB a second.
+func (l *farLab) curl(ctx context.Context, tr transfer, protocol string, port int) (float64, error) {
+	args := []string{"--silent", "--show-error", "--fail", "--insecure", "--noproxy", "*", "--max-time", "60", "--output", os.DevNull, "--write-out", "%{time_total}"}
+	if tr.answer {
+		args = append(args, fmt.Sprintf("http://%s/%s?%d", local(port), protocol, tr.size))
+	} else {
+		file := filepath.Join(l.dir, "body")
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			return 0, err
+		}
+		if err := os.Truncate(file, int64(tr.size)<<20); err != nil {
+			return 0, err
+		}
+		version := map[string]string{"http1": "--http1.1", "h2c": "--http2-prior-knowledge"}[protocol]
+		args = append(args, version, "--header", "Expect:", "--upload-file", file, fmt.Sprintf("%s://%s:%d/near", tr.scheme, farHost, port))
+	}
+	out, err := exec.CommandContext(ctx, "curl", args...).CombinedOutput()
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s", err, out)
+	}
+	seconds, err := strconv.ParseFloat(strings.TrimSpace(string(out)), 64)
+	return float64(tr.size<<20) / 1e6 / seconds, err
+}
