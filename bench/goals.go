@@ -141,12 +141,22 @@ func (r *reporter) goalTable() string {
 
 // growth is what a request costs with a large configuration, to one with the smallest: the median of the ratios of turns that followed each other.
 func (r *reporter) growth(large workload) float64 {
-	many, few := r.res.samples[cell{large.ID, large.askedOnly()}], r.res.samples[cell{smallest(large), large.askedOnly()}]
-	var ratios []float64
-	for i := range min(len(many), len(few)) {
-		ratios = append(ratios, many[i].CPU/few[i].CPU)
+	return median(paired(r.res.samples[cell{large.ID, large.askedOnly()}], r.res.samples[cell{smallest(large), large.askedOnly()}]))
+}
+
+// beforeTable compares lbnode with its older build; "" without one.
+func (r *reporter) beforeTable(work []workload) string {
+	t := table{head: []string{"", "ratio", "95 %"}}
+	for _, w := range work {
+		if ratios := paired(r.res.samples[cell{w.ID, "lbnode"}], r.res.samples[cell{w.ID, before}]); len(ratios) > 0 {
+			s := medianWithin(ratios)
+			t.rows = append(t.rows, []string{w.Name, fmt.Sprintf("%.3f", s.Median), fmt.Sprintf("%.2f–%.2f", s.Min, s.Max)})
+		}
 	}
-	return median(ratios)
+	if len(t.rows) == 0 {
+		return ""
+	}
+	return t.String()
 }
 
 // smallest is the id of the same workload with the smallest configuration.

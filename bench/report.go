@@ -65,6 +65,7 @@ func makeReport(cfg Config, host machine, peers []present, res *results, began t
 	r.section(&b, "Goals", "What the project has set itself, and what this run says of it; from the medians of the tables below.", r.goalTable())
 	r.section(&b, "CPU µs a request", "Brackets: ratio to the first column. Range: lowest and highest turn. Less is better.",
 		r.table(closed, func(s sample) float64 { return s.CPU }))
+	r.section(&b, "To the older build", "CPU a request of lbnode, to that of `-before`: the median of the ratios of turns that followed each other, and its confidence interval.", r.beforeTable(slices.Concat(closed, open)))
 	r.section(&b, "Requests a second", "Origin and load share a core. With small requests the proxy is the bottleneck, with large ones they are, and only the table above says what it costs.",
 		r.table(closed, func(s sample) float64 { return s.RPS }))
 	r.section(&b, "Latency at a fixed rate", "64 connections, open loop, from the moment a request was due; µs.", r.latency(open))

@@ -46,6 +46,19 @@ func TestSummarize(t *testing.T) {
 	}
 }
 
+func TestMedianWithin(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[int]spread{1: {1, 1, 1}, 6: {3.5, 1, 6}, 100: {50.5, 40, 61}} {
+		var a, b []sample
+		for i := range n {
+			a, b = append(a, sample{CPU: float64(2 * (n - i))}), append(b, sample{CPU: 2})
+		}
+		if got := medianWithin(paired(a, append(b, sample{CPU: 1}))); got != want {
+			t.Errorf("medianWithin(1 to %d) = %v, want %v", n, got, want)
+		}
+	}
+}
+
 func TestNumbers(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[float64]string{

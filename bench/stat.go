@@ -22,6 +22,21 @@ func summarize(samples []sample, f func(sample) float64) spread {
 	return spread{median(x), slices.Min(x), slices.Max(x)}
 }
 
+// paired returns the ratios of the CPU time of turns that followed each other.
+func paired(a, b []sample) (ratios []float64) {
+	for i := range min(len(a), len(b)) {
+		ratios = append(ratios, a[i].CPU/b[i].CPU)
+	}
+	return ratios
+}
+
+// medianWithin is the median of some values, and the two of them between which the true one lies in about 95 of 100 runs.
+func medianWithin(x []float64) spread {
+	s, n := slices.Sorted(slices.Values(x)), float64(len(x))
+	k := max(int(n/2-0.98*math.Sqrt(n))-1, 0)
+	return spread{median(s), s[k], s[len(s)-1-k]}
+}
+
 // median returns the middle value, or the mean of the middle two. No values = NaN.
 func median(x []float64) float64 {
 	if len(x) == 0 {
