@@ -64,6 +64,9 @@ func (t *TraceContext) RequestOf(r *http1.Request) (id, trace string) {
 // tracks gives the values of the two fields if they are there just once, pass on and are valid; else nil. any says that there are fields
 // about it at all.
 func tracks(r *http1.Request) (id, parent []byte, any bool) {
+	if !r.MayHave(http1.XRequestID) && !r.MayHave(http1.Traceparent) && !r.MayHave(http1.Tracestate) {
+		return nil, nil, false
+	}
 	ids, parents := 0, 0
 	fields := r.Fields()
 	for i := range fields {

@@ -89,14 +89,12 @@ func TrailerAllowed(f *http1.Field) bool {
 // text views bytes as a string for as long as they stay what they are.
 func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// ClientOf finds out who sent a request, from the connection's other end and, if that is trusted, from the
-// forwarding fields.
-func (p *Proxy) ClientOf(peer netip.Addr, tls bool, r *http1.Request) Client {
-	c := Client{Peer: peer, Addr: peer, TLS: tls}
-	if len(p.cfg.TrustedProxies) == 0 || !p.trusts(peer) {
-		return c
+// Identify finds out who sent a request, from the connection's other end in c.Peer and, if that is trusted, from the
+// forwarding fields. It sets c.Addr and c.Trusted.
+func (p *Proxy) Identify(c *Client, r *http1.Request) {
+	if c.Addr, c.Trusted = c.Peer, len(p.cfg.TrustedProxies) > 0 && p.trusts(c.Peer); !c.Trusted {
+		return
 	}
-	c.Trusted = true
 	fields := r.Fields()
 	for i := len(fields) - 1; i >= 0; i-- {
 		if !genuine(&fields[i], http1.XForwardedFor) {
@@ -107,7 +105,6 @@ func (p *Proxy) ClientOf(peer netip.Addr, tls bool, r *http1.Request) Client {
 			break
 		}
 	}
-	return c
 }
 
 // hops walks one line of X-Forwarded-For from the nearest hop outwards; more says that all hops so far are ours.
@@ -170,11 +167,8 @@ func (c *Client) Forward(r *http1.Request, ep *upstream.Endpoint, scratch []byte
 	}
 	forwarded := scratch[s:len(scratch):len(scratch)]
 	r.DropFunc(func(f *http1.Field) bool {
-		if f.ID() == http1.Other && len(f.Name()) < len(fieldCert) {
-			return false
-		}
 		name := text(f.Name())
-		if !forwarding(name, f.ID()) {
+		if !mayForward(name, f.ID()) || !forwarding(name, f.ID()) {
 			return false
 		}
 		if !c.Trusted || strings.IndexByte(name, '_') >= 0 || f.Hop() {
@@ -227,6 +221,14 @@ func (c *Client) Forward(r *http1.Request, ep *upstream.Endpoint, scratch []byte
 		r.Path = scratch[s:len(scratch):len(scratch)]
 	}
 	return scratch
+}
+
+// mayForward is false for most fields that [forwarding] is false for, at the cost of no call.
+func mayForward(name string, id http1.ID) bool {
+	if id != http1.Other {
+		return id >= http1.Forwarded && id <= http1.XRealIP
+	}
+	return len(name) >= len(fieldCert) && (name[0]|0x20 == 'x' || name[0]|0x20 == 'c')
 }
 
 func appendAddr(dst []byte, a netip.Addr) (text, all []byte) {

@@ -54,7 +54,7 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 		l.refuse(e, proxy.RefuseNoSocket())
 		return 0, false
 	}
-	e.first = e.at.ElapsedAt(l.moment())
+	e.first = e.at.ElapsedAt(l.moment)
 	u.timer.deadline = 0
 	e.status, e.rbody, e.rleft = r.Status, r.Body, r.Length
 	e.reusable = r.KeepAlive() && e.fault == http1.OK && e.done && len(u.pend) == 0 // one that came early may be followed by the end

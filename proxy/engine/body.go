@@ -174,7 +174,7 @@ func (l *loop) readServer(u *server) {
 	}
 	e := u.e
 	if e != nil && !e.begun && u.ahead == 0 {
-		e.at.Prefetch(l.shard, l.moment())
+		e.at.Prefetch(l.shard, l.moment)
 	}
 	if e != nil && e.held && (e.done || u.hup) {
 		l.answer(e, l.input(&u.sock))
@@ -203,8 +203,11 @@ func (l *loop) readServer(u *server) {
 		if e.zips { // it gets smaller, and to compress a full buffer would have others wait
 			limit = min(max(limit, headAtOnce), gzip.MaxPiece)
 		}
+		batched := u.ahead > 0
 		b, r := l.fillServer(u, l.buf[headroom:headroom+min(limit, readSize)])
-		l.at = l.clock() // once for all that is noted about these bytes
+		if !batched {
+			l.readClock() // once for all that is noted about these bytes
+		}
 		switch r {
 		case readAgain:
 			return

@@ -36,7 +36,19 @@ type ringOps [2]uint8
 var sendRecv = ringOps{opSend: 26, opRecv: 27} // read only; since Linux 5.6
 
 func (q *calls) add(op uint8, fd int32, b []byte) {
-	q.list = append(q.list, call{op: op, fd: fd, b: b})
+	c := extend(&q.list)
+	c.op, c.fd, c.b, c.n, c.errno = op, fd, b, 0, 0
+}
+
+// extend adds an element, of which the caller sets every field. A literal is built aside in small pieces and copied in large ones, for
+// which the processor has to wait.
+func extend[T any](list *[]T) *T {
+	n := len(*list)
+	if n == cap(*list) {
+		*list = append(*list, *new(T))
+	}
+	*list = (*list)[:n+1]
+	return &(*list)[n]
 }
 
 // run makes the calls that were added, in their order. The results are good until the next add.
@@ -194,10 +206,9 @@ func (r *ring) run(list []call) int {
 	tail := *r.sqTail
 	for i := range list {
 		c := &list[i]
-		r.sqes[(tail+uint32(i))%ringSize] = sqe{
-			op: r.ops[c.op], fd: c.fd, addr: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(c.b)))), len: uint32(len(c.b)),
-			flags: syscall.MSG_NOSIGNAL | syscall.MSG_DONTWAIT, data: uint64(i), // that a socket does not block is not enough: it would wait
-		}
+		e := &r.sqes[(tail+uint32(i))%ringSize] // its other fields are never written
+		e.op, e.fd, e.addr, e.len = r.ops[c.op], c.fd, uint64(uintptr(unsafe.Pointer(unsafe.SliceData(c.b)))), uint32(len(c.b))
+		e.flags, e.data = syscall.MSG_NOSIGNAL|syscall.MSG_DONTWAIT, uint64(i) // that a socket does not block is not enough: it would wait
 	}
 	atomic.StoreUint32(r.sqTail, tail+uint32(len(list)))
 	done := r.enter(len(list), 0)

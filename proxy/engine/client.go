@@ -312,8 +312,8 @@ func (l *loop) begin(c *client, head, rest []byte) []byte {
 	if c.st != nil && c.st.socket && !e.upgrade {
 		return l.refuseAtOnce(e, proxy.RefuseProtocol(), rest)
 	}
-	e.who = l.p.ClientOf(c.peer, c.secure(), r)
-	e.who.HTTP2 = c.st != nil
+	e.who.Peer, e.who.TLS, e.who.HTTP2 = c.peer, c.secure(), c.st != nil
+	l.p.Identify(&e.who, r)
 	if t := c.link().tls; t != nil {
 		e.who.Link = t.conn
 	}
@@ -361,9 +361,10 @@ func (l *loop) begin(c *client, head, rest []byte) []byte {
 func (l *loop) ask(e *exchange) {
 	r := &l.req
 	l.values.req = r
-	l.match = route.Request{
-		Method: text(r.Method), Host: text(r.Host), Path: text(r.Path), Query: text(r.Query), Header: &l.values, Client: e.who.Addr, Relayed: r.Relayed(),
-	}
+	l.match = route.Request{} // filled in place, see extend
+	m := &l.match
+	m.Method, m.Host, m.Path, m.Query = text(r.Method), text(r.Host), text(r.Path), text(r.Query)
+	m.Header, m.Client, m.Relayed = &l.values, e.who.Addr, r.Relayed()
 }
 
 // admitted sends a request on its way to a backend. Parameters and result are those of try.

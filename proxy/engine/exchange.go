@@ -387,11 +387,11 @@ func (l *loop) endAttempt(e *exchange, k upstream.Kind, err error) {
 	}
 	e.running = false
 	if k != upstream.OK { // else the last byte has just been read
-		l.at = l.clock()
+		l.readClock()
 	} else if err == nil {
 		err = e.repaired()
 	}
-	o := upstream.Outcome{Kind: k, Err: err, FirstByte: e.first, BytesIn: e.in, BytesOut: e.out, At: l.moment(), Shard: l.shard}
+	o := upstream.Outcome{Kind: k, Err: err, FirstByte: e.first, BytesIn: e.in, BytesOut: e.out, At: l.moment, Shard: l.shard}
 	if e.begun {
 		o.Status = e.status
 	}
@@ -439,7 +439,7 @@ func (l *loop) fail(e *exchange, k upstream.Kind, err error) {
 // refuse answers with an answer of ours and ends the exchange.
 func (l *loop) refuse(e *exchange, f *proxy.Refusal) {
 	c := e.c
-	l.at = l.clock()
+	l.readClock()
 	if c.st != nil {
 		l.refuseExchange(e, f)
 		return
@@ -513,8 +513,7 @@ func (l *loop) account(e *exchange) {
 	if e.tunnel {
 		counted = -1
 	}
-	o := proxy.Outcome(e.status, e.kind, counted, e.in, e.out, l.shard)
-	o.End = l.moment()
+	o := stats.Outcome{Status: e.status, Kind: e.kind, Duration: counted, BytesIn: e.in, BytesOut: e.out, End: l.moment, Shard: l.shard}
 	if e.mirrors {
 		e.x.Unmirrored()
 	}

@@ -31,14 +31,15 @@ const (
 
 // loop is one event loop. Everything in it belongs to its goroutine but for the inbox.
 type loop struct {
-	e     *Engine
-	shard int // 1 + number
-	ep    int32
-	evs   []syscall.EpollEvent
-	stood int64 // when the loop last stood back for the scheduler
-	start time.Time
-	now   int64 // since start, as of the last batch
-	at    int64 // the same, as of the last read from a backend or the end of an exchange, if that was later
+	e      *Engine
+	shard  int // 1 + number
+	ep     int32
+	evs    []syscall.EpollEvent
+	stood  int64 // when the loop last stood back for the scheduler
+	start  time.Time
+	now    int64     // since start, as of the last batch
+	at     int64     // the same, as of the last read from a backend or the end of an exchange, if that was later
+	moment time.Time // at, on the clock of everybody else
 
 	slots     []slot
 	freeSlots []int32
@@ -174,8 +175,8 @@ func (l *loop) run() {
 		if n == 0 && through {
 			n = l.wait()
 		}
-		l.now = l.clock()
-		l.at = l.now
+		l.readClock()
+		l.now = l.at
 		l.unsolicited(l.evs[:n])
 		for evs := l.evs[:n]; len(evs) > 0; {
 			k := min(len(evs), maxPendingWrites)
@@ -213,12 +214,12 @@ func (l *loop) unsolicited(evs []syscall.EpollEvent) {
 	}
 }
 
-// clock is the loop's time. It is read once for a batch and once for each read from a backend: a reading costs more than most
-// of what is done for a request.
-func (l *loop) clock() int64 { return int64(time.Since(l.start)) }
-
-// moment is l.at on the clock of everybody else.
-func (l *loop) moment() time.Time { return l.start.Add(time.Duration(l.at)) }
+// readClock sets the loop's time. That is done for a batch, and for each read from a backend that is not part of it: a reading
+// costs more than most of what is done for a request.
+func (l *loop) readClock() {
+	since := time.Since(l.start)
+	l.at, l.moment = int64(since), l.start.Add(since)
+}
 
 // wait blocks until there are events or a timer is due.
 func (l *loop) wait() int {

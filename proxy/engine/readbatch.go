@@ -19,17 +19,21 @@ func (l *loop) readBatch(evs []syscall.EpollEvent) {
 	for i := range evs {
 		if s := l.expected(&evs[i]); s != nil && len(evs) > 1 {
 			at := len(l.ahead) * maxAhead
-			l.ahead = append(l.ahead, batchedRead{s: s})
+			extend(&l.ahead).s = s // the rest follows below
 			l.calls.add(opRecv, s.fd, l.early[at:at+maxAhead])
 		}
 	}
-	k := 0
-	for i, c := range l.calls.run() {
-		s := l.ahead[i].s
+	k, done := 0, l.calls.run()
+	if len(done) > 0 {
+		l.readClock()
+	}
+	for i := range done {
+		s, c := l.ahead[i].s, &done[i]
 		if c.errno == syscall.EAGAIN {
 			continue
 		}
-		l.ahead[k] = batchedRead{s: s, b: c.b[:c.n], full: c.n == maxAhead, errno: c.errno}
+		a := &l.ahead[k]
+		a.s, a.b, a.full, a.errno = s, c.b[:c.n], c.n == maxAhead, c.errno
 		k++
 		s.ahead = int32(k)
 		if l.slots[s.idx].c != nil && s.tls == nil {
@@ -37,7 +41,7 @@ func (l *loop) readBatch(evs []syscall.EpollEvent) {
 		}
 	}
 	l.ahead = l.ahead[:k]
-	l.p.Prefetch(l.heads, l.shard, l.moment())
+	l.p.Prefetch(l.heads, l.shard, l.moment)
 	l.heads = l.heads[:0]
 }
 
@@ -54,9 +58,8 @@ func (l *loop) expected(ev *syscall.EpollEvent) *sock {
 	case at.u != nil && at.u.h2 != nil:
 		s = &at.u.sock
 	case at.u != nil && at.u.e != nil && !at.u.connecting:
-		now := l.moment()
-		at.u.e.at.Prefetch(l.shard, now)
-		at.u.e.x.Target.Stats().Prefetch(l.shard, now)
+		at.u.e.at.Prefetch(l.shard, l.moment)
+		at.u.e.x.Target.Stats().Prefetch(l.shard, l.moment)
 		s = &at.u.sock
 	default:
 		return nil
@@ -70,7 +73,8 @@ func (l *loop) expected(ev *syscall.EpollEvent) *sock {
 // keepBatchedReads keeps what nobody has taken in this batch, as the other end of an exchange is behind.
 func (l *loop) keepBatchedReads() {
 	for i := range l.ahead {
-		if a := l.ahead[i]; a.s != nil {
+		if l.ahead[i].s != nil {
+			a := l.ahead[i]
 			a.b = append(l.bufs.get(len(a.b)), a.b...)
 			a.s.ahead = -1
 			l.kept[a.s] = a

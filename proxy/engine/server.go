@@ -77,7 +77,7 @@ func (l *loop) idleExpired(u *server) {
 	if u.stored {
 		u.ep.Lived(age)
 	}
-	if u.stored && u.ep.Watch(l.moment()) {
+	if u.stored && u.ep.Watch(l.moment) {
 		l.unstore(u)
 		u.watched = true
 	}
@@ -93,7 +93,7 @@ func (l *loop) idleExpired(u *server) {
 // closeUnsolicited closes a connection that ended while it was not used, or on which something came.
 func (l *loop) closeUnsolicited(u *server) {
 	if u.stored || u.watched {
-		u.ep.Ended(time.Duration(l.now-u.since), l.moment())
+		u.ep.Ended(time.Duration(l.now-u.since), l.moment)
 	}
 	l.countUnsolicited(u)
 	l.closeServer(u)

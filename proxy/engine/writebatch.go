@@ -38,7 +38,8 @@ func (l *loop) queueWrite(s *sock, b []byte) bool {
 		return l.writeRaw(s, b)
 	}
 	l.writeBuffer = append(l.writeBuffer, b...)
-	l.pendingWrites = append(l.pendingWrites, pendingWrite{s: s, at: int32(at), n: int32(len(b))})
+	p := extend(&l.pendingWrites)
+	p.s, p.at, p.n, p.done, p.took, p.errno = s, int32(at), int32(len(b)), false, 0, 0
 	s.pendingAt = int32(len(l.pendingWrites))
 	return true
 }
@@ -48,7 +49,7 @@ func (l *loop) sendPendingWrite(s *sock) bool {
 	if s.pendingAt == 0 {
 		return true
 	}
-	p := l.pendingWrites[s.pendingAt-1]
+	p := &l.pendingWrites[s.pendingAt-1]
 	l.dropPendingWrite(s)
 	b := l.writeBuffer[p.at : p.at+p.n]
 	n, e := p.took, p.errno
@@ -97,8 +98,8 @@ func (l *loop) sendPendingWrites() {
 // submitPendingWrites sends all pending writes from one on and gives their end. What came of it is noted with them.
 func (l *loop) submitPendingWrites(from int) int {
 	list := l.pendingWrites[from:]
-	for _, p := range list {
-		if p.s != nil {
+	for i := range list {
+		if p := &list[i]; p.s != nil {
 			l.calls.add(opSend, p.s.fd, l.writeBuffer[p.at:p.at+p.n])
 		}
 	}

@@ -50,8 +50,8 @@ const (
 func scanValue(b []byte, i int) int {
 	for ; i+8 <= len(b); i += 8 {
 		x := binary.LittleEndian.Uint64(b[i:])
-		del := x ^ 0x7f*ones
-		if m := ((x - 0x20*ones) &^ x & highs) | ((del - ones) &^ del & highs); m != 0 {
+		low := x &^ highs // with 0x60 more it stays below 0x80 if it is a control character; with one more it gets there if it is DEL
+		if m := (^(low + 0x60*ones) | (low + ones)) &^ x & highs; m != 0 {
 			return i + bits.TrailingZeros64(m)/8
 		}
 	}

@@ -315,6 +315,31 @@ func TestRequest_AppendByHand(t *testing.T) {
 	}
 }
 
+// Lines that came behind each other are copied at once: nothing that stood between two of them may come along.
+func TestRequest_AppendLeavesGaps(t *testing.T) {
+	t.Parallel()
+	lim, line := DefaultLimits(), NewLine("L", "1")
+	var r Request
+	if _, why := r.Parse([]byte("GET / HTTP/1.1\r\nA: 1\r\nHost: h\r\nB: 2\r\nC: 3\r\nCookie: 4\r\nD: 5\r\nE:  6\r\nF: 7\r\nTE: 8\r\nG: 9\r\n\r\nbody"), &lim); why != OK {
+		t.Fatal(why)
+	}
+	r.Drop(Cookie)
+	r.AddLine(&line)
+	r.AddLine(&line)
+	r.Add([]byte("Range"), []byte("r"))
+	const want = "GET / HTTP/1.1\r\nHost: h\r\nA: 1\r\nB: 2\r\nC: 3\r\nD: 5\r\nE: 6\r\nF: 7\r\nG: 9\r\nL: 1\r\nL: 1\r\nRange: r\r\n\r\n"
+	if got, why := r.Append(nil, 0); string(got) != want {
+		t.Errorf("Append() = %q, %v, want %q", got, why, want)
+	}
+	if string(r.Get(Range)) != "r" || r.Count(TE) != 1 || r.Get(Cookie) != nil || r.MayHave(Via) {
+		t.Errorf("Range %q, %d TE, Cookie %q, may have Via %v; want r, 1, none, false", r.Get(Range), r.Count(TE), r.Get(Cookie), r.MayHave(Via))
+	}
+	r.Host = []byte(" ") // as long as the one that Parse has checked
+	if _, why := r.Append(nil, 0); why != BadHost {
+		t.Errorf("Append() with another host = %v, want %v", why, BadHost)
+	}
+}
+
 func TestResponse_AppendByHand(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

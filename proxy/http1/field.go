@@ -59,6 +59,8 @@ const (
 	Tracestate
 	WWWAuthenticate
 	XRequestID
+
+	_ = uint64(1) << XRequestID // each has a bit in Head.ids
 )
 
 // Field is one field of a head. It can only be made by a parser or by Add, so its name and value are
@@ -311,17 +313,20 @@ func parseFields(b []byte, i int, fields []Field, limit int) (int, []Field, Reas
 				return i, fields, UnderscoreTwin
 			}
 		}
-		// Filled in place: a literal would be built aside and copied.
-		if n := len(fields); n < cap(fields) {
-			fields = fields[:n+1]
-		} else {
-			fields = append(fields, Field{})
-		}
+		fields = longer(fields)
 		f := &fields[len(fields)-1]
 		f.name, f.value, f.id, f.hop = name, b[start:j], id, id.IsHop()
 		f.plain = start == colon+2 && b[colon+1] == ' ' && next == j+2
 		i = next
 	}
+}
+
+// longer adds a field, of which the caller sets every part. A literal would be built aside and copied.
+func longer(fields []Field) []Field {
+	if n := len(fields); n < cap(fields) {
+		return fields[:n+1]
+	}
+	return append(fields, Field{})
 }
 
 // lineEnd expects CRLF at b[i:] and gives the index after it. A byte that is neither CR nor LF is

@@ -1,6 +1,9 @@
 package http1
 
-import "bytes"
+import (
+	"bytes"
+	"math"
+)
 
 // Body says how the end of a body is found (RFC 9112 §6.3).
 type Body uint8
@@ -34,6 +37,7 @@ const (
 	hasExpect
 	hasHost
 	manyHosts
+	checkedHost
 	hasVia
 	confused // a response with a length where none can be
 )
@@ -48,6 +52,7 @@ type Head struct {
 	fields  []Field
 	options int
 	flags   flags
+	ids     uint64 // a bit for each ID that a field may have
 	upgrade []byte
 	host    []byte
 	kept    []byte // value of Keep-Alive
@@ -59,8 +64,14 @@ type Head struct {
 // do not append to it.
 func (h *Head) Fields() []Field { return h.fields }
 
+// MayHave is false if no field has this ID. It looks at none of them.
+func (h *Head) MayHave(id ID) bool { return h.ids&(1<<id) != 0 }
+
 // Get gives the value of the first field with this ID, nil for none. An empty value is not nil.
 func (h *Head) Get(id ID) []byte {
+	if !h.MayHave(id) {
+		return nil
+	}
 	for i := range h.fields {
 		if h.fields[i].id == id {
 			return h.fields[i].value
@@ -81,6 +92,9 @@ func (h *Head) Lookup(name string) []byte {
 
 // Count is the number of fields with this ID.
 func (h *Head) Count(id ID) int {
+	if !h.MayHave(id) {
+		return 0
+	}
 	n := 0
 	for i := range h.fields {
 		if h.fields[i].id == id {
@@ -122,7 +136,9 @@ func NewLine(name, value string) Line {
 }
 
 // AddLine appends a field.
-func (h *Head) AddLine(l *Line) { h.fields = append(h.fields, l.field) }
+func (h *Head) AddLine(l *Line) {
+	h.fields, h.ids = append(h.fields, l.field), h.ids|1<<l.field.id
+}
 
 // Add appends a field. It refuses a name or value that is not valid, and the fields that Append writes
 // by itself: Host, the framing fields and the hop-by-hop ones.
@@ -148,9 +164,9 @@ func (h *Head) add(n Name, value []byte) {
 	if value == nil {
 		value = []byte{} // Get tells an empty value from none
 	}
-	h.fields = append(h.fields, Field{}) // filled in place: a literal would be built aside and copied
+	h.fields, h.ids = longer(h.fields), h.ids|1<<n.id
 	f := &h.fields[len(h.fields)-1]
-	f.name, f.value, f.id = n.name, value, n.id
+	f.name, f.value, f.id, f.hop, f.plain = n.name, value, n.id, false, false
 }
 
 // Drop removes every field with this ID, underscore twins included.
@@ -193,6 +209,7 @@ func (h *Head) reset() {
 	h.Minor, h.Body, h.Length = 0, NoBody, -1
 	h.fields, h.options, h.flags, h.seen, h.lined = h.fields[:0], 0, 0, 0, false
 	h.upgrade, h.host, h.kept, h.login = nil, nil, nil, NoLogin
+	h.ids = math.MaxUint64 // until note has seen the fields
 }
 
 // again tells whether a Parse that wanted more need not look at b yet: no line has ended since, and no
@@ -211,15 +228,17 @@ func (h *Head) again(b []byte, lim *Limits) bool {
 
 // note takes in what the known fields say: framing, Connection, Upgrade, TE, Authorization, Expect, Via.
 func (h *Head) note() Reason {
+	ids := uint64(0)
 	for i := range h.fields {
 		f := &h.fields[i]
-		if f.id == Other || f.id > notedLast {
+		if ids |= 1 << f.id; f.id == Other || f.id > notedLast {
 			continue
 		}
 		if why := h.noteField(f); why != OK {
 			return why
 		}
 	}
+	h.ids = ids
 	if h.flags&(hasChunked|hasLength) == hasChunked|hasLength {
 		return EncodingAndLength
 	}

@@ -257,7 +257,7 @@ func (r *Request) checkHost() Reason {
 	case !validHost(r.host):
 		return BadHost
 	case r.Host == nil:
-		r.Host = r.host
+		r.Host, r.flags = r.host, r.flags|checkedHost
 	case r.Form == AbsoluteForm:
 		r.replaceHost()
 	case !sameHost(r.Host, r.host, nil):

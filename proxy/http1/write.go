@@ -58,12 +58,17 @@ func (r *Request) Check() Reason {
 		return BadTarget
 	case len(r.Host) == 0:
 		return MissingHost
-	case !validHost(r.Host):
+	case !r.hostAsParsed() && !validHost(r.Host):
 		return BadHost
 	case r.Body == UntilClose || r.Body == Tunnel || r.Body == ByLength && r.Length <= 0:
 		return BadContentLength
 	}
 	return OK
+}
+
+// hostAsParsed says that Host, which is not empty, is the very value of the field that Parse has checked.
+func (r *Request) hostAsParsed() bool {
+	return r.flags&checkedHost != 0 && len(r.Host) == len(r.host) && &r.Host[0] == &r.host[0]
 }
 
 // Append writes the response to dst as an HTTP/1.1 head: status line, the fields but for those that end
@@ -90,16 +95,26 @@ func (r *Response) Append(dst []byte, c Conn) ([]byte, Reason) {
 	return append(r.appendConn(out, c), "\r\n"...), OK
 }
 
-// appendFields writes the fields that do not end here.
+// appendFields writes the fields that do not end here. Lines that stand behind each other as they are to be written take one copy.
 func (h *Head) appendFields(dst []byte) []byte {
+	var run []byte
 	for i := range h.fields {
 		f := &h.fields[i]
 		if f.hop || f.id != Other && f.id <= writtenLast || f.id == Trailer && h.Body != ByChunks {
 			continue
 		}
-		dst = appendField(dst, f)
+		switch n, end := len(run), len(run)+len(f.name)+len(f.value)+len(": \r\n"); {
+		case f.plain && end <= cap(run) && &run[:end][n] == &f.name[0]:
+			run = run[:end]
+		case f.plain:
+			dst, run = append(dst, run...), f.name[:end-n]
+		case n > 0:
+			dst, run = appendField(append(dst, run...), f), nil
+		default:
+			dst = appendField(dst, f)
+		}
 	}
-	return dst
+	return append(dst, run...)
 }
 
 // appendField writes one line, in one copy if it came in just as it is to be written.
