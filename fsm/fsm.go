@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -30,9 +31,11 @@ type FSM struct {
 	view  atomic.Pointer[state.View]
 	exact atomic.Int32 // calls of From
 
-	mu       sync.Mutex // guards what follows; view is stored under it, too
-	watchers []watcher
-	awaited  []awaited
+	mu            sync.Mutex // guards what follows; view is stored under it, too
+	prompt, paced watchers
+	told          time.Time // when paced got a view
+	pausing       bool      // paced get the next one by a timer
+	awaited       []awaited
 }
 
 // awaited is somebody who wants the first view from an index on.
@@ -61,10 +64,7 @@ func (f *FSM) publish(v *state.View) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.view.Store(v)
-	for _, w := range f.watchers {
-		w.clear()
-		w <- v
-	}
+	f.tellWatchers()
 	if len(f.awaited) > 0 {
 		f.awaited = slices.DeleteFunc(f.awaited, func(a awaited) bool {
 			if v.Index >= a.index {

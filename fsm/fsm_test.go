@@ -108,6 +108,34 @@ func TestStore_watchSkipsToTheNewest(t *testing.T) {
 	}
 }
 
+func TestStore_watchPauses(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, s := newStore(t)
+		paced, prompt := s.Watch(t.Context()), s.WatchNow(t.Context())
+		<-paced
+		began := time.Now()
+		for i, step := range []struct {
+			idle    time.Duration // before the changes
+			changes int
+			want    time.Duration // when paced has the last of them
+		}{{0, 1, 0}, {0, 3, watchPause}, {watchPause / 2, 1, 2 * watchPause}, {watchPause, 1, 3 * watchPause}} {
+			time.Sleep(step.idle) // of the bubble
+			for k := range step.changes {
+				if _, err := s.Do(t.Context(), putBackend("a", k)); err != nil {
+					t.Fatal(err)
+				}
+				if len(prompt) == 0 || <-prompt != s.View() {
+					t.Errorf("step %d: WatchNow lacks the newest view", i)
+				}
+			}
+			if v := <-paced; v != s.View() || time.Since(began) != step.want {
+				t.Errorf("step %d: Watch has index %d after %v, want %d after %v", i, v.Index, time.Since(began), s.View().Index, step.want)
+			}
+		}
+	})
+}
+
 func TestFSM_waitGivesUp(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

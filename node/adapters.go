@@ -54,6 +54,9 @@ func (s apiStore) Do(ctx context.Context, c state.Command) (state.Result, error)
 	return res, err
 }
 
+// Watch implements httpapi.Store. A client's stream would miss the states that last less than a pause.
+func (s apiStore) Watch(ctx context.Context) <-chan *state.View { return s.WatchNow(ctx) }
+
 // Stale says that no leader vouches for the view: reads may be old.
 func (s apiStore) Stale() bool {
 	st := s.c.Status()

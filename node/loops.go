@@ -45,7 +45,7 @@ func (n *Node) startLoops(ctx context.Context) {
 // before health reports that this node has applied the view.
 func (n *Node) followViews(ctx context.Context) {
 	var forgot time.Time
-	views := n.store.Watch(ctx)
+	views := n.store.WatchNow(ctx)
 	var v *state.View
 	for {
 		select {
