@@ -32,16 +32,20 @@ func (n *Node) serveDebits(_ context.Context, _ transport.Peer, body []byte) ([]
 
 // tellDebits tells the other nodes of shared rate limits until ctx ends. Who cannot be told counts for himself.
 func (n *Node) tellDebits(ctx context.Context) {
-	timer := time.NewTimer(debitsEvery)
-	defer timer.Stop()
+	var next time.Time
 	slots := make(chan struct{}, debitsAtOnce)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-timer.C:
+		case <-n.proxy.DebitsDue():
 		}
-		timer.Reset(debitsEvery/2 + rand.N(debitsEvery))
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(next)):
+		}
+		next = time.Now().Add(debitsEvery/2 + rand.N(debitsEvery))
 		list := n.proxy.TakeDebits()
 		if len(list) == 0 {
 			continue

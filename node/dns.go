@@ -58,8 +58,8 @@ func (n *Node) serveDNS(ctx context.Context) {
 
 // followZones puts what each view says about names into the answers.
 func (n *Node) followZones(ctx context.Context) {
-	views := n.store.Watch(ctx)
-	look := time.NewTicker(leaderlessLook)
+	views := n.store.WatchNow(ctx)
+	look := time.NewTimer(leaderlessLook)
 	defer look.Stop()
 	var compiled uint64
 	var without []string
@@ -75,6 +75,9 @@ func (n *Node) followZones(ctx context.Context) {
 			return
 		}
 		v := n.store.View()
+		if v.Len(state.KindZone) > 0 {
+			look.Reset(leaderlessLook)
+		}
 		gen, gone := max(v.ConfigGen, v.StateGen), n.goneWithLeader(v)
 		if gen == compiled && slices.Equal(gone, without) {
 			continue

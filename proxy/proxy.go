@@ -196,6 +196,9 @@ func (p *Proxy) Handler(kind string) http.Handler { return (*p.mounted.Load())[k
 // TakeDebits gives what the other nodes have to hear of rate limits that the cluster shares, and Charge takes what they say.
 func (p *Proxy) TakeDebits() []action.Debit { return p.compiler.Debits().Take() }
 
+// DebitsDue has a value when TakeDebits has something again.
+func (p *Proxy) DebitsDue() <-chan struct{} { return p.compiler.Debits().News() }
+
 // Charge takes off rate limits what another node has let through.
 func (p *Proxy) Charge(list []action.Debit) { p.compiler.Debits().Charge(list, time.Since(p.start)) }
 

@@ -410,6 +410,21 @@ func (k *Keeper) conflict(address netip.Addr, link gate.Link, other net.Hardware
 
 // Lead decides who should hold addresses, and which nodes are usable, until ctx ends.
 func (k *Keeper) Lead(ctx context.Context) {
+	views := k.cfg.Store.Watch(ctx)
+	for {
+		select {
+		case v, ok := <-views:
+			if ok && v.NeedsNodes() {
+				k.decide(ctx)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// decide looks at the nodes with every tick, for as long as anything depends on them.
+func (k *Keeper) decide(ctx context.Context) {
 	t := time.NewTicker(tick)
 	defer t.Stop()
 	for {
@@ -420,7 +435,7 @@ func (k *Keeper) Lead(ctx context.Context) {
 		}
 		v := k.cfg.Store.View()
 		if !v.NeedsNodes() {
-			continue
+			return
 		}
 		members := k.cfg.Peers.Members()
 		k.mu.Lock()

@@ -19,6 +19,8 @@ type Debit struct {
 // Debits knows the rate limits of a node, and what the other nodes have to hear of them. A node lets requests through by its own buckets and never
 // asks another; what others have let through is taken off its buckets when it hears of that. So what was too much is paid back.
 type Debits struct {
+	news chan struct{} // cap 1
+
 	mu     sync.Mutex // guards the rest
 	limits map[string]weak.Pointer[Limit]
 	swept  int // entries of limits after the last look for those that nobody has any more
@@ -29,7 +31,7 @@ type debtor struct{ limit, key string }
 
 // NewDebits knows nothing yet.
 func NewDebits() *Debits {
-	return &Debits{limits: map[string]weak.Pointer[Limit]{}, due: map[debtor]int{}}
+	return &Debits{news: make(chan struct{}, 1), limits: map[string]weak.Pointer[Limit]{}, due: map[debtor]int{}}
 }
 
 // limit is the one of an id that is in use; nil = none.
@@ -58,10 +60,19 @@ func (d *Debits) owe(l *Limit, key string, n int) {
 	who := debtor{l.id, key}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if len(d.due) == 0 {
+		select {
+		case d.news <- struct{}{}:
+		default:
+		}
+	}
 	if _, there := d.due[who]; there || len(d.due) < maxDebits {
 		d.due[who] += n
 	}
 }
+
+// News has a value when there is something to take again. It is for one receiver.
+func (d *Debits) News() <-chan struct{} { return d.news }
 
 // Take gives what the other nodes have not been told yet.
 func (d *Debits) Take() []Debit {

@@ -113,3 +113,23 @@ func TestDebits_bounded(t *testing.T) {
 		t.Error("a debit was not charged to its client alone")
 	}
 }
+
+// Whoever tells the others sleeps until there is something to tell, and misses nothing.
+func TestDebits_news(t *testing.T) {
+	t.Parallel()
+	s := newSimulated(state.PerRoute)
+	for round := range 3 {
+		if len(s.d.News()) != 0 {
+			t.Fatalf("round %d: news without a debit", round)
+		}
+		s.d.owe(s.l, "a", 1)
+		if len(s.d.News()) != 1 {
+			t.Fatalf("round %d: a debit without news", round)
+		}
+		<-s.d.News()
+		s.d.owe(s.l, "b", 1)
+		if got := s.d.Take(); len(got) != 2 {
+			t.Fatalf("round %d: Take() = %v, want both", round, got)
+		}
+	}
+}
