@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +27,8 @@ type inbox struct {
 	drop         func(id raft.ServerID) // breaks the connections with a node
 	stallTimeout time.Duration          // with a leader that stops in the middle of a snapshot
 	done         <-chan struct{}
+
+	passing sync.Mutex // one request at a time, also of feeds
 }
 
 // run passes requests on, one at a time as Raft takes them.
@@ -41,6 +44,8 @@ func (b *inbox) run() {
 }
 
 func (b *inbox) pass(rpc raft.RPC) {
+	b.passing.Lock()
+	defer b.passing.Unlock()
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		rpc.Command = b.skipKnown(req)

@@ -10,13 +10,12 @@ import (
 // notifier tells followers of commits at once. Raft does so only with the next entries, or after Timing.Commit; a write
 // through a follower waits for that, and so does the effect of any write on the other nodes.
 //
-// A notice is the request without entries that Raft would send later: nodes of every version take it. It commits no more
-// than the entry that it names as the previous one, so it may be lost, late or overtaken. Raft never sees its answer.
+// A notice is the request without entries that Raft would send later. It commits no more than the entry that it names as the
+// previous one, so it may be lost or late.
 type notifier struct {
 	// committed is the commit index if this node leads in that term with that peer, else 0.
 	committed func(term uint64, peer raft.ServerID) uint64
-	send      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
-	spawn     func(func()) bool
+	connect   func(raft.ServerID) *feed // does not block
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*replica
@@ -24,68 +23,79 @@ type notifier struct {
 
 // replica is what the leader knows of another member in one term.
 type replica struct {
-	addr raft.ServerAddress
+	feed *feed
 	// last has the last entry that it has acknowledged as its previous one, and the highest commit index that it was sent.
 	last    raft.AppendEntriesRequest
-	sending bool
-	storing uint64       // the last entry of this term that it was sent early
-	early   *earlyAppend // nil = none
+	storing uint64  // the last entry that it was sent early, on this feed
+	early   *posted // nil = none
 }
 
 // acknowledged notes a request of Raft that a follower has accepted.
-func (n *notifier) acknowledged(id raft.ServerID, addr raft.ServerAddress, req raft.AppendEntriesRequest) {
+func (n *notifier) acknowledged(id raft.ServerID, req raft.AppendEntriesRequest) {
 	if k := len(req.Entries); k > 0 {
 		req.PrevLogEntry, req.PrevLogTerm, req.Entries = req.Entries[k-1].Index, req.Entries[k-1].Term, nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := n.followers[id]
-	if f == nil || f.last.Term != req.Term {
-		f = &replica{}
+	if f == nil || f.last.Term != req.Term || f.feed.over() {
+		n.forget(id)
+		f = &replica{feed: n.connect(id)}
 		n.followers[id] = f
 	}
 	req.LeaderCommitIndex = max(req.LeaderCommitIndex, f.last.LeaderCommitIndex)
-	f.addr, f.last = addr, req
+	f.last = req
 	n.tell(id, f)
+}
+
+// unreachable hears that a heartbeat has failed. A feed that carries only notices would not find that out by itself, and TCP would
+// take long to go on with it afterwards.
+func (n *notifier) unreachable(id raft.ServerID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.forget(id)
+}
+
+func (n *notifier) forget(id raft.ServerID) {
+	if f := n.followers[id]; f != nil {
+		f.feed.end()
+		delete(n.followers, id)
+	}
 }
 
 // commit is called when the commit index has moved. It does not block.
 func (n *notifier) commit() {
-	defer runtime.Gosched() // the notices leave before this node applies
+	if n.tellAll() {
+		runtime.Gosched() // the notices leave before this node applies
+	}
+}
+
+func (n *notifier) tellAll() (leads bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, f := range n.followers {
 		n.tell(id, f)
 	}
+	return len(n.followers) > 0
 }
 
-// tell sends a notice if there is news and none is on its way. The caller holds the lock.
+// tell sends a notice if there is news. The caller holds the lock.
 func (n *notifier) tell(id raft.ServerID, f *replica) {
 	committed := n.committed(f.last.Term, id)
-	if committed == 0 && n.followers[id] == f {
-		delete(n.followers, id)
+	if committed == 0 {
+		n.forget(id)
 	}
 	index := min(committed, max(f.last.PrevLogEntry, f.storing))
-	if f.sending || index <= f.last.LeaderCommitIndex {
+	if index <= f.last.LeaderCommitIndex {
 		return
 	}
-	told, ahead := f.last.LeaderCommitIndex, index > f.last.PrevLogEntry
-	f.last.LeaderCommitIndex, f.sending = index, true
-	addr, req := f.addr, f.last
-	if ahead { // the notice waits at the follower until the entries are stored
-		req.PrevLogEntry, req.PrevLogTerm = index, req.Term
+	notice := &posted{req: f.last}
+	if notice.req.LeaderCommitIndex = index; index > f.last.PrevLogEntry { // it waits behind the entries until they are stored
+		notice.req.PrevLogEntry, notice.req.PrevLogTerm = index, f.last.Term
 	}
-	n.spawn(func() {
-		var resp raft.AppendEntriesResponse
-		_ = n.send(id, addr, &req, &resp) // Raft's next request says the same
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if ahead && !resp.Success { // it has overtaken them
-			f.last.LeaderCommitIndex, f.storing = told, 0
-		}
-		f.sending = false
-		n.tell(id, f)
-	})
+	if f.feed.post(notice) {
+		f.last.LeaderCommitIndex = index
+	}
 }
 
 // committedIn implements notifier.committed. The index is read first: one that a later leader has set may stand for other

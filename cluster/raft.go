@@ -87,16 +87,18 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 		// No pipelining: one stalled request would wedge it until the leader changes.
 		MaxRPCsInFlight: 1,
 	})
-	notices := &notifier{committed: n.committedIn, send: trans.NetworkTransport.AppendEntries, spawn: n.spawn, followers: map[raft.ServerID]*replica{}}
+	notices := &notifier{committed: n.committedIn, followers: map[raft.ServerID]*replica{}}
+	notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
 	trans.lead, trans.notices = n.leadsWith, notices
 	n.fsm.onCommit, n.store.log.storing = notices.commit, notices.storing
-	keyring := &inbox{
+	requests := &inbox{
 		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.log, raft: n.raft.Load,
 		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(),
 	}
-	trans.inbox = keyring.out
-	n.spawn(keyring.run)
-	n.spawn(func() { n.watchVacancy(keyring.stand) })
+	trans.inbox = requests.out
+	n.spawn(requests.run)
+	n.spawn(func() { n.acceptFeeds(layer, requests) })
+	n.spawn(func() { n.watchVacancy(requests.stand) })
 	n.layer.Store(layer)
 	defer func() {
 		// NewRaft panics on a log that it cannot read.

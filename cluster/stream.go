@@ -17,9 +17,10 @@ import (
 // of all of them, because raft.NetworkTransport closes neither those that came
 // in nor those in use, and a node that must fall silent has to do so at once.
 type streamLayer struct {
-	mux  *transport.Mux
-	ln   net.Listener
-	addr raftAddr
+	mux   *transport.Mux
+	ln    net.Listener
+	feeds net.Listener
+	addr  raftAddr
 	// hungUp hears of each connection that ends and with whom it was; nil = nobody does.
 	hungUp func(id string)
 
@@ -40,7 +41,7 @@ func (a raftAddr) String() string { return string(a) }
 func newStreamLayer(mux *transport.Mux) *streamLayer {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &streamLayer{
-		mux: mux, ln: mux.Accept(transport.ProtoRaft), addr: raftAddr(mux.Advertise()),
+		mux: mux, ln: mux.Accept(transport.ProtoRaft), feeds: mux.Accept(transport.ProtoFeed), addr: raftAddr(mux.Advertise()),
 		ctx: ctx, cancel: cancel, conns: make(map[*trackedConn]struct{}), closed: make(chan struct{}),
 	}
 }
@@ -54,13 +55,17 @@ func dialTarget(id raft.ServerID, addr string) raft.ServerAddress {
 // Dial implements raft.StreamLayer. Nodes may take over each other's addresses;
 // an entry that the wrong one acknowledged would count as stored by the other.
 func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return s.dial(target, transport.ProtoRaft, timeout)
+}
+
+func (s *streamLayer) dial(target raft.ServerAddress, proto string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	id, addr, ok := strings.Cut(string(target), "@")
 	if !ok {
 		id, addr = "", string(target)
 	}
-	c, err := s.mux.Dial(ctx, addr, transport.ProtoRaft)
+	c, err := s.mux.Dial(ctx, addr, proto)
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +88,14 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 	return c, err
 }
 
+func (s *streamLayer) acceptFeed() (net.Conn, error) {
+	c, err := s.feeds.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return s.track(c)
+}
+
 // Addr implements net.Listener; it is the advertised address.
 func (s *streamLayer) Addr() net.Addr { return s.addr }
 
@@ -97,7 +110,7 @@ func (s *streamLayer) fence() {
 		_ = c.Conn.Close()
 	}
 	if conns != nil {
-		_ = s.ln.Close()
+		_, _ = s.ln.Close(), s.feeds.Close()
 	}
 }
 
@@ -201,7 +214,7 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	bound(req)
 	if t.notices != nil && t.notices.sentEarly(id, req, resp) {
-		t.notices.acknowledged(id, target, *req)
+		t.notices.acknowledged(id, *req)
 		return nil
 	}
 	for {
@@ -212,8 +225,11 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 			t.answered(id)
 			return nil
 		case err == nil && resp.Success && t.notices != nil:
-			t.notices.acknowledged(id, target, *req)
+			t.notices.acknowledged(id, *req)
 			return nil
+		case heartbeat && t.notices != nil:
+			t.notices.unreachable(id)
+			return err
 		case heartbeat || err == nil:
 			return err
 		}

@@ -166,7 +166,7 @@ func (m *Mux) Accept(proto string) net.Listener {
 		return l
 	}
 	l := &listener{mux: m, proto: proto, ch: make(chan *Conn), done: make(chan struct{})}
-	if m.closed || (proto != ProtoRaft && proto != ProtoGossip) {
+	if m.closed || (proto != ProtoRaft && proto != ProtoGossip && proto != ProtoFeed) {
 		l.once.Do(func() { close(l.done) })
 		return l
 	}

@@ -172,7 +172,7 @@ func (c *credentials) holds(k Key) bool {
 // serverConfig is for accepted connections.
 func (m *Mux) serverConfig() *tls.Config {
 	cfg := m.tlsConfig()
-	cfg.NextProtos = []string{ProtoRaft, ProtoRPC, ProtoGossip}
+	cfg.NextProtos = []string{ProtoRaft, ProtoRPC, ProtoGossip, ProtoFeed}
 	base := cfg.Clone()
 	cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		c := base.Clone()

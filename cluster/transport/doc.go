@@ -8,7 +8,7 @@
 // join the cluster that would tell it so. Host names are not checked; the
 // peer's identity is the node id, not an address.
 //
-// ALPN tells the protocols apart: [ProtoRaft] and [ProtoGossip] are raw streams
+// ALPN tells the protocols apart: [ProtoRaft], [ProtoFeed] and [ProtoGossip] are raw streams
 // ([Mux.Dial], [Mux.Accept]), [ProtoRPC] is a request/response protocol that the
 // Mux serves itself ([Mux.Handle], [Mux.Call]). After the handshake both sides
 // exchange a hello with node id and cluster id; the server refuses what does

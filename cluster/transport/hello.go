@@ -11,6 +11,7 @@ import (
 // The protocols behind the cluster port, as ALPN names.
 const (
 	ProtoRaft   = "lb-raft/1"
+	ProtoFeed   = "lb-feed/1" // what a leader sends ahead of Raft
 	ProtoRPC    = "lb-rpc/1"
 	ProtoGossip = "lb-gossip/1"
 )
