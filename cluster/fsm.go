@@ -91,3 +91,31 @@ func (f *fsm) wrap() raft.FSM {
 	}
 	return f
 }
+
+// preparer is a state machine that can work on entries before they are committed. Prepare runs beside its other methods.
+type preparer interface{ Prepare([]*raft.Log) }
+
+// startPreparing returns a function by which the state machine hears of entries while they are written. It does not block.
+func (n *Node) startPreparing() func([]*raft.Log) {
+	p, ok := n.fsm.FSM.(preparer)
+	if !ok {
+		return func([]*raft.Log) {}
+	}
+	next := make(chan []*raft.Log, 1)
+	n.spawn(func() {
+		for {
+			select {
+			case logs := <-next:
+				p.Prepare(logs)
+			case <-n.ctx.Done():
+				return
+			}
+		}
+	})
+	return func(logs []*raft.Log) {
+		select {
+		case next <- logs:
+		default: // they are applied when they are committed
+		}
+	}
+}

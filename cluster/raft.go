@@ -90,7 +90,12 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 	notices := &notifier{committed: n.committedIn, followers: map[raft.ServerID]*replica{}}
 	notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
 	trans.lead, trans.notices = n.leadsWith, notices
-	n.fsm.onCommit, n.store.log.storing = notices.commit, notices.storing
+	n.fsm.onCommit = notices.commit
+	prepare := n.startPreparing()
+	n.store.log.storing = func(logs []*raft.Log) {
+		notices.storing(logs)
+		prepare(logs)
+	}
 	requests := &inbox{
 		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.log, raft: n.raft.Load,
 		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(),

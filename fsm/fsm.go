@@ -31,6 +31,8 @@ type FSM struct {
 	view  atomic.Pointer[state.View]
 	exact atomic.Int32 // calls of From
 
+	prepared preparations
+
 	mu            sync.Mutex // guards what follows; view is stored under it, too
 	prompt, paced watchers
 	told          time.Time // when paced got a view
@@ -126,7 +128,22 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // A view from the view file may be ahead of the snapshot that Raft restored. Entries up to its index are
 // committed and in it already, so they are skipped: the state never goes back.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
-	responses, s, v := make([]any, len(logs)), new(state.Sequence), f.View()
+	responses, v := make([]any, 0, len(logs)), f.View()
+	for f.exact.Load() == 0 {
+		p, ok := f.prepared.take(v, logs)
+		if !ok {
+			break
+		}
+		responses, v, logs = append(responses, p.responses...), p.view, logs[len(p.responses):]
+	}
+	responses = append(responses, f.applyFrom(v, logs)...)
+	f.prepared.forget(f.View())
+	return responses
+}
+
+// applyFrom applies entries to a view and publishes the result.
+func (f *FSM) applyFrom(from *state.View, logs []*raft.Log) []any {
+	responses, s, v := make([]any, len(logs)), new(state.Sequence), from
 	for i, l := range logs {
 		if l.Type != raft.LogCommand || l.Index <= v.Index {
 			responses[i] = []byte(`{}`)
@@ -134,9 +151,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		}
 		var err error
 		if v, responses[i], err = f.apply(s, v, l); err != nil {
-			if i > 0 { // the node ends with all that came before
-				f.ApplyBatch(logs[:i])
-			}
+			f.applyFrom(from, logs[:i]) // the node ends with all that came before
 			f.halt(fmt.Errorf("log entry %d: %w", l.Index, err))
 		}
 		if f.wanted(v) {
@@ -144,7 +159,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			s = new(state.Sequence)
 		}
 	}
-	if v != f.View() {
+	if v.Index > f.View().Index {
 		f.publish(v)
 	}
 	return responses
@@ -197,6 +212,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	// At start Raft restores its last snapshot although the view file may be newer; see Apply.
 	if v.Index >= cur.Index {
 		f.publish(v)
+		f.prepared.forget(v)
 	}
 	return nil
 }
