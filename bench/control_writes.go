@@ -16,6 +16,9 @@ import (
 // maxWriters is the most clients at a time. Each writes an object of its own.
 const maxWriters = 64
 
+// writeTurns is into how many turns a measurement is cut: the machine changes its speed every few seconds.
+const writeTurns = 4
+
 // writeLoad is one row of the table of writes.
 type writeLoad struct {
 	clients int
@@ -49,9 +52,9 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 	}
 	for _, w := range loads {
 		turns := make([][]written, len(all))
-		for range l.cfg.Rounds {
+		for range l.cfg.Rounds * writeTurns {
 			for i, q := range all {
-				got, err := q.turn(ctx, w, l.cfg.Time)
+				got, err := q.turn(ctx, w, l.cfg.Time/writeTurns)
 				if err != nil {
 					return "", fmt.Errorf("%s: %w", q.name, err)
 				}
@@ -63,7 +66,8 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 			append([]string{"", "p50 ms"}, ratios(turns, func(w written) float64 { return w.p50 })...),
 			append([]string{"", "CPU µs"}, ratios(turns, func(w written) float64 { return w.cpu })...))
 	}
-	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s. Brackets: ratio to the first column. CPU is that of all three nodes for one write.\n\n%s", l.cfg.Rounds, l.cfg.Time, t), nil
+	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s. Brackets: ratio to the first column in turns that followed each other, the middle one. CPU is that of all three nodes for one write.\n\n%s",
+		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t), nil
 }
 
 // writers starts the clusters that are compared.
@@ -96,19 +100,16 @@ func (l *controlLab) writers(ctx context.Context) (all []*quorum, _ error) {
 	return all, nil
 }
 
-// ratios has the median of each cluster's turns, with its ratio to the first one's.
+// ratios has the median of each cluster's turns, with that of their ratios to the first one's.
 func ratios(turns [][]written, of func(written) float64) (cells []string) {
-	var first float64
 	for i, list := range turns {
-		var x []float64
-		for _, w := range list {
-			x = append(x, of(w))
+		var x, toFirst []float64
+		for k, w := range list {
+			x, toFirst = append(x, of(w)), append(toFirst, of(w)/of(turns[0][k]))
 		}
 		cell := short(median(x))
-		if i == 0 {
-			first = median(x)
-		} else {
-			cell += fmt.Sprintf(" (%.2f)", median(x)/first)
+		if i > 0 {
+			cell += fmt.Sprintf(" (%.2f)", median(toFirst))
 		}
 		cells = append(cells, cell)
 	}
