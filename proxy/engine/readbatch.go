@@ -4,7 +4,9 @@ package engine
 
 import "syscall"
 
-const maxAhead = 4 << 10 // bytes of a message that is read ahead
+// maxAhead is the bytes of a message that is read ahead: a head and a body of 4 KiB have room. It is no multiple of a page, or the
+// messages of a batch would all begin in the same few sets of the processor's cache.
+const maxAhead = 5<<10 + 320
 
 // batchedRead is what was read from a connection at the beginning of a batch.
 type batchedRead struct {
