@@ -92,6 +92,7 @@ func New(cfg Config) (*Engine, error) {
 		Protocols:         &protocols,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          cfg.Limits.Streams,
+			MaxReadFrameSize:              maxFrame,
 			MaxReceiveBufferPerConnection: windowMost + windowSpare,
 			MaxReceiveBufferPerStream:     windowMost,
 			SendPingTimeout:               h2Idle,

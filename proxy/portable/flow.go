@@ -18,6 +18,7 @@ const (
 	windowMost  = 8 << 20
 	windowSpare = 256 << 10            // a connection has so much more than a stream, so that one stream does not stop all others
 	windowStep  = 256 << 10            // each growth costs a SETTINGS frame
+	maxFrame    = 1 << 20              // net/http refuses a larger one by its header
 	nearTrip    = 5 * time.Millisecond // up to it windowFirst is enough at first
 )
 
@@ -69,6 +70,9 @@ func (f *flow) Read(p []byte) (int, error) {
 		n := copy(p, in.head)
 		in.head = in.head[n:]
 		return n, nil
+	case errors.Is(in.err, errWindow): // net/http closes a moment after its GOAWAY; with an error it would do so before
+		_, _ = io.Copy(io.Discard, f.src)
+		return 0, in.err
 	case in.err != nil:
 		return 0, in.err
 	}
@@ -97,9 +101,9 @@ func (f *flow) next() ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case h.Type == http2.Data:
-		if f.room -= h.Length; f.room < 0 {
-			return nil, errWindow
+	case h.Type == http2.Data && h.Length <= maxFrame:
+		if f.room -= h.Length; f.room < 0 { // another breach of flow control stands for it, so that net/http says GOAWAY with that code
+			return http2.AppendWindowUpdate(in.buf[:0], 0, http2.MaxWindow), errWindow
 		}
 	case h != http2.FrameHeader{Type: http2.Settings, Flags: http2.FlagAck}:
 	case f.trip == 0 && !f.settings.IsZero():

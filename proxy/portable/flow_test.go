@@ -93,8 +93,10 @@ func TestFlow_grows(t *testing.T) {
 			w.expect(c.length)
 			for i := 0; i < 10 && c.perTrip > 0; i++ {
 				n := min(c.perTrip, w.room)
-				w.from.Write(data(nil, make([]byte, n)))
-				io.CopyN(io.Discard, w, int64(http2.HeaderSize+n))
+				for piece := range slices.Chunk(make([]byte, n), maxFrame) {
+					w.from.Write(data(nil, piece))
+					io.CopyN(io.Discard, w, int64(http2.HeaderSize+len(piece)))
+				}
 				w.Write(update(nil, n))
 				time.Sleep(c.trip)
 			}
@@ -130,7 +132,8 @@ func TestFlow_reads(t *testing.T) {
 		err      error
 	}{
 		"the whole window":              {in: all, want: all},
-		"a byte more":                   {in: data(bytes.Clone(all), []byte{1}), want: all, err: errWindow},
+		"a byte more":                   {in: data(bytes.Clone(all), []byte{1}), want: update(bytes.Clone(all), http2.MaxWindow), err: errWindow},
+		"a frame that is too large":     {in: data(nil, make([]byte, maxFrame+1)), want: data(nil, make([]byte, maxFrame+1))},
 		"that byte in a grown window":   {grown: true, in: data(bytes.Clone(all), []byte{1}), want: data(bytes.Clone(all), []byte{1})},
 		"the answer to a growth":        {grown: true, in: data(bytes.Clone(ack), ack), want: data(nil, ack)},
 		"an answer to nothing":          {in: ack, want: ack},

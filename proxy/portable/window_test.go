@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/proxy/http2"
 )
 
 // A client's windows grow amid its uploads, which arrive whole; with its connection the growth is gone.
@@ -47,6 +49,26 @@ func TestWindow_growsAmidUploads(t *testing.T) {
 			client.CloseIdleConnections()
 			return b.engine.Growth().Used() == 0
 		})
+	}
+}
+
+// net/http would take these bytes: its windows are larger than those that the client was told of.
+func TestWindow_exceeded(t *testing.T) {
+	t.Parallel()
+	b := simple(t, func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) })
+	c, err := net.Dial("tcp", b.addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(patience))
+	out := http2.AppendSettings([]byte(http2.Preface))
+	out = append(http2.AppendFrameHeader(out, http2.FrameHeader{Length: 6, Type: http2.Headers, Flags: http2.FlagEndHeaders, Stream: 1}), "\x83\x86\x84\x01\x01h"...) // POST http://h/
+	out = append(http2.AppendFrameHeader(out, http2.FrameHeader{Length: 1, Stream: 1}), 0)
+	c.Write(http2.AppendFrameHeader(out, http2.FrameHeader{Length: 1 << 20, Stream: 1}))
+	got, err := io.ReadAll(c)
+	if want := http2.AppendGoAway(nil, 1, http2.FlowControlError); !bytes.Contains(got, want) {
+		t.Errorf("got %x and %v, want %x in it", got, err, want)
 	}
 }
 
