@@ -37,7 +37,7 @@ type posted struct {
 type feedRoute struct {
 	dial    func() (net.Conn, error)
 	timeout time.Duration // a follower that takes longer for anything loses its feed
-	// call is Raft's own way, for a follower that takes no feed, as those of 2cb7045. It costs twice as much.
+	// call is Raft's own way, for a follower that takes no feed, as those of 2cb7045.
 	call func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 }
 

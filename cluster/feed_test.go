@@ -166,3 +166,11 @@ func (m *member) feeds() (n int) {
 	}
 	return n
 }
+
+func TestPreparer_hearsOfEntriesOnEveryNode(t *testing.T) {
+	all := three(t) // not parallel: the leader has to stay
+	leader := leaderOf(t, all)
+	for _, m := range all {
+		eventually(t, m.ID()+" has prepared a command", func() bool { return leader.propose("x") <= m.fsm.prepared.Load()+1 })
+	}
+}

@@ -92,12 +92,12 @@ func (f *fsm) wrap() raft.FSM {
 	return f
 }
 
-// preparer is a state machine that can work on entries before they are committed. Prepare runs beside its other methods.
-type preparer interface{ Prepare([]*raft.Log) }
+// Preparer is a state machine that can work on entries before they are committed. Prepare runs beside its other methods.
+type Preparer interface{ Prepare([]*raft.Log) }
 
 // startPreparing returns a function by which the state machine hears of entries while they are written. It does not block.
 func (n *Node) startPreparing() func([]*raft.Log) {
-	p, ok := n.fsm.FSM.(preparer)
+	p, ok := n.fsm.FSM.(Preparer)
 	if !ok {
 		return func([]*raft.Log) {}
 	}

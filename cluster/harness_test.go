@@ -24,6 +24,8 @@ import (
 
 // listFSM keeps every command, in order.
 type listFSM struct {
+	prepared atomic.Uint64 // the last index that Prepare was given
+
 	mu    sync.Mutex
 	cmds  []string
 	saved atomic.Int32 // snapshots made
@@ -39,6 +41,13 @@ func (f *listFSM) Apply(l *raft.Log) any {
 	}
 	f.cmds = append(f.cmds, string(l.Data))
 	return fmt.Appendf(nil, "applied %s", l.Data)
+}
+
+// Prepare implements Preparer.
+func (f *listFSM) Prepare(logs []*raft.Log) {
+	if len(logs) > 0 {
+		f.prepared.Store(logs[len(logs)-1].Index)
+	}
 }
 
 func (f *listFSM) list() []string {

@@ -20,6 +20,7 @@ import (
 
 var (
 	_ fsm.Proposer      = (*cluster.Node)(nil)
+	_ cluster.Preparer  = (*fsm.FSM)(nil)
 	_ httpapi.Store     = apiStore{}
 	_ httpapi.Cluster   = apiCluster{}
 	_ httpapi.Stats     = apiStats{}
