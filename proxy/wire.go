@@ -167,8 +167,11 @@ func (c *Client) Forward(r *http1.Request, ep *upstream.Endpoint, scratch []byte
 	}
 	forwarded := scratch[s:len(scratch):len(scratch)]
 	r.DropFunc(func(f *http1.Field) bool {
+		if f.ID() == http1.Other && len(f.Name()) < len(fieldCert) {
+			return false
+		}
 		name := text(f.Name())
-		if !mayForward(name, f.ID()) || !forwarding(name, f.ID()) {
+		if !forwarding(name, f.ID()) {
 			return false
 		}
 		if !c.Trusted || strings.IndexByte(name, '_') >= 0 || f.Hop() {
@@ -221,14 +224,6 @@ func (c *Client) Forward(r *http1.Request, ep *upstream.Endpoint, scratch []byte
 		r.Path = scratch[s:len(scratch):len(scratch)]
 	}
 	return scratch
-}
-
-// mayForward is false for most fields that [forwarding] is false for, at the cost of no call.
-func mayForward(name string, id http1.ID) bool {
-	if id != http1.Other {
-		return id >= http1.Forwarded && id <= http1.XRealIP
-	}
-	return len(name) >= len(fieldCert) && (name[0]|0x20 == 'x' || name[0]|0x20 == 'c')
 }
 
 func appendAddr(dst []byte, a netip.Addr) (text, all []byte) {

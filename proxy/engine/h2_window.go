@@ -15,10 +15,9 @@ const (
 	windowConn   = 1 << 20                       // at first, of all bodies of a client's connection
 	windowUp     = 256 << 10                     // at first, of an answer's body: what is kept of it while its client does not take it
 	windowUpConn = 16 << 20                      // of all bodies of a backend's connection; it is given back at once, see DESIGN.md
-	windowMost   = 8 << 20                       // of a stream, and of a client's connection
+	windowMost   = http2.MaxGrown                // of a stream, and of a client's connection
 	growthUp     = 16 << 20                      // of all streams of a backend's connection together
 	tripPause    = int64(100 * time.Millisecond) // between two measurements
-	nearTrip     = 5 * time.Millisecond          // up to it windowConn is enough at first
 )
 
 // trip measures the round trip of a connection: first by our SETTINGS, then by PINGs behind a WINDOW_UPDATE, so that there are none without
@@ -76,7 +75,7 @@ func (l *loop) growConn(h *h2conn, rest int) bool {
 // lend lets a client send more of a body at once than its connection's window has room for: all of it, if there is so much for one connection.
 func (l *loop) lend(c *client, body int64) {
 	h := c.h2
-	if h.trip.time != 0 && h.trip.time <= nearTrip {
+	if h.trip.time != 0 && h.trip.time <= http2.NearTrip {
 		return
 	}
 	now := h.win.Size + int(h.lent)

@@ -315,8 +315,8 @@ func TestRequest_AppendByHand(t *testing.T) {
 	}
 }
 
-// Lines that came behind each other are copied at once: nothing that stood between two of them may come along.
-func TestRequest_AppendLeavesGaps(t *testing.T) {
+// What a head has noted of its IDs and its host follows the changes that are made after Parse.
+func TestRequest_AppendAfterChanges(t *testing.T) {
 	t.Parallel()
 	lim, line := DefaultLimits(), NewLine("L", "1")
 	var r Request

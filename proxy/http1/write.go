@@ -95,26 +95,16 @@ func (r *Response) Append(dst []byte, c Conn) ([]byte, Reason) {
 	return append(r.appendConn(out, c), "\r\n"...), OK
 }
 
-// appendFields writes the fields that do not end here. Lines that stand behind each other as they are to be written take one copy.
+// appendFields writes the fields that do not end here.
 func (h *Head) appendFields(dst []byte) []byte {
-	var run []byte
 	for i := range h.fields {
 		f := &h.fields[i]
 		if f.hop || f.id != Other && f.id <= writtenLast || f.id == Trailer && h.Body != ByChunks {
 			continue
 		}
-		switch n, end := len(run), len(run)+len(f.name)+len(f.value)+len(": \r\n"); {
-		case f.plain && end <= cap(run) && &run[:end][n] == &f.name[0]:
-			run = run[:end]
-		case f.plain:
-			dst, run = append(dst, run...), f.name[:end-n]
-		case n > 0:
-			dst, run = appendField(append(dst, run...), f), nil
-		default:
-			dst = appendField(dst, f)
-		}
+		dst = appendField(dst, f)
 	}
-	return append(dst, run...)
+	return dst
 }
 
 // appendField writes one line, in one copy if it came in just as it is to be written.

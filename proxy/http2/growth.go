@@ -1,8 +1,15 @@
 package http2
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 const (
+	// MaxGrown is how large one window may get.
+	MaxGrown = 8 << 20
+	// NearTrip is the round trip up to which a first window is enough, also for a body that is known to be long.
+	NearTrip = 5 * time.Millisecond
 	// MaxGrowth is by how much all windows of an engine may have grown.
 	MaxGrowth = 256 << 20
 	// growthShare is the part of what is left that one window may get, so that a few never take all.

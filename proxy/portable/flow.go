@@ -12,14 +12,15 @@ import (
 
 // The windows of net/http's HTTP/2 server never change. So it gets the largest, and clients are told of smaller ones, which grow
 // as those of the event loops do. That takes a look at each frame's header, in both directions.
+//
+// net/http documents windows below 4 MiB and takes larger ones. Its first frames say what it has taken, and no client is promised more.
 
 const (
 	windowFirst = 768 << 10 // of a stream
-	windowMost  = 8 << 20
-	windowSpare = 256 << 10            // a connection has so much more than a stream, so that one stream does not stop all others
-	windowStep  = 256 << 10            // each growth costs a SETTINGS frame
-	maxFrame    = 1 << 20              // net/http refuses a larger one by its header
-	nearTrip    = 5 * time.Millisecond // up to it windowFirst is enough at first
+	windowMost  = http2.MaxGrown
+	windowSpare = 256 << 10 // a connection has so much more than a stream, so that one stream does not stop all others
+	windowStep  = 256 << 10 // each growth costs a SETTINGS frame
+	maxFrame    = 1 << 20   // net/http refuses a larger one by its header
 )
 
 var errWindow = errors.New("the client has sent more than its window")
@@ -188,7 +189,7 @@ func (f *flow) grow(taken int) int {
 	limit := min(f.most, f.growth.Limit(old)) / windowStep * windowStep
 	f.win.Take(taken)
 	f.win.Grow(int64(time.Since(f.start)), http2.Path{Trip: f.trip}, limit)
-	if f.trip == 0 || f.trip > nearTrip { // or the first round trips of a long body would bring little
+	if f.trip == 0 || f.trip > http2.NearTrip { // or the first round trips of a long body would bring little
 		f.win.Size = max(f.win.Size, min(f.expected, limit))
 	}
 	f.win.Size = (f.win.Size + windowStep - 1) / windowStep * windowStep
