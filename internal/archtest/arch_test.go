@@ -50,7 +50,7 @@ var rules = map[string]rule{
 	"proxy/proxyproto":        {},
 	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
 	"proxy/action":            {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "internal/password", "internal/jwks"}, others: []string{"github.com/cespare/xxhash/v2"}},
-	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "internal/prefetch", "internal/resolve", "internal/fdlimit"}},
+	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "internal/prefetch", "internal/resolve", "internal/fdlimit"}},
 	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
 	"httpapi":                 {ours: []string{"api", "bbb/move", "internal/outcome", "state", "stats", "internal/auth", "tlsstore", "internal/backup", "internal/seal", "internal/strictjson", "internal/diagnose", "internal/b3import", "internal/importer", "internal/manifest", "internal/timeline", "internal/password", "dns"}, others: []string{"github.com/gorilla/mux", "go.yaml.in/yaml/v3", "golang.org/x/net"}},
 	"proxy/route":             {ours: []string{"state", "stats", "proxy/upstream", "proxy/balance", "proxy/action", "internal/btree", "internal/jwks", "internal/prefetch"}, others: []string{"github.com/cespare/xxhash/v2"}},

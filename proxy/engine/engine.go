@@ -49,7 +49,7 @@ type Engine struct {
 	connect     func(ctx context.Context, network, address string) (net.Conn, error)
 	newRing     func() (*ring, error)
 	idleTimeout time.Duration
-	growth      http2.Growth
+	growth      *http2.Growth
 	portable    *portable.Engine
 	loops       []*loop
 	door        *connlimit.Limiter // counts client connections, those of portable too
@@ -92,7 +92,7 @@ func New(cfg Config) (*Engine, error) {
 	e := &Engine{
 		cfg: cfg, portable: p, door: d, answer: http1.AnswerLimits(min(int(up.MaxHeaderBytes), readSize/2)), plain: up.Dial == nil,
 		total: cfg.Proxy.Stats().Total(), log: cfg.Proxy.AccessLog(), maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
-		connect: up.Names.Dialer(&net.Dialer{}),
+		connect: up.Names.Dialer(&net.Dialer{}), growth: cfg.Proxy.Set().Growth(),
 	}
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
 	if cfg.PlainCalls {

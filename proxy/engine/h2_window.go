@@ -13,10 +13,9 @@ import (
 const (
 	windowStream = 128 << 10                     // at first, of a request's body: what is kept of it while its backend does not take it
 	windowConn   = 1 << 20                       // at first, of all bodies of a client's connection
-	windowUp     = 256 << 10                     // at first, of an answer's body: what is kept of it while its client does not take it
+	windowUp     = http2.AnswerWindow            // at first, of an answer's body
 	windowUpConn = 16 << 20                      // of all bodies of a backend's connection; it is given back at once, see DESIGN.md
 	windowMost   = http2.MaxGrown                // of a stream, and of a client's connection
-	growthUp     = 16 << 20                      // of all streams of a backend's connection together
 	tripPause    = int64(100 * time.Millisecond) // between two measurements
 )
 
@@ -146,7 +145,7 @@ func (l *loop) openLong(st *stream) {
 // openAnswer lets a backend send more of an answer's body.
 func (l *loop) openAnswer(us *upStream) {
 	h := us.conn.h2
-	more := us.win.Grow(l.now, http2.Path{Trip: h.trip.time}, min(windowMost, l.e.growth.Limit(us.win.Size), us.win.Size+growthUp-h.growth))
+	more := us.win.Grow(l.now, http2.Path{Trip: h.trip.time}, l.e.growth.AnswerLimit(us.win.Size, h.growth))
 	l.e.growth.Take(more)
 	h.growth += more
 	us.owed += more

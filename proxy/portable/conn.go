@@ -194,7 +194,7 @@ type strictConn struct {
 // strict guards a connection whose bytes come from src; draw is that of ServeConn, or 0.
 func (e *Engine) strict(c net.Conn, src io.Reader, random uint64) (net.Conn, error) {
 	secure, isTLS := c.(*tls.Conn)
-	s := &strictConn{Conn: c, hurry: &e.hurry, random: random, stats: e.total, headTimeout: e.cfg.Limits.HeadTimeout, growth: &e.growth}
+	s := &strictConn{Conn: c, hurry: &e.hurry, random: random, stats: e.total, headTimeout: e.cfg.Limits.HeadTimeout, growth: e.growth}
 	var err error
 	if s.reader, err = http1.NewReader(&headSource{src, s}, http1.ScanConfig{Limits: e.cfg.Limits.Head, HTTP2: !isTLS, Cleared: s.noteNames}); err != nil {
 		c.Close() // never: New has validated the limits

@@ -51,7 +51,7 @@ type Engine struct {
 	handed   *handed            // connections that another engine accepted
 	door     *connlimit.Limiter // of client connections
 	open     openConns
-	growth   http2.Growth
+	growth   *http2.Growth
 	active   atomic.Int64   // requests and tunnels
 	wake     chan struct{}  // cap 1; written when active falls to 0 while draining
 	serving  sync.WaitGroup // the Serve loops
@@ -75,6 +75,7 @@ func New(cfg Config) (*Engine, error) {
 	}
 	base, cancel := context.WithCancel(context.Background())
 	e := &Engine{Handler: NewHandler(cfg.Proxy), cfg: cfg, total: cfg.Proxy.Stats().Total(), cancel: cancel, wake: make(chan struct{}, 1), door: cfg.Door}
+	e.growth = cfg.Proxy.Set().Growth()
 	if e.door == nil {
 		e.door = connlimit.New(cfg.Limits.Conns, cfg.Limits.ClientConns)
 	}

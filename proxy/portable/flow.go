@@ -1,7 +1,6 @@
 package portable
 
 import (
-	"encoding/binary"
 	"errors"
 	"io"
 	"sync"
@@ -39,10 +38,7 @@ type flow struct {
 		open bool   // the preface has come
 		err  error
 	}
-	out struct {
-		held []byte // the beginning of a frame, of which more is needed
-		rest int
-	}
+	out http2.Splicer
 
 	mu       sync.Mutex
 	win      http2.Window  // of each stream
@@ -118,7 +114,7 @@ func (f *flow) next() ([]byte, error) {
 
 // Write sends net/http's frames, with the client's windows in the place of its own.
 func (f *flow) Write(p []byte) (int, error) {
-	if b := f.rewrite(p); len(b) > 0 {
+	if b := f.out.Splice(p, f); len(b) > 0 {
 		if _, err := f.dst.Write(b); err != nil {
 			return 0, err
 		}
@@ -126,45 +122,18 @@ func (f *flow) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// rewrite returns what is to be sent for the next bytes of net/http. Most of the time that is these very bytes.
-func (f *flow) rewrite(p []byte) []byte {
-	if len(f.out.held) > 0 {
-		p, f.out.held = append(f.out.held, p...), nil
-	}
-	var edited []byte // stands for p[:done]
-	at, done := f.out.rest, 0
-	for at+http2.HeaderSize <= len(p) {
-		h := http2.ParseFrameHeader(p[at:])
-		end := at + http2.HeaderSize + h.Length
-		if h.Stream == 0 && (h.Type == http2.WindowUpdate || h.Type == http2.Settings && h.Length > 0) {
-			if end > len(p) {
-				break
-			}
-			edited, done = f.edit(append(edited, p[done:at]...), p[at:end]), end
-		}
-		at = end
-	}
-	if f.out.rest = max(at-len(p), 0); at < len(p) {
-		p, f.out.held = p[:at], append([]byte(nil), p[at:]...)
-	}
-	if edited == nil {
-		return p
-	}
-	return append(edited, p[done:]...)
+// Wants implements [http2.Editor].
+func (f *flow) Wants(h http2.FrameHeader) bool {
+	return h.Stream == 0 && (h.Type == http2.WindowUpdate || h.Type == http2.Settings && h.Length > 0)
 }
 
-// edit appends what the client gets for net/http's SETTINGS, or for a WINDOW_UPDATE of the connection.
-func (f *flow) edit(dst, frame []byte) []byte {
+// Edit appends what the client gets for net/http's SETTINGS, or for a WINDOW_UPDATE of the connection.
+func (f *flow) Edit(dst, frame []byte) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if http2.ParseFrameHeader(frame).Type == http2.Settings {
-		f.settings, dst = time.Now(), append(dst, frame...)
-		for s := dst[len(dst)-len(frame)+http2.HeaderSize:]; len(s) > 0; s = s[6:] {
-			if http2.ID(binary.BigEndian.Uint16(s)) == http2.InitialWindowSize {
-				f.most = int(binary.BigEndian.Uint32(s[2:]))
-				binary.BigEndian.PutUint32(s[2:], windowFirst)
-			}
-		}
+		f.settings = time.Now()
+		dst, f.most = http2.AppendWithWindow(dst, frame, windowFirst)
 		return dst
 	}
 	n := int(http2.Uint31(frame[http2.HeaderSize:]))

@@ -19,7 +19,7 @@ type h2Conn struct {
 func (e *Engine) wrap(c net.Conn, src io.Reader, random uint64) (net.Conn, error) {
 	if secure, ok := c.(*tls.Conn); ok {
 		if state := secure.ConnectionState(); state.NegotiatedProtocol == "h2" {
-			return &h2Conn{Conn: c, flow: newFlow(src, c, &e.growth), state: &state}, nil
+			return &h2Conn{Conn: c, flow: newFlow(src, c, e.growth), state: &state}, nil
 		}
 	}
 	return e.strict(c, src, random)

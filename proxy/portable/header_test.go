@@ -1,6 +1,7 @@
 package portable_test
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -237,5 +238,16 @@ func TestHTTP2_badPaths(t *testing.T) {
 		if resp.StatusCode != 400 {
 			t.Errorf("%q = %d, want 400", path, resp.StatusCode)
 		}
+	}
+}
+
+// The connection says whether a request came by TLS, whatever :scheme says.
+func TestScheme_isTheConnections(t *testing.T) {
+	t.Parallel()
+	b := simple(t, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.Header.Get("X-Forwarded-Proto")) })
+	client := b.client("h2c")
+	client.Transport.(*http.Transport).DialContext = (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}}).DialContext
+	if _, got := b.do(client, "GET", "http://"+b.engine.TLSAddrs()[0].String(), nil); got != "https" {
+		t.Errorf("X-Forwarded-Proto = %q, want https", got)
 	}
 }

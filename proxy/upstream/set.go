@@ -14,6 +14,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/internal/resolve"
+	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -78,6 +79,7 @@ type Set struct {
 	lease     atomic.Int64 // by clock; see SetLease
 	pinned    atomic.Int64 // see Pin
 	waiting   atomic.Int64 // requests in the queues of all pools
+	growth    http2.Growth
 
 	short     atomic.Int64 // second of the last complaint, see seldom
 	spared    atomic.Int64 // and of the last time that unused connections were closed

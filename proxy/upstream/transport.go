@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -70,20 +71,20 @@ func (s *Set) newTransport(key transportKey) *transport {
 		dial = announcing(dial, key.proxy)
 	}
 	g := func(ctx context.Context, c net.Conn) net.Conn { return s.guard(ctx, c, key.transferKey) }
-	clear := dial
-	if key.protocol != state.ProtocolH2 && key.protocol != state.ProtocolH2C || key.proxy != "" {
-		clear = strict(dial, g)
+	cfg := key.tls.Config(s.cfg.ClientCertificate)
+	clear, encrypted := strict(dial, g), secure(dial, cfg.Clone(), alpn(key), g)
+	if !protocols(key).HTTP1() {
+		clear, encrypted = s.onlyHTTP2(dial), s.onlyHTTP2(encrypted)
 	}
 	idle := s.cfg.IdleTimeout
 	if d := time.Duration(key.Keep.IdleTimeout); d > 0 {
 		idle = min(idle, d)
 	}
-	cfg := key.tls.Config(s.cfg.ClientCertificate)
 	t := &http.Transport{
 		DisableKeepAlives:      key.proxy != "", // a connection speaks for one client
 		Proxy:                  nil,             // a balancer's backends are reached directly, whatever the environment says
 		DialContext:            clear,
-		DialTLSContext:         secure(dial, cfg.Clone(), alpn(key), g),
+		DialTLSContext:         encrypted,
 		TLSClientConfig:        cfg,
 		DisableCompression:     true, // else the body would be decoded behind our back
 		MaxIdleConns:           s.cfg.MaxIdle,
@@ -92,7 +93,7 @@ func (s *Set) newTransport(key transportKey) *transport {
 		MaxResponseHeaderBytes: 2 * s.cfg.MaxHeaderBytes, // it counts otherwise; strict is what bounds HTTP/1.1
 		ExpectContinueTimeout:  expectWait,
 		Protocols:              protocols(key),
-		HTTP2:                  &http.HTTP2Config{SendPingTimeout: h2Idle, PingTimeout: h2Ping},
+		HTTP2:                  &http.HTTP2Config{SendPingTimeout: h2Idle, PingTimeout: h2Ping, MaxReceiveBufferPerStream: http2.MaxGrown},
 	}
 	own := cfg.Clone() // net/http changes what it is given
 	own.DynamicRecordSizingDisabled = true
@@ -103,6 +104,8 @@ func (s *Set) newTransport(key transportKey) *transport {
 	}
 	once := t.Clone()
 	once.IdleConnTimeout = min(idle, youngAge)
+	s.wrapNegotiated(t)
+	s.wrapNegotiated(once)
 	return &transport{t, private, once, own}
 }
 

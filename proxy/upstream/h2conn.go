@@ -1,0 +1,70 @@
+package upstream
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+
+	"github.com/lbnode/lbnode/proxy/http2"
+)
+
+// h2Conn is what net/http gets to see of an HTTP/2 connection to a backend. It takes it for one in clear text, also over TLS: of a
+// *tls.Conn it would read the frames itself.
+type h2Conn struct {
+	net.Conn
+	flow *answerFlow
+}
+
+// Growth is by how much the node's windows of HTTP/2 have grown, towards backends and clients.
+func (s *Set) Growth() *http2.Growth { return &s.growth }
+
+func (s *Set) newH2Conn(c net.Conn) net.Conn { return &h2Conn{c, newAnswerFlow(&s.growth)} }
+
+func (c *h2Conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.flow.received(p[:n])
+	return n, err
+}
+
+func (c *h2Conn) Write(p []byte) (int, error) {
+	if b := c.flow.rewrite(p); len(b) > 0 {
+		if _, err := c.Conn.Write(b); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}
+
+func (c *h2Conn) Close() error {
+	c.flow.close()
+	return c.Conn.Close()
+}
+
+// onlyHTTP2 wraps the connections of a dialer that all carry HTTP/2.
+func (s *Set) onlyHTTP2(dial dialer) dialer {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return s.newH2Conn(c), nil
+	}
+}
+
+// wrapNegotiated has a transport wrap the connections for which ALPN gives HTTP/2. net/http has one way to take another connection than a
+// *tls.Conn for it, which it has made for golang.org/x/net/http2. Without that, the answers have the largest window from the start.
+func (s *Set) wrapNegotiated(t *http.Transport) {
+	t.CloseIdleConnections() // fills TLSNextProto
+	if take := t.TLSNextProto["unencrypted_http2"]; take != nil {
+		t.TLSNextProto[next2] = func(authority string, c *tls.Conn) http.RoundTripper {
+			return take(authority, tls.Client(envelope{s.newH2Conn(c)}, nil))
+		}
+	}
+}
+
+// envelope carries a connection inside a *tls.Conn that is never used.
+type envelope struct{ net.Conn }
+
+// UnencryptedNetConn is what net/http asks for.
+func (e envelope) UnencryptedNetConn() net.Conn { return e.Conn }
