@@ -20,6 +20,7 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
 	"github.com/lbnode/lbnode/proxy/http2"
+	"github.com/lbnode/lbnode/proxy/internal/h2wrap"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -52,6 +53,7 @@ type Engine struct {
 	door     *connlimit.Limiter // of client connections
 	open     openConns
 	growth   *http2.Growth
+	opensH2  bool           // net/http calls openH2
 	active   atomic.Int64   // requests and tunnels
 	wake     chan struct{}  // cap 1; written when active falls to 0 while draining
 	serving  sync.WaitGroup // the Serve loops
@@ -118,6 +120,7 @@ func New(cfg Config) (*Engine, error) {
 		ConnState:                    e.open.changed,
 		DisableGeneralOptionsHandler: true,
 	}
+	e.opensH2 = h2wrap.Server(e.server, e.openH2)
 	return e, nil
 }
 

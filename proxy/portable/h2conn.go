@@ -1,10 +1,14 @@
 package portable
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
+	"time"
+
+	"github.com/lbnode/lbnode/proxy/http2"
 )
 
 // h2Conn is what net/http gets to see of a TLS connection for which ALPN gave HTTP/2. It takes it for HTTP/2 in clear text: of a
@@ -15,14 +19,32 @@ type h2Conn struct {
 	state *tls.ConnectionState
 }
 
-// wrap makes of a connection what net/http may see; src and random are those of strict.
-func (e *Engine) wrap(c net.Conn, src io.Reader, random uint64) (net.Conn, error) {
-	if secure, ok := c.(*tls.Conn); ok {
-		if state := secure.ConnectionState(); state.NegotiatedProtocol == "h2" {
-			return &h2Conn{Conn: c, flow: newFlow(src, c, e.growth), state: &state}, nil
-		}
+func (e *Engine) newH2Conn(c *tls.Conn) *h2Conn {
+	state := c.ConnectionState()
+	return &h2Conn{Conn: c, flow: newFlow(c, c, e.growth), state: &state}
+}
+
+// wrap makes of a connection that has its handshake behind it what net/http may see.
+func (e *Engine) wrap(c *tls.Conn) (net.Conn, error) {
+	switch {
+	case c.ConnectionState().NegotiatedProtocol != "h2":
+		return e.strict(c, c, 0)
+	case e.opensH2:
+		return c, nil
 	}
-	return e.strict(c, src, random)
+	return e.newH2Conn(c), nil // net/http keeps 8 KiB for HTTP/1.1 with it
+}
+
+// openH2 is an [h2wrap.Opener].
+func (e *Engine) openH2(ctx context.Context, c *tls.Conn) (context.Context, net.Conn, error) {
+	h := e.newH2Conn(c)
+	if err := c.SetReadDeadline(time.Now().Add(e.cfg.Limits.HeadTimeout)); err != nil {
+		return nil, nil, err
+	}
+	if _, err := io.CopyN(io.Discard, h, int64(len(http2.Preface))); err != nil { // the flow checks it
+		return nil, nil, err
+	}
+	return context.WithValue(ctx, connKey{}, h), h, c.SetReadDeadline(time.Time{})
 }
 
 func (c *h2Conn) Read(p []byte) (int, error)  { return c.flow.Read(p) }

@@ -134,7 +134,7 @@ func (t *readyListener) handshake(raw net.Conn) {
 		raw.Close()
 		return
 	}
-	if out, err := t.e.wrap(c, c, 0); err == nil {
+	if out, err := t.e.wrap(c); err == nil {
 		t.give(out)
 	}
 }

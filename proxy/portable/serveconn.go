@@ -41,14 +41,14 @@ func (h *handed) Addr() net.Addr { return &net.TCPAddr{} }
 func (e *Engine) Guard(c net.Conn, client netip.Addr) net.Conn { return e.counted(c, client) }
 
 // ServeConn serves a connection from Guard that something else accepted, from which the bytes ahead have been read; or a
-// *tls.Conn that stands on such a connection and has its handshake behind it. draw is the route.Request.Draw with which the first
+// *tls.Conn that stands on such a connection, has its handshake behind it and carries HTTP/1.1. draw is the route.Request.Draw with which the first
 // request was matched. ServeConn returns once the engine has taken the connection, or closed it because it is shut down.
 func (e *Engine) ServeConn(c net.Conn, ahead []byte, random uint64) {
 	src := io.Reader(c)
 	if len(ahead) > 0 {
 		src = io.MultiReader(bytes.NewReader(ahead), c)
 	}
-	if c, err := e.wrap(c, src, random); err == nil {
+	if c, err := e.strict(c, src, random); err == nil {
 		e.give(c)
 	}
 }

@@ -2,9 +2,7 @@ package upstream
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
-	"net/http"
 
 	"github.com/lbnode/lbnode/proxy/http2"
 )
@@ -51,20 +49,3 @@ func (s *Set) onlyHTTP2(dial dialer) dialer {
 		return s.newH2Conn(c), nil
 	}
 }
-
-// wrapNegotiated has a transport wrap the connections for which ALPN gives HTTP/2. net/http has one way to take another connection than a
-// *tls.Conn for it, which it has made for golang.org/x/net/http2. Without that, the answers have the largest window from the start.
-func (s *Set) wrapNegotiated(t *http.Transport) {
-	t.CloseIdleConnections() // fills TLSNextProto
-	if take := t.TLSNextProto["unencrypted_http2"]; take != nil {
-		t.TLSNextProto[next2] = func(authority string, c *tls.Conn) http.RoundTripper {
-			return take(authority, tls.Client(envelope{s.newH2Conn(c)}, nil))
-		}
-	}
-}
-
-// envelope carries a connection inside a *tls.Conn that is never used.
-type envelope struct{ net.Conn }
-
-// UnencryptedNetConn is what net/http asks for.
-func (e envelope) UnencryptedNetConn() net.Conn { return e.Conn }

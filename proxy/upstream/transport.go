@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/http2"
+	"github.com/lbnode/lbnode/proxy/internal/h2wrap"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -104,8 +105,11 @@ func (s *Set) newTransport(key transportKey) *transport {
 	}
 	once := t.Clone()
 	once.IdleConnTimeout = min(idle, youngAge)
-	s.wrapNegotiated(t)
-	s.wrapNegotiated(once)
+	for _, t := range []*http.Transport{t, once} {
+		if !h2wrap.Transport(t, func(c *tls.Conn) net.Conn { return s.newH2Conn(c) }) && protocols(key).HTTP1() {
+			t.HTTP2.MaxReceiveBufferPerStream = 0 // it cannot grow, and stays at net/http's default
+		}
+	}
 	return &transport{t, private, once, own}
 }
 
