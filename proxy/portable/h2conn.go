@@ -11,17 +11,14 @@ import (
 	"github.com/lbnode/lbnode/proxy/http2"
 )
 
-// h2Conn is what net/http gets to see of a TLS connection for which ALPN gave HTTP/2. It takes it for HTTP/2 in clear text: of a
-// *tls.Conn it would read the frames itself.
+// h2Conn is what net/http gets to see of a TLS connection for which ALPN gave HTTP/2.
 type h2Conn struct {
-	net.Conn
-	flow  *flow
-	state *tls.ConnectionState
+	*tls.Conn
+	flow *flow
 }
 
 func (e *Engine) newH2Conn(c *tls.Conn) *h2Conn {
-	state := c.ConnectionState()
-	return &h2Conn{Conn: c, flow: newFlow(c, c, e.growth), state: &state}
+	return &h2Conn{Conn: c, flow: newFlow(c, c, e.growth)}
 }
 
 // wrap makes of a connection that has its handshake behind it what net/http may see.
@@ -32,7 +29,7 @@ func (e *Engine) wrap(c *tls.Conn) (net.Conn, error) {
 	case e.opensH2:
 		return c, nil
 	}
-	return e.newH2Conn(c), nil // net/http keeps 8 KiB for HTTP/1.1 with it
+	return e.newH2Conn(c), nil
 }
 
 // openH2 is an [h2wrap.Opener].
@@ -55,16 +52,15 @@ func (c *h2Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// NetConn is what the connection stands on.
-func (c *h2Conn) NetConn() net.Conn { return c.Conn }
-
 type connKey struct{} // of the connection, as net/http has it, in the context of its requests
 
 // noteStream tells a request that has come by HTTP/2 of its connection, and the connection of the request's body.
 func noteStream(r *http.Request) {
 	switch c := r.Context().Value(connKey{}).(type) {
 	case *h2Conn:
-		r.TLS = c.state
+		if r.TLS == nil { // its :scheme is not https
+			r.TLS = new(c.ConnectionState())
+		}
 		c.flow.expect(r.ContentLength)
 	case *strictConn:
 		c.flow.Load().expect(r.ContentLength)

@@ -7,8 +7,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/http2"
 )
 
-// h2Conn is what net/http gets to see of an HTTP/2 connection to a backend. It takes it for one in clear text, also over TLS: of a
-// *tls.Conn it would read the frames itself.
+// h2Conn is what net/http gets to see of an HTTP/2 connection to a backend.
 type h2Conn struct {
 	net.Conn
 	flow *answerFlow
@@ -39,7 +38,7 @@ func (c *h2Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// onlyHTTP2 wraps the connections of a dialer that all carry HTTP/2.
+// onlyHTTP2 wraps the connections of a dialer that all carry HTTP/2. net/http takes them for clear text, also over TLS.
 func (s *Set) onlyHTTP2(dial dialer) dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)

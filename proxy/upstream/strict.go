@@ -163,7 +163,7 @@ func secure(dial dialer, cfg *tls.Config, next []string, g guard) dialer {
 			return nil, err
 		}
 		if c.ConnectionState().NegotiatedProtocol == next2 {
-			return c, nil // net/http wants to see the *tls.Conn itself
+			return c, nil // see h2wrap
 		}
 		return g(ctx, c), nil
 	}

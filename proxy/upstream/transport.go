@@ -106,9 +106,7 @@ func (s *Set) newTransport(key transportKey) *transport {
 	once := t.Clone()
 	once.IdleConnTimeout = min(idle, youngAge)
 	for _, t := range []*http.Transport{t, once} {
-		if !h2wrap.Transport(t, func(c *tls.Conn) net.Conn { return s.newH2Conn(c) }) && protocols(key).HTTP1() {
-			t.HTTP2.MaxReceiveBufferPerStream = 0 // it cannot grow, and stays at net/http's default
-		}
+		h2wrap.Transport(t, func(c *tls.Conn) net.Conn { return s.newH2Conn(c) })
 	}
 	return &transport{t, private, once, own}
 }

@@ -1,8 +1,8 @@
 // Package h2wrap has net/http speak HTTP/2 over a wrapper of each TLS connection, so that the wrapper sees the frames.
 //
 // Go 1.26 takes only a *tls.Conn for ALPN. But it has a way to hand any connection to its HTTP/2, inside a *tls.Conn that is never
-// used, which it keeps for golang.org/x/net/http2 and does not document. This package is the one place that knows it. Where it is
-// missing, nothing is changed, and callers are told.
+// used, which it keeps for golang.org/x/net/http2 and does not document. This package is the one place that knows it. Go 1.27 has
+// it no more, and takes any connection that tells of its handshake.
 package h2wrap
 
 import (
@@ -18,21 +18,39 @@ const (
 	handOver   = "unencrypted_http2"
 )
 
-// Transport makes t wrap the connections for which ALPN gives HTTP/2, and reports whether it could. t must be unused, and its clones do not wrap.
-func Transport(t *http.Transport, wrap func(*tls.Conn) net.Conn) bool {
+// Transport makes t wrap the connections for which ALPN gives HTTP/2. t must be unused and have DialTLSContext.
+func Transport(t *http.Transport, wrap func(*tls.Conn) net.Conn) {
 	t.CloseIdleConnections() // fills TLSNextProto
-	take := t.TLSNextProto[handOver]
-	if take == nil {
-		return false
+	if take := t.TLSNextProto[handOver]; take != nil {
+		t.TLSNextProto[negotiated] = func(authority string, c *tls.Conn) http.RoundTripper { return take(authority, seal(wrap(c))) }
+		return
 	}
-	t.TLSNextProto[negotiated] = func(authority string, c *tls.Conn) http.RoundTripper { return take(authority, seal(wrap(c))) }
-	return true
+	dial := t.DialTLSContext
+	t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := dial(ctx, network, addr)
+		if secure, ok := c.(*tls.Conn); ok && err == nil && secure.ConnectionState().NegotiatedProtocol == negotiated {
+			return secured{wrap(secure), secure}, nil
+		}
+		return c, err
+	}
+}
+
+// secured is a wrapper that tells of its handshake.
+type secured struct {
+	net.Conn
+	handshake
+}
+
+type handshake interface {
+	ConnectionState() tls.ConnectionState
+	HandshakeContext(context.Context) error
 }
 
 // Opener wraps a client's connection and reads its preface. It gets the context of the connection, and returns that of its requests.
 type Opener func(context.Context, *tls.Conn) (context.Context, net.Conn, error)
 
-// Server makes s open the connections for which ALPN gives HTTP/2, and reports whether it could. s must be unused.
+// Server makes s open the connections for which ALPN gives HTTP/2, and reports whether it does. If not, its listeners are to
+// give it wrappers that have the method ConnectionState. s must be unused.
 func Server(s *http.Server, open Opener) bool {
 	_ = s.Serve(closed{}) // fills TLSNextProto
 	take := s.TLSNextProto[handOver]
