@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -43,7 +44,9 @@ type Config struct {
 
 	Logger *slog.Logger
 	Now    func() time.Time // for the time in commands and in the log
-	NewID  func() string    // a random UUID, for objects and requests that come without an id
+	NewID  func() string    // a random UUID, for objects that come without an id
+	// NewRequestID is for requests that come without one. The state keeps results by it, which costs least if ids rise with time.
+	NewRequestID func() string
 
 	WriteTimeout time.Duration // for a write to be applied; then its outcome is unknown
 	IndexTimeout time.Duration // for ?min_index and ?consistency to be reached, unless ?timeout says otherwise
@@ -54,7 +57,7 @@ type Config struct {
 // DefaultConfig uses the system's clock, random ids, and the default logger. The borders are left to fill.
 func DefaultConfig() Config {
 	return Config{
-		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID,
+		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID, NewRequestID: newTimeUUID,
 		Room:         func(int) error { return nil },
 		WriteTimeout: 15 * time.Second, IndexTimeout: api.DefaultReadWait, StatsTimeout: 2 * time.Second, JoinWait: time.Second,
 	}
@@ -94,6 +97,7 @@ func (c Config) Validate() error {
 	need(c.Logger != nil, "Logger")
 	need(c.Now != nil, "Now")
 	need(c.NewID != nil, "NewID")
+	need(c.NewRequestID != nil, "NewRequestID")
 	for _, d := range []struct {
 		field string
 		v     time.Duration
@@ -110,6 +114,14 @@ func newUUID() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails
 	return formatUUID(b, 4)
+}
+
+// newTimeUUID returns a UUID that begins with the time (RFC 9562, version 7).
+func newTimeUUID() string {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:], uint64(time.Now().UnixMilli())<<16)
+	rand.Read(b[6:]) // never fails
+	return formatUUID(b, 7)
 }
 
 func formatUUID(b [16]byte, version byte) string {

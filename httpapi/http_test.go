@@ -10,8 +10,10 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorilla/mux"
 
@@ -224,13 +226,23 @@ func TestRequestID(t *testing.T) {
 	t.Parallel()
 	n := 0
 	h := newHarness(t, func(c *httpapi.Config) {
-		c.NewID = func() string { n++; return fmt.Sprintf("id-%d", n) }
+		c.NewRequestID = func() string { n++; return fmt.Sprintf("id-%d", n) }
 	})
 	if a, b := h.do(http.MethodGet, "/livez", ""), h.do(http.MethodGet, "/livez", ""); a.header.Get(api.HeaderRequestID) == b.header.Get(api.HeaderRequestID) {
 		t.Error("two requests have one id")
 	}
 	for range 2 { // an X-Request-Id of the client's is no promise that repeats are repeats
 		h.do(http.MethodPost, "/backends", fmt.Sprintf(`{"id":"b%d","address":"10.0.0.1:80"}`, n), "X-Request-Id: same").want(http.StatusCreated)
+	}
+}
+
+func TestRequestID_beginsWithTheTime(t *testing.T) {
+	t.Parallel()
+	before := time.Now().UnixMilli()
+	id := httpapi.DefaultConfig().NewRequestID()
+	at, err := strconv.ParseInt(id[:8]+id[9:13], 16, 64)
+	if err != nil || at < before || at > time.Now().UnixMilli() || len(id) != 36 || id[14] != '7' {
+		t.Errorf("NewRequestID() = %q, want a UUID of version 7 for %x", id, before)
 	}
 }
 

@@ -140,7 +140,7 @@ func (s *Server) requestID(r *http.Request) string {
 	if key := r.Header.Get(api.HeaderIdempotencyKey); key != "" && checkIdempotencyKey(r.Header.Values(api.HeaderIdempotencyKey)) == nil {
 		return key
 	}
-	return s.cfg.NewID()
+	return s.cfg.NewRequestID()
 }
 
 // recorder sees what is answered.

@@ -64,6 +64,7 @@ func newWorldOn(t *testing.T, l net.Listener, dials *http.Transport) *world {
 	var ids atomic.Int64
 	cfg.Now = func() time.Time { return epoch }
 	cfg.NewID = func() string { return fmt.Sprintf("id-%d", ids.Add(1)) }
+	cfg.NewRequestID = cfg.NewID
 	api, err := httpapi.New(cfg)
 	if err != nil {
 		t.Fatal(err)
