@@ -36,6 +36,9 @@ type boltMeta struct {
 	txid                 uint64
 }
 
+// unused is how many bytes of a file of that size lie behind the last page.
+func (m boltMeta) unused(size int64) int64 { return size - int64(m.high)*int64(m.pageSize) }
+
 type boltChecker struct {
 	f    io.ReaderAt
 	meta boltMeta
@@ -68,7 +71,7 @@ func checkBoltFile(f io.ReaderAt, size int64) error {
 	if err != nil {
 		return err
 	}
-	if need := int64(meta.high) * int64(meta.pageSize); meta.high > uint64(size) || size < need {
+	if meta.high > uint64(size) || meta.unused(size) < 0 {
 		return fmt.Errorf("the file has %d bytes and its meta page names %d pages of %d: it was cut short", size, meta.high, meta.pageSize)
 	}
 	c := &boltChecker{f: f, meta: meta, seen: make(map[uint64]bool)}

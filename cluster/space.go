@@ -107,6 +107,11 @@ func (s *space) open() {
 // full reports whether the reserve has been given back.
 func (s *space) full() bool { return s.isFull.Load() }
 
+// ample reports whether room may be taken that is not needed yet.
+func (s *space) ample() bool {
+	return s == nil || s.reserve == 0 || !s.full() && s.left.Load() >= s.reserve+preallocBytes
+}
+
 // fix tells the operator what to do.
 func (s *space) fix() string {
 	return fmt.Sprintf("free space under %s, or move it to a larger disk; with %s free the node takes changes again by itself", s.dir, size(s.reserve+s.reserve/2))

@@ -76,9 +76,11 @@ func openStore(cfg storeConfig) (_ *store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.inner = bolt
+	if s.inner, err = newPreallocated(bolt, path, cfg.space, cfg.log); err != nil {
+		return nil, fmt.Errorf("open the log: %w", err)
+	}
 	if cfg.wrap != nil {
-		s.inner = cfg.wrap(bolt)
+		s.inner = cfg.wrap(s.inner)
 	}
 	return s, nil
 }
@@ -109,6 +111,7 @@ func openBolt(path string, mode openMode) (*raftboltdb.BoltStore, error) {
 		// commit, which after a burst of writes costs more than the writes.
 		NoFreelistSync: true,
 		FreelistType:   bbolt.FreelistMapType,
+		NoStatistics:   true,
 	}})
 	if errors.Is(err, berrors.ErrTimeout) {
 		return nil, fmt.Errorf("%w: another process holds %s: stop it first, or give this node its own --data-dir", ErrStoreInUse, path)

@@ -75,7 +75,7 @@ func TestNew_refusesBadDirectory(t *testing.T) {
 		says   []string
 	}{
 		{"cut in the middle", func(t *testing.T, dir string, _ *Config) {
-			edit(t, filepath.Join(dir, "raft", "raft.db"), func(b []byte) []byte { return b[:len(b)/3] })
+			edit(t, filepath.Join(dir, "raft", "raft.db"), func(b []byte) []byte { return b[:len(bytes.TrimRight(b, "\x00"))/3] })
 		}, ErrDamagedStore, []string{"raft.db", "aside", "--name"}},
 		{"cut to less than the meta pages", func(t *testing.T, dir string, _ *Config) {
 			edit(t, filepath.Join(dir, "raft", "raft.db"), func(b []byte) []byte { return b[:100] })

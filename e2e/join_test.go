@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"os"
@@ -296,9 +297,9 @@ func TestDataDir_inUse(t *testing.T) {
 
 func truncate(t *testing.T, path string) {
 	t.Helper()
-	st, err := os.Stat(path)
-	if err == nil {
-		err = os.Truncate(path, st.Size()/2)
+	b, err := os.ReadFile(path)
+	if err == nil { // zeros at the end of a log hold nothing
+		err = os.Truncate(path, int64(len(bytes.TrimRight(b, "\x00"))/2))
 	}
 	if err != nil {
 		t.Fatal(err)
