@@ -61,7 +61,7 @@ func TestReads_afterLostEntries(t *testing.T) {
 	deadline, _ := ctx.Deadline()
 	before, lost := leader.store.last.Load(), 0
 	for leader.IsLeader() && lost < 20 {
-		if !leader.spawn(func() { _, _ = leader.commit([]*proposal{newProposal([]byte("lost"), deadline)}) }) {
+		if !leader.spawn(func() { leader.commit([]*proposal{newProposal([]byte("lost"), deadline)}) }) {
 			t.Fatal("the leader has stopped")
 		}
 		lost++

@@ -52,13 +52,8 @@ func (n *notifier) sentEarly(id raft.ServerID, req *raft.AppendEntriesRequest, r
 	if p == nil || p.req.Term != req.Term || p.req.PrevLogEntry != req.PrevLogEntry {
 		return false
 	}
-	select {
-	case stored := <-p.stored:
-		if !stored {
-			f.feed.end() // notices behind these entries were refused too
-			return false
-		}
-	case <-f.feed.ended:
+	if !f.feed.stored(p) {
+		f.feed.end() // notices behind these entries were refused too
 		return false
 	}
 	req.Entries, req.LeaderCommitIndex = req.Entries[:min(len(req.Entries), len(p.req.Entries))], p.req.LeaderCommitIndex

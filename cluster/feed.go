@@ -3,6 +3,7 @@ package cluster
 import (
 	"bufio"
 	"context"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -22,39 +23,46 @@ const feedQueue = 8
 // feed is the leader's end.
 type feed struct {
 	queue chan *posted
-	open  atomic.Bool // it is not connecting any more
+	open  atomic.Bool // it is not connecting any more; conn is set before
+	conn  net.Conn    // nil = requests go Raft's own way
 	ended <-chan struct{}
 	end   context.CancelFunc
+
+	timeout time.Duration // a follower that takes longer for anything loses its feed
+	asked   uint64        // requests with entries, counted by post
+
+	readMu   sync.Mutex
+	answered uint64
 }
 
 // posted is a request that is on its way.
 type posted struct {
 	req    raft.AppendEntriesRequest
-	stored chan bool // cap 1; nil for a notice
+	number uint64    // among those with entries
+	stored chan bool // cap 1: the answer that came Raft's own way; nil for a notice
 }
 
 // feedRoute is the way to a follower.
 type feedRoute struct {
-	dial    func() (net.Conn, error)
-	timeout time.Duration // a follower that takes longer for anything loses its feed
+	dial func() (net.Conn, error)
 	// call is Raft's own way, for a follower that takes no feed, as those of 2cb7045.
 	call func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 }
 
-func newFeed(ctx context.Context) *feed {
+func newFeed(ctx context.Context, timeout time.Duration) *feed {
 	ctx, cancel := context.WithCancel(ctx)
-	return &feed{queue: make(chan *posted, feedQueue), ended: ctx.Done(), end: cancel}
+	return &feed{queue: make(chan *posted, feedQueue), ended: ctx.Done(), end: cancel, timeout: timeout}
 }
 
 // startFeed connects to a follower in the background.
 func (n *Node) startFeed(trans *raftTransport, id raft.ServerID) *feed {
-	f, route := newFeed(trans.layer.ctx), feedRoute{timeout: n.timing.RPC}
+	f, route := newFeed(trans.layer.ctx, n.timing.RPC), feedRoute{}
 	route.dial = func() (net.Conn, error) {
 		target, err := n.book.ServerAddr(id)
 		if err != nil {
 			return nil, err
 		}
-		return trans.layer.dial(target, transport.ProtoFeed, route.timeout)
+		return trans.layer.dial(target, transport.ProtoFeed, f.timeout)
 	}
 	route.call = func(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 		return trans.NetworkTransport.AppendEntries(id, raft.ServerAddress(n.configuredAddr(string(id))), req, resp)
@@ -65,17 +73,49 @@ func (n *Node) startFeed(trans *raftTransport, id raft.ServerID) *feed {
 	return f
 }
 
-// post reports whether a request is on its way. It does not block.
+// post reports whether a request is on its way. It does not block, and is not called concurrently.
 func (f *feed) post(p *posted) bool {
-	if f.over() {
+	if f.over() || len(f.queue) == cap(f.queue) {
 		return false
 	}
-	select {
-	case f.queue <- p:
-		return true
-	default:
+	if p.stored != nil {
+		f.asked++
+		p.number = f.asked
+	}
+	f.queue <- p
+	return true
+}
+
+func (f *feed) write(p *posted) error {
+	if err := f.conn.SetWriteDeadline(time.Now().Add(f.timeout)); err != nil {
+		return err
+	}
+	_, err := f.conn.Write(appendRequest(make([]byte, 0, 512), &p.req))
+	return err
+}
+
+// stored waits for the answer to entries that were posted to an open feed. Answers before it, for which nobody has asked, are dropped.
+func (f *feed) stored(p *posted) bool {
+	if f.conn == nil {
+		select {
+		case stored := <-p.stored:
+			return stored
+		case <-f.ended:
+			return false
+		}
+	}
+	f.readMu.Lock()
+	defer f.readMu.Unlock()
+	if p.number <= f.answered || f.over() || f.conn.SetReadDeadline(time.Now().Add(f.timeout)) != nil {
 		return false
 	}
+	answers := make([]byte, p.number-f.answered)
+	if _, err := io.ReadFull(f.conn, answers); err != nil {
+		f.end()
+		return false
+	}
+	f.answered = p.number
+	return answers[len(answers)-1] == 1
 }
 
 func (f *feed) over() bool {
@@ -90,61 +130,25 @@ func (f *feed) over() bool {
 // run sends what is posted until the feed ends, which it does with the first error.
 func (f *feed) run(route feedRoute) {
 	defer f.end()
-	c, err := route.dial()
-	if f.open.Store(true); err != nil {
-		f.each(func(p *posted) error {
-			var resp raft.AppendEntriesResponse
-			err := route.call(&p.req, &resp)
-			if p.stored != nil {
-				p.stored <- err == nil && resp.Success
-			}
-			return err
-		})
-		return
+	send := func(p *posted) error {
+		var resp raft.AppendEntriesResponse
+		err := route.call(&p.req, &resp)
+		if p.stored != nil {
+			p.stored <- err == nil && resp.Success
+		}
+		return err
 	}
-	var reader sync.WaitGroup
-	unanswered := make(chan *posted, feedQueue)
-	reader.Go(func() { f.readAnswers(c, unanswered) })
-	f.each(func(p *posted) error {
-		if err := c.SetDeadline(time.Now().Add(route.timeout)); err != nil {
-			return err
-		}
-		if _, err := c.Write(appendRequest(make([]byte, 0, 512), &p.req)); err != nil || p.stored == nil {
-			return err
-		}
-		select {
-		case unanswered <- p:
-		case <-f.ended:
-		}
-		return nil
-	})
-	f.end()
-	_ = c.Close()
-	reader.Wait()
-}
-
-func (f *feed) each(send func(*posted) error) {
+	if c, err := route.dial(); err == nil {
+		defer c.Close()
+		f.conn, send = c, f.write
+	}
+	f.open.Store(true)
 	for {
 		select {
 		case p := <-f.queue:
 			if send(p) != nil {
 				return
 			}
-		case <-f.ended:
-			return
-		}
-	}
-}
-
-func (f *feed) readAnswers(c net.Conn, unanswered <-chan *posted) {
-	defer f.end()
-	for answer := make([]byte, 1); ; {
-		select {
-		case p := <-unanswered:
-			if n, _ := c.Read(answer); n == 0 {
-				return
-			}
-			p.stored <- answer[0] == 1
 		case <-f.ended:
 			return
 		}

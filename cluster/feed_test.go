@@ -74,9 +74,9 @@ func TestFeed_answers(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			var work sync.WaitGroup
 			defer work.Wait()
-			f, follower := newFeed(t.Context()), &inbox{out: make(chan raft.RPC), raft: func() *raft.Raft { return nil }, done: t.Context().Done()}
+			f, follower := newFeed(t.Context(), time.Second), &inbox{out: make(chan raft.RPC), raft: func() *raft.Raft { return nil }, done: t.Context().Done()}
 			defer f.end()
-			route := feedRoute{timeout: time.Second, dial: func() (net.Conn, error) { return nil, io.EOF }}
+			route := feedRoute{dial: func() (net.Conn, error) { return nil, io.EOF }}
 			route.call = func(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 				answer := make(chan raft.RPCResponse, 1)
 				follower.pass(raft.RPC{Command: req, RespChan: answer})
@@ -90,6 +90,7 @@ func TestFeed_answers(t *testing.T) {
 				work.Go(func() { follower.serveFeed(theirs) })
 			}
 			work.Go(func() { f.run(route) })
+			synctest.Wait()
 			for i, c := range []struct {
 				success bool
 				err     error
@@ -100,9 +101,31 @@ func TestFeed_answers(t *testing.T) {
 				}
 				(<-follower.out).RespChan <- raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: !c.success}}
 				(<-follower.out).RespChan <- raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: c.success}, Error: c.err}
-				if got, want := <-entries.stored, c.success && c.err == nil; got != want {
+				if got, want := f.stored(entries), c.success && c.err == nil; got != want {
 					t.Errorf("feed %v, request %d: stored = %v, want %v", takesFeed, i, got, want)
 				}
+			}
+		})
+	}
+}
+
+// Raft does not ask for entries that it has cut otherwise. Their answer must not count for the next ones.
+func TestFeed_answersThatNobodyAskedFor(t *testing.T) {
+	t.Parallel()
+	for answers, want := range map[string]bool{"\x01\x00": false, "\x00\x01": true, "\x01": false} {
+		bubble.Test(t, func(t *testing.T) {
+			ours, theirs := net.Pipe()
+			go io.Copy(io.Discard, theirs)
+			go io.WriteString(theirs, answers)
+			f := newFeed(t.Context(), time.Second)
+			defer f.end()
+			first, second := &posted{stored: make(chan bool, 1)}, &posted{stored: make(chan bool, 1)}
+			f.post(first)
+			f.post(second)
+			go f.run(feedRoute{dial: func() (net.Conn, error) { return ours, nil }})
+			synctest.Wait()
+			if got := f.stored(second); got != want || f.stored(first) {
+				t.Errorf("answers %q: stored(second) = %v, want %v, and no answer for the first afterwards", answers, got, want)
 			}
 		})
 	}
@@ -116,9 +139,13 @@ func TestFeed_endsWithSilentFollower(t *testing.T) {
 			if reads {
 				go io.Copy(io.Discard, theirs)
 			}
-			f, began := newFeed(t.Context()), time.Now()
-			f.post(&posted{req: appendOf(2, 6, 7), stored: make(chan bool, 1)})
-			f.run(feedRoute{timeout: time.Second, dial: func() (net.Conn, error) { return ours, nil }})
+			f, began := newFeed(t.Context(), time.Second), time.Now()
+			entries := &posted{req: appendOf(2, 6, 7), stored: make(chan bool, 1)}
+			f.post(entries)
+			go f.run(feedRoute{dial: func() (net.Conn, error) { return ours, nil }})
+			if synctest.Wait(); f.stored(entries) {
+				t.Errorf("%s: the entries count as stored", name)
+			}
 			if synctest.Wait(); time.Since(began) != time.Second || f.post(&posted{}) {
 				t.Errorf("%s: the feed has ended after %v, or not at all; want 1s", name, time.Since(began))
 			}

@@ -23,6 +23,7 @@ import (
 // futureExceptions are functions that wait for a future themselves.
 var futureExceptions = map[string]string{
 	"await":        "it is the wait with a deadline",
+	"commit":       "it has a goroutine of its own, and resultOf waits for that with a deadline",
 	"servers":      "GetConfiguration is answered from a copy, without anybody's help",
 	"shutdownRaft": "the wait for Shutdown is bounded by within",
 }

@@ -74,6 +74,7 @@ type Node struct {
 	joinErr   error
 
 	batches batcher
+	watches leaderWatches
 }
 
 // bell wakes everybody who waits for something to change.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -22,7 +23,7 @@ func newLeaderSide(ctx context.Context) *leaderSide {
 		followers: map[raft.ServerID]*replica{},
 		committed: func(term uint64, _ raft.ServerID) uint64 { return map[uint64]uint64{l.term: l.index}[term] },
 		connect: func(raft.ServerID) *feed {
-			f := newFeed(ctx)
+			f := newFeed(ctx, time.Second)
 			f.open.Store(true)
 			l.feeds = append(l.feeds, f)
 			return f

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -47,7 +48,7 @@ func (n *Node) apply(ctx context.Context, cmds ...[]byte) []result {
 		batch[i] = newProposal(cmd, deadline)
 	}
 	if len(batch) > 0 && n.batches.enter(toRaft, batch...) {
-		n.spawn(func() { n.submit(batch) })
+		go n.submit(batch)
 	}
 	for i, p := range batch {
 		results[i] = n.resultOf(ctx, p)
@@ -64,6 +65,7 @@ func (n *Node) resultOf(ctx context.Context, p *proposal) result {
 	case <-ctx.Done():
 		why = ctx.Err()
 	case <-n.ctx.Done():
+	case <-n.isFailed:
 	}
 	if n.batches.withdraw(toRaft, p) {
 		return result{err: fmt.Errorf("%w: %w", errNotTaken, why)}
@@ -71,40 +73,36 @@ func (n *Node) resultOf(ctx context.Context, p *proposal) result {
 	return result{err: applyError(fmt.Errorf("%w: %w", errAwait, why))}
 }
 
-// submit gives Raft a batch, and then those that gather meanwhile.
+// submit gives Raft a batch, and then those that gather meanwhile. Stop waits for its calls for a while, as for those of await, but not
+// for its end: Raft may never answer what it had not applied when it was shut down.
 func (n *Node) submit(batch []*proposal) {
 	for ; len(batch) > 0; batch = n.batches.next(toRaft) {
-		results, err := n.commit(batch)
-		for i, p := range batch {
-			if err != nil {
-				p.finish(result{err: applyError(err)})
-			} else {
-				p.finish(results[i])
-			}
+		for i, r := range n.commit(batch) {
+			batch[i].finish(r)
 		}
 	}
 }
 
-// commit puts a batch into Raft's queue in one go, so that Raft stores it in one. The error is that of all its commands.
-func (n *Node) commit(batch []*proposal) ([]result, error) {
-	results := make([]result, len(batch))
-	return results, n.await(n.ctx, func(r *raft.Raft) raft.Future {
-		futures := make([]raft.ApplyFuture, len(batch))
-		for i, p := range batch {
-			// Half of the time for getting into the queue leaves room to say, and to use, that it did not get in.
-			futures[i] = r.Apply(p.cmd, max(time.Until(p.deadline)/2, time.Millisecond))
+// commit hands over a batch in one go, so that Raft stores it in one.
+func (n *Node) commit(batch []*proposal) []result {
+	r := n.raft.Load()
+	if r == nil || !n.enterCall() {
+		return slices.Repeat([]result{{err: applyError(ErrStopped)}}, len(batch))
+	}
+	defer n.calls.leave()
+	futures, results := make([]raft.ApplyFuture, len(batch)), make([]result, len(batch))
+	for i, p := range batch {
+		// Half of the time for getting into the queue leaves room to say, and to use, that it did not get in.
+		futures[i] = r.Apply(p.cmd, max(time.Until(p.deadline)/2, time.Millisecond))
+	}
+	for i, f := range futures {
+		if err := f.Error(); err != nil {
+			results[i].err = applyError(err)
+		} else {
+			results[i] = responded(f.Index(), f.Response())
 		}
-		return futureFunc(func() error {
-			for i, f := range futures {
-				if err := f.Error(); err != nil {
-					results[i].err = applyError(err)
-				} else {
-					results[i] = responded(f.Index(), f.Response())
-				}
-			}
-			return nil
-		})
-	})
+	}
+	return results
 }
 
 // responded reads what the state machine has made of an entry.
@@ -121,11 +119,6 @@ func responded(index uint64, response any) result {
 	}
 	return o
 }
-
-// futureFunc is a raft.Future.
-type futureFunc func() error
-
-func (f futureFunc) Error() error { return f() }
 
 // applyError sorts Raft's errors: only these say that nothing happened.
 // ErrRaftShutdown does not, it also comes for entries that are in the log.
