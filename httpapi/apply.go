@@ -50,7 +50,7 @@ func applyDocument(c *call) (answer, error) {
 	}
 	progress := c.progress(len(body))
 	var in api.ApplyInput
-	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{RawFrom: 2}); err != nil {
 		return answer{}, err
 	}
 	v := c.latest()
@@ -235,6 +235,8 @@ func sections(in api.ApplyInput) []section {
 
 // want adds the objects of one kind.
 func (d *desired) want(s section) {
+	secret := seals(s.kind)
+	d.grow(len(s.objects))
 	for i, raw := range s.objects {
 		if i > 0 && i%progressStep == 0 {
 			d.progress("checked %d of %d %s", i, len(s.objects), s.path[1:])
@@ -246,13 +248,10 @@ func (d *desired) want(s section) {
 		bad := func(pointer, message string) {
 			d.errs = append(d.errs, strictjson.Error{Pointer: at + pointer, Message: message})
 		}
-		var named struct {
-			ID string `json:"id"`
-		}
-		_ = json.Unmarshal(raw, &named) // what is wrong with it whole says
-		id := cmp.Or(s.only, named.ID)
-		o, errs := s.whole(raw, id)
-		if len(errs) == 0 {
+		read := s.decodeWhole(raw)
+		id := cmp.Or(s.only, read.spec.ObjectID())
+		o, errs := read.whole(id)
+		if len(errs) == 0 && secret {
 			o.value, errs = d.c.sealed(d.v, s.kind, id, o.value)
 		}
 		for _, e := range errs {

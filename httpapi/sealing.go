@@ -11,13 +11,18 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
+// seals reports whether objects of a kind have secrets that the state holds sealed.
+func seals(k state.Kind) bool {
+	return slices.ContainsFunc(state.SecretsOf(state.NewSpec(k)), func(f state.SecretField) bool { return f.Sealed })
+}
+
 // sealed returns an object, or a patch of one, with the secrets sealed that the state holds sealed. A secret that is the stored one keeps its
 // seal, so that the same request again is the same change.
 func (c *call) sealed(v *state.View, k state.Kind, id string, value json.RawMessage) (json.RawMessage, strictjson.Errors) {
-	spec := state.NewSpec(k)
-	if !slices.ContainsFunc(state.SecretsOf(spec), func(f state.SecretField) bool { return f.Sealed }) {
+	if !seals(k) {
 		return value, nil
 	}
+	spec := state.NewSpec(k)
 	if json.Unmarshal(value, spec) != nil { // what is wrong with it others say
 		return value, nil
 	}

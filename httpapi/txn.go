@@ -121,7 +121,7 @@ func (b *batch) add(v *state.View, in api.TxnOp, at string) strictjson.Errors {
 	switch op.Verb {
 	case state.VerbCreate, state.VerbPut:
 		var o checked
-		o, found = res.whole(in.Value, op.ID)
+		o, found = res.decodeWhole(in.Value).whole(op.ID)
 		op.Value, l = o.value, o.lists
 	case state.VerbPatch:
 		op.Value, l, found = res.part(in.Value)
@@ -132,6 +132,11 @@ func (b *batch) add(v *state.View, in api.TxnOp, at string) strictjson.Errors {
 	}
 	b.push(op, at, at+"/value", l)
 	return errs
+}
+
+// grow makes room for n more operations.
+func (b *batch) grow(n int) {
+	b.ops, b.at, b.value, b.lists = slices.Grow(b.ops, n), slices.Grow(b.at, n), slices.Grow(b.value, n), slices.Grow(b.lists, n)
 }
 
 func (b *batch) push(op state.Op, at, value string, l lists) {
@@ -152,8 +157,14 @@ type checked struct {
 	lists lists
 }
 
-// whole checks a whole object with the id that it must have.
-func (res resource) whole(raw json.RawMessage, id string) (checked, strictjson.Errors) {
+// decoded is a whole object of a request as far as it could be read.
+type decoded struct {
+	spec state.Spec
+	doc  map[string]json.RawMessage // nil = it is no object
+	errs strictjson.Errors
+}
+
+func (res resource) decodeWhole(raw json.RawMessage) decoded {
 	spec := state.NewSpec(res.kind)
 	if res.kind == state.KindCertificate {
 		raw, _ = orderedBody(raw, state.VerbPut, nil)
@@ -163,6 +174,12 @@ func (res resource) whole(raw json.RawMessage, id string) (checked, strictjson.E
 	if err != nil && !errors.As(err, &errs) {
 		errs = strictjson.Errors{{Message: err.Error()}}
 	}
+	return decoded{spec, doc, errs}
+}
+
+// whole checks the object with the id that it must have.
+func (d decoded) whole(id string) (checked, strictjson.Errors) {
+	spec, doc, errs := d.spec, d.doc, d.errs
 	if doc == nil {
 		return checked{}, errs
 	}

@@ -20,27 +20,30 @@ type action interface {
 }
 
 type namedAction struct {
-	name string
+	at string // the pointer to its field
 	action
 }
 
-// actions are all that there are.
-func (s *RouteSpec) actions() []namedAction {
-	return []namedAction{
-		{"request_headers", &s.RequestHeaders},
-		{"response_headers", &s.ResponseHeaders},
-		{"rewrite", &s.Rewrite},
-		{"redirect", &s.Redirect},
-		{"split", sharing{s}},
-		{"mirror", &s.Mirror},
-		{"rate_limit", &s.RateLimit},
-		{"access", &s.Access},
-		{"auth", &s.Auth},
-		{"error_pages", &s.ErrorPages},
-		{"maintenance", maintaining{&s.Maintenance}},
-		{"compress", &s.Compress},
+// actions are all that there are. An array needs no allocation.
+func (s *RouteSpec) actions() [12]namedAction {
+	return [...]namedAction{
+		{"/request_headers", &s.RequestHeaders},
+		{"/response_headers", &s.ResponseHeaders},
+		{"/rewrite", &s.Rewrite},
+		{"/redirect", &s.Redirect},
+		{"/split", sharing{s}},
+		{"/mirror", &s.Mirror},
+		{"/rate_limit", &s.RateLimit},
+		{"/access", &s.Access},
+		{"/auth", &s.Auth},
+		{"/error_pages", &s.ErrorPages},
+		{"/maintenance", maintaining{&s.Maintenance}},
+		{"/compress", &s.Compress},
 	}
 }
 
 // Actions says what the route does to requests, and nothing of what it does not.
-func (s *RouteSpec) Actions() []RouteAction { return describe(s.actions(), s) }
+func (s *RouteSpec) Actions() []RouteAction {
+	all := s.actions()
+	return describe(all[:], s)
+}

@@ -56,7 +56,7 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 	if next, res, ok := repeated(v, index, term, c.RequestID, fingerprint); ok {
 		return next, res
 	}
-	a := applier{t: v.txn(), index: index, at: c.At, scope: c.Scope, undelete: c.Undelete, protocol: max(v.Protocol(), c.Protocol), journal: journal{most: limit}}
+	a := applier{t: v.txn(), index: index, at: c.At, scope: c.Scope, undelete: c.Undelete, protocol: max(v.Protocol(), c.Protocol), journal: newJournal(limit, len(c.Ops))}
 	res := Result{Index: index}
 	switch c.Type {
 	case TypeInit:
@@ -173,7 +173,7 @@ func (a *applier) ops(ops []Op) ([]OpResult, *Refusal) {
 
 func (a *applier) op(op Op) (OpResult, *Refusal) {
 	res := OpResult{Kind: op.Kind, ID: op.ID}
-	if NewSpec(op.Kind) == nil {
+	if position(op.Kind) < 0 {
 		return res, &Refusal{Code: CodeInvalid, Message: fmt.Sprintf("unknown kind %q", op.Kind)}
 	}
 	old := a.t.get(op.Kind, op.ID)

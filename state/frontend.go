@@ -25,7 +25,7 @@ type FrontendSpec struct {
 }
 
 func (s *FrontendSpec) actions() []namedAction {
-	return []namedAction{{"access", &s.Access}, {"auth", &s.Auth}, {"error_pages", &s.ErrorPages}, {"maintenance", maintaining{&s.Maintenance}}, {"client_auth", &s.ClientAuth}, {"rate_limit", siteLimit{s}}}
+	return []namedAction{{"/access", &s.Access}, {"/auth", &s.Auth}, {"/error_pages", &s.ErrorPages}, {"/maintenance", maintaining{&s.Maintenance}}, {"/client_auth", &s.ClientAuth}, {"/rate_limit", siteLimit{s}}}
 }
 
 // siteLimit is the rate limit for all routes of a frontend.
@@ -157,7 +157,7 @@ func (s *FrontendSpec) Validate() []FieldError {
 	c.tags("/required_tags", s.RequiredTags)
 	c.frontendBBB(s.BBB)
 	for _, a := range s.actions() {
-		a.check(&c, "/"+a.name, s.AsRoute())
+		a.check(&c, a.at, s.AsRoute())
 	}
 	return c.errs
 }

@@ -148,32 +148,52 @@ func (r ref) compare(o ref) int {
 
 // journal notes what a command touches.
 type journal struct {
-	most   int            // bytes of a change that is kept whole
-	before map[ref]Object // nil = was not there
+	most    int // bytes of a change that is kept whole
+	seen    map[ref]bool
+	touched []touched // documents are mostly in order, which is cheap to sort
+}
+
+// newJournal has room for so many objects.
+func newJournal(most, objects int) journal {
+	return journal{most: most, seen: make(map[ref]bool, objects), touched: make([]touched, 0, objects)}
+}
+
+type touched struct {
+	ref
+	before Object // nil = was not there
+}
+
+// same reports whether the operator has said the same of two objects; nil = there is none.
+func same(a, b Object) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return reflect.DeepEqual(a.Spec(), b.Spec())
 }
 
 func (j *journal) touch(t *txn, k Kind, id string) {
 	r := ref{k, id}
-	if _, ok := j.before[r]; ok {
+	if j.seen[r] {
 		return
 	}
-	if j.before == nil {
-		j.before = map[ref]Object{}
+	if j.seen == nil {
+		j.seen = map[ref]bool{}
 	}
-	j.before[r] = t.get(k, id)
+	j.seen[r], j.touched = true, append(j.touched, touched{r, t.get(k, id)})
 }
 
 // change is what was touched and is different now, or nil.
 func (j *journal) change(t *txn, index uint64, c Command) *Change {
-	out := &Change{Index: index, At: c.At, Actor: c.Actor, RequestID: c.RequestID, Note: c.Note, Objects: make([]ObjectChange, 0, len(j.before))}
-	for _, r := range slices.SortedFunc(maps.Keys(j.before), ref.compare) {
-		before, after := specOrNil(j.before[r]), specOrNil(t.get(r.kind, r.id))
-		if reflect.DeepEqual(before, after) {
+	out := &Change{Index: index, At: c.At, Actor: c.Actor, RequestID: c.RequestID, Note: c.Note, Objects: make([]ObjectChange, 0, len(j.touched))}
+	slices.SortFunc(j.touched, func(a, b touched) int { return a.compare(b.ref) })
+	for _, r := range j.touched {
+		after := t.get(r.kind, r.id)
+		if same(r.before, after) {
 			continue
 		}
 		o := ObjectChange{Kind: r.kind, ID: r.id}
 		if out.size <= j.most || len(out.Objects) < maxTruncated { // else it is only counted, and then cut off
-			o.Before, o.After = encodeSpec(before), encodeSpec(after)
+			o.Before, o.After = encodeSpec(specOrNil(r.before)), encodeSpec(specOrNil(after))
 			o.Effect = effectOf(o.Before, o.After)
 			out.size += o.size()
 		}

@@ -163,7 +163,7 @@ func (c *checks) addresses(list accessList) {
 func describe(actions []namedAction, r *RouteSpec) (out []RouteAction) {
 	for _, a := range actions {
 		if text := strings.TrimSpace(a.text(r)); text != "" {
-			out = append(out, RouteAction{a.name, text})
+			out = append(out, RouteAction{a.at[1:], text})
 		}
 	}
 	return out

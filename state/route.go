@@ -131,7 +131,7 @@ func (s *RouteSpec) Validate() []FieldError {
 	}
 	c.match(s.Match)
 	for _, a := range s.actions() {
-		a.check(&c, "/"+a.name, s)
+		a.check(&c, a.at, s)
 	}
 	c.duration("/timeouts/connect", s.Timeouts.Connect, Duration(time.Millisecond), maxTimeout)
 	c.duration("/timeouts/first_byte", s.Timeouts.FirstByte, 0, maxTimeout)

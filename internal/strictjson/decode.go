@@ -1,6 +1,7 @@
 package strictjson
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -20,6 +21,9 @@ type Options struct {
 	Ignored []string
 	// ReadOnly names members of the document's top level that must not be there, although they exist.
 	ReadOnly []string
+	// RawFrom says that all values so many levels below the top go into a json.RawMessage; 0 = none is said to. They are checked
+	// as any other, but no tree is kept of them, which has ten times their size.
+	RawFrom int
 }
 
 // Decode reads a JSON object into the struct that dst points to and returns the members of its top level that
@@ -31,7 +35,7 @@ func Decode(data []byte, dst any, opt Options) (map[string]json.RawMessage, erro
 		return nil, fmt.Errorf("strictjson: decode into %T, want a pointer to a struct", dst)
 	}
 	d := decoder{opt: opt}
-	v, ok := parse(data, &d.report)
+	v, ok := parse(data, &d.report, cmp.Or(opt.RawFrom, MaxDepth))
 	if !ok {
 		return nil, d.errs
 	}

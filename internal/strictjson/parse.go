@@ -64,7 +64,7 @@ func shorten(s string) string {
 }
 
 // parse reads a whole document. Errors about its syntax stop it; those about keys and text are collected.
-func parse(data []byte, r *report) (value, bool) {
+func parse(data []byte, r *report, rawFrom int) (value, bool) {
 	if len(bytes.TrimSpace(data)) == 0 {
 		r.add("", "the body is empty; it must be a JSON object")
 		return value{}, false
@@ -77,7 +77,7 @@ func parse(data []byte, r *report) (value, bool) {
 		r.add("", "%s", err)
 		return value{}, false
 	}
-	p := parser{data: data, report: r, path: make([]step, 0, 4), open: make([]member, 0, 4)}
+	p := parser{data: data, report: r, rawFrom: rawFrom, path: make([]step, 0, 4), open: make([]member, 0, 4)}
 	p.space()
 	v := p.value()
 	return v, !p.tooDeep
@@ -120,6 +120,7 @@ type parser struct {
 	at      int
 	report  *report
 	tooDeep bool
+	rawFrom int      // see Options
 	path    []step   // to the value that is being read
 	open    []member // of the objects that have not ended yet
 }
@@ -206,7 +207,10 @@ func (p *parser) object() value {
 		}
 		p.leave()
 	}
-	v.members, p.open = slices.Clone(p.open[first:]), p.open[:first]
+	if len(p.path) < p.rawFrom {
+		v.members = slices.Clone(p.open[first:])
+	}
+	p.open = p.open[:first]
 	p.at = min(p.at+1, len(p.data))
 	return v
 }

@@ -186,6 +186,26 @@ func TestDecode_options(t *testing.T) {
 }
 
 // An error keeps what was right, so that the caller can check that too.
+func TestDecode_rawFromChangesNoResult(t *testing.T) {
+	t.Parallel()
+	type document struct {
+		List []json.RawMessage `json:"list"`
+		One  json.RawMessage   `json:"one"`
+	}
+	for _, text := range []string{
+		`{"list":[{"a":{"b":[{"c":1}]}},{"d":2}],"one":{"e":{"f":3}}}`,
+		`{"list":[{"a":{"b":1,"b":2}}],"one":{"e":"\ud800"}}`,
+		`{"list":{"a":{"b":1}},"other":[{"c":1}]}`,
+	} {
+		var got, want document
+		_, gotErr := Decode([]byte(text), &got, Options{RawFrom: 2})
+		_, wantErr := Decode([]byte(text), &want, Options{})
+		if !cmp.Equal(got, want) || !cmp.Equal(gotErr, wantErr) {
+			t.Errorf("Decode(%s) = %s, %v, want %s, %v", text, got, gotErr, want, wantErr)
+		}
+	}
+}
+
 func TestDecode_partial(t *testing.T) {
 	t.Parallel()
 	var dst thing
