@@ -51,7 +51,13 @@ type feedRoute struct {
 
 func newFeed(ctx context.Context, timeout time.Duration) *feed {
 	ctx, cancel := context.WithCancel(ctx)
-	return &feed{queue: make(chan *posted, feedQueue), ended: ctx.Done(), end: cancel, timeout: timeout}
+	f := &feed{queue: make(chan *posted, feedQueue), ended: ctx.Done(), end: cancel, timeout: timeout}
+	context.AfterFunc(ctx, func() { // who waits for an answer goes on, also while a write hangs
+		if f.open.Load() && f.conn != nil {
+			_ = f.conn.SetReadDeadline(time.Now())
+		}
+	})
+	return f
 }
 
 // startFeed connects to a follower in the background.
@@ -106,7 +112,7 @@ func (f *feed) stored(p *posted) bool {
 	}
 	f.readMu.Lock()
 	defer f.readMu.Unlock()
-	if p.number <= f.answered || f.over() || f.conn.SetReadDeadline(time.Now().Add(f.timeout)) != nil {
+	if p.number <= f.answered || f.conn.SetReadDeadline(time.Now().Add(f.timeout)) != nil || f.over() {
 		return false
 	}
 	answers := make([]byte, p.number-f.answered)

@@ -153,6 +153,22 @@ func TestFeed_endsWithSilentFollower(t *testing.T) {
 	}
 }
 
+func TestFeed_endFreesWhoWaitsForAnAnswer(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe() // which takes nothing
+		defer theirs.Close()
+		f, entries, began := newFeed(t.Context(), time.Minute), &posted{stored: make(chan bool, 1)}, time.Now()
+		f.post(entries)
+		go f.run(feedRoute{dial: func() (net.Conn, error) { return ours, nil }})
+		synctest.Wait()
+		time.AfterFunc(time.Second, f.end)
+		if stored := f.stored(entries); stored || time.Since(began) != time.Second {
+			t.Errorf("stored() = %v after %v, want false after 1s", stored, time.Since(began))
+		}
+	})
+}
+
 // Raft by itself would tell of a commit only after an hour here, or with the next entry.
 func TestFeed_tellsOfCommits(t *testing.T) {
 	var all []*member // not parallel: the leader has to stay
