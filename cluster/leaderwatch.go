@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// leaderWatches has a context for each leader that this node calls. A goroutine for each call would cost a write a twentieth of its time.
+// leaderWatches has a context for each leader that this node calls. So a call needs no goroutine to watch it.
 type leaderWatches struct {
 	mu     sync.Mutex
 	byAddr map[string]context.Context

@@ -52,7 +52,7 @@ func (p *preallocated) extend() error {
 	if err != nil || meta.unused(st.Size()) >= preallocBytes {
 		return err
 	}
-	// Page by page: of a larger write the kernel makes larger units in its cache, and each commit would pay for those.
+	// Page by page, as bbolt will write them.
 	zeros := make([]byte, meta.pageSize)
 	for left := preallocBytes; left > 0 && err == nil; left -= len(zeros) {
 		_, err = p.file.Write(zeros)
