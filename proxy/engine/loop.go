@@ -53,6 +53,7 @@ type loop struct {
 	freeEx    []*exchange
 	freeSt    []*stream
 	wheel     wheel
+	alarm     alarm
 	bufs      bufPool
 	again     []slotRef // connections that used up their budget
 
@@ -139,9 +140,15 @@ func newLoop(e *Engine, n int) (*loop, error) {
 		return nil, errno
 	}
 	l.wakeFD = int32(wake)
-	if _, ok := l.addSlot(l.wakeFD, slot{}, syscall.EPOLLIN|epollET); !ok {
+	if l.alarm, err = newAlarm(); err != nil {
 		l.closeFDs()
-		return nil, errors.New("epoll_ctl failed")
+		return nil, err
+	}
+	for _, fd := range []int32{l.wakeFD, l.alarm.fd} { // either makes the loop look at its inbox, and then at its wheel
+		if _, ok := l.addSlot(fd, slot{}, syscall.EPOLLIN|epollET); !ok {
+			l.closeFDs()
+			return nil, errors.New("epoll_ctl failed")
+		}
 	}
 	l.calls.ring, l.noRing = e.newRing()
 	return l, nil
@@ -227,11 +234,10 @@ func (l *loop) wait() int {
 		l.stood = l.now
 		runtime.Gosched()
 	}
-	limit := -1
 	if l.wheel.count > 0 {
-		limit = int(max(l.wheel.next*tick-l.now, 0)/1e6) + 1
+		l.alarm.wakeBy(l.wheel.next*tick, l.now)
 	}
-	return epollWait(l.ep, l.evs, limit)
+	return epollWait(l.ep, l.evs)
 }
 
 func (l *loop) event(ev *syscall.EpollEvent) {
@@ -321,6 +327,7 @@ func (l *loop) closeFDs() {
 	if l.calls.ring != nil {
 		l.calls.ring.close()
 	}
+	closeFD(l.alarm.fd)
 	closeFD(l.wakeFD)
 	closeFD(l.ep)
 }

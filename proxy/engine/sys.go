@@ -104,9 +104,9 @@ func epollPoll(ep int32, evs []syscall.EpollEvent) int {
 	return int(n)
 }
 
-// epollWait waits for events, for limit milliseconds at most, or for ever if that is -1.
-func epollWait(ep int32, evs []syscall.EpollEvent, limit int) int {
-	n, err := syscall.EpollWait(int(ep), evs, limit)
+// epollWait waits for events.
+func epollWait(ep int32, evs []syscall.EpollEvent) int {
+	n, err := syscall.EpollWait(int(ep), evs, -1)
 	if err != nil {
 		return 0 // a signal
 	}
