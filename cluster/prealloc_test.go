@@ -48,6 +48,23 @@ func TestPreallocated_staysAheadOfTheLog(t *testing.T) {
 	}
 }
 
+func TestNew_preallocatesTheLog(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "a")
+	m := start(t, cfg)
+	m.waitJoined()
+	for range preallocEvery {
+		m.propose("x")
+	}
+	must(t, m.Stop(t.Context()))
+	f, err := os.Open(filepath.Join(cfg.DataDir, raftDir, boltFile))
+	must(t, err)
+	defer f.Close()
+	if got := unusedBytes(t, f); got < preallocBytes/2 {
+		t.Errorf("%d bytes of the log's file are unused, want at least %d", got, preallocBytes/2)
+	}
+}
+
 func unusedBytes(t *testing.T, f *os.File) int64 {
 	t.Helper()
 	st, err := f.Stat()

@@ -1,0 +1,164 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/linear"
+	"github.com/lbnode/lbnode/state"
+)
+
+// soakClient makes calls, one after the other, each on some node.
+type soakClient struct {
+	c       *soakCluster
+	h       *linear.History
+	number  int
+	rng     *rand.Rand
+	values  *atomic.Int64
+	epoch   *atomic.Int64
+	seen    map[string]seenValue // by register
+	patient time.Duration        // for one call
+}
+
+// seenValue is what a client knows of a register, for its next compare-and-set.
+type seenValue struct {
+	value int
+	index uint64
+}
+
+func (c *soakClient) run(stop <-chan struct{}) {
+	for i := 0; ; i++ {
+		select {
+		case <-stop:
+			return
+		case <-time.After(time.Duration(1+c.rng.IntN(10)) * time.Millisecond):
+		}
+		nodes := c.c.alive()
+		if len(nodes) == 0 {
+			continue
+		}
+		// Each register lives for a while only: the search for an order grows with its calls.
+		register := fmt.Sprintf("r%d-%d", c.rng.IntN(3), c.epoch.Load())
+		switch c.rng.IntN(4) {
+		case 0, 1:
+			c.read(nodes[c.rng.IntN(len(nodes))], register, []linear.Level{linear.Linearizable, linear.Leader}[c.rng.IntN(2)])
+		case 2:
+			c.write(nodes, register, linear.Op{Kind: linear.Write}, i)
+		case 3:
+			old := c.seen[register]
+			c.write(nodes, register, linear.Op{Kind: linear.CAS, Old: old.value}, i)
+		}
+	}
+}
+
+// read is one at that level, by any node.
+func (c *soakClient) read(n *soakNode, register string, level linear.Level) {
+	ctx, cancel := context.WithTimeout(c.c.t.Context(), c.patient)
+	defer cancel()
+	op := linear.Op{Client: c.number, Register: register, Kind: linear.Read, Level: level, Outcome: linear.Done, Call: c.h.Now()}
+	ask := n.ReadIndex
+	if level == linear.Leader {
+		ask = n.LeaderIndex
+	}
+	index, err := ask(ctx)
+	if err == nil {
+		err = n.WaitApplied(ctx, index)
+	}
+	if err != nil {
+		return // answered as unavailable
+	}
+	got := valueOf(n.store.View(), register)
+	op.Got, op.Return = got.value, c.h.Now()
+	c.seen[register] = got
+	c.h.Add(op)
+}
+
+func valueOf(v *state.View, register string) (got seenValue) {
+	if b, ok := v.Backend(register); ok && len(b.Tags) == 1 {
+		got.index = b.ModifyIndex
+		got.value, _ = strconv.Atoi(b.Tags[0])
+	}
+	return got
+}
+
+// write is a write or a compare-and-set, sent again under its id while its outcome is unknown.
+func (c *soakClient) write(nodes []*soakNode, register string, op linear.Op, i int) {
+	op.Client, op.Register, op.New = c.number, register, int(c.values.Add(1))
+	value, err := json.Marshal(map[string]any{"address": "192.0.2.1:80", "tags": []string{strconv.Itoa(op.New)}})
+	must(c.c.t, err)
+	change := state.Op{Verb: state.VerbPut, Kind: state.KindBackend, ID: register, Value: value}
+	if op.Kind == linear.CAS {
+		if change.IfMatch = c.seen[register].index; change.IfMatch == 0 {
+			change.Verb = state.VerbCreate
+		}
+	}
+	cmd := state.Command{Type: state.TypeTxn, RequestID: fmt.Sprintf("c%d-%d", c.number, i), Ops: []state.Op{change}}
+	op.Call = c.h.Now()
+	tried := false // some attempt may have had its effect
+	for range 3 {
+		ctx, cancel := context.WithTimeout(c.c.t.Context(), c.patient)
+		res, err := nodes[c.rng.IntN(len(nodes))].store.Do(ctx, cmd)
+		cancel()
+		var refusal *state.Refusal
+		switch {
+		case err == nil:
+			op.OK, op.Outcome, op.Return = true, linear.Done, c.h.Now()
+			c.seen[register] = seenValue{op.New, res.Index}
+			c.h.Add(op)
+			return
+		case errors.As(err, &refusal) && op.Kind == linear.CAS && (refusal.Code == state.CodeMismatch || refusal.Code == state.CodeExists):
+			op.Outcome, op.Return = linear.Done, c.h.Now()
+			c.h.Add(op)
+			return
+		case errors.As(err, &refusal):
+			c.c.t.Errorf("%s: %v", op, refusal)
+			return
+		case !errors.Is(err, state.ErrNoLeader) || errors.Is(err, state.ErrOutcomeUnknown):
+			tried = true
+		}
+		if !tried {
+			return // certainly nothing happened
+		}
+	}
+	op.Outcome = linear.Unknown
+	c.h.Add(op)
+}
+
+// staleReads reads every node's own copy all the time. Such a read may be old, but on one node it never goes
+// back, and what two nodes show as of one change is the same.
+func (c *soakCluster) staleReads(stop <-chan struct{}) (count int) {
+	type life struct {
+		node     *soakNode
+		register string
+	}
+	last := map[life]uint64{}
+	was := map[string]string{} // by register and index
+	for {
+		select {
+		case <-stop:
+			return count
+		case <-time.After(5 * time.Millisecond):
+		}
+		for _, n := range c.alive() {
+			for b := range n.store.View().Backends() {
+				count++
+				at := life{n, b.ID}
+				if b.ModifyIndex < last[at] {
+					c.t.Errorf("%s went back from entry %d to %d of %s", n.cfg.NodeID, last[at], b.ModifyIndex, b.ID)
+				}
+				last[at] = b.ModifyIndex
+				key, now := fmt.Sprintf("%s@%d", b.ID, b.ModifyIndex), fmt.Sprint(b.Tags)
+				if before, ok := was[key]; ok && before != now {
+					c.t.Errorf("%s shows %s as %s, another node showed %s", n.cfg.NodeID, key, now, before)
+				}
+				was[key] = now
+			}
+		}
+	}
+}
