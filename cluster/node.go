@@ -33,6 +33,8 @@ type Node struct {
 	book  *addressBook
 	fsm   *fsm
 
+	notices *notifier
+
 	raft   atomic.Pointer[raft.Raft] // nil until the node has a cluster id
 	gossip atomic.Pointer[gossip.Gossip]
 	joined chan struct{} // closed once in a configuration
@@ -152,6 +154,7 @@ func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lead.init(n)
+	n.notices = &notifier{committed: n.committedIn, voters: n.Voters, followers: map[raft.ServerID]*replica{}, pause: followerPause}
 	n.states = gossipStates{meta: cfg.Meta, states: make(map[string]gossip.State), send: make(map[string]func([]byte))}
 	n.states.meta.Voter = false // until it is known
 	n.fsm = &fsm{FSM: cfg.FSM, onConf: func(index uint64, conf raft.Configuration) {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -113,7 +115,8 @@ func (n *Node) forward(ctx context.Context, addr string, cmd []byte) ([]byte, ui
 	return b[8:], binary.BigEndian.Uint64(b), nil
 }
 
-func (n *Node) servePropose(ctx context.Context, _ transport.Peer, cmd []byte) ([]byte, error) {
+func (n *Node) servePropose(ctx context.Context, from transport.Peer, cmd []byte) ([]byte, error) {
+	n.notices.hurry(raft.ServerID(from.NodeID))
 	return n.applyHere(ctx, cmd)[0].forFollower()
 }
 

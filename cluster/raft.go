@@ -84,16 +84,13 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 		Stream:                layer,
 		MaxPool:               4,
 		Timeout:               n.timing.RPC,
-		// No pipelining: one stalled request would wedge it until the leader changes.
-		MaxRPCsInFlight: 1,
 	})
-	notices := &notifier{committed: n.committedIn, followers: map[raft.ServerID]*replica{}}
-	notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
-	trans.lead, trans.notices = n.leadsWith, notices
-	n.fsm.onCommit = notices.commit
+	n.notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
+	trans.lead, trans.notices = n.leadsWith, n.notices
+	n.fsm.onCommit = n.notices.commit
 	prepare := n.startPreparing()
 	n.store.log.storing = func(logs []*raft.Log) {
-		notices.storing(logs)
+		n.notices.storing(logs)
 		prepare(logs)
 	}
 	requests := &inbox{
