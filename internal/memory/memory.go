@@ -18,6 +18,10 @@ import (
 const (
 	// headroom is how much garbage may gather while many changes come, and at least beside a large heap.
 	headroom = 48 << 20
+	// A collection costs as much as the heap is large. While many changes come, garbage may therefore be busyFactor times the heap,
+	// up to maxHeadroom, or each change would be dearer in a larger configuration.
+	busyFactor  = 4
+	maxHeadroom = 2 * headroom
 	// minHeap is the runtime's own, which it multiplies by the percentage.
 	minHeap = 4 << 20
 	// outside is what the process needs beside Go's memory: its code, the log's pages, sockets.
@@ -106,9 +110,10 @@ func (t *tuner) next(r reading) (percent int, release bool) {
 	if release = t.quiet == quietAfter && r.live > headroom && r.allocated-t.released > r.live/2; release {
 		t.released = r.allocated
 	}
-	percent = max(50, int(10*headroom/max(r.live, minHeap))*10)
-	if t.busy <= 0 {
-		percent = min(percent, 100)
+	live := max(r.live, minHeap)
+	room := min(live, headroom)
+	if t.busy > 0 {
+		room = min(max(busyFactor*live, headroom), maxHeadroom)
 	}
-	return percent, release
+	return max(50, int(10*room/live)*10), release
 }

@@ -10,6 +10,8 @@ func TestTuner_percent(t *testing.T) {
 		{}:                              100,
 		{live: 8 * mib, changes: 1}:     100,
 		{live: 8 * mib, changes: 100}:   600,
+		{live: 16 * mib, changes: 100}:  400,
+		{live: 60 * mib, changes: 100}:  160,
 		{live: 60 * mib}:                80,
 		{live: 500 * mib}:               50,
 		{live: 500 * mib, changes: 100}: 50,
