@@ -73,7 +73,7 @@ func (g *Group) Len() int { return len(g.members) }
 // pool is a pool's backends, kept from table to table while they stay the same.
 type pool struct {
 	spec    state.PoolSpec
-	members []tagged
+	members []*tagged
 	protection
 
 	mu     sync.Mutex // guards groups
@@ -92,9 +92,9 @@ type groupKey struct {
 	tags string // sorted, joined by NUL
 }
 
-func (p *pool) same(spec *state.PoolSpec, members []tagged) bool {
+func (p *pool) same(spec *state.PoolSpec, members []*tagged) bool {
 	return p.spec.ID == spec.ID && p.spec.OnEmpty == spec.OnEmpty && p.spec.Fallback == spec.Fallback && p.spec.Health.Type == spec.Health.Type && p.spec.Type == spec.Type &&
-		slices.EqualFunc(p.members, members, func(a, b tagged) bool {
+		slices.EqualFunc(p.members, members, func(a, b *tagged) bool {
 			return a.Member == b.Member && a.backup == b.backup && a.limited == b.limited && slices.Equal(a.tags, b.tags)
 		})
 }

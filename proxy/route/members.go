@@ -64,8 +64,8 @@ func sameMember(a, b *state.Backend) bool {
 }
 
 // members lists the backends of a pool by id. Only those that have changed are looked up.
-func (c *Compiler) members(v *state.View, id string, changed []string) []tagged {
-	var rest []tagged
+func (c *Compiler) members(v *state.View, id string, changed []string) []*tagged {
+	var rest []*tagged
 	if old := c.pools[id]; old != nil {
 		rest = old.members
 	} else {
@@ -74,23 +74,23 @@ func (c *Compiler) members(v *state.View, id string, changed []string) []tagged 
 			changed = append(changed, b.ID)
 		}
 	}
-	out := make([]tagged, 0, len(rest)+len(changed))
+	out := make([]*tagged, 0, len(rest)+len(changed))
 	for _, backend := range changed {
-		at, was := slices.BinarySearchFunc(rest, backend, func(m tagged, id string) int { return strings.Compare(m.Upstream.ID(), id) })
+		at, was := slices.BinarySearchFunc(rest, backend, func(m *tagged, id string) int { return strings.Compare(m.Upstream.ID(), id) })
 		if out, rest = append(out, rest[:at]...), rest[at:]; was {
 			rest = rest[1:]
 		}
 		b, is := v.Backend(backend)
 		if u := c.set.Get(backend); is && b.Pool == id && u != nil {
-			out = append(out, tagged{balance.Member{Upstream: u, Weight: b.Weight}, b.Tags, b.Backup, b.MaxConnections > 0})
+			out = append(out, &tagged{balance.Member{Upstream: u, Weight: b.Weight}, b.Tags, b.Backup, b.MaxConnections > 0})
 		}
 	}
 	return append(out, rest...)
 }
 
 // compilePool returns a pool with its members, the old one (which may be nil) if it is the same.
-func compilePool(p *state.Pool, old *pool, members []tagged, keys uint64) *pool {
-	limited := p.MaxConnections > 0 || slices.ContainsFunc(members, func(m tagged) bool { return m.limited })
+func compilePool(p *state.Pool, old *pool, members []*tagged, keys uint64) *pool {
+	limited := p.MaxConnections > 0 || slices.ContainsFunc(members, func(m *tagged) bool { return m.limited })
 	if old != nil && old.same(&p.PoolSpec, members) && old.sameProtection(&p.PoolSpec, limited, keys) {
 		return old
 	}

@@ -105,7 +105,7 @@ type token struct {
 	current bool // said with the key that new cookies are made with
 }
 
-func protect(spec *state.PoolSpec, members []tagged, limited bool, keys uint64) protection {
+func protect(spec *state.PoolSpec, members []*tagged, limited bool, keys uint64) protection {
 	p := protection{limited: limited, keys: keys}
 	if spec.Sticky.Cookie != "" {
 		p.tokens = make(map[string]token, len(members))
