@@ -1,7 +1,6 @@
 package route
 
 import (
-	"cmp"
 	"net/textproto"
 	"regexp"
 	"slices"
@@ -14,6 +13,7 @@ import (
 // rule is a route's conditions, compiled. It is immutable and kept from table to table.
 type rule struct {
 	route  *state.Route
+	order  sortKey
 	host   string // "" = any; for a suffix it begins with a dot
 	wild   bool
 	path   string // decoded; for a regex the literal text that every match begins with
@@ -60,6 +60,7 @@ func newRule(r *state.Route) *rule {
 	}
 	c.header = conditions(m.Headers, textproto.CanonicalMIMEHeaderKey)
 	c.query = conditions(m.Query, func(s string) string { return s })
+	c.order = c.sortKey()
 	return c
 }
 
@@ -93,36 +94,36 @@ func (c *condition) holds(v string) bool {
 
 // before is the order of the package comment.
 func before(a, b *rule) int {
-	pathRank := func(r *rule) int {
-		switch r.route.Match.PathType {
-		case state.PathExact:
-			return 2
-		case state.PathRegex:
-			return 1
-		}
-		return 0
+	if a.order != b.order {
+		return slices.Compare(a.order[:], b.order[:])
 	}
-	hostRank := func(r *rule) int {
-		switch {
-		case r.host == "":
-			return 0
-		case r.wild:
-			return 1
-		}
-		return 2
+	return strings.Compare(a.route.ID, b.route.ID)
+}
+
+// sortKey is what decides a rule's place before its id does; less comes first.
+type sortKey [8]int32
+
+func (c *rule) sortKey() sortKey {
+	pathRank, hostRank := 0, 2
+	switch c.route.Match.PathType {
+	case state.PathExact:
+		pathRank = 2
+	case state.PathRegex:
+		pathRank = 1
 	}
-	ra, rb := a.route, b.route
-	return cmp.Or(
-		cmp.Compare(rb.Priority, ra.Priority),
-		cmp.Compare(hostRank(b), hostRank(a)),
-		cmp.Compare(len(b.host), len(a.host)),
-		cmp.Compare(pathRank(b), pathRank(a)),
-		cmp.Compare(len(rb.Match.Path), len(ra.Match.Path)),
-		cmp.Compare(min(len(b.method), 1), min(len(a.method), 1)),
-		cmp.Compare(len(b.header)+len(b.query), len(a.header)+len(a.query)),
-		cmp.Compare(builtInRank(ra), builtInRank(rb)),
-		strings.Compare(ra.ID, rb.ID),
-	)
+	switch {
+	case c.host == "":
+		hostRank = 0
+	case c.wild:
+		hostRank = 1
+	}
+	var key sortKey
+	for i, n := range [...]int{
+		c.route.Priority, hostRank, len(c.host), pathRank, len(c.route.Match.Path), min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
+	} {
+		key[i] = int32(-n)
+	}
+	return key
 }
 
 // builtInRank has what an operator has made come first.
