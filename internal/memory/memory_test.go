@@ -16,8 +16,23 @@ func TestTuner_percent(t *testing.T) {
 		{live: 500 * mib}:               50,
 		{live: 500 * mib, changes: 100}: 50,
 	} {
-		if got, _ := new(tuner).next(r); got != want {
+		if got, _ := (&tuner{last: reading{live: r.live}}).next(r); got != want {
 			t.Errorf("next(%+v) = %d, want %d", r, got, want)
+		}
+	}
+}
+
+func TestTuner_whileTheHeapGrows(t *testing.T) {
+	t.Parallel()
+	tu := tuner{last: reading{live: 60 * mib}}
+	for _, step := range []struct {
+		live        int64
+		times, want int
+	}{{64 * mib, 1, 70}, {80 * mib, 1, 120}, {80 * mib, quietAfter - 1, 120}, {80 * mib, 1, 60}} {
+		for range step.times {
+			if got, _ := tu.next(reading{live: step.live}); got != step.want {
+				t.Fatalf("with %d MiB the percentage is %d, want %d", step.live/mib, got, step.want)
+			}
 		}
 	}
 }
