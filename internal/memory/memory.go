@@ -91,7 +91,7 @@ type reading struct {
 // tuner decides once an interval.
 type tuner struct {
 	last     reading
-	busy     int   // intervals for which many changes, or a heap that grows, still count
+	busy     int   // intervals for which many changes, or a large heap that grows, still count
 	quiet    int   // intervals in a row
 	released int64 // reading.allocated at that time
 }
@@ -106,7 +106,7 @@ func (t *tuner) next(r reading) (percent int, release bool) {
 	if r.changes != t.last.changes || r.allocated-t.last.allocated > minHeap {
 		t.quiet = 0
 	}
-	if r.live-t.last.live > max(t.last.live/8, minHeap) { // what is allocated stays: collecting often would find little
+	if r.live > headroom && r.live-t.last.live > t.last.live/8 { // what is allocated stays: collecting often would find little
 		t.busy = max(t.busy, quietAfter)
 	}
 	t.last = r

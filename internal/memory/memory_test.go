@@ -24,11 +24,11 @@ func TestTuner_percent(t *testing.T) {
 
 func TestTuner_whileTheHeapGrows(t *testing.T) {
 	t.Parallel()
-	tu := tuner{last: reading{live: 60 * mib}}
+	var tu tuner
 	for _, step := range []struct {
 		live        int64
 		times, want int
-	}{{64 * mib, 1, 70}, {80 * mib, 1, 120}, {80 * mib, quietAfter - 1, 120}, {80 * mib, 1, 60}} {
+	}{{48 * mib, 1, 100}, {52 * mib, 1, 90}, {80 * mib, 1, 120}, {80 * mib, quietAfter - 1, 120}, {80 * mib, 1, 60}} {
 		for range step.times {
 			if got, _ := tu.next(reading{live: step.live}); got != step.want {
 				t.Fatalf("with %d MiB the percentage is %d, want %d", step.live/mib, got, step.want)
