@@ -195,11 +195,29 @@ func (d decoded) whole(id string) (checked, strictjson.Errors) {
 	l := listsOf(spec)
 	spec.Normalize()
 	errs = addInvalid(errs, l.repoint(spec, spec.Validate()))
-	value, err := json.Marshal(doc)
-	if err != nil {
-		errs = append(errs, strictjson.Error{Message: err.Error()})
+	return checked{joinMembers(doc), spec, l}, errs
+}
+
+// joinMembers is json.Marshal for values that are known to be JSON. They stay as they are written: encoding the command compacts them.
+func joinMembers(doc map[string]json.RawMessage) json.RawMessage {
+	names, size := make([]string, 0, 16), len("{}")
+	for name, value := range doc {
+		names, size = append(names, name), size+len(name)+len(`"":,`)+len(value)
 	}
-	return checked{value, spec, l}, errs
+	slices.Sort(names)
+	out := append(make([]byte, 0, size), '{')
+	for i, name := range names {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		if strings.Trim(name, "abcdefghijklmnopqrstuvwxyz_") == "" {
+			out = append(append(append(out, '"'), name...), '"')
+		} else {
+			out = append(out, quote(name)...)
+		}
+		out = append(append(out, ':'), doc[name]...)
+	}
+	return append(out, '}')
 }
 
 // part checks a merge patch as far as it can be checked without the object.

@@ -1,0 +1,26 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"testing"
+)
+
+// What reaches the log, and with it the fingerprint of a request, must not depend on how a value was joined.
+func TestJoinMembers_encodesAsTheMapDoes(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		`{}`,
+		`{"weight": 2, "id": "a"}`,
+		"{\"match\": {\n\t\"path\": \"/a b<c>&\u2028\"\n}, \"tags\": [ ], \"x\": null}",
+		`{"a\"b": 1.10, "": "\/", "é<": true, "a\\a": 1}`,
+	} {
+		var doc map[string]json.RawMessage
+		if err := json.Unmarshal([]byte(text), &doc); err != nil {
+			t.Fatal(err)
+		}
+		want, _ := json.Marshal(doc)
+		if got, err := json.Marshal(joinMembers(doc)); err != nil || string(got) != string(want) {
+			t.Errorf("joinMembers(%s) is encoded as %s, %v, want %s", text, got, err, want)
+		}
+	}
+}
