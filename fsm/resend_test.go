@@ -139,3 +139,24 @@ func TestStore_largeChanges(t *testing.T) {
 		}
 	}
 }
+
+// The first answer comes from the view, a repeated one from the leader's response.
+func TestStore_answersAlikeWhenRepeated(t *testing.T) {
+	t.Parallel()
+	_, s := newStore(t)
+	c := putBackend("a", 1)
+	c.RequestID = "once"
+	first, err := s.Do(t.Context(), c)
+	if err != nil || len(first.Ops) != 1 {
+		t.Fatalf("Do = %+v, %v, want one operation", first, err)
+	}
+	want := first.Ops[0]
+	first.Ops[0].ID = "the caller's own"
+	if again, err := s.Do(t.Context(), c); err != nil || again.Index != first.Index || !slices.Equal(again.Ops, []state.OpResult{want}) {
+		t.Errorf("repeated: %+v, %v, want %+v at %d", again, err, want, first.Index)
+	}
+	c.Ops = putBackend("a", 2).Ops
+	if res, _ := s.Do(t.Context(), c); res.Refusal == nil || res.Refusal.Code != state.CodeReused {
+		t.Errorf("another change under the id: %+v, want it refused", res)
+	}
+}

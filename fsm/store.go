@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
@@ -117,6 +118,10 @@ func (s *Store) sendOne(ctx context.Context, c state.Command, b []byte) (state.R
 	resp, index, err := s.propose(ctx, repeatable, b)
 	if err != nil {
 		return state.Result{}, 0, err
+	}
+	if res, ok := s.View().ResultOf(c.RequestID); ok && res.Index == index && len(res.Ops) > 0 { // this node has applied it: nothing to decode
+		res.Ops = slices.Clone(res.Ops)
+		return res, index, nil
 	}
 	res, err := state.DecodeResult(resp)
 	if err != nil {
