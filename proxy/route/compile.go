@@ -92,7 +92,7 @@ func (c *Compiler) Compile(v *state.View) *Table {
 func (c *Compiler) build(v *state.View) *Table {
 	t := &edit{Table: &Table{via: newVia(v.ClusterID), exact: map[string]*hostRoutes{}, suffix: map[string]*hostRoutes{}}, gen: c.gen, batch: new(btree.Batch), exact: true, suffix: true, fresh: true}
 	t.addFrontends(v, c.sites)
-	rules := slices.SortedFunc(maps.Values(c.rules), before)
+	rules := c.sortedRules(v)
 	old, oldSlots := c.table, c.slots
 	c.slots = map[groupKey]int{}
 	c.addServices(t, v)
@@ -108,6 +108,19 @@ func (c *Compiler) build(v *state.View) *Table {
 		}
 	}
 	return t.Table
+}
+
+// sortedRules are all rules in their order. The view has them by id, which decides between most, so that they hardly need sorting.
+func (c *Compiler) sortedRules(v *state.View) []*rule {
+	rules := make([]*rule, 0, len(c.rules))
+	for r := range v.Routes() {
+		rules = append(rules, c.rules[r.ID])
+	}
+	for _, r := range c.builtIns {
+		rules = append(rules, c.rules[r.ID])
+	}
+	slices.SortFunc(rules, before)
+	return slices.Compact(rules) // a built-in route may be listed twice
 }
 
 // revise makes a table out of the last one, in which only the given routes and pools have changed, and what frontends do if sites says so;
@@ -228,7 +241,7 @@ func (c *Compiler) changedRoutes(v *state.View, pools, networks map[string]bool)
 			}
 		}
 	}
-	if len(pools) == 0 || c.table == nil {
+	if len(pools) == 0 || c.table == nil || c.table.Len() == 0 { // no route has an entry yet
 		return out
 	}
 	affected := slices.Clone(c.builtIns)
