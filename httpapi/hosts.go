@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 
@@ -30,7 +31,7 @@ func hostFields(k state.Kind) [][]string {
 
 // asciiHosts puts the names of hosts in an object into that form. What is no such name stays as it is, for others to refuse.
 func asciiHosts(k state.Kind, raw json.RawMessage) json.RawMessage {
-	if isASCII(string(raw)) && !strings.Contains(string(raw), `\u`) {
+	if isASCII(raw) && !bytes.Contains(raw, []byte(`\u`)) {
 		return raw
 	}
 	for _, path := range hostFields(k) {
@@ -106,7 +107,7 @@ func asciiAddress(s string) string {
 	return before + ascii + after
 }
 
-func isASCII(s string) bool {
+func isASCII[T ~string | ~[]byte](s T) bool {
 	for i := range len(s) {
 		if s[i] >= 0x80 {
 			return false

@@ -120,7 +120,7 @@ func fingerprintOf(c Command) string {
 	if c.RequestID == "" {
 		return ""
 	}
-	b, err := json.Marshal(Command{ClusterID: c.ClusterID, Ops: c.Ops, Changes: c.Changes, VIPs: c.VIPs, Nodes: c.Nodes, Certificates: c.Certificates, Accounts: c.Accounts, Discoveries: c.Discoveries, ConfirmWithin: c.ConfirmWithin, Confirm: c.Confirm, Restore: c.Restore, BBB: c.BBB, Reseal: c.Reseal})
+	b, err := Command{ClusterID: c.ClusterID, Ops: c.Ops, Changes: c.Changes, VIPs: c.VIPs, Nodes: c.Nodes, Certificates: c.Certificates, Accounts: c.Accounts, Discoveries: c.Discoveries, ConfirmWithin: c.ConfirmWithin, Confirm: c.Confirm, Restore: c.Restore, BBB: c.BBB, Reseal: c.Reseal}.appendJSON(nil)
 	if err != nil { // only a raw message that is no JSON can fail, and Decode has read it as JSON
 		b = []byte(err.Error())
 	}

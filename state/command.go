@@ -135,16 +135,19 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // those four and the payload (big endian), payload in JSON. The version is the oldest protocol that knows all that
 // the command asks for: a node that does not stops at it, instead of doing half. See [Requires].
 func Encode(c Command) ([]byte, error) {
-	payload, err := json.Marshal(c)
+	for i, op := range c.Ops {
+		if len(op.Value) > 0 && !json.Valid(op.Value) { // it would stop every node
+			return nil, fmt.Errorf("encode command: the value of operation %d is no JSON", i)
+		}
+	}
+	b, err := c.appendJSON(make([]byte, envelopeLen))
 	if err != nil {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}
-	b := make([]byte, envelopeLen, envelopeLen+len(payload))
-	b[0], b[1], b[2] = envelopeFormat, byte(c.Type), c.needs(payload, newerFields())
+	b[0], b[1], b[2] = envelopeFormat, byte(c.Type), c.needs(b[envelopeLen:], newerFields())
 	if c.Type == TypeEvent {
 		b[1] |= ignorable
 	}
-	b = append(b, payload...)
 	binary.BigEndian.PutUint32(b[4:], checksum(b))
 	return b, nil
 }

@@ -41,8 +41,11 @@ func (z *Compress) check(c *checks, at string, _ *RouteSpec) {
 			c.add(fmt.Sprintf("%s/types/%d", at, i), "must be a media type without parameters such as application/json, or text/*, got %q", t)
 		}
 	}
+	if z.MinSize == 0 {
+		return
+	}
 	c.between(at+"/min_size", z.MinSize, 0, 1<<30)
-	if len(z.Types) == 0 && z.MinSize != 0 {
+	if len(z.Types) == 0 {
 		c.add(at+"/types", "must name the types to compress, such as text/*; compress null turns it off")
 	}
 }

@@ -14,7 +14,7 @@ func (v *View) Growth(c Command) (n int) {
 	if c.Restore != nil {
 		return c.Restore.count - v.Objects()
 	}
-	exists := map[ref]bool{} // as the operations so far leave it
+	exists := make(map[ref]bool, len(c.Ops)) // as the operations so far leave it
 	for _, op := range c.Ops {
 		if op.Verb == VerbPatch {
 			continue

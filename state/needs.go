@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,16 +14,19 @@ var newerFields = sync.OnceValue(func() additions { return additionsOf(newer()) 
 
 // additions are what later protocols have added.
 type additions struct {
-	newer   map[string]uint8    // as the function has it
-	members map[string][][]byte // by kind: the quoted names, at the top level, under which any of that is
+	newer   map[string]uint8           // as the function has it
+	members map[string]map[string]bool // by kind: the names, at the top level, under which any of that is
 }
 
 func additionsOf(newer map[string]uint8) additions {
-	a := additions{newer, map[string][][]byte{}}
-	for _, path := range sortedKeys(newer) {
+	a := additions{newer, map[string]map[string]bool{}}
+	for path := range newer {
 		field, _, _ := strings.Cut(path, "=")
 		if parts := strings.Split(field, "."); len(parts) > 1 {
-			a.members[parts[0]] = slices.CompactFunc(append(a.members[parts[0]], []byte(`"`+parts[1]+`"`)), bytes.Equal)
+			if a.members[parts[0]] == nil {
+				a.members[parts[0]] = map[string]bool{}
+			}
+			a.members[parts[0]][parts[1]] = true
 		}
 	}
 	return a
@@ -32,7 +34,16 @@ func additionsOf(newer map[string]uint8) additions {
 
 // mayBeIn is false of most values, which then need not be decoded. An escape may spell any name.
 func (a additions) mayBeIn(kind string, raw []byte) bool {
-	return bytes.Contains(raw, []byte(`\u`)) || slices.ContainsFunc(a.members[kind], func(name []byte) bool { return bytes.Contains(raw, name) })
+	names, from := a.members[kind], 0
+	for i, c := range raw {
+		if c == '"' {
+			if names[string(raw[from:i])] {
+				return true
+			}
+			from = i + 1
+		}
+	}
+	return bytes.Contains(raw, []byte(`\u`))
 }
 
 // Requires is the lowest protocol of which a program understands an encoded command.
@@ -76,8 +87,9 @@ func (c Command) outline() []byte {
 	var ops []Op
 	for _, op := range c.Ops {
 		op.ID, op.Value, op.IfMatch = c.Ops[0].ID, nil, min(op.IfMatch, 1)
-		if len(ops) == 0 || !reflect.DeepEqual(&op, &ops[len(ops)-1]) {
-			ops = append(ops, op)
+		ops = append(ops, op)
+		if n := len(ops); n > 1 && reflect.DeepEqual(&ops[n-1], &ops[n-2]) {
+			ops = ops[:n-1]
 		}
 	}
 	c.Ops = ops
@@ -104,8 +116,11 @@ func (s *search) object(k Kind, raw []byte) {
 }
 
 func (s *search) value(path string, raw []byte) {
+	if !s.mayBeIn(path, raw) {
+		return
+	}
 	var v any
-	if s.mayBeIn(path, raw) && json.Unmarshal(raw, &v) == nil { // an operation without a value has none
+	if json.Unmarshal(raw, &v) == nil { // an operation without a value has none
 		s.fields(path, v)
 	}
 }

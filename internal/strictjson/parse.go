@@ -145,7 +145,7 @@ func (p *parser) fault(format string, args ...any) {
 }
 
 func (p *parser) space() {
-	for p.at < len(p.data) && strings.IndexByte(" \t\r\n", p.data[p.at]) >= 0 {
+	for p.at < len(p.data) && p.data[p.at] <= ' ' { // the grammar has no other bytes as low between tokens
 		p.at++
 	}
 }
@@ -223,6 +223,9 @@ func (p *parser) array() value {
 	p.next()
 	for p.at < len(p.data) && p.data[p.at] != ']' {
 		p.path = append(p.path, step{index: len(v.list)})
+		if len(v.list) == cap(v.list) { // append would grow a long list by quarters, and allocate five times its size
+			v.list = slices.Grow(v.list, len(v.list))
+		}
 		v.list = append(v.list, p.value())
 		p.leave()
 	}

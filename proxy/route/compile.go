@@ -211,9 +211,9 @@ type routeChange struct{ old, new *rule }
 
 // changedRoutes brings the rules in line with a view and returns what changed: routes, and those of changed pools.
 func (c *Compiler) changedRoutes(v *state.View, pools, networks map[string]bool) []routeChange {
-	var out []routeChange
-	done := map[string]bool{}
-	for _, id := range v.Changed(c.view, state.KindRoute) {
+	changed := v.Changed(c.view, state.KindRoute)
+	out, done := make([]routeChange, 0, len(changed)), make(map[string]bool, len(changed))
+	for _, id := range changed {
 		done[id] = true
 		old := c.rules[id]
 		delete(c.guarded, id)
