@@ -135,7 +135,13 @@ func TestPace_endsWhenTheFollowerIsAsked(t *testing.T) {
 	t.Parallel()
 	for name, ask := range map[string]func(*testing.T, *member){
 		"write": func(_ *testing.T, m *member) { m.propose("through the one that pauses") },
-		"read":  func(t *testing.T, m *member) { _, err := m.ReadIndex(t.Context()); must(t, err) },
+		"batch of writes": func(t *testing.T, m *member) {
+			_, addr := m.leader()
+			p := newProposal([]byte("in a batch"), time.Now().Add(time.Minute))
+			m.forwardBatch(addr, []*proposal{p})
+			must(t, p.err)
+		},
+		"read": func(t *testing.T, m *member) { _, err := m.ReadIndex(t.Context()); must(t, err) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
