@@ -7,10 +7,8 @@ import (
 	"net/http"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -146,101 +144,4 @@ func (q *quorum) turn(ctx context.Context, w writeLoad, length time.Duration) (w
 	now, err := q.cpuTime()
 	n := float64(len(all))
 	return written{n / elapsed.Seconds(), median(all), float64((now - spent).Microseconds()) / n}, errors.Join(append(errs, err)...)
-}
-
-// inForce measures from the answer to a write until the proxies of all nodes act on it.
-func (l *controlLab) inForce(ctx context.Context) (string, error) {
-	t := table{head: []string{"backends", "routes", "p50 ms", "p99 ms", "amid writes: p50 ms", "p99 ms"}}
-	for _, s := range []size{{maxWriters, 1}, {10_000, 1}, {10_000, 50_000}} {
-		if !l.wants(fmt.Sprintf("in-force-%d-%d", s.backends, s.routes)) {
-			continue
-		}
-		alone, amid, err := l.delays(ctx, s)
-		if err != nil {
-			return "", err
-		}
-		row := []string{thousands(s.backends), thousands(s.routes)}
-		for _, took := range [][]float64{alone, amid} {
-			slices.Sort(took)
-			row = append(row, short(median(took)), short(took[len(took)*99/100]))
-		}
-		t.rows = append(t.rows, row)
-	}
-	if len(t.rows) == 0 {
-		return "", nil
-	}
-	return "\n### Until a change is in force\n\nFrom the leader's answer until all three proxies have answered by it; 1,000 changes of a backend and a route.\n" +
-		"Amid writes, another client writes as fast as it can.\n\n" + t.String(), nil
-}
-
-func (l *controlLab) delays(ctx context.Context, s size) (alone, amid []float64, _ error) {
-	q, err := l.startNodes(ctx, l.cfg.Node, 3)
-	defer q.stop()
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := q.members[0].do(ctx, http.MethodPost, "/apply", document(s.backends, s.routes), nil); err != nil {
-		return nil, nil, err
-	}
-	leader, _, err := q.roles(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if alone, err = q.changeAndAwait(ctx, leader); err != nil {
-		return nil, nil, err
-	}
-	var done atomic.Bool
-	written := make(chan error, 1)
-	go func() {
-		var err error
-		for n := 0; err == nil && !done.Load(); n++ {
-			err = q.write(ctx, leader, 1, n)
-		}
-		written <- err
-	}()
-	amid, err = q.changeAndAwait(ctx, leader)
-	done.Store(true)
-	return alone, amid, errors.Join(err, <-written)
-}
-
-// changeAndAwait returns the milliseconds that each of 1,000 changes took from its answer until it was in force.
-func (q *quorum) changeAndAwait(ctx context.Context, leader *member) (took []float64, _ error) {
-	for n := range 1000 {
-		to := "/to/" + strconv.Itoa(n)
-		ops := []object{
-			{"patch", "backend", backendID(0), map[string]any{"weight": 1 + n%100}},
-			{"put", "route", "probe", map[string]any{"match": map[string]any{"path": "/probe"}, "redirect": map[string]any{"status": 302, "path": to}}},
-		}
-		if err := leader.do(ctx, http.MethodPost, "/txn", map[string]any{"ops": ops}, nil); err != nil {
-			return nil, err
-		}
-		answered := time.Now()
-		for _, m := range q.members {
-			if err := m.awaitRedirect(ctx, to); err != nil {
-				return nil, err
-			}
-		}
-		took = append(took, time.Since(answered).Seconds()*1e3)
-	}
-	return took, nil
-}
-
-// awaitRedirect asks a node's proxy until it redirects to a path.
-func (m *member) awaitRedirect(ctx context.Context, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, nodeUp)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, m.proxy+"/probe", nil)
-	if err != nil {
-		return err
-	}
-	for {
-		resp, err := m.http.Transport.RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		resp.Body.Close()
-		if strings.HasSuffix(resp.Header.Get("Location"), to) {
-			return nil
-		}
-	}
 }

@@ -131,6 +131,21 @@ func TestProcFS(t *testing.T) {
 	}
 }
 
+func TestProcFS_ticks(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]ticks{
+		"cpu  1 2 3 4 5 6 7 8 100 200\ncpu0 1 1 1 1 1 1 1 1 1 1\n": {all: 36, stolen: 8},
+		"cpu  1 2 3 4 5 6 7\n":   {},
+		"cpu  1 2 3 4 5 6 7 x\n": {},
+	} {
+		root := t.TempDir()
+		write(t, text, root, "stat")
+		if got, err := (procFS{root}).ticks(); got != want || (err != nil) != (want == ticks{}) {
+			t.Errorf("ticks() of %q = %+v, %v, want %+v", text, got, err, want)
+		}
+	}
+}
+
 func TestDescribe(t *testing.T) {
 	t.Parallel()
 	if got := cpuModel("processor\t: 0\nmodel name\t: AMD EPYC 9\nmodel name\t: other\n"); got != "AMD EPYC 9" {

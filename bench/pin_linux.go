@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strconv"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -77,4 +78,10 @@ func raiseFileLimit() (int, error) {
 		return 0, err
 	}
 	return int(min(r.Cur, 1<<20)), nil
+}
+
+// nap sleeps for less than a millisecond, which time.Sleep does not.
+func nap(d time.Duration) {
+	left := unix.NsecToTimespec(int64(d))
+	_ = unix.Nanosleep(&left, nil) // a signal only makes it shorter
 }

@@ -111,3 +111,26 @@ func field(b []byte, name string) (int64, error) {
 	}
 	return 0, fmt.Errorf("no %s", name)
 }
+
+// ticks count the time of all cores since the machine started.
+type ticks struct{ all, stolen uint64 }
+
+func (p procFS) ticks() (t ticks, _ error) {
+	b, err := os.ReadFile(filepath.Join(p.root, "stat"))
+	if err != nil {
+		return t, err
+	}
+	line, _, _ := strings.Cut(string(b), "\n")
+	fields := strings.Fields(line) // cpu user nice system idle iowait irq softirq steal
+	if len(fields) < 9 {
+		return t, fmt.Errorf("stat %q is short", line)
+	}
+	for _, text := range fields[1:9] {
+		n, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			return ticks{}, fmt.Errorf("stat: %w", err)
+		}
+		t = ticks{all: t.all + n, stolen: n}
+	}
+	return t, nil
+}
