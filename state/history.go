@@ -163,14 +163,6 @@ type touched struct {
 	before Object // nil = was not there
 }
 
-// same reports whether the operator has said the same of two objects; nil = there is none.
-func same(a, b Object) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return reflect.DeepEqual(a.Spec(), b.Spec())
-}
-
 func (j *journal) touch(t *txn, k Kind, id string) {
 	r := ref{k, id}
 	if j.seen[r] {
@@ -187,13 +179,13 @@ func (j *journal) change(t *txn, index uint64, c Command) *Change {
 	out := &Change{Index: index, At: c.At, Actor: c.Actor, RequestID: c.RequestID, Note: c.Note, Objects: make([]ObjectChange, 0, len(j.touched))}
 	slices.SortFunc(j.touched, func(a, b touched) int { return a.compare(b.ref) })
 	for _, r := range j.touched {
-		after := t.get(r.kind, r.id)
-		if same(r.before, after) {
+		before, after := specOrNil(r.before), specOrNil(t.get(r.kind, r.id))
+		if reflect.DeepEqual(before, after) {
 			continue
 		}
 		o := ObjectChange{Kind: r.kind, ID: r.id}
 		if out.size <= j.most || len(out.Objects) < maxTruncated { // else it is only counted, and then cut off
-			o.Before, o.After = encodeSpec(specOrNil(r.before)), encodeSpec(specOrNil(after))
+			o.Before, o.After = encodeSpec(before), encodeSpec(after)
 			o.Effect = effectOf(o.Before, o.After)
 			out.size += o.size()
 		}

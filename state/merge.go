@@ -20,33 +20,18 @@ func mergePatch(target Spec, patch json.RawMessage) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	var p any
-	if err := decodeExact(patch, &p); err != nil {
+	doc := make(members, 0, usualMembers).of(cur)
+	changes, err := doc.changedBy(patch)
+	if err != nil {
 		return nil, err
 	}
-	changes, ok := p.(map[string]any)
-	if !ok {
-		return nil, errors.New("a patch must be a JSON object")
-	}
-	doc := make(members, 0, usualMembers).of(cur)
-	for _, name := range sortedKeys(changes) {
-		var old json.RawMessage
-		if i := doc.find(name); i >= 0 {
-			old = doc[i].value
+	for _, m := range changes {
+		if i := doc.find(m.name); i >= 0 {
 			doc = slices.Delete(doc, i, i+1)
 		}
-		value := changes[name]
-		if value == nil {
-			continue
+		if string(m.value) != "null" {
+			doc = append(doc, m)
 		}
-		if _, nested := value.(map[string]any); nested {
-			value = merge(decoded(old), value)
-		}
-		raw, err := json.Marshal(map[string]any{name: value})
-		if err != nil {
-			return nil, err
-		}
-		doc = append(doc, member{name: name, text: raw[1 : len(raw)-1]})
 	}
 	slices.SortFunc(doc, func(a, b member) int { return strings.Compare(a.name, b.name) })
 	out := append(make([]byte, 0, len(cur)+len(patch)), '{')
@@ -54,6 +39,41 @@ func mergePatch(target Spec, patch json.RawMessage) (json.RawMessage, error) {
 		out = append(append(out, m.text...), ',')
 	}
 	return append(bytes.TrimSuffix(out, []byte(",")), '}'), nil
+}
+
+// changedBy lists the members that a patch names, as they become; null = gone.
+func (ms members) changedBy(patch json.RawMessage) (changes members, _ error) {
+	if json.Valid(patch) && patch[0] == '{' && !bytes.ContainsAny(patch[1:], `{\`) && plainValue(patch) {
+		return changes.of(patch), nil // nothing to merge, and decoding and encoding would give the same bytes
+	}
+	var p any
+	if err := decodeExact(patch, &p); err != nil {
+		return nil, err
+	}
+	named, ok := p.(map[string]any)
+	if !ok {
+		return nil, errors.New("a patch must be a JSON object")
+	}
+	for _, name := range sortedKeys(named) {
+		value := named[name]
+		if _, nested := value.(map[string]any); nested {
+			var old json.RawMessage
+			if i := ms.find(name); i >= 0 {
+				old = ms[i].value
+			}
+			value = merge(decoded(old), value)
+		}
+		raw, err := json.Marshal(map[string]any{name: value})
+		if err != nil {
+			return nil, err
+		}
+		m := member{name: name, text: raw[1 : len(raw)-1]}
+		if value == nil {
+			m.value = json.RawMessage("null")
+		}
+		changes = append(changes, m)
+	}
+	return changes, nil
 }
 
 func merge(target, patch any) any {
@@ -115,7 +135,7 @@ type members []member
 // usualMembers fit on the stack.
 const usualMembers = 20
 
-// of adds the members of the JSON of a struct: it is valid, and the names at its top level have no escapes.
+// of adds the members of an object such as a struct gives: it is valid, and the names at its top level have no escapes.
 func (ms members) of(object []byte) members {
 	out, text := ms, string(object)
 	depth, start, colon := 0, strings.IndexByte(text, '{')+1, 0
@@ -132,13 +152,18 @@ func (ms members) of(object []byte) members {
 		case depth == 0 && c == ':':
 			colon = i
 		case depth == 0 && (c == ',' || c == '}') && colon > start:
-			out = append(out, member{strings.Trim(text[start:colon], "\" \t\r\n"), object[start:i], object[colon+1 : i]})
+			out = append(out, member{unquoted(text[start:colon]), object[start:i], object[colon+1 : i]})
 			start = i + 1
 		case c == '}' || c == ']':
 			depth--
 		}
 	}
 	return out
+}
+
+// unquoted is a name without its quotes and the space around them.
+func unquoted(name string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(name), `"`), `"`)
 }
 
 func (ms members) find(name string) int {
@@ -148,7 +173,10 @@ func (ms members) find(name string) int {
 // unlike decodes the members that another object does not have in the same spelling.
 func (ms members) unlike(other members) map[string]any {
 	out := map[string]any{}
-	for _, m := range ms {
+	for at, m := range ms {
+		if at < len(other) && bytes.Equal(m.text, other[at].text) {
+			continue
+		}
 		if i := other.find(m.name); i < 0 || !bytes.Equal(m.value, other[i].value) {
 			out[m.name] = decoded(m.value)
 		}

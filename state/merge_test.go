@@ -13,6 +13,7 @@ func FuzzMergePatch(f *testing.F) {
 	for _, patch := range []string{
 		`{}`, `{"priority":7}`, `{"Priority":7,"retries":null}`, `{"match":{"headers":{"a":null,"b/~":"\"},"}}}`, `{"MATCH":{"path":"/y"},"match":null}`,
 		`{"retries":"x","priority":[1]}`, `{"\u0069d":"\ud800","a\"b":{"c":null}}`, `{"split":[{"pool":"a","weight":1.0}]}`, `{"timeouts":{"idle":"x"},"hash":1}`,
+		`{"priority":1,"priority":null,"retries":null,"retries":3}`, `{"":1,"priority":1e2}`, `{"id":"a,:[b]}","match":[null,"]"]}`, `{" id ":1}`, `[]`, `{"priority":1}x`, ``,
 	} {
 		f.Add([]byte(patch))
 	}
