@@ -83,6 +83,7 @@ func (l *Leader) Lead(ctx context.Context) {
 			}
 			v := l.cfg.Store.View()
 			if seen != nil && len(v.Changed(seen, state.KindCertificate))+len(v.Changed(seen, state.KindIssuer)) == 0 {
+				seen = v
 				continue
 			}
 		case last := <-done:

@@ -85,10 +85,10 @@ func (l *Leader) Lead(ctx context.Context) {
 	running := map[string]search{}
 	var seen *state.View
 	for v := range l.cfg.Store.Watch(ctx) {
-		if seen != nil && len(v.Changed(seen, state.KindPool)) == 0 {
+		same := seen != nil && len(v.Changed(seen, state.KindPool)) == 0
+		if seen = v; same {
 			continue
 		}
-		seen = v
 		for id, s := range running {
 			if p, ok := v.Pool(id); !ok || p.Discover != s.discover {
 				s.cancel()

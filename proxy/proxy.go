@@ -166,6 +166,8 @@ func (p *Proxy) Update(v *state.View) error {
 	if keys := p.set.StickyGen(); p.table.Load() == nil || v.ConfigGen != p.compiled || keys != p.sticky {
 		p.table.Store(p.compiler.Compile(v))
 		p.compiled, p.sticky = v.ConfigGen, keys
+	} else {
+		p.compiler.Skip(v)
 	}
 	p.applied.set(v.Index)
 	return nil

@@ -17,10 +17,10 @@ type askers struct {
 func (s *Store) updateAskers(v *state.View) {
 	s.askMu.Lock()
 	defer s.askMu.Unlock()
-	if s.asked != nil && len(v.Changed(s.asked, state.KindFrontend)) == 0 {
+	same := s.asked != nil && len(v.Changed(s.asked, state.KindFrontend)) == 0
+	if s.asked = v; same {
 		return
 	}
-	s.asked = v
 	next := &askers{map[string]*tls.Config{}, map[string]*tls.Config{}}
 	asks, byCA := false, map[string]*tls.Config{}
 	for f := range v.Frontends() {

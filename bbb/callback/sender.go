@@ -117,7 +117,8 @@ func (s *Sender) Lead(ctx context.Context) {
 			if !ok {
 				return
 			}
-			if last != nil && s.cfg.Store.View().SameCallbacks(last) {
+			if v := s.cfg.Store.View(); last != nil && v.SameCallbacks(last) {
+				last = v
 				continue
 			}
 		case <-timer.C:

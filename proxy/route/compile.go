@@ -88,6 +88,15 @@ func (c *Compiler) Compile(v *state.View) *Table {
 	return t
 }
 
+// Skip hears of a view with the configuration of the last table, and lets go of the older one: verdicts may have replaced every backend.
+func (c *Compiler) Skip(v *state.View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if v.ClusterID == c.view.ClusterID { // else the next table has to see that it differs
+		c.view = v
+	}
+}
+
 // build makes a table from nothing but rules and pools.
 func (c *Compiler) build(v *state.View) *Table {
 	t := &edit{Table: &Table{via: newVia(v.ClusterID), exact: map[string]*hostRoutes{}, suffix: map[string]*hostRoutes{}}, gen: c.gen, batch: new(btree.Batch), exact: true, suffix: true, fresh: true}
