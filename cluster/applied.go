@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
 // LeaderIndex returns an index such that a state machine that has applied it
-// shows all that the leader's showed when it was asked. The leader is taken at
+// shows all that the leader had committed when it was asked. The leader is taken at
 // its word: one that lost its majority goes on believing that it leads for up to
 // Timing.Lease, and one that was frozen until it is told better. Ask ReadIndex
 // where that matters. The error is ErrNoLeader.
@@ -32,15 +34,17 @@ func (n *Node) LeaderIndex(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// leaderIndex waits for what earlier leaders have acknowledged.
+// leaderIndex waits for what earlier leaders have acknowledged. It is the commit index, not the applied one: a
+// follower may have applied more than the leader, and shown it to the last read.
 func (n *Node) leaderIndex(ctx context.Context) (uint64, error) {
 	if _, ok := n.lead.ready(ctx); !ok {
 		return 0, fmt.Errorf("%w: %s does not lead", errNotTaken, n.ID())
 	}
-	return n.applied(), nil
+	return n.raft.Load().CommitIndex(), nil
 }
 
-func (n *Node) serveLeaderIndex(ctx context.Context, _ transport.Peer, _ empty) (readResponse, error) {
+func (n *Node) serveLeaderIndex(ctx context.Context, from transport.Peer, _ empty) (readResponse, error) {
+	n.notices.hurry(raft.ServerID(from.NodeID))
 	i, err := n.leaderIndex(ctx)
 	return readResponse{Index: i}, err
 }

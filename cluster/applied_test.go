@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 )
@@ -44,6 +45,29 @@ func TestReads_showWhatWasAcknowledged(t *testing.T) {
 			}
 		}
 		must(t, leader.Transfer(t.Context(), ""))
+	}
+}
+
+// A follower can apply an entry before the leader does. What it has shown, the next read on any node shows too.
+func TestReads_showWhatAFollowerHasShown(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	leader := leaderOf(t, all)
+	follower := others(all, leader)[0]
+	leader.propose("before")
+	leader.fsm.mu.Lock() // its state machine is slow
+	var proposing sync.WaitGroup
+	defer proposing.Wait()
+	defer leader.fsm.mu.Unlock()
+	proposing.Go(func() { _, _, _ = leader.Propose(t.Context(), []byte("ahead")) })
+	eventually(t, "the follower has applied it", func() bool { return follower.fsm.has("ahead") && follower.applied() > leader.applied() })
+	shown := follower.applied()
+	for _, m := range all {
+		for name, ask := range map[string]func(context.Context) (uint64, error){"ReadIndex": m.ReadIndex, "LeaderIndex": m.LeaderIndex} {
+			if index, err := ask(t.Context()); err != nil || index < shown {
+				t.Errorf("%s on %s = %d, %v, want at least %d", name, m.ID(), index, err, shown)
+			}
+		}
 	}
 }
 

@@ -141,7 +141,8 @@ func TestPace_endsWhenTheFollowerIsAsked(t *testing.T) {
 			m.forwardBatch(addr, []*proposal{p})
 			must(t, p.err)
 		},
-		"read": func(t *testing.T, m *member) { _, err := m.ReadIndex(t.Context()); must(t, err) },
+		"read by the leader's word": func(t *testing.T, m *member) { _, err := m.LeaderIndex(t.Context()); must(t, err) },
+		"read":                      func(t *testing.T, m *member) { _, err := m.ReadIndex(t.Context()); must(t, err) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

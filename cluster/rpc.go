@@ -17,7 +17,7 @@ const (
 	methodPropose  = "cluster.propose"  // one command, to the leader
 	methodRead     = "cluster.read"     // a linearizable read index, from the leader
 	methodTerm     = "cluster.term"     // the current term of a voter
-	methodApplied  = "cluster.applied"  // what the leader has applied
+	methodApplied  = "cluster.applied"  // what the leader has committed
 	methodEnded    = "cluster.ended"    // whether a voter finds that the leader's process has ended
 	methodRemove   = "cluster.remove"   // remove a member, to the leader
 	methodRemoved  = "cluster.removed"  // tells a node that it is no member any more
