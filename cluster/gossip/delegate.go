@@ -82,17 +82,24 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []by
 	d.g.table.heard(n.Name, time.Now())
 }
 
+// maxPacketAge is for how long a message waits to be sent while newer ones come. A node that is cut off sends nothing, and memberlist
+// would send it all afterwards, the longest first: receivers took votes on health for fresh that were minutes old.
+const maxPacketAge = 2 * time.Second
+
 // packet is a queued message; every one is news of its own.
-type packet []byte
+type packet struct {
+	msg    []byte
+	queued time.Time
+}
 
 // Invalidates implements memberlist.Broadcast.
-func (packet) Invalidates(memberlist.Broadcast) bool { return false }
+func (p packet) Invalidates(other memberlist.Broadcast) bool {
+	o, ok := other.(packet)
+	return ok && p.queued.Sub(o.queued) > maxPacketAge
+}
 
 // Message implements memberlist.Broadcast.
-func (p packet) Message() []byte { return p }
+func (p packet) Message() []byte { return p.msg }
 
 // Finished implements memberlist.Broadcast.
 func (packet) Finished() {}
-
-// UniqueBroadcast implements memberlist.UniqueBroadcast.
-func (packet) UniqueBroadcast() {}

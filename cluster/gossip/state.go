@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -75,7 +76,7 @@ func (g *Gossip) spread(msg []byte) {
 		g.large.push(msg)
 		return
 	}
-	g.packets.QueueBroadcast(packet(msg))
+	g.packets.QueueBroadcast(packet{msg, time.Now()})
 	if over := g.packets.NumQueued() - g.cfg.MaxQueued; over > 0 {
 		g.packets.Prune(g.cfg.MaxQueued) // most often sent first
 		g.counts.packetsDropped.Add(uint64(over))

@@ -13,6 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/lbnode/lbnode/internal/bubble"
 )
 
 func addressOf(p *peer) memberlist.Address {
@@ -297,6 +299,22 @@ func TestDepartures_merge(t *testing.T) {
 	if a.t.leaving(departure{"n1", 1}, now) {
 		t.Error("a known departure counts as news")
 	}
+}
+
+// A node that is alone sends nothing. When others are back, they must not hear what it has said long ago.
+func TestSpread_dropsOldMessages(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		g := &Gossip{ctx: t.Context(), cfg: DefaultConfig()}
+		g.packets.RetransmitMult, g.packets.NumNodes = 1, func() int { return 3 }
+		for _, msg := range []string{"the backend is down", "it is up", "still", "yes", "."} {
+			time.Sleep(maxPacketAge / 2)
+			g.spread([]byte(msg))
+		}
+		if got := string(bytes.Join(delegate{g}.GetBroadcasts(0, maxPacket), []byte(" "))); got != "still yes ." {
+			t.Errorf("sent %q, want the last three", got)
+		}
+	})
 }
 
 // Callbacks get buffers that memberlist uses again.
