@@ -81,8 +81,13 @@ func TestSoak_noQuorum(t *testing.T) {
 	c.reach(backends, c.nodes...)
 	traffic.stop()
 	traffic.wantAtMost(t, 0, time.Time{}, c.nodes...)
+	for _, n := range c.nodes {
+		if _, since, _ := strings.Cut(n.log(), " healed\n"); strings.Contains(since, "to=down") {
+			t.Errorf("%s has found a backend down by old votes:\n%s", n.name, since)
+		}
+	}
 	c.same()
-	t.Logf("no quorum for %s: %d requests and none failed; writes were back after %s; term %d became %d",
+	t.Logf("no quorum for %s: %d requests; writes were back after %s; term %d became %d",
 		lasted.Round(time.Second), traffic.total(), back, term, c.leader().raftTerm())
 }
 
