@@ -64,9 +64,12 @@ func exported(pkg *types.Package) (lines []string) {
 	return lines
 }
 
-// members are a type, its fields and its methods.
+// members returns a line for a type, for each of its fields and methods, and for its support of ==.
 func members(name string, of types.Type) []string {
 	var lines []string
+	if types.Comparable(of) { // programs may use == on it, or use it as a map key
+		lines = append(lines, name+"(==) = comparable")
+	}
 	switch u := of.Underlying().(type) {
 	case *types.Struct:
 		lines = append(lines, name+" = struct")

@@ -33,15 +33,20 @@ type issued struct {
 		Key, Path string
 		Body      json.RawMessage
 	} `json:"repeat"` // a write that was answered
+	Logins []struct {
+		Path, Header, Value string
+	} `json:"logins"` // passwords and API keys of protected routes
+	Expiring []string `json:"expiring"` // ids of objects that the cluster deletes as time passes
 }
 
 // answers are what GET answers with values that operators and programs gave. Of the others only the form is kept.
 var (
 	answers = []string{
 		"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens", "/settings", "/history?limit=1000",
-		"/callbacks", "/meetings", "/whoami", "/backends/bbb1-b", "/pools/full-b", "/routes/full-b", "/frontends/uni-b",
-		"/backends?limit=1000&pool=none-b", "/api/v1/backends", "/api/v1/frontends", "/api/v1/meetings",
+		"/callbacks", "/meetings", "/whoami", "/backends/bbb1", "/pools/full-b", "/routes/full-b", "/frontends/uni-b",
+		"/backends?limit=1000&pool=web-b", "/api/v1/backends", "/api/v1/frontends", "/api/v1/meetings",
 		"/api/v1/recordings?frontend_id=uni-a", "/api/v1/recordings?frontend_id=uni-b",
+		"/networks", "/vips", "/zones", "/issuers",
 	}
 	forms = []string{"/apply/pending", "/cluster", "/cluster/keys", "/nodes", "/snapshot/schedule", "/stats", "/backends/health"}
 )
@@ -52,6 +57,17 @@ var varying = []string{
 	"routable", "meetings", "attendees", "bbb_version", "bbb_api_version", "tries", "error", "next", "state", "last_used_at", "expired", "summary",
 	"agent_heartbeat", "latency", "attendees_count", "meetings_count", "last_error", "synced_at", "node_state", "MeetingName", "Attendees", "Running",
 }
+
+// varyingIn lists more such fields by path. Elsewhere these names hold configuration.
+var varyingIn = map[string][]string{
+	"/certificates": {"status", "progress", "next_renewal"},
+	"/vips":         {"holder", "last", "since", "why", "node_states", "moves"},
+	"/zones":        {"addresses", "delegation"},
+	"/pools":        {"discovery"},
+}
+
+// optional are the varying fields that a response omits when they are empty.
+var optional = []string{"next", "progress", "next_renewal", "last_error", "discovery"}
 
 // A node starts on what each release left on disk. All is there and says the same, and what clients and servers hold of
 // then still works.
@@ -64,7 +80,7 @@ func TestReleased(t *testing.T) {
 	for release, dir := range released.Dirs(t) {
 		t.Run(release, func(t *testing.T) {
 			n, h := openReleased(t, dir)
-			touched := n.waiting(dir)
+			touched := append(n.waiting(dir), h.Expiring...)
 			n.answersAs(dir, touched)
 			n.must(200, http.MethodPost, "/nodes/"+n.name+"/undrain", nil)
 			n.honours(h)
@@ -84,7 +100,8 @@ func openReleased(t *testing.T, dir string) (*node, issued) {
 		Name string `json:"node_id"`
 	}
 	readJSON(t, filepath.Join(work, "data", "identity.json"), &id)
-	n := newNode(t, id.Name, "--cluster-key-file", filepath.Join(work, "cluster.key"), "--recordings-dir", filepath.Join(work, "recordings"), "--proxy-tls-addr", freeAddr(t))
+	n := newNode(t, id.Name, "--cluster-key-file", filepath.Join(work, "cluster.key"), "--recordings-dir", filepath.Join(work, "recordings"),
+		"--vip", "off", "--proxy-tls-addr", freeAddr(t))
 	n.dir = filepath.Join(work, "data")
 	n.open(h.Admin)
 	if a, err := exchange(http.DefaultClient, http.MethodGet, "http://"+n.api+"/backends", nil); err != nil || a.status != http.StatusUnauthorized {
@@ -182,7 +199,7 @@ func (n *node) answersAs(dir string, touched []string) {
 	for _, path := range slices.Sorted(maps.Keys(was)) {
 		var is any
 		n.read(path, &is)
-		c := comparison{touched: touched, varying: varying}
+		c := comparison{touched: touched, varying: slices.Concat(varying, varyingIn[path])}
 		c.compare("", was[path], is, slices.Contains(forms, path))
 		if len(c.lost) > 0 {
 			n.t.Errorf("GET %s has not all that the release answered, and what relies on it must go on working:\n  %s", path, strings.Join(c.lost[:min(len(c.lost), 12)], "\n  "))
@@ -207,7 +224,7 @@ func (c *comparison) compare(at string, was, is any, form bool) {
 		}
 		for k, v := range was {
 			if _, ok := now[k]; !ok {
-				if k != "next" { // a callback that has been given up since has none
+				if !slices.Contains(optional, k) {
 					c.lost = append(c.lost, at+"/"+k+" is gone")
 				}
 				continue
@@ -325,10 +342,30 @@ func (n *node) honours(h issued) {
 		n.t.Errorf("the callback URL that a BigBlueButton server was given = %s, %v, want 200", a, err)
 	}
 
+	n.acceptsLogins(h)
+
 	before := n.newest()
 	n.must(200, http.MethodPost, h.Repeat.Path, []byte(h.Repeat.Body), "Idempotency-Key", h.Repeat.Key)
 	if now := n.newest(); now != before {
 		n.t.Errorf("a write that was answered then, repeated with its Idempotency-Key, made change %d", now)
+	}
+}
+
+// acceptsLogins checks that protected routes accept the passwords and API keys of the release, and still require them.
+func (n *node) acceptsLogins(h issued) {
+	n.t.Helper()
+	for _, login := range h.Logins {
+		eventually(n.t, formTime, login.Path+" requires a login", func() error {
+			if a, err := n.get(login.Path); err != nil || a.status != http.StatusUnauthorized {
+				return fmt.Errorf("GET = %s, %v, want 401", a, err)
+			}
+			return nil
+		})
+		// The backend is not running, so an authenticated request gets 502 or 503.
+		a, err := n.get(login.Path, login.Header, login.Value)
+		if err != nil || a.status != http.StatusBadGateway && a.status != http.StatusServiceUnavailable {
+			n.t.Errorf("GET %s with %s: %s = %s, %v, want it forwarded", login.Path, login.Header, login.Value, a, err)
+		}
 	}
 }
 
@@ -375,7 +412,7 @@ func restores(t *testing.T, dir string, h issued) {
 	t.Helper()
 	work := t.TempDir()
 	unzipTar(t, filepath.Join(dir, "data.tar.gz"), work)
-	n := newNode(t, "new", "--cluster-key-file", filepath.Join(work, "data", "cluster-keys"))
+	n := newNode(t, "new", "--cluster-key-file", filepath.Join(work, "data", "cluster-keys"), "--vip", "off")
 	n.open(h.Admin)
 	raw, err := os.ReadFile(filepath.Join(dir, "backup.lbbackup"))
 	if err != nil {
@@ -384,16 +421,20 @@ func restores(t *testing.T, dir string, h issued) {
 	n.must(200, http.MethodPut, "/snapshot?other_cluster=true", raw, "Content-Type", api.ContentBackup)
 	var was map[string]any
 	readJSON(t, filepath.Join(dir, "answers.json"), &was)
-	indexes := []string{"create_index", "modify_index", "admin_index", "gen"} // of the new cluster's log
-	for _, path := range []string{"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens"} {
+	indexes := []string{"create_index", "modify_index", "admin_index", "gen", "issued_by"} // of the new cluster's log
+	for _, path := range []string{"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens", "/networks", "/vips", "/zones", "/issuers"} {
+		if was[path] == nil {
+			continue // the release did not have this kind
+		}
 		var is any
 		n.read(path, &is)
-		c := comparison{varying: slices.Concat(varying, indexes)}
+		c := comparison{touched: h.Expiring, varying: slices.Concat(varying, varyingIn[path], indexes)}
 		c.compare("", was[path], is, false)
 		if len(c.lost) > 0 {
 			t.Errorf("the restored backup lacks in %s:\n  %s", path, strings.Join(c.lost[:min(len(c.lost), 12)], "\n  "))
 		}
 	}
+	n.acceptsLogins(h)
 }
 
 // record makes dir, a copy of an earlier release's folder, that of the present version: see testdata/README.md.

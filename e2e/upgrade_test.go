@@ -15,8 +15,11 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// firstRelease is the commit whose nodes work in one cluster with those of every later version.
+// firstRelease is the commit of version 0.1.0.
 const firstRelease = "2cb7045"
+
+// releases maps each released version to its commit. Their nodes work in one cluster with every later version.
+var releases = map[string]string{"0.1.0": firstRelease, "0.2.0": "c567e3a"}
 
 // binaryOf builds lbnode as it was at a revision.
 func binaryOf(t *testing.T, rev string) string {
@@ -36,10 +39,12 @@ func binaryOf(t *testing.T, rev string) string {
 	return bin
 }
 
-// Nodes of the first release get the present version one after the other, and the way back is open.
+// A cluster of each release can be upgraded to the current version one node at a time, and downgraded again.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	upgrade(t, firstRelease)
+	for version, commit := range releases {
+		t.Run(version, func(t *testing.T) { upgrade(t, commit) })
+	}
 }
 
 // The same from another version.

@@ -17,7 +17,7 @@ import (
 
 var record = flag.Bool("record", false, "write down what Apply makes of the corpus; see testdata/README.md")
 
-// TestApply_frozen applies what the first release was asked for, and wants the state and the result that it came to. The
+// TestApply_frozen applies the corpus of each released protocol and requires the state and result that the release produced. The
 // texts of refusals may change, as nothing depends on them.
 //
 // A line of the corpus is a transaction: operations as "verb kind id value", separated by tabs, or a command as JSON with its
@@ -67,7 +67,7 @@ func frozenCorpus(t *testing.T, path string) {
 		}
 	}
 	if bad > 0 {
-		t.Errorf("%d of the inputs have another outcome than in the first release. What Apply accepts and fills in for them is frozen: "+
+		t.Errorf("%d of the inputs have another outcome than in the release. What Apply accepts and fills in for them is frozen: "+
 			"it is in the logs of clusters, whose nodes may be of different versions. Checks and defaults for people belong to the edge; "+
 			"how to change anything else stands in protocol.go.", bad)
 	}

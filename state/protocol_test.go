@@ -134,13 +134,25 @@ func choices(k Kind, path []string) []string {
 	return nil
 }
 
-// frozen reads the lists of what protocol 3 knows: a thing a line, with the protocol that it came with if that is not
-// one of the first two.
+// frozen reads the lists of the fields and values of all released protocols. Each maps to the protocol that introduced
+// it, or to 0 for the first two protocols.
 func frozen(t *testing.T) map[string]uint8 {
 	t.Helper()
 	out := map[string]uint8{}
+	for protocol := FirstProtocol; protocol <= releasedProtocol; protocol++ {
+		maps.Copy(out, frozenLists(t, fmt.Sprint("v", protocol)))
+	}
+	return out
+}
+
+// releasedProtocol is the command protocol of the latest release.
+const releasedProtocol = 4
+
+func frozenLists(t *testing.T, dir string) map[string]uint8 {
+	t.Helper()
+	out := map[string]uint8{}
 	for _, file := range []string{"fields.txt", "values.txt"} {
-		raw, err := os.ReadFile(filepath.Join("testdata", "v3", file))
+		raw, err := os.ReadFile(filepath.Join("testdata", dir, file))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +165,7 @@ func frozen(t *testing.T) map[string]uint8 {
 	return out
 }
 
-// TestProtocol_everythingHasOne: whatever commands and objects can say, protocol 3 knew it, or newer has it.
+// TestProtocol_everythingHasOne: every field and value was released, or newer assigns it an unreleased protocol.
 func TestProtocol_everythingHasOne(t *testing.T) {
 	t.Parallel()
 	can, known, since := says(t), frozen(t), newer()
@@ -164,9 +176,9 @@ func TestProtocol_everythingHasOne(t *testing.T) {
 		case released && got != old:
 			t.Errorf("newer[%q] = %d: this was released with protocol %d (0 = one of the first two), which stays", thing, got, old)
 		case thing == "command=8" || thing == "command.event": // older nodes skip such commands: see TypeEvent
-		case !released && got <= FirstProtocol:
-			t.Errorf("%q is new: nodes of the first release, whose protocol is %d, would drop or refuse it and come to another state.\n"+
-				"Give it protocol %d in newer() in protocol.go, and see that CommandProtocol is that high.", thing, FirstProtocol, FirstProtocol+1)
+		case !released && got <= releasedProtocol:
+			t.Errorf("%q is new: nodes of the latest release, whose protocol is %d, would drop or refuse it and come to another state.\n"+
+				"Give it protocol %d in newer() in protocol.go, and see that CommandProtocol is that high.", thing, releasedProtocol, releasedProtocol+1)
 		case !released && got > CommandProtocol:
 			t.Errorf("newer[%q] = %d, but CommandProtocol is %d: raise it", thing, got, CommandProtocol)
 		}
