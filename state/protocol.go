@@ -9,8 +9,8 @@ import (
 // of that format, the protocol, it needs. The leader takes a command only once every member understands its protocol,
 // and a member that comes to one which it does not understand stops.
 //
-// Protocol 3 came with the first release (commit 2cb7045) and is frozen: testdata/v3 lists its fields and values, and
-// tests hold Apply to them. How to change what Apply sees:
+// Protocol 3 (release 0.1.0) and protocol 4 (release 0.2.0) are frozen: testdata/v3 and testdata/v4 list their fields and
+// values, and tests compare Apply with the results of those releases. How to change what Apply sees:
 //
 //   - A new field, kind or enum value: name it in [newer] with the next protocol. Encode then finds it in a command.
 //     See to it that what leaves it out is stored as before ("omitzero"), and likewise what has it [blank].
@@ -24,7 +24,7 @@ import (
 
 // CommandProtocol is the highest version of the command protocol that this program understands. It rises with the first
 // change after a release that older programs would not understand.
-const CommandProtocol = 4
+const CommandProtocol = 5
 
 // FirstProtocol is the command protocol of the first release. Up to it, Apply has one set of rules.
 const FirstProtocol = 3
