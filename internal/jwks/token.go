@@ -1,12 +1,9 @@
 package jwks
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -29,9 +26,6 @@ type Want struct {
 	Audience []string          // one of them; none = any
 	Claims   map[string]string // "*" = it must be there
 }
-
-// Claims are what a token says.
-type Claims map[string]any
 
 // Verify gives the claims of a token that one of the keys has signed and that is valid now. The error is for people, and says why not.
 func (k *Keys) Verify(token string, want *Want, now time.Time) (Claims, error) {
@@ -86,69 +80,4 @@ func (k *Keys) claims(t *jwt.JSONWebToken, dest ...any) error {
 		}
 	}
 	return err
-}
-
-// Expiry is when a token ends, the zero time for one that does not say.
-func (c Claims) Expiry() time.Time {
-	if n, ok := c["exp"].(float64); ok && n > 0 && n < 1<<40 {
-		return time.Unix(int64(n), 0)
-	}
-	return time.Time{}
-}
-
-// at finds a claim by its name, or by a path such as realm_access.roles.
-func (c Claims) at(name string) any {
-	if v, ok := c[name]; ok {
-		return v
-	}
-	first, rest, more := strings.Cut(name, ".")
-	if inner, ok := c[first].(map[string]any); more && ok {
-		return Claims(inner).at(rest)
-	}
-	return nil
-}
-
-// Has says whether a claim has a value: it is that, a list with it, or words of which one is it, as in scope. "*" is any value.
-func (c Claims) Has(name, value string) bool {
-	switch v := c.at(name).(type) {
-	case nil:
-		return false
-	case []any:
-		return value == "*" || slices.ContainsFunc(v, func(one any) bool { return text(one) == value })
-	default:
-		s := text(v)
-		return value == "*" || s == value || name == "scope" && slices.Contains(strings.Fields(s), value)
-	}
-}
-
-// Text is a claim as text, a list with commas; "" = it is not there.
-func (c Claims) Text(name string) string {
-	v := c.at(name)
-	list, ok := v.([]any)
-	if !ok {
-		return text(v)
-	}
-	parts := make([]string, len(list))
-	for i, one := range list {
-		parts[i] = text(one)
-	}
-	return strings.Join(parts, ",")
-}
-
-func text(v any) string {
-	switch v := v.(type) {
-	case nil:
-		return ""
-	case string:
-		return v
-	case bool:
-		return strconv.FormatBool(v)
-	case float64:
-		return strconv.FormatFloat(v, 'f', -1, 64)
-	}
-	b, err := json.Marshal(v)
-	if err != nil { // cannot be: it came as JSON
-		return ""
-	}
-	return string(b)
 }

@@ -1,0 +1,104 @@
+package jwks
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4/json" // rejects duplicate keys, unlike encoding/json
+)
+
+// Claims holds the payload of a token.
+type Claims map[string]any
+
+// UnmarshalJSON decodes a payload and keeps its numbers as text. A float64 would round neighboring 64-bit user IDs to the same value.
+func (c *Claims) UnmarshalJSON(b []byte) error {
+	dec := json.NewDecoder(bytes.NewReader(b))
+	dec.SetNumberType(json.UnmarshalJSONNumber)
+	return dec.Decode((*map[string]any)(c))
+}
+
+// Expiry returns the time at which the token expires, or the zero time if it has no exp claim.
+func (c Claims) Expiry() time.Time {
+	exp, _ := c["exp"].(json.Number)
+	if n, err := exp.Float64(); err == nil && n > 0 && n < 1<<40 {
+		return time.Unix(int64(n), 0)
+	}
+	return time.Time{}
+}
+
+// at finds a claim by its name, or by a path such as realm_access.roles.
+func (c Claims) at(name string) any {
+	if v, ok := c[name]; ok {
+		return v
+	}
+	first, rest, more := strings.Cut(name, ".")
+	if inner, ok := c[first].(map[string]any); more && ok {
+		return Claims(inner).at(rest)
+	}
+	return nil
+}
+
+// Has reports whether a claim equals value or is a list that contains it. The scope claim is a list of words. "*" matches any value.
+func (c Claims) Has(name, value string) bool {
+	switch v := c.at(name).(type) {
+	case nil:
+		return false
+	case []any:
+		return value == "*" || slices.ContainsFunc(v, func(one any) bool { return text(one) == value })
+	default:
+		s := text(v)
+		return value == "*" || s == value || name == "scope" && slices.Contains(strings.Fields(s), value)
+	}
+}
+
+// Text returns a claim as text, or "" if it is missing. A list is joined with commas. A string in it that contains a comma or a quote
+// becomes a quoted-string (RFC 9110 §5.6.4), so that the group "dev,admin" differs from the groups "dev" and "admin".
+func (c Claims) Text(name string) string {
+	v := c.at(name)
+	list, ok := v.([]any)
+	if !ok {
+		return text(v)
+	}
+	parts := make([]string, len(list))
+	for i, one := range list {
+		parts[i] = text(one)
+		if s, ok := one.(string); ok && strings.ContainsAny(s, `,"`) {
+			parts[i] = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(s) + `"`
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+func text(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return ""
+	case string:
+		return v
+	case json.Number:
+		return numberText(v)
+	}
+	b, err := json.Marshal(v)
+	if err != nil { // unreachable: v was decoded from JSON
+		return ""
+	}
+	return string(b)
+}
+
+// exactDigits is the number of significant decimal digits that a float64 always preserves.
+const exactDigits = 15
+
+// numberText returns a number in plain decimal form, because some issuers write 42 as 42.0 or 4.2E1. A number that this conversion
+// could round is returned as it was signed.
+func numberText(n json.Number) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(n.String()), "e")
+	digits := strings.Trim(strings.ReplaceAll(mantissa, ".", ""), "-0")
+	f, err := n.Float64()
+	if err != nil || len(digits) > exactDigits || f == 0 && digits != "" {
+		return n.String()
+	}
+	return strconv.FormatFloat(f, 'f', -1, 64)
+}
