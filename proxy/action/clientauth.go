@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/pem"
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/proxy/reply"
@@ -99,14 +100,16 @@ func (c *Cert) expand(v state.Variable) string {
 	}
 	switch v {
 	case state.VarCertSubject:
-		return c.leaf.Subject.String()
+		return formatSubject(c.leaf.RawSubject)
 	case state.VarCertFingerprint:
 		sum := sha256.Sum256(c.leaf.Raw)
 		return hex.EncodeToString(sum[:])
 	case state.VarCertSerial:
 		return c.leaf.SerialNumber.Text(16)
 	case state.VarCertDNS:
-		return strings.Join(c.leaf.DNSNames, ",")
+		// crypto/x509 accepts a name with a comma, which a backend would read as two names.
+		hasComma := func(name string) bool { return strings.Contains(name, ",") }
+		return strings.Join(slices.DeleteFunc(slices.Clone(c.leaf.DNSNames), hasComma), ",")
 	}
 	return ""
 }
