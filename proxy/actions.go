@@ -219,10 +219,10 @@ func alike(a, b string) bool {
 	return true
 }
 
-// dashed is a letter of a name in lower case, with dashes for underscores.
+// dashed returns a character of a header name in lower case, with a dash for an underscore or a dot. PHP maps all three to an underscore.
 func dashed(c byte) byte {
 	switch {
-	case c == '_':
+	case c == '_' || c == '.':
 		return '-'
 	case 'A' <= c && c <= 'Z':
 		return c + 'a' - 'A'

@@ -99,7 +99,7 @@ func (x *Exchange) nextIn(ctx context.Context) (upstream.Attempt, *Refusal) {
 func questionHeader(q *action.Question) http.Header {
 	h := RequestHeader(q.Header, "", Client{})
 	for name := range h {
-		if unaskable(name) || forwarding(name, http1.Identify(name)) {
+		if unaskable(name) || describesRequest(name) || forwarding(name, http1.Identify(name)) {
 			delete(h, name)
 		}
 	}
@@ -113,6 +113,22 @@ func questionHeader(q *action.Question) http.Header {
 	}
 	h["X-Real-Ip"] = h["X-Forwarded-For"]
 	return h
+}
+
+// describesRequest reports whether an auth service may read the original URL, method or client from a header. Services often prefer these
+// headers to X-Forwarded-Uri, so a client could use them to have a public URL checked instead of the one that it requests.
+func describesRequest(name string) bool {
+	for _, prefix := range [...]string{"X-Forwarded-", "X-Original-", "X-Envoy-Original-"} {
+		if len(name) >= len(prefix) && alike(name[:len(prefix)], prefix) {
+			return true
+		}
+	}
+	for _, other := range [...]string{"X-Rewrite-Url", "X-Request-Uri", "X-Scheme", "X-Real-Ip", "X-Auth-Request-Redirect"} {
+		if alike(name, other) {
+			return true
+		}
+	}
+	return false
 }
 
 // unaskable are fields that would make something else than a verdict of the answer, or speak of a body, which is not sent.

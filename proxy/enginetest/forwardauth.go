@@ -159,6 +159,36 @@ func testForwardAuth(t *testing.T, mk New) {
 	}
 }
 
+// testForwardAuthSpoofed checks that a client cannot describe its request to the auth service, or name a user, in any spelling.
+func testForwardAuthSpoofed(t *testing.T, mk New) {
+	service := httpBackend(t, func(w http.ResponseWriter, r *http.Request) {
+		for name, values := range r.Header {
+			if strings.Contains(strings.Join(values, ","), "spoofed") {
+				t.Errorf("the auth service received %s: %q", name, values)
+			}
+		}
+		if r.Header.Get("X-Tenant") != "shop" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	})
+	w := newWorld(t, mk, `,"auth":{"forward":{"pool":"auth","copy_headers":["Remote-User"]}}`, heads(t).addr)
+	w.decided(service)
+	w.update()
+	head := "GET / HTTP/1.1\r\nHost: a\r\nX-Tenant: shop\r\n"
+	for _, name := range []string{
+		"X-Original-URL", "X-Original-URI", "X-Original-Method", "X-Original-Forwarded-For", "X-Rewrite-URL", "X-Request-URI", "X-Scheme",
+		"X-Envoy-Original-Path", "X-Auth-Request-Redirect", "X-Forwarded-Uri", "X-Forwarded-Method", "X-Real-IP", "Remote-User",
+	} {
+		for _, separator := range []string{"-", "_", "."} {
+			head += strings.ReplaceAll(name, "-", separator) + ": spoofed\r\n"
+		}
+	}
+	resp, received := w.dial().send(head + "\r\n").answer("GET")
+	if resp.StatusCode != 200 || strings.Contains(strings.ToLower(received), "remote") {
+		t.Errorf("status %d, and the backend received %q; want 200 and no Remote-User", resp.StatusCode, received)
+	}
+}
+
 // testForwardAuthFails has the service fail in all ways: nobody comes in.
 func testForwardAuthFails(t *testing.T, mk New) {
 	hang := make(chan struct{})

@@ -119,6 +119,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"auth", testAuth},
 		{"jwt", testJWT},
 		{"forward_auth", testForwardAuth},
+		{"forward_auth_spoofed", testForwardAuthSpoofed},
 		{"forward_auth_fails", testForwardAuthFails},
 		{"forward_auth_beside", testForwardAuthBeside},
 		{"forward_auth_socket", testForwardAuthSocket},
