@@ -39,6 +39,8 @@ func testErrorPages(t *testing.T, mk New) {
 		{"bare.example", browser, 503, "text/html", "The site is not available"},
 		{"bare.example", "*/*", 503, "application/problem+json", `"code":"no_backend"`},
 		{"bare.example", "application/json, text/html;q=0.5", 503, "application/problem+json", `"code":"no_backend"`},
+		{"bare.example", "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2", 503, "application/problem+json", `"code":"no_backend"`},
+		{"bare.example", "text/plain, application/json, application/*+json, */*", 503, "application/problem+json", `"code":"no_backend"`},
 		{"bare.example", "text/plain", 503, "text/plain", "request q7<\n"},
 		{"r.example", browser, 503, "text/html", "<p>soon 503 q7&lt;"},
 		{"r.example", "*/*", 503, "text/html", "<p>soon 503 q7&lt;"},

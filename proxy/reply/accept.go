@@ -5,47 +5,71 @@ import (
 	"strings"
 )
 
-// Form is how an answer of the node's own is written.
+// Form is the format of a response that the node generates.
 type Form uint8
 
 // The forms.
 const (
-	AnyForm Form = iota // the client takes what there is: an operator's page, else JSON
+	AnyForm Form = iota // the client has no preference: it gets the operator's page if there is one, and JSON otherwise
 	JSON
 	HTML
 	Text
 )
 
-// FormOf is what a client wants by its field Accept (RFC 9110 §12.5.1). Of types that it wants as much the first one counts.
+// javaAccept begins the Accept header that Java's HttpURLConnection sends by default. It ranks HTML first, but the client is a program.
+const javaAccept = "text/html, image/gif, image/jpeg, *"
+
+// FormOf returns the form that an Accept header asks for (RFC 9110 §12.5.1).
+//
+// JSON wins a tie, also through a wildcard, because programs read the error code from it. The exception is a client that lists XHTML and
+// matches JSON only through a wildcard: that is a browser. Between HTML and text, the type listed first wins a tie.
 func FormOf(accept string) Form {
-	best, most := AnyForm, 0.0
+	if strings.HasPrefix(accept, javaAccept) {
+		return AnyForm
+	}
+	var (
+		best                 Form // HTML or Text
+		bestQ, xhtmlQ, jsonQ float64
+		wildcardQ            float64
+		listsJSON            bool
+	)
 	for item := range strings.SplitSeq(accept, ",") {
 		name, params, _ := strings.Cut(item, ";")
-		form := formOfType(strings.ToLower(strings.TrimSpace(name)))
-		if form == AnyForm {
-			continue
+		q, form := quality(params), AnyForm
+		switch name = strings.ToLower(strings.TrimSpace(name)); {
+		case name == "application/json" || strings.HasSuffix(name, "+json"):
+			jsonQ, listsJSON = max(jsonQ, q), true
+		case name == "*/*" || name == "application/*":
+			wildcardQ = max(wildcardQ, q)
+		case name == "application/xhtml+xml":
+			form, xhtmlQ = HTML, q
+		case name == "text/html":
+			form = HTML
+		case name == "text/plain" || name == "text/*":
+			form = Text
 		}
-		q := 1.0
-		for p := range strings.SplitSeq(params, ";") {
-			if k, v, _ := strings.Cut(strings.TrimSpace(p), "="); strings.EqualFold(k, "q") {
-				q, _ = strconv.ParseFloat(v, 64) // what is no number wants nothing
-			}
+		if form != AnyForm && q > bestQ {
+			best, bestQ = form, q
 		}
-		if q > most {
-			best, most = form, q
-		}
+	}
+	switch {
+	case jsonQ > 0 && jsonQ >= bestQ:
+		return JSON
+	case !listsJSON && wildcardQ >= bestQ && wildcardQ > xhtmlQ:
+		return AnyForm
 	}
 	return best
 }
 
-func formOfType(name string) Form {
-	switch {
-	case name == "text/html" || name == "application/xhtml+xml":
-		return HTML
-	case name == "application/json" || strings.HasSuffix(name, "+json"):
-		return JSON
-	case name == "text/plain" || name == "text/*":
-		return Text
+// quality returns the q parameter of a media range: 1 if it is missing, and 0 if it is invalid.
+func quality(params string) float64 {
+	for p := range strings.SplitSeq(params, ";") {
+		if k, v, _ := strings.Cut(strings.TrimSpace(p), "="); strings.EqualFold(k, "q") {
+			if q, err := strconv.ParseFloat(v, 64); err == nil && q > 0 {
+				return q
+			}
+			return 0
+		}
 	}
-	return AnyForm
+	return 1
 }

@@ -75,6 +75,22 @@ func TestFormOf(t *testing.T) {
 		"application/problem+json":                                                   JSON, "text/plain": Text, "Text/HTML": HTML,
 		"text/html;q=0.5, application/json": JSON, "application/json;q=0, text/html;q=0.1": HTML,
 		"application/json, text/html": JSON, "text/html;q=x": AnyForm,
+
+		// Programs.
+		"text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2":  AnyForm, // Java
+		"text/html, image/gif, image/jpeg, */*; q=0.2":          AnyForm, // newer versions of Java
+		"text/plain, application/json, application/*+json, */*": JSON,    // Spring
+		"application/json, text/plain, */*":                     JSON,    // axios
+		"text/html, application/xhtml+xml, application/json":    JSON,
+		"text/plain, */*":                             AnyForm,
+		"text/html;q=0.5, application/*":              AnyForm,
+		"text/plain;q=0.5, application/json;q=0, */*": Text,
+		"text/plain, text/html, */*;q=0.1":            Text,
+
+		// Browsers.
+		"text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8": HTML, // Firefox, Safari
+		"text/html, application/xhtml+xml, image/jxr, */*":                HTML, // Internet Explorer
+		"text/html, text/plain, text/sgml, text/css, */*;q=0.01":          HTML, // Lynx
 	} {
 		if got := FormOf(accept); got != want {
 			t.Errorf("FormOf(%q) = %d, want %d", accept, got, want)
