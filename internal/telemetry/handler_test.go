@@ -340,9 +340,18 @@ func TestRequests_unused(t *testing.T) {
 	route := reg.Slot(stats.Route, "r")
 	reg.Slot(stats.Backend, "b")
 	h := newHandler(t, Requests(reg))
-	for _, label := range []string{`route="r"`, `backend="b"`} {
-		if got := seriesOf(text(t, scrape(t, h, "")), label); len(got) != 1 || !strings.Contains(got[0], `class="5xx"`) {
-			t.Errorf("series of %s = %q, want that of 5xx alone", label, got)
+	idle := text(t, scrape(t, h, ""))
+	for label, want := range map[string][]string{
+		`route="r"`:   {`lb_route_requests_total{class="5xx",route="r"}`, `lb_route_active_requests{route="r"}`},
+		`backend="b"`: {`lb_backend_requests_total{backend="b",class="5xx"}`, `lb_backend_active_requests{backend="b"}`},
+	} {
+		if d := cmp.Diff(want, seriesOf(idle, label)); d != "" {
+			t.Errorf("series of %s (-want +got):\n%s", label, d)
+		}
+		for _, series := range want {
+			if !strings.Contains(idle, series+" 0\n") {
+				t.Errorf("%s is not 0", series)
+			}
 		}
 	}
 	serve(route.Handle(), stats.Outcome{Status: http.StatusOK})

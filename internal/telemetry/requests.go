@@ -19,9 +19,9 @@ var classes = [...]string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"}
 
 // requests exports a [stats.Registry]: the counters of the node, of each route and of each backend.
 //
-// A counter that appears with its first event loses it: rate() needs a value before. But most series of thousands of
-// routes and backends would be zeros for ever. So an object without any event has only the counter that alerts rest on, that
-// of 5xx; the others come with its first event; and what cannot happen to an object does not come at all.
+// Most series of thousands of routes and backends would stay at zero, so an object exports them from its first event, and never exports
+// errors that cannot happen to it. Two series exist from the start: the 5xx counter, because rate() misses the event that creates a
+// series and alerts depend on it, and the active_requests gauge, because scripts wait for it to read 0.
 type requests struct {
 	reg *stats.Registry
 	le  []string // bounds, as Prometheus writes them
@@ -58,7 +58,7 @@ func (r requests) write(w *Writer, s scope) {
 			return
 		}
 		for id, h := range r.reg.Handles(s.Scope) {
-			if h.Unused() && name != "requests_total" {
+			if h.Unused() && name != "requests_total" && name != "active_requests" {
 				continue
 			}
 			labels := []string{s.label, id}
