@@ -82,4 +82,7 @@ func TestVerify_withoutExpiry(t *testing.T) {
 	if claims, err := verifyPayload(t, `{"sub":"kim"}`, &Want{}); err != nil || !claims.Expiry().IsZero() {
 		t.Errorf("error %v and expiry %v, want neither", err, claims.Expiry())
 	}
+	if _, err := verifyPayload(t, `{"sub":"kim"}`, &Want{Claims: map[string]string{"exp": "*"}}); err == nil {
+		t.Error("accepted although the route requires exp")
+	}
 }
