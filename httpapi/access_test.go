@@ -338,38 +338,47 @@ func TestWhoami(t *testing.T) {
 	h.do(http.MethodGet, "/whoami", "").problem(http.StatusUnauthorized, api.CodeUnauthorized)
 }
 
-// A web site that gives its name the address of this machine does not get in where everybody here may do everything.
+// A page whose host name resolves to loopback cannot use the API of a node without tokens.
 func TestAccess_rebinding(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	ask := func(remote, host string, extra ...header) int {
+	ask := func(remote, host string, headers ...header) int {
 		r := httptest.NewRequest(http.MethodGet, "/backends", nil)
 		r.RemoteAddr, r.Host = remote, host
-		r.Header.Set("Accept-Language", "en")
-		for _, e := range extra {
+		for _, e := range headers {
 			name, value, _ := strings.Cut(string(e), ": ")
 			r.Header.Set(name, value)
 		}
 		w := httptest.NewRecorder()
 		h.srv.ServeHTTP(w, r)
+		if _, status := h.srv.Identify(r); (status == 0) != (w.Code == http.StatusOK) {
+			t.Errorf("host %q, %q: the admin API returns %d, but Identify returns %d", host, headers, w.Code, status)
+		}
 		return w.Code
 	}
+	const loopback, browser = "127.0.0.1:1234", header("Accept-Language: en")
 	for host, want := range map[string]int{
-		"127.0.0.1:9080": 200, "[::1]:9080": 200, "[::1]": 200, "localhost:9080": 200, "host1": 200, "lb.localhost:9080": 200, "": 200,
-		"evil.example:9080": 403, "evil.example": 403, "127.0.0.1.evil.example:9080": 403, "evil.example.": 403,
+		"127.0.0.1:9080": 200, "[::1]:9080": 200, "[::1]": 200, "localhost:9080": 200, "localhost.": 200, "host1": 200, "lb.localhost:9080": 200, "": 200,
+		"evil.example:9080": 403, "evil.example": 403, "127.0.0.1.evil.example:9080": 403, "evil.example.": 403, "example.:9080": 403,
 	} {
-		if got := ask("127.0.0.1:1234", host); got != want {
-			t.Errorf("for host %q: %d, want %d", host, got, want)
+		if got := ask(loopback, host, browser); got != want {
+			t.Errorf("host %q: %d, want %d", host, got, want)
 		}
 	}
-	if got := ask("10.0.0.7:1234", "lb.example.org"); got != 200 {
-		t.Errorf("from a network, in a lab: %d, want 200", got)
+	for sign, want := range map[header]int{
+		"Accept-Language: ": 403, "Origin: http://lb.example.org": 403, "Referer: http://lb.example.org/": 403, "Sec-Fetch-Site: same-origin": 403,
+		"User-Agent: Mozilla/5.0 (X11; Linux x86_64)": 403,
+		"User-Agent: curl/8.14.1":                     200, "User-Agent: python-requests/2.32.3": 200, "Accept-Encoding: gzip, deflate": 200,
+	} {
+		if got := ask(loopback, "lb.example.org", sign); got != want {
+			t.Errorf("foreign host with %q: %d, want %d", sign, got, want)
+		}
 	}
-	if got := ask("127.0.0.1:1234", "lb.example.org", "Accept-Language: "); got != 200 {
-		t.Errorf("from a program, through a proxy: %d, want 200", got)
+	if got := ask("10.0.0.7:1234", "lb.example.org", browser); got != 200 {
+		t.Errorf("from a lab's network: %d, want 200", got)
 	}
 	admin := h.token("root", state.RoleAdmin, "")
-	if got := ask("127.0.0.1:1234", "lb.example.org", bearer(admin)); got != 200 {
+	if got := ask(loopback, "lb.example.org", browser, bearer(admin)); got != 200 {
 		t.Errorf("with a token: %d, want 200", got)
 	}
 }

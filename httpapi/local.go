@@ -25,7 +25,7 @@ func (s *Server) local(r *http.Request, noToken bool) (p principal, ok bool, err
 	case rebound(r):
 		return p, false, &failure{
 			status: http.StatusForbidden, code: api.CodeCrossOrigin,
-			detail: "this API is open to its own machine only, so a browser must address it as localhost or by IP; with tokens it answers to any name",
+			detail: "this node has no token yet, so a browser must address it as localhost or by IP address; create a token to use another host name",
 		}
 	}
 	return principal{actor: anonymous(r), role: state.RoleAdmin, open: true}, true, nil
@@ -79,19 +79,35 @@ func proxyField(name string) bool {
 	return strings.HasPrefix(name, "X-Forwarded") || strings.HasPrefix(name, "X-Envoy-")
 }
 
-// rebound says whether a request may come from a web site that has given its own name the address of this machine (DNS
-// rebinding): to the browser it is of the same origin then. Names of sites have a dot, localhost and machines' own have
-// none. Browsers tell their person's languages with every request, and no page can keep them from it.
+// rebound reports whether a request may come from a web page whose host name now resolves to this machine (DNS
+// rebinding). The browser treats such a request as same-origin, so only the Host header gives it away.
 func rebound(r *http.Request) bool {
-	if r.Header.Get("Accept-Language") == "" || !clientAddr(r).IsLoopback() {
-		return false // no browser, or open to a network, by --insecure
+	if !clientAddr(r).IsLoopback() { // the API is open to the network, by --insecure
+		return false
 	}
-	host := r.Host
+	return fromBrowser(r) && !localName(r.Host)
+}
+
+// fromBrowser reports whether a request has any header that browsers add. Other programs may use any name for
+// loopback. A page can empty Accept-Language but not remove it, and cannot remove Origin from a write.
+func fromBrowser(r *http.Request) bool {
+	for _, name := range []string{"Accept-Language", "Origin", "Referer", "Sec-Fetch-Site"} {
+		if len(r.Header.Values(name)) > 0 {
+			return true
+		}
+	}
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+// localName reports whether the public DNS has no say over a Host header: an IP address, localhost, or a name without a dot.
+func localName(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
-	_, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err != nil && strings.Contains(strings.TrimSuffix(host, "."), ".") && !strings.HasSuffix(host, ".localhost")
+	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
+		return true
+	}
+	return !strings.Contains(host, ".") || strings.HasSuffix("."+strings.TrimSuffix(host, "."), ".localhost")
 }
 
 // anonymous is the actor of a request without a token: local, or where it comes from.

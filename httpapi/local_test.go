@@ -25,7 +25,7 @@ func (h *harness) from(socket bool, method, path string, headers ...header) *htt
 		body = `{"weight":2}`
 	}
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	r.RemoteAddr = "127.0.0.1:40000"
+	r.RemoteAddr, r.Host = "127.0.0.1:40000", "localhost"
 	if socket {
 		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, net.Addr(&net.UnixAddr{Name: nodeSocket, Net: "unix"})))
 	}
