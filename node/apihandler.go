@@ -15,8 +15,10 @@ func (n *Node) apiHandler(b3scale, dashboard http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case below(r.URL.Path, b3api.Path):
+			sandbox(w.Header())
 			b3scale.ServeHTTP(w, r)
 		case strings.HasPrefix(r.URL.Path, "/bbb/"), strings.HasPrefix(r.URL.Path, "//bbb/"):
+			sandbox(w.Header())
 			n.serveTenant(w, r)
 		case below(r.URL.Path, strings.TrimSuffix(ui.Path, "/")):
 			dashboard.ServeHTTP(w, r)
@@ -27,6 +29,13 @@ func (n *Node) apiHandler(b3scale, dashboard http.Handler) http.Handler {
 			n.admin.ServeHTTP(w, r)
 		}
 	})
+}
+
+// sandbox makes a browser run no scripts from a response, and keep it out of the dashboard's origin, which holds the
+// operator's token. BigBlueButton servers and tenants choose the content and type of recordings, captions and API responses.
+func sandbox(h http.Header) {
+	h.Set("Content-Security-Policy", "sandbox")
+	h.Set("X-Content-Type-Options", "nosniff")
 }
 
 // below says whether a path is another one, or lies below it.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -39,6 +40,22 @@ func TestAPIHandler(t *testing.T) {
 		}
 		if resp.StatusCode/100 == 3 && resp.Header.Get("Location") != "ui/" {
 			t.Errorf("GET %s leads to %q, want ui/", tt.path, resp.Header.Get("Location"))
+		}
+	}
+}
+
+// Recordings, captions and responses of BigBlueButton servers are not trusted to run in the dashboard's origin.
+func TestAPIHandler_sandboxesBigBlueButton(t *testing.T) {
+	t.Parallel()
+	n, _ := runNode(t, testConfig(t, "sandbox"))
+	const play = "/bbb/-/recordings/play/r/video/"
+	for _, path := range []string{play, play + "logo.svg", "/" + play, "/%62bb/-/recordings/play/r/video/", "/bbb/uni/bigbluebutton/api/getMeetings", "/api/v1"} {
+		for listener, h := range map[string]http.Handler{"api": n.apiHandler(http.NotFoundHandler(), nil), "bbb": n.bbbHandler(http.NotFoundHandler())} {
+			rec := httptest.NewRecorder()
+			h.ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1"+path, nil))
+			if policy := rec.Header().Get("Content-Security-Policy"); (policy == "sandbox") != (listener == "api") {
+				t.Errorf("GET %s on the %s listener has the policy %q", path, listener, policy)
+			}
 		}
 	}
 }
