@@ -95,7 +95,11 @@ func post(ctx context.Context, url, token, name, text string) error {
 	req.Header.Set("Content-Type", "application/json")
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
+	} else if user := req.URL.User; user != nil {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
 	}
+	req.URL.User = nil // errors quote the URL, and are logged and stored
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return fmt.Errorf("the webhook for DNS records: %w", err)
@@ -103,7 +107,7 @@ func post(ctx context.Context, url, token, name, text string) error {
 	defer resp.Body.Close()
 	said, _ := io.ReadAll(io.LimitReader(resp.Body, 500)) // for people
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("the webhook for DNS records: %s answers %s: %s", url, resp.Status, strings.TrimSpace(string(said)))
+		return fmt.Errorf("the webhook for DNS records: %s answers %s: %s", req.URL, resp.Status, strings.TrimSpace(string(said)))
 	}
 	return nil
 }
