@@ -24,7 +24,7 @@ const (
 	EventState     = "state"     // BackendState: the newest state of a backend; what was in between may be left out
 	EventVIP       = "vip"       // VIPState: the last move of a virtual address; what was in between may be left out
 	EventCompacted = "compacted" // Problem: the last one. The client was too slow; it must read everything again
-	EventEnd       = "end"       // WatchEnd: the last one. Go on where you are, on another node
+	EventEnd       = "end"       // WatchEnd: the last one, because the node stops or access was revoked. Reconnect from the last id
 )
 
 // WatchStart is the first event of a watch.

@@ -185,6 +185,11 @@ type principal struct {
 	open  bool     // without a token, since there is none
 }
 
+// has reports whether the principal has a role or a stronger one.
+func (p principal) has(role state.Role) bool {
+	return slices.Index(state.Roles(), p.role) >= slices.Index(state.Roles(), role)
+}
+
 // authorize finds who makes a request and refuses what they may not do.
 func (s *Server) authorize(r *http.Request, need access) (principal, error) {
 	if need.role == "" {
@@ -195,7 +200,7 @@ func (s *Server) authorize(r *http.Request, need access) (principal, error) {
 		return p, err
 	}
 	switch {
-	case slices.Index(state.Roles(), p.role) < slices.Index(state.Roles(), need.role):
+	case !p.has(need.role):
 		s.denied(deniedRole)
 		return p, forbidden(fmt.Sprintf("this needs the role %s; %s has the role %s", need.role, p.actor, p.role))
 	case len(p.pools) > 0 && need.role != state.RoleViewer && !need.bound:
@@ -216,7 +221,7 @@ const challenge = `Bearer realm="lbnode"`
 // counted and, when there are too many, no longer answered.
 func (s *Server) authenticate(r *http.Request) (principal, error) {
 	v, bootstrap := s.cfg.Store.View(), s.cfg.Access.Bootstrap()
-	noToken := bootstrap == "" && v.Len(state.KindToken) == 0
+	noToken := hasNoToken(v, bootstrap)
 	if p, ok, err := s.local(r, noToken); ok || err != nil {
 		return p, err
 	}
@@ -239,10 +244,18 @@ func (s *Server) authenticate(r *http.Request) (principal, error) {
 	}
 	s.cfg.Logger.LogAttrs(r.Context(), slog.LevelWarn, "api token refused", slog.String("client", client.String()), slog.String("reason", why.text), slog.String("method", r.Method), slog.String("path", r.URL.EscapedPath()))
 	s.denied(why.reason)
-	return p, &failure{
+	return p, invalidToken(why)
+}
+
+func invalidToken(why denial) error {
+	return &failure{
 		status: http.StatusUnauthorized, code: api.CodeUnauthorized, challenge: challenge + `, error="invalid_token"`,
 		detail: "the token is not valid: " + why.text,
 	}
+}
+
+func hasNoToken(v *state.View, bootstrap string) bool {
+	return bootstrap == "" && v.Len(state.KindToken) == 0
 }
 
 // bearer finds whose token a request brings, or says why it is nobody's.

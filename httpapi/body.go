@@ -38,7 +38,7 @@ func (c *call) readBodyOf(limit int64) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return b, nil
+	return b, c.s.revoked(c.r, c.who) // the client decides how long the body takes
 }
 
 func tooLarge(limit int64) error {

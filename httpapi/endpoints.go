@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 
@@ -99,7 +100,15 @@ func (s *Server) handler(e endpoint) http.Handler {
 			e.raw.ServeHTTP(w, r)
 			return
 		}
+		if e.reads() {
+			ctx, stop := s.untilRevoked(r, who)
+			defer stop()
+			r = r.WithContext(ctx)
+		}
 		a, err := s.run(e, who, w, r)
+		if e.reads() && a.stream == nil { // a stream checks before each event
+			err = cmp.Or(s.revoked(r, who), err)
+		}
 		if err != nil {
 			s.writeProblem(w, r, err)
 			return

@@ -76,8 +76,8 @@ func (s *Server) EndStreams(ctx context.Context) {
 	}
 }
 
-// streamEvents writes events until the client goes away, the node stops, or the client has become too slow. It
-// reads views and keeps nothing: however slow the client is, nobody waits for it.
+// streamEvents writes events until the client disconnects, loses access or falls too far behind, or the node stops. It
+// reads views and buffers nothing, so a slow client delays nobody else.
 func (c *call) streamEvents(f watchFilter, from uint64) {
 	ctx, cancel := context.WithCancel(c.r.Context())
 	defer cancel()
@@ -89,8 +89,13 @@ func (c *call) streamEvents(f watchFilter, from uint64) {
 	err := out.send(event{api.EventStart, from, api.WatchStart{Node: c.s.cfg.NodeID, From: from}})
 	for err == nil {
 		select {
-		case v, ok := <-views:
-			if !ok {
+		case v := <-views: // nil once ctx has ended
+			if revoked := c.s.revoked(c.r, c.who); revoked != nil {
+				// The client reconnects, and then gets a 401 or a stream for its new role.
+				_ = out.send(event{api.EventEnd, 0, api.WatchEnd{Reason: revocationText(revoked)}}) // the last one, either way
+				return
+			}
+			if v == nil {
 				return
 			}
 			events, reaches := eventsAfter(v, from, f)
@@ -104,8 +109,6 @@ func (c *call) streamEvents(f watchFilter, from uint64) {
 			err = out.send(event{index: from})
 		case <-c.s.streams.done:
 			_ = out.send(event{api.EventEnd, 0, api.WatchEnd{Reason: "this node is stopping; go on with another one"}}) // the last one, either way
-			return
-		case <-ctx.Done():
 			return
 		}
 	}

@@ -94,17 +94,24 @@ func (c *call) await(w waitSpec, id string, index uint64, holds func(state.Admin
 	c.readBy(time.Time{})
 	st := DrainStatus{Reached: true}
 	if w.level != api.WaitCommitted { // an answer to a change means that it is committed
-		ctx, cancel := context.WithTimeout(c.r.Context(), w.timeout)
+		ctx, stop := c.s.untilRevoked(c.r, c.who)
+		defer stop()
+		ctx, cancel := context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 		st = c.s.cfg.Drain.Await(ctx, id, index, w.level)
 	}
 	v := c.s.cfg.Store.View()
+	revoked := c.s.revoked(c.r, c.who)
+	if revoked != nil { // an error would suggest that the change was not made
+		c.warnings.add("the wait ended early: %s", revocationText(revoked))
+		st = DrainStatus{}
+	}
 	out := api.WaitResult{
 		Wait: w.level, Reached: st.Reached, Index: index, InFlight: st.InFlight,
 		Confirmed: list(st.Confirmed), Unconfirmed: list(st.Unconfirmed), Dead: list(st.Dead), Fenced: list(st.Fenced),
 	}
 	a := answer{view: v}
-	if b, ok := v.Backend(id); ok {
+	if b, ok := v.Backend(id); ok && revoked == nil {
 		now := c.s.converter(v).backend(b)
 		out.Backend, out.Reached = &now, st.Reached && holds(b.AdminState)
 		if w.level == api.WaitCommitted {
