@@ -43,7 +43,10 @@ func (c *call) doneBefore(v *state.View) (*state.Change, bool) {
 		return nil, false
 	}
 	ch, ok := v.Change(res.Index)
-	return ch, ok && ch.RequestID == c.requestID()
+	if !ok || ch.RequestID != c.requestID() {
+		return nil, false
+	}
+	return c.who.visible(ch), true
 }
 
 // listPending does GET /apply/pending.

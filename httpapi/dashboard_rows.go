@@ -336,7 +336,7 @@ func (m *rowMaker) changes() (rows []*row) {
 	for ch := range m.v.ChangesBefore(0) {
 		r := &row{ID: strconv.FormatUint(ch.Index, 10), Number: int(ch.Index), Detail: ch.Actor, Time: ch.At}
 		_, r.Why = ch.Cause()
-		r.rest = func() { r.Text, r.rest = changeWith(ch, summarized).Summary, nil }
+		r.rest = func() { r.Text, r.rest = changeWith(m.c.who.visible(ch), summarized).Summary, nil }
 		if m.c.params.get("q") != "" {
 			r.rest()
 			var names strings.Builder

@@ -63,7 +63,7 @@ func listHistory(c *call) (answer, error) {
 			header.Set("Link", api.NextLink(c.r.URL.EscapedPath()+"?"+q.Encode()))
 			break
 		}
-		out = append(out, ch.Brief())
+		out = append(out, c.who.visible(ch.Brief()))
 	}
 	return answer{body: listOf(out, streamedChange), view: v, header: header}, nil
 }
@@ -75,7 +75,7 @@ func getChange(c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return answer{body: streamedChange(ch), view: v}, nil
+	return answer{body: streamedChange(c.who.visible(ch)), view: v}, nil
 }
 
 // change is the entry of the history that the path names.
@@ -136,7 +136,30 @@ func diffHistory(c *call) (answer, error) {
 	if truncated != nil {
 		return answer{}, tooLargeChange(truncated.Index)
 	}
-	return answer{body: withChanges(api.Diff{From: from, To: to}, objects), view: v}, nil
+	return answer{body: withChanges(api.Diff{From: from, To: to}, c.who.visibleObjects(objects)), view: v}, nil
+}
+
+// visible returns a change as the principal may see it.
+func (p principal) visible(ch *state.Change) *state.Change {
+	shown := *ch
+	shown.Objects = p.visibleObjects(ch.Objects)
+	return &shown
+}
+
+// visibleObjects keeps only the kind, id and effect of the objects that the principal may not read.
+func (p principal) visibleObjects(objects []state.ObjectChange) []state.ObjectChange {
+	hidden := slices.DeleteFunc(state.Kinds(), func(k state.Kind) bool { return p.has(resourceOf(k).read.role) })
+	hides := func(o state.ObjectChange) bool { return slices.Contains(hidden, o.Kind) }
+	if !slices.ContainsFunc(objects, hides) {
+		return objects
+	}
+	shown := slices.Clone(objects)
+	for i := range shown {
+		if hides(shown[i]) {
+			shown[i].Before, shown[i].After = nil, nil
+		}
+	}
+	return shown
 }
 
 func changeAnswer(ch *state.Change) api.Change { return changeWith(ch, len(ch.Objects)) }

@@ -28,6 +28,7 @@ const tooFar = 1_000_000
 type watchFilter struct {
 	config, state bool
 	kinds         []string // of objects in changes; none = all
+	who           principal
 }
 
 // event is one server-sent event. The one without a name moves the position only.
@@ -77,7 +78,7 @@ func (f watchFilter) wants(k state.Kind) bool {
 
 // change is an entry of the history with the objects that the watch is about.
 func (f watchFilter) change(ch *state.Change) (api.Change, bool) {
-	ch = ch.Brief()
+	ch = f.who.visible(ch.Brief())
 	if len(f.kinds) == 0 {
 		return changeAnswer(ch), true
 	}
@@ -131,7 +132,7 @@ func watch(c *call) (answer, error) {
 }
 
 func (c *call) watchFilter() (watchFilter, error) {
-	var f watchFilter
+	f := watchFilter{who: c.who}
 	types, err := c.listParam(paramTypes, api.WatchConfig, api.WatchState)
 	if err != nil {
 		return f, err
