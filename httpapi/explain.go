@@ -2,13 +2,16 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Explainer says what nodes would do with a request. It changes nothing, and blocks until the nodes have answered
@@ -37,8 +40,51 @@ func getExplain(c *call) (answer, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), api.ExplainTimeout)
 	defer cancel()
-	nodes, missing := c.s.cfg.Explain.Explain(ctx, q, c.params.get(paramNode) == api.ExplainAll)
-	return answer{body: api.Explanation{Request: q, Agree: agree(nodes), Nodes: append([]api.NodeExplanation{}, nodes...), Missing: list(missing)}}, nil
+	asked, notes := c.withoutGuesses(q)
+	nodes, missing := c.s.cfg.Explain.Explain(ctx, asked, c.params.get(paramNode) == api.ExplainAll)
+	nodes = append([]api.NodeExplanation{}, nodes...)
+	for i := range nodes {
+		nodes[i].Notes = append(slices.Clip(nodes[i].Notes), notes...)
+	}
+	return answer{body: api.Explanation{Request: q, Agree: agree(nodes), Nodes: nodes, Missing: list(missing)}}, nil
+}
+
+// withoutGuesses removes the headers that carry passwords and API keys, with a note for each, unless the client could
+// replace those anyway. An explanation bypasses address lists and rate limits, so it would confirm guesses freely.
+func (c *call) withoutGuesses(q api.ExplainedRequest) (_ api.ExplainedRequest, notes []string) {
+	if len(q.Headers) == 0 || c.who.has(state.RoleOperator) && len(c.who.pools) == 0 {
+		return q, nil
+	}
+	secret := credentialHeaders(c.s.cfg.Store.View())
+	q.Headers = slices.DeleteFunc(slices.Clone(q.Headers), func(h string) bool {
+		name, _, _ := strings.Cut(h, ":")
+		name = http.CanonicalHeaderKey(name)
+		if secret[name] {
+			notes = append(notes, fmt.Sprintf("the header %s was ignored; to check passwords and keys, use an operator token that is not bound to pools", name))
+		}
+		return secret[name]
+	})
+	return q, notes
+}
+
+// credentialHeaders returns the canonical names of the headers from which any route or frontend reads a password or key.
+func credentialHeaders(v *state.View) map[string]bool {
+	names := map[string]bool{}
+	add := func(a *state.Auth) {
+		if a.Basic != nil {
+			names["Authorization"] = true
+		}
+		if a.Keys != nil {
+			names[http.CanonicalHeaderKey(a.Keys.Field())] = true
+		}
+	}
+	for r := range v.Routes() {
+		add(&r.Auth)
+	}
+	for f := range v.Frontends() {
+		add(&f.Auth)
+	}
+	return names
 }
 
 // question reads the request that is asked about. What a parser would refuse is for the nodes to say; here is

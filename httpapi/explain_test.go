@@ -1,13 +1,16 @@
 package httpapi_test
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
+	"github.com/lbnode/lbnode/state"
 )
 
 func explained(node string, eligible bool) api.NodeExplanation {
@@ -84,5 +87,31 @@ func TestExplain_badQuestions(t *testing.T) {
 		"url=/" + strings.Repeat("&header="+url.QueryEscape("a: b"), api.MaxExplainHeaders+1): `"header" may be given 100 times`,
 	} {
 		h.do(http.MethodGet, "/explain?"+query, "").at("", want)
+	}
+}
+
+// headerEcho is an Explainer that returns the headers it was asked about as notes.
+type headerEcho struct{}
+
+func (headerEcho) Explain(_ context.Context, q api.ExplainedRequest, _ bool) ([]api.NodeExplanation, []string) {
+	x := explained("n1", true)
+	x.Notes = append(x.Notes, q.Headers...)
+	return []api.NodeExplanation{x}, nil
+}
+
+// Only a client that could replace a route's passwords and keys may try them.
+func TestExplain_credentials(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *httpapi.Config) { c.Explain = headerEcho{} })
+	h.do(http.MethodPut, "/routes/r", `{"backend_pool":"p","auth":{"keys":{"header":"X-Key","keys":[{"name":"k","hash":"sha256:`+strings.Repeat("a", 64)+`"}]}}}`).want(http.StatusCreated)
+	h.do(http.MethodPut, "/frontends/f", `{"key":"f","auth":{"basic":{"users":[{"name":"a","password_hash":"$2y$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a"}]}}}`).want(http.StatusCreated)
+	query := url.Values{"url": {"/"}, "header": {"x-key: guess", "Authorization: Basic guess", "X-Canary: 1"}}
+	for token, guesses := range map[string]int{
+		h.token("v", state.RoleViewer, ""): 0, h.token("b", state.RoleOperator, `,"pools":["q"]`): 0, h.token("o", state.RoleOperator, ""): 2,
+	} {
+		notes := strings.Join(explanation(h.do(http.MethodGet, "/explain?"+query.Encode(), "", bearer(token))).Nodes[0].Notes, "\n")
+		if strings.Count(notes, "guess") != guesses || !strings.Contains(notes, "X-Canary") || strings.Contains(notes, "was ignored") != (guesses == 0) {
+			t.Errorf("want %d guesses to reach the proxy, got:\n%s", guesses, notes)
+		}
 	}
 }
