@@ -3,8 +3,8 @@
 //
 // A file is lines of JSON: a [Header], one object a line in the order of kind and id, and an end with the number of
 // objects and the SHA-256 of all lines before it. A file that was cut short has no end, one that was changed has a
-// wrong sum, and after the end nothing may come. Secrets of frontends and BigBlueButton servers and hashes of tokens are sealed with the cluster
-// key (package seal); private keys of certificates are sealed in the state already.
+// wrong sum, and after the end nothing may come. Every secret field (see [state.SecretsOf]) is sealed with the cluster
+// key (package seal); some, such as the private keys of certificates, are sealed in the state already.
 //
 // [Write] makes a file of a view, [Read] checks one, [Backup.Specs] opens the secrets, and [WriteFile] puts it on disk so
 // that there is never half of one. Package httpapi serves and restores backups, package node writes them on a
@@ -36,7 +36,7 @@ const ContentType = "application/vnd.lbnode.backup"
 // MaxSize bounds a backup, in bytes.
 const MaxSize = 64 << 20
 
-// Versions of files. Version 1 is that of the first release (commit 2cb7045), and is written as long as that understands
+// Versions of files. Version 1 is that of release 0.1.0, and is written as long as that understands
 // all objects. Version 2 says which protocol they need.
 const (
 	format              = "lbnode-backup"
@@ -121,8 +121,9 @@ func (b *Backup) Specs(keyring *seal.Keyring) ([]state.Spec, error) {
 		if plain, err = resealed(plain, s, keyring); err != nil {
 			return nil, err
 		}
-		if errs := plain.Validate(); len(errs) > 0 {
-			return nil, fmt.Errorf("%w: %s %q: %s", ErrDamaged, s.Kind(), s.ObjectID(), errs[0].Message)
+		plain.Normalize()
+		if err := validate(plain); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 		out[i] = plain
 	}
@@ -180,6 +181,7 @@ func (b *Backup) opened(s state.Spec, keyring *seal.Keyring) (state.Spec, error)
 // hidden is a text of an object that must not be read, and what it is sealed for.
 type hidden struct {
 	text    *string
+	pointer string // of its field
 	purpose string
 	inState bool // sealed there too
 }
@@ -193,7 +195,7 @@ func withSecrets(s state.Spec) (copied state.Spec, secrets []hidden) {
 			purpose = seal.Purpose(string(s.Kind()), s.ObjectID(), f.Pointer[1:])
 		}
 		for _, text := range f.Texts {
-			secrets = append(secrets, hidden{text, purpose, f.Sealed})
+			secrets = append(secrets, hidden{text, f.Pointer, purpose, f.Sealed})
 		}
 	}
 	return copied, secrets

@@ -210,13 +210,14 @@ func (r *reader) header(h *Header) error {
 		return r.damaged("it does not start with the header of a backup")
 	}
 	if h.Version > version {
-		return fmt.Errorf("%w: format %d by lbnode %s, this one reads up to %d", ErrNewer, h.Version, h.Lbnode, version)
+		return fmt.Errorf("%w: format %d by lbnode %s, this one reads up to %d; upgrade to that version first", ErrNewer, h.Version, h.Lbnode, version)
+	}
+	if h.Protocol > state.CommandProtocol {
+		return fmt.Errorf("%w: the objects of lbnode %s need command protocol %d, this one understands up to %d; upgrade to that version first",
+			ErrNewer, h.Lbnode, h.Protocol, state.CommandProtocol)
 	}
 	if err := strict(raw, h); err != nil || h.Version < 1 || h.ClusterID == "" && h.Index > 0 {
 		return r.damaged("the header is not right: version %d, cluster id %q, %v", h.Version, h.ClusterID, err)
-	}
-	if h.Protocol > state.CommandProtocol {
-		return fmt.Errorf("%w: lbnode %s, whose objects need command protocol %d; this one understands up to %d", ErrNewer, h.Lbnode, h.Protocol, state.CommandProtocol)
 	}
 	r.done(raw)
 	return nil
@@ -245,7 +246,8 @@ func (r *reader) end(b *Backup, raw []byte, e end) error {
 	return nil
 }
 
-// object reads one object. What is sealed is checked as far as that is possible.
+// object decodes one object and validates everything but its sealed secrets. The result is not normalized, because
+// that could change a sealed text. [Backup.Specs] normalizes and validates it once the secrets are open.
 func (b *Backup) object(k state.Kind, raw json.RawMessage) (state.Spec, error) {
 	s := state.NewSpec(k)
 	if s == nil {
@@ -254,38 +256,41 @@ func (b *Backup) object(k state.Kind, raw json.RawMessage) (state.Spec, error) {
 	if err := strict(raw, s); err != nil {
 		return nil, fmt.Errorf("%s: %w", k, err)
 	}
-	if t, ok := s.(*state.TokenSpec); ok { // Normalize would take a sealed text for a hash in capitals
-		text := t.Hash
-		s.Normalize()
-		t.Hash = text
-	} else {
-		s.Normalize()
-	}
 	check, secrets := withSecrets(s)
-	switch c := check.(type) {
-	case *state.TokenSpec:
-		if b.SealedWith == "" {
-			break
+	for _, secret := range secrets {
+		if *secret.text == "" || b.SealedWith == "" && !secret.inState {
+			continue
 		}
-		if !seal.Is(c.Hash) {
-			return nil, fmt.Errorf("token %q: its hash is not sealed", c.ID)
+		if !secret.inState && !seal.Is(*secret.text) {
+			return nil, fmt.Errorf("%s %q: %s is not sealed", k, s.ObjectID(), secret.pointer)
 		}
-		c.Hash = strings.Repeat("0", sha256.Size*2) // of any other text Validate cannot tell
-	case *state.CertificateSpec:
-		if b.SealedWith == "" {
-			c.PrivateKey = "sealed later"
-		}
-	default:
-		for _, secret := range secrets {
-			if b.SealedWith != "" && *secret.text != "" { // a sealed one is longer; it is checked once it is open
-				*secret.text = "sealed"
-			}
-		}
+		*secret.text = placeholder(secret.pointer)
 	}
-	if errs := check.Validate(); len(errs) > 0 {
-		return nil, fmt.Errorf("%s %q: %s %s", k, s.ObjectID(), errs[0].Pointer, errs[0].Message)
+	check.Normalize()
+	if err := validate(check); err != nil {
+		return nil, err
 	}
+	s.SetID(check.ObjectID())
 	return s, nil
+}
+
+// placeholder returns a valid value for the secret field at pointer.
+func placeholder(pointer string) string {
+	switch pointer {
+	case "/hash":
+		return strings.Repeat("0", sha256.Size*2)
+	case "/auth":
+		return "" // an account may omit its hash
+	}
+	return "sealed"
+}
+
+// validate returns the first problem of a normalized object.
+func validate(s state.Spec) error {
+	if errs := s.Validate(); len(errs) > 0 {
+		return fmt.Errorf("%s %q: %s %s", s.Kind(), s.ObjectID(), errs[0].Pointer, errs[0].Message)
+	}
+	return nil
 }
 
 // strict decodes exactly one value all of whose fields are known.
