@@ -166,16 +166,24 @@ func (b *Backup) opened(s state.Spec, keyring *seal.Keyring) (state.Spec, error)
 		if *secret.text == "" || b.SealedWith == "" {
 			continue
 		}
-		plain, err := keyring.Open(secret.purpose, *secret.text)
-		switch {
-		case errors.Is(err, seal.ErrUnknownKey):
-			return nil, fmt.Errorf("%w: %w", ErrKey, err)
-		case err != nil:
-			return nil, fmt.Errorf("%w: %s %q: %w", ErrDamaged, s.Kind(), s.ObjectID(), err)
+		if err := secret.open(s, keyring); err != nil {
+			return nil, err
 		}
-		*secret.text = string(plain)
 	}
-	return copied, nil
+	return copied, openUserinfo(copied, keyring)
+}
+
+// open replaces a sealed text of the object s by its plaintext.
+func (h hidden) open(s state.Spec, keyring *seal.Keyring) error {
+	plain, err := keyring.Open(h.purpose, *h.text)
+	switch {
+	case errors.Is(err, seal.ErrUnknownKey):
+		return fmt.Errorf("%w: %w", ErrKey, err)
+	case err != nil:
+		return fmt.Errorf("%w: %s %q: %w", ErrDamaged, s.Kind(), s.ObjectID(), err)
+	}
+	*h.text = string(plain)
+	return nil
 }
 
 // hidden is a text of an object that must not be read, and what it is sealed for.

@@ -38,7 +38,7 @@ func (w *writer) line(v any) error {
 
 // Write makes a backup of a view. Of the header only Lbnode, Time, Node and OpenKey are the caller's.
 func Write(w io.Writer, h Header, v *state.View, keyring *seal.Keyring) error {
-	h.needs(v.SpecsProtocol())
+	h.needs(max(v.SpecsProtocol(), userinfoProtocol(v)))
 	h.ClusterID, h.FormerIDs, h.Index, h.Term, h.ConfigGen = v.ClusterID, v.FormerIDs, v.Index, v.Term, v.ConfigGen
 	h.SealedWith, h.Time = keyring.KeyID(), h.Time.UTC()
 	return write(w, h, func(yield func(state.Spec, error) bool) {
@@ -113,7 +113,7 @@ func sealed(s state.Spec, keyring *seal.Keyring) (state.Spec, error) {
 		}
 		*secret.text = text
 	}
-	return copied, nil
+	return copied, sealUserinfo(copied, keyring)
 }
 
 // reader goes through a file and knows where it is.
