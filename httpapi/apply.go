@@ -87,6 +87,9 @@ func (d *desired) carryOut(out api.ApplyResult) (_ answer, err error) {
 		}
 		return answer{body: withChanges(out, changes), view: v}, nil
 	}
+	if err := c.checkOps(d.ops, d.value); err != nil {
+		return answer{}, err
+	}
 	c.adviseMasks(d.ops)
 	planned := out.DryRun || len(d.ops) <= maxPlanned || d.confirmWithin > 0 || slices.ContainsFunc(d.ops, fallsBack)
 	if planned {
@@ -296,7 +299,7 @@ func (d *desired) change(res resource, id string, o checked, at string) {
 	}
 	if old != nil {
 		op.Verb, op.IfMatch = state.VerbPut, old.Stamps().ModifyIndex
-		if len(errs) > 0 || reflect.DeepEqual(old.Spec(), spec) && !state.Undeletes(op, old) {
+		if len(errs) > 0 || reflect.DeepEqual(old.Spec(), spec) && !state.Undeletes(op, old) && !d.c.who.guesses(op, old) {
 			return
 		}
 	}

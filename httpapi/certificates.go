@@ -276,7 +276,7 @@ func certificateAnswer(c *state.Certificate, now time.Time) api.Certificate {
 	}
 	out.Status = certificateStatus(c, leaf, now)
 	if i := c.Issuance; i != nil {
-		out.IssuedBy, out.NextRenewal, out.LastError = i.Issuer, moment(i.Due), i.Error
+		out.IssuedBy, out.NextRenewal, out.LastError = i.Issuer, moment(i.Due), hideUserinfo(i.Error) // 0.2.0 stored whole URLs
 		switch {
 		case i.Order != nil:
 			out.Progress = i.Order.Issuer + ": " + i.Order.Step

@@ -135,6 +135,9 @@ func (s *Server) run(e endpoint, who principal, w http.ResponseWriter, r *http.R
 	if c.params, err = parseParams(r.URL.RawQuery, e); err != nil {
 		return answer{}, err
 	}
+	if err := c.checkReplay(); err != nil {
+		return answer{}, err
+	}
 	if err := c.catchUp(e); err != nil {
 		return answer{}, err
 	}

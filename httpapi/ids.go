@@ -27,7 +27,7 @@ func (c *call) chooseID(spec state.Spec) string {
 			}
 		}
 	}
-	if id := sameObject(v, spec); id != "" {
+	if id := sameObject(v, spec); id != "" && c.who.owns(v.Get(spec.Kind(), id)) { // the comparison includes secrets
 		return id
 	}
 	if s, ok := spec.(*state.VIPSpec); ok {

@@ -17,7 +17,7 @@ func issuerAnswer(i *state.Issuer) api.Issuer {
 	return api.Issuer{
 		ID: i.ID, Directory: i.Directory, Email: i.Email, CA: i.CA, Profile: i.Profile, Challenge: string(i.Challenge),
 		EAB:         api.IssuerEAB{KeyID: i.EAB.KeyID},
-		DNS:         api.IssuerDNS{Server: i.DNS.Server, Key: i.DNS.Key, Algorithm: i.DNS.Algorithm, Webhook: i.DNS.Webhook},
+		DNS:         api.IssuerDNS{Server: i.DNS.Server, Key: i.DNS.Key, Algorithm: i.DNS.Algorithm, Webhook: hideUserinfo(i.DNS.Webhook)},
 		Hosts:       i.Hosts,
 		CreateIndex: i.CreateIndex, ModifyIndex: i.ModifyIndex,
 	}

@@ -142,6 +142,9 @@ func complete(p api.Problem, h http.Header) api.Problem {
 	if p.Errors == nil {
 		p.Errors = []api.FieldError{}
 	}
+	for i := range p.Errors { // a message may quote an invalid URL
+		p.Errors[i].Message = hideUserinfo(p.Errors[i].Message)
+	}
 	if p.Refs == nil {
 		p.Refs = []string{}
 	}

@@ -26,6 +26,12 @@ func (c *call) sealed(v *state.View, k state.Kind, id string, value json.RawMess
 	if json.Unmarshal(value, spec) != nil { // what is wrong with it others say
 		return value, nil
 	}
+	if s, ok := spec.(*state.IssuerSpec); ok {
+		var errs strictjson.Errors
+		if value, errs = c.restoreUserinfo(id, s.DNS.Webhook, value); len(errs) > 0 {
+			return value, errs
+		}
+	}
 	stored := map[string]string{}
 	if old := v.Get(k, id); old != nil {
 		for _, f := range state.SecretsOf(old.Spec()) {

@@ -247,6 +247,9 @@ func (s *Server) patience(objects int) time.Duration {
 // propose has the operations of a batch done in one command and waits until this node shows their effect.
 // part says in the history what they are part of.
 func (c *call) propose(b *batch, part string) (state.Result, error) {
+	if err := c.checkOps(b.ops, b.value); err != nil {
+		return state.Result{}, err
+	}
 	if err := c.checkFallbacks(b.ops, b.value); err != nil {
 		return state.Result{}, err
 	}

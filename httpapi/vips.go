@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -71,6 +72,23 @@ func moveAnswer(m state.VIPMove) api.VIPMove {
 // vipID is the id of a virtual address that came without one: the address itself, as far as ids can say it.
 func vipID(s *state.VIPSpec) string {
 	return strings.Trim(strings.ReplaceAll(s.Address, ":", "-"), "-")
+}
+
+// checkVIPs rejects operations that make a node's own address a virtual one.
+func (c *call) checkVIPs(ops []state.Op, pointers []string) error {
+	for i, op := range ops {
+		if op.Kind != state.KindVIP {
+			continue
+		}
+		if s, ok := givenSpec(op).(*state.VIPSpec); ok {
+			var f *failure
+			if errors.As(c.notOwn(s.Address), &f) {
+				f.errs[0].Pointer = pointers[i] + f.errs[0].Pointer
+				return f
+			}
+		}
+	}
+	return nil
 }
 
 // notOwn refuses an address by which a node itself is reached: the others would take it away from that one.

@@ -106,7 +106,7 @@ func changedFields(o state.ObjectChange, before, after json.RawMessage) []string
 		}
 	}
 	slices.Sort(fields)
-	return list(fields)
+	return list(slices.Compact(fields))
 }
 
 // secretsOf are the secrets of an object by their pointers.
@@ -118,6 +118,10 @@ func secretsOf(spec state.Spec) map[string][]string {
 			texts = append(texts, *text)
 		}
 		out[f.Pointer] = texts
+	}
+	if s, ok := spec.(*state.IssuerSpec); ok {
+		_, userinfo, _ := state.CutUserinfo(s.DNS.Webhook)
+		out["/dns/webhook"] = []string{userinfo}
 	}
 	return out
 }

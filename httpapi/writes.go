@@ -260,6 +260,9 @@ func leftBy(v *state.View, index uint64, o state.Object) json.RawMessage {
 func (c *call) do(op state.Op) (state.OpResult, error) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.WriteTimeout)
 	defer cancel()
+	if err := c.checkOps([]state.Op{op}, []string{""}); err != nil {
+		return state.OpResult{}, err
+	}
 	if err := c.checkFallbacks([]state.Op{op}, []string{""}); err != nil {
 		return state.OpResult{}, err
 	}

@@ -1,0 +1,85 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+// state.Apply limits a token that is bound to pools to the objects of those pools. That check is part of the log format
+// and cannot change, so the stricter checks are here.
+
+// owns reports whether the principal's pools allow it to change an object.
+func (p principal) owns(o state.Object) bool {
+	return len(p.pools) == 0 || slices.Contains(p.pools, state.Owner(o.Spec()))
+}
+
+// checkPoolRefs rejects operations by which a bound token would send requests to another pool, or create one.
+func (c *call) checkPoolRefs(ops []state.Op) (err error) {
+	if len(c.who.pools) == 0 {
+		return nil
+	}
+	c.look(func(v *state.View) bool {
+		for _, op := range ops {
+			if pool := c.who.foreignPool(op, v.Get(op.Kind, op.ID)); pool != "" {
+				err = forbidden(fmt.Sprintf("%s is bound to %s, so its %s cannot refer to pool %q; add that pool to the token, or use a token that is not bound",
+					c.actor(), strings.Join(c.who.pools, ", "), op.Kind, pool))
+				return false
+			}
+		}
+		err = nil
+		return true
+	})
+	if err != nil {
+		c.s.denied(deniedPool)
+	}
+	return err
+}
+
+// foreignPool returns a pool outside the principal's pools that an operation refers to, or "". A pool that the stored
+// object already refers to does not count, so a route can keep a login service that an operator gave it.
+func (p principal) foreignPool(op state.Op, old state.Object) string {
+	var known []string
+	if old != nil {
+		known = state.PoolsOf(old.Spec())
+	}
+	for _, pool := range state.PoolsOf(givenSpec(op)) {
+		if pool != "" && !slices.Contains(p.pools, pool) && !slices.Contains(known, pool) {
+			return pool
+		}
+	}
+	return ""
+}
+
+// guesses reports whether an operation supplies a secret for an object that the principal may not change. The response
+// must then be the same whether or not the secret is the stored one.
+func (p principal) guesses(op state.Op, old state.Object) bool {
+	if p.owns(old) {
+		return false
+	}
+	spec := givenSpec(op)
+	if s, ok := spec.(*state.IssuerSpec); ok {
+		if _, userinfo, _ := state.CutUserinfo(s.DNS.Webhook); userinfo != "" {
+			return true
+		}
+	}
+	return slices.ContainsFunc(state.SecretsOf(spec), func(f state.SecretField) bool {
+		return slices.ContainsFunc(f.Texts, func(text *string) bool { return *text != "" })
+	})
+}
+
+// checkReplay rejects a bound token's write that uses the Idempotency-Key of another client's change. The history shows
+// these keys, and a replay succeeds only if the body is the same, secrets included.
+func (c *call) checkReplay() error {
+	if len(c.who.pools) == 0 || !isWrite(c.r) {
+		return nil
+	}
+	if ch, ok := c.doneBefore(c.s.cfg.Store.View()); ok && ch.Actor != c.actor() {
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeReused, detail: "another client has used this Idempotency-Key; use a new one"}
+	}
+	return nil
+}
