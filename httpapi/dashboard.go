@@ -10,7 +10,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Dashboard is what only the dashboard asks of a node. Its methods may be called concurrently.
+// Dashboard provides a node's recent past to the dashboard and to GET /health. Its methods may be called concurrently.
 type Dashboard interface {
 	// Timelines asks every node for its past, for a second at most.
 	Timelines(ctx context.Context, q timeline.Query) (byNode map[string]timeline.Report, missing []string)
@@ -110,6 +110,7 @@ func dashboardObject(c *call) (answer, error) {
 		return answer{}, res.missing(id)
 	}
 	r := newRowMaker(c, v).object(o)
+	c.addTraffic(string(res.kind), []*row{r})
 	r.complete()
 	out := map[string]any{"row": r}
 	if b, ok := o.(*state.Backend); ok {

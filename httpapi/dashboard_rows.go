@@ -157,6 +157,9 @@ func (m *rowMaker) backend(r *row, b *state.Backend) {
 	r.rest = func() {
 		a := m.convert.backend(b)
 		r.Running = uint64(max(a.InFlight, 0))
+		if r.State == "errors" {
+			return
+		}
 		if a.Meetings > 0 {
 			r.Why = fmt.Sprintf("meetings: %d, attendees: %d", a.Meetings, a.Attendees)
 		}

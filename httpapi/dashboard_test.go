@@ -34,6 +34,7 @@ func TestDashboard_rowsAndChart(t *testing.T) {
 	reg, _ := stats.New(stats.DefaultConfig())
 	rec := timeline.New(timeline.Source{Stats: reg, PoolOf: func(id string) string { return id[:1] }, Queued: func() map[string]uint64 { return nil }}, 0)
 	h := newHarness(t, func(c *httpapi.Config) { c.Dashboard = twoNodes{c.Dashboard, rec} })
+	h.do(http.MethodPut, "/pools/a", `{"health":{"type":"none"}}`).want(http.StatusCreated)
 	for id, o := range map[string]stats.Outcome{
 		"a1": {Status: 200, Duration: time.Millisecond}, "a2": {Status: 200, Duration: time.Second}, "a3": {Status: 504, Kind: stats.Timeout, Duration: time.Millisecond},
 		"b1": {Status: 200, Duration: 2 * time.Second},
@@ -86,6 +87,59 @@ func TestDashboard_rowsAndChart(t *testing.T) {
 	}
 	for _, bad := range []string{"rows", "rows?kind=pool&sort=-", "rows?kind=pool&limit=1001", "chart?kind=token", "object?kind=x"} {
 		h.do(http.MethodGet, "/dashboard/"+bad, "").problem(http.StatusBadRequest, api.CodeInvalid)
+	}
+}
+
+// GET /health, the dashboard's tables and its detail pages agree on what has too many errors.
+func TestErrors_sameInHealthAndDashboard(t *testing.T) {
+	t.Parallel()
+	reg, _ := stats.New(stats.DefaultConfig())
+	rec := timeline.New(timeline.Source{Stats: reg, PoolOf: func(id string) string { return id[:1] }, Queued: func() map[string]uint64 { return nil }}, 0)
+	h := newHarness(t, func(c *httpapi.Config) { c.Dashboard = twoNodes{c.Dashboard, rec} })
+	for _, pool := range []string{"a", "b"} {
+		h.do(http.MethodPut, "/pools/"+pool, `{"health":{"type":"none"}}`).want(http.StatusCreated)
+	}
+	h.do(http.MethodPut, "/routes/r", `{"match":{"path":"/"},"split":[{"pool":"a","weight":9},{"pool":"b","weight":1}]}`).want(http.StatusCreated)
+	for id, n := range map[string]struct{ ok, failed int }{"a1": {90, 0}, "b1": {5, 0}, "b2": {2, 3}} {
+		h.do(http.MethodPut, "/backends/"+id, fmt.Sprintf(`{"address":"%s.test:80","pool":%q}`, id, id[:1])).want(http.StatusCreated)
+		for i := range n.ok + n.failed {
+			o := stats.Outcome{Status: 200}
+			if i < n.failed {
+				o.Status = 500
+			}
+			reg.Backend(id).Add(o)
+			reg.Route("r").Add(o)
+			reg.Route("deleted").Add(o)
+		}
+	}
+	rec.Record(1)
+
+	const want = "[route r pool b backend b2]"
+	var health api.ServiceHealth
+	h.do(http.MethodGet, "/health", "").want(http.StatusOK).into(&health)
+	var inHealth, inTables, onPages []string
+	for _, f := range health.Findings {
+		if f.Code == "errors" {
+			inHealth = append(inHealth, f.Kind, f.ID)
+		}
+	}
+	type row struct{ ID, State, Why string }
+	for _, kind := range []string{"route", "pool", "backend"} {
+		var table struct{ Rows []row }
+		lenient(t, h.do(http.MethodGet, "/dashboard/rows?kind="+kind, ""), &table)
+		for _, r := range table.Rows {
+			var page struct{ Row row }
+			lenient(t, h.do(http.MethodGet, "/dashboard/object?kind="+kind+"&id="+r.ID, ""), &page)
+			if r.State == "errors" && strings.Contains(r.Why, "% errors") {
+				inTables = append(inTables, kind, r.ID)
+			}
+			if page.Row.State == "errors" {
+				onPages = append(onPages, kind, r.ID)
+			}
+		}
+	}
+	if fmt.Sprint(inHealth) != want || fmt.Sprint(inTables) != want || fmt.Sprint(onPages) != want || fmt.Sprint(health.Missing) != "[n3]" {
+		t.Errorf("errors in /health %v (missing %v), in tables %v, on pages %v; want %s", inHealth, health.Missing, inTables, onPages, want)
 	}
 }
 

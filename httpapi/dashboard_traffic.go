@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/diagnose"
 	"github.com/lbnode/lbnode/internal/timeline"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -39,33 +41,42 @@ func (c *call) addTraffic(kind string, rows []*row) (missing []string) {
 	if scope == "" {
 		return nil
 	}
-	reports, missing := c.s.cfg.Dashboard.Timelines(c.r.Context(), timeline.Query{Scope: scope})
-	counted := map[string]timeline.Packed{}
-	for node, report := range reports {
-		for id, p := range report.Minute {
-			if scope == stats.Total {
-				id = node
-			}
-			counted[id] = append(counted[id], p...)
-		}
-	}
+	traffic := c.s.recentTraffic(c.r.Context(), scope)
 	peers := map[string][]*row{}
 	for _, r := range rows {
-		if p := counted[r.ID]; p != nil {
-			var sum timeline.Sample
-			sum.Add(p)
+		if sum, ok := traffic.sample(r.ID); ok {
 			r.rowTraffic = rowTrafficOf(&sum)
+			r.markErrors(kind, trafficOf(&sum))
 			peers[r.Pool] = append(peers[r.Pool], r)
 		}
 	}
-	for _, group := range peers {
-		markOutliers(group, scope)
+	if scope == stats.Total || scope == stats.Backend { // pools and routes do different work, so they have no peers
+		for _, group := range peers {
+			markOutliers(group, scope)
+		}
 	}
-	return missing
+	return traffic.missing
 }
 
-// markOutliers says which rows fail or take much more than the median of their peers. Pools and routes do different work, so
-// their latencies are not compared.
+// markErrors gives a row the state "errors" if GET /health would report its failed requests. A row that already
+// shows an equally bad state keeps it, because that state usually explains the failures.
+func (r *row) markErrors(kind string, t diagnose.Traffic) {
+	e, failing := t.Errors(kind)
+	if !failing || kind == "node" {
+		return
+	}
+	tone := toneWarn
+	if e.Level == api.LevelCritical {
+		tone = toneBad
+	}
+	if r.Tone == toneOK || r.Tone == toneIdle && kind == "pool" || r.Tone == toneWarn && tone == toneBad {
+		r.is(tone, "errors")
+		r.Why = fmt.Sprintf("%.0f %% errors in %s (%d of %d)", e.Percent(), e.Period, e.Failed, e.Requests)
+	}
+}
+
+// markOutliers marks the nodes and backends that are much slower than the median of their peers, and the nodes that fail
+// much more often.
 func markOutliers(peers []*row, scope stats.Scope) {
 	const (
 		minRequests = 20
@@ -86,9 +97,10 @@ func markOutliers(peers []*row, scope stats.Scope) {
 	share, p95 := shares[(len(peers)-1)/2], times[(len(peers)-1)/2]
 	for _, r := range peers {
 		switch {
-		case r.failedShare() >= max(minShare, factor*share):
-			r.Outlier = fmt.Sprintf("%.0f %% fail, of its peers %.0f %%", 100*r.failedShare(), 100*share)
-		case (scope == stats.Total || scope == stats.Backend) && p95 > 0 && r.P95 >= max(factor*p95, p95+minMillis):
+		case r.State == "errors":
+		case scope == stats.Total && r.failedShare() >= max(minShare, factor*share):
+			r.Outlier = fmt.Sprintf("%.0f %% errors (peers: %.0f %%)", 100*r.failedShare(), 100*share)
+		case p95 > 0 && r.P95 >= max(factor*p95, p95+minMillis):
 			r.Outlier = fmt.Sprintf("%.0f× as slow as its peers", r.P95/p95)
 		}
 	}

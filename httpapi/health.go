@@ -4,27 +4,20 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/diagnose"
+	"github.com/lbnode/lbnode/internal/timeline"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
 )
 
 // getHealth does GET /health. It answers 200 whatever it finds: whether this node should get traffic is for /readyz to say.
 func getHealth(c *call) (answer, error) {
 	v := c.s.cfg.Store.View()
-	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.StatsTimeout)
-	defer cancel()
-	counted, missing := c.s.cfg.Stats.Cluster(ctx)
-	f := diagnose.Facts{
-		Now: c.now(), Cluster: c.clusterAnswer().body.(api.Cluster), Nodes: []api.Node{}, Pools: c.poolFacts(v), Pending: c.pendingAnswer(v),
-		Routes: map[string]api.Summary{},
-	}
-	for id, s := range counted.Routes {
-		if s.FailedMilli > 0 { // the others are many, and say nothing
-			f.Routes[id] = summaryAnswer(s)
-		}
-	}
+	f := diagnose.Facts{Now: c.now(), Cluster: c.clusterAnswer().body.(api.Cluster), Nodes: []api.Node{}, Pools: c.poolFacts(v), Pending: c.pendingAnswer(v)}
+	missing := c.askNodes(v, &f)
 	st := c.s.cfg.Cluster.Status()
 	for _, m := range c.s.cfg.Cluster.Members() {
 		f.Nodes = append(f.Nodes, c.nodeAnswer(m, st))
@@ -36,8 +29,46 @@ func getHealth(c *call) (answer, error) {
 		f.VIPs = append(f.VIPs, vipAnswer(o.(*state.VIP), c.s.cfg.VIPs.Nodes(o.(*state.VIP))))
 	}
 	out := diagnose.Of(f)
-	out.Missing = list(slices.Sorted(slices.Values(missing)))
+	out.Missing = list(missing)
 	return answer{body: out, view: v}, nil
+}
+
+// askNodes adds the recent traffic and the backup status of all nodes to f. It returns the nodes whose traffic is missing.
+func (c *call) askNodes(v *state.View, f *diagnose.Facts) (missing []string) {
+	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.StatsTimeout)
+	defer cancel()
+	var routes, pools, backends recentTraffic
+	var calls sync.WaitGroup
+	calls.Go(func() { routes = c.s.recentTraffic(ctx, stats.Route) })
+	calls.Go(func() { pools = c.s.recentTraffic(ctx, timeline.Pool) })
+	calls.Go(func() { backends = c.s.recentTraffic(ctx, stats.Backend) })
+	calls.Go(func() { f.Backups = c.s.cfg.Backups.Statuses(ctx) })
+	calls.Wait()
+
+	f.Routes = map[string]diagnose.Traffic{}
+	builtIn := v.BuiltInRoutes()
+	for id := range routes.samples {
+		if v.Get(state.KindRoute, id) != nil || slices.ContainsFunc(builtIn, func(r *state.Route) bool { return r.ID == id }) {
+			sum, _ := routes.sample(id)
+			f.Routes[id] = trafficOf(&sum)
+		}
+	}
+	for i := range f.Pools {
+		p := &f.Pools[i]
+		sum, ok := pools.sample(p.ID)
+		if !ok {
+			continue
+		}
+		p.Traffic, p.BackendTraffic = trafficOf(&sum), map[string]diagnose.Traffic{}
+		for _, id := range p.UsableIDs {
+			if sum, ok := backends.sample(id); ok {
+				p.BackendTraffic[id] = trafficOf(&sum)
+			}
+		}
+	}
+	missing = slices.Concat(routes.missing, pools.missing, backends.missing)
+	slices.Sort(missing)
+	return slices.Compact(missing)
 }
 
 // poolFacts says how requests find each pool.
@@ -61,6 +92,7 @@ func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 			switch h := state.IneligibilityOf(b, p, rt.Vetoed || rt.Ejected); {
 			case h.None():
 				f.Usable++
+				f.UsableIDs = append(f.UsableIDs, b.ID)
 				f.Backups = f.Backups && b.Backup
 			case h.Failing():
 				f.Failing = append(f.Failing, failing(b, rt))

@@ -22,12 +22,14 @@ const (
 	paramKeep         = "keep"
 )
 
-// Backups is what backups need of the node. The methods do not block and may be called concurrently.
+// Backups is what backups need of the node. The methods may be called concurrently, and only Statuses blocks.
 type Backups interface {
 	// Box has the current cluster keys. open says that the first one is the well-known key of labs.
 	Box() (keyring *seal.Keyring, open bool)
 	// Status is how the scheduled backups of this node are doing.
 	Status() api.BackupStatus
+	// Statuses returns the Status of every node that responds before ctx ends, by node id.
+	Statuses(ctx context.Context) map[string]api.BackupStatus
 }
 
 func snapshotEndpoints() []endpoint {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/cluster"
+	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/internal/config"
@@ -59,6 +62,27 @@ func (b *backups) Status() api.BackupStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.status
+}
+
+const backupStatusMethod = "backup-status"
+
+// Statuses implements httpapi.Backups. It leaves out nodes that are down, and those of 0.2.0 and earlier, which lack the call.
+func (b *backups) Statuses(ctx context.Context) map[string]api.BackupStatus {
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
+	defer cancel()
+	out := map[string]api.BackupStatus{b.n.ID(): b.Status()}
+	for _, r := range b.n.cluster.Ask(ctx, backupStatusMethod, nil, cluster.Others) {
+		var status api.BackupStatus
+		if r.Err == nil && json.Unmarshal(r.Body, &status) == nil {
+			out[r.Member.ID] = status
+		}
+	}
+	return out
+}
+
+// serveStatus responds to another node's call of Statuses.
+func (b *backups) serveStatus(context.Context, transport.Peer, []byte) ([]byte, error) {
+	return json.Marshal(b.Status())
 }
 
 // follow writes a backup at once, when the node has a state, and then once per interval if an operator changed

@@ -20,7 +20,7 @@ func (a *app) statusCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Say whether clients are served as they should be, and what needs attention", Args: noArgs,
 		Long: `Say whether clients are served as they should be, and what needs attention, worst first: pools without a usable backend, failing
-backends, errors above normal, dead nodes, full disks, certificates that end, addresses that nobody holds.`,
+backends, failed requests, dead nodes, full disks, failing backups, certificates that end, addresses that nobody holds.`,
 	}
 	levels := []string{api.LevelCritical, api.LevelWarning, api.LevelNote}
 	failOn := cmd.Flags().String("fail-on", "", "end with exit code 1 if there is something of this level or worse: "+strings.Join(levels, ", "))

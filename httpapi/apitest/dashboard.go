@@ -8,10 +8,11 @@ import (
 )
 
 // dashboard is a node without a past.
-type dashboard struct{}
+type dashboard struct{ f *Fake }
 
-func (dashboard) Timelines(context.Context, timeline.Query) (map[string]timeline.Report, []string) {
-	return nil, nil
+func (d dashboard) Timelines(ctx context.Context, _ timeline.Query) (map[string]timeline.Report, []string) {
+	_, missing := d.f.Cluster(ctx)
+	return nil, missing
 }
 
 func (dashboard) RouteOrder() []string { return nil }

@@ -20,20 +20,25 @@ type Facts struct {
 	Pools        []Pool
 	Certificates []api.Certificate
 	VIPs         []api.VIP
-	Routes       map[string]api.Summary // what those have counted that fail requests now
+	Routes       map[string]Traffic          // by id
+	Backups      map[string]api.BackupStatus // by node
 	Pending      []api.Pending
 }
 
 // Pool is a pool as new requests find it.
 type Pool struct {
-	ID       string
-	Routes   []string // that lead to it
-	Backends int
-	Usable   int       // backups included
-	Backups  bool      // all that are usable are backups
-	Fallback string    // the pool that takes its requests now; "" = none
-	Panics   bool      // its requests go to backends that fail
-	Failing  []Failing // backends that the operator wants in use
+	ID        string
+	Routes    []string // that lead to it
+	Backends  int
+	Usable    int       // backups included
+	UsableIDs []string  // of those backends
+	Backups   bool      // all that are usable are backups
+	Fallback  string    // the pool that takes its requests now; "" = none
+	Panics    bool      // its requests go to backends that fail
+	Failing   []Failing // backends that the operator wants in use
+
+	Traffic        Traffic
+	BackendTraffic map[string]Traffic // of the usable backends that had requests, by id
 
 	Discovers    bool   // its backends come from the DNS
 	Unfound      string // why that brings none; "" = it does
@@ -49,7 +54,7 @@ type Failing struct {
 // Of finds what there is to say, worst first.
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
-		f.cluster(), f.nodes(), f.pools(), f.routes(), f.vips(), f.certificates(), f.pending())}
+		f.cluster(), f.nodes(), f.pools(), f.errors(), f.backups(), f.vips(), f.certificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	if out.Findings == nil {
 		out.Findings = []api.Finding{}
@@ -236,35 +241,6 @@ func since(all []Failing) *time.Time {
 		return nil
 	}
 	return &at
-}
-
-const (
-	failuresSeen = 1.0  // a second: fewer say nothing
-	usualShare   = 0.02 // of requests fail without anybody being called
-	aboveNormal  = 3    // times what is normal for the route
-	mostFail     = 0.5
-)
-
-// routes compares how many requests fail now with how many always did.
-func (f Facts) routes() (out []api.Finding) {
-	for id, s := range f.Routes {
-		if s.FailedRPS < failuresSeen || s.RPS <= 0 || s.Requests == 0 {
-			continue
-		}
-		share := min(s.FailedRPS/s.RPS, 1)
-		normal := float64(s.Responses["5xx"]+s.Responses["none"]) / float64(s.Requests)
-		o := api.Finding{Level: api.LevelWarning, Code: "errors", Kind: "route", ID: id, Fix: "lbctl show stats, and the access log, say why"}
-		switch {
-		case share >= mostFail:
-			o.Level = api.LevelCritical
-		case share < max(usualShare, aboveNormal*normal):
-			continue
-		}
-		o.Text = fmt.Sprintf("%.0f %% of the requests of route %s fail, %.1f a second", share*100, id, s.FailedRPS)
-		out = append(out, o)
-	}
-	slices.SortFunc(out, func(a, b api.Finding) int { return strings.Compare(a.ID, b.ID) })
-	return out
 }
 
 func (f Facts) vips() (out []api.Finding) {

@@ -32,15 +32,6 @@ func TestOf(t *testing.T) {
 	pool := func(p Pool) func(*Facts) {
 		return func(f *Facts) { p.ID = "web"; f.Pools[0] = p }
 	}
-	route := func(rps, failed float64, responses map[string]uint64) func(*Facts) {
-		return func(f *Facts) {
-			s := api.Summary{RPS: rps, FailedRPS: failed, Responses: responses}
-			for _, n := range responses {
-				s.Requests += n
-			}
-			f.Routes = map[string]api.Summary{"r": s}
-		}
-	}
 	for name, tc := range map[string]struct {
 		change      func(*Facts)
 		level, want string // the findings' codes
@@ -73,11 +64,6 @@ func TestOf(t *testing.T) {
 		"only backups":             {pool(Pool{Routes: []string{"r"}, Backends: 5, Usable: 1, Backups: true}), "warning", "pool_on_backups", ""},
 		"another pool takes over":  {pool(Pool{Routes: []string{"r"}, Backends: 1, Failing: refused, Fallback: "spare"}), "warning", "pool_fallen_back", "pool web has no usable backend: pool spare takes its requests"},
 
-		"few errors":            {route(1000, 5, map[string]uint64{"2xx": 99, "5xx": 1}), "ok", "", ""},
-		"more than 2 %":         {route(100, 5, map[string]uint64{"2xx": 999, "5xx": 1}), "warning", "errors", "5 % of the requests of route r fail, 5.0 a second"},
-		"as many as ever":       {route(100, 5, map[string]uint64{"2xx": 96, "5xx": 3, "none": 1}), "ok", "", ""},
-		"half of all":           {route(100, 50, map[string]uint64{"2xx": 1, "5xx": 99}), "critical", "errors", ""},
-		"one failure in a test": {route(0.1, 0.1, map[string]uint64{"5xx": 1}), "ok", "", ""},
 		"an address without holder": {func(f *Facts) {
 			f.VIPs = []api.VIP{{ID: "v", Address: "10.0.0.9"}, {ID: "w", Holder: "n1"}, {ID: "x", NodeStates: []api.VIPNode{{Node: "n1"}, {Node: "n2", Holds: true}}}}
 		}, "critical", "vip_without_holder", "no node answers for the address 10.0.0.9"},

@@ -140,6 +140,7 @@ func (r *Recorder) read(k stats.Key, h *stats.Handle) Packed {
 		now[i] -= min(before[i], now[i])
 	}
 	now[Failed] = now[5] + now[Unanswered] - min(now[Unanswered], now[firstKind+int(stats.ClientGone)])
+	now[Failed] -= min(now[Failed], now[firstKind+int(stats.Maintenance)])
 	now[Running], now[Connections] = uint64(h.Active()), uint64(h.Conns())
 	if r.packed = now.pack(r.packed[:0]); len(r.packed) > 0 {
 		s.short = s.short.push(r.step, r.packed)
@@ -188,7 +189,7 @@ type Query struct {
 
 // Report answers a Query. It counts steps back from the node's own last one, so the clocks of nodes need not agree.
 type Report struct {
-	Minute map[string]Packed `json:"minute,omitempty"` // by id; only objects with traffic
+	Minute map[string]Packed `json:"minute,omitempty"` // by id; only objects with traffic in the last five minutes
 	Steps  []Packed          `json:"steps,omitempty"`  // the newest first, as far back as the node knows
 	Errors map[string]uint64 `json:"errors,omitempty"` // in those steps, by kind
 }
@@ -205,9 +206,11 @@ func (r *Recorder) Report(q Query) Report {
 		if k.Scope != q.Scope {
 			continue
 		}
-		if minute := s.short.last(r.step, minuteSteps); len(minute) > 0 {
-			steps := min(2, r.step-r.began)
+		if len(s.short) > 0 {
+			minute, steps := s.short.last(r.step, minuteSteps), min(2, r.step-r.began)
 			sum, newest := minute.sum(), minute.last(r.step, int(steps)).sum()
+			earlier := s.short[:len(s.short)-len(minute)].sum()
+			sum[EarlierRequests], sum[EarlierFailed] = earlier.Requests(), earlier[Failed]
 			sum[MilliRate] = newest.Requests() * 1000 / uint64(steps*int64(Step/time.Second))
 			sum[Running] = minute.last(r.step, 1).sum()[Running]
 			out.Minute[k.ID] = sum.pack(nil)

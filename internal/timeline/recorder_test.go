@@ -22,6 +22,28 @@ func sumOf(all ...Packed) *Sample {
 	return &s
 }
 
+func TestRecorder_failuresOfFiveMinutes(t *testing.T) {
+	t.Parallel()
+	reg, r := newRecorder(0)
+	reg.Route("r").Add(stats.Outcome{Status: 502, Kind: stats.ConnectFailed})
+	reg.Route("r").Add(stats.Outcome{Status: 503, Kind: stats.Maintenance})
+	reg.Route("r").Add(stats.Outcome{Status: 200})
+	for step := 1; step <= shortSteps+1; step++ {
+		r.Record(int64(step))
+		s := sumOf(r.Report(Query{Scope: stats.Route}).Minute["r"])
+		var want [4]uint64
+		switch {
+		case step <= minuteSteps:
+			want = [4]uint64{3, 1, 0, 0}
+		case step <= shortSteps:
+			want = [4]uint64{0, 0, 3, 1}
+		}
+		if got := [4]uint64{s.Requests(), s[Failed], s[EarlierRequests], s[EarlierFailed]}; got != want {
+			t.Fatalf("step %d: requests and failures of the last minute and before = %v, want %v", step, got, want)
+		}
+	}
+}
+
 func TestRecorder_keepsAnHour(t *testing.T) {
 	t.Parallel()
 	step := int64(64_500) // the 16 bits of a step run over in the second hour

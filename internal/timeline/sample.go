@@ -11,13 +11,16 @@ import (
 // The places of a Sample. Nodes of different versions exchange them, so they never move.
 const (
 	Unanswered  = 0 // requests without a status; those with one follow, by its hundreds
-	Failed      = 6 // 5xx, or no answer although the client waited
+	Failed      = 6 // 5xx, or no response although the client waited; maintenance pages are not failures
 	BytesIn     = 7
 	BytesOut    = 8
 	Running     = 9  // requests in flight, summed over the steps
 	Connections = 10 // of clients, likewise
 	Queued      = 11 // requests in a pool's queue, likewise
 	MilliRate   = 12 // in Report.Minute: thousandths of a request per second, in the last two steps
+
+	EarlierRequests = 13 // in Report.Minute: requests in the four minutes before the last one
+	EarlierFailed   = 14 // likewise, failed requests
 
 	firstKind   = 16 // by stats.Kind, which other nodes may number differently: reports have names
 	firstStatus = 64 // by stats.ErrorStatuses

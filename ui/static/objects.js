@@ -33,7 +33,7 @@ export function page(kind, id) {
   const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may([id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
     bar(crumbs(kind, id), [stateOf(r), ['backend', 'route', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.text)], mayChange(kind, r) && objectActions(kind, o)),
-    kind !== 'backend' && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
+    (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
     members('backend', { pool: id }),
     kinds[kind].traffic && charts(kind, id),

@@ -1,0 +1,46 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/lbnode/lbnode/internal/diagnose"
+	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/stats"
+)
+
+// recentTraffic holds the recent counts of all objects of one scope, by id. Objects without traffic are absent.
+type recentTraffic struct {
+	samples map[string]timeline.Packed // concatenated over the nodes, which sums them
+	missing []string                   // nodes that did not respond
+}
+
+// recentTraffic asks every node for its recent counts. In the scope [stats.Total] the ids are those of the nodes.
+func (s *Server) recentTraffic(ctx context.Context, scope stats.Scope) recentTraffic {
+	reports, missing := s.cfg.Dashboard.Timelines(ctx, timeline.Query{Scope: scope})
+	out := recentTraffic{map[string]timeline.Packed{}, missing}
+	for node, report := range reports {
+		for id, p := range report.Minute {
+			if scope == stats.Total {
+				id = node
+			}
+			out.samples[id] = append(out.samples[id], p...)
+		}
+	}
+	return out
+}
+
+// sample returns the counts of one object, and reports whether it had any traffic.
+func (t recentTraffic) sample(id string) (s timeline.Sample, ok bool) {
+	p, ok := t.samples[id]
+	s.Add(p)
+	return s, ok
+}
+
+// trafficOf converts a sample to the input of the error rule. Nodes of 0.2.0 report only the last minute.
+func trafficOf(s *timeline.Sample) diagnose.Traffic {
+	minute := diagnose.Count{Requests: s.Requests(), Failed: s[timeline.Failed]}
+	return diagnose.Traffic{
+		Minute:      minute,
+		FiveMinutes: diagnose.Count{Requests: minute.Requests + s[timeline.EarlierRequests], Failed: minute.Failed + s[timeline.EarlierFailed]},
+	}
+}

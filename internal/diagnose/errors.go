@@ -1,0 +1,97 @@
+package diagnose
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// The thresholds of [Traffic.Errors].
+const (
+	minFailures     = 5
+	warningPercent  = 2
+	criticalPercent = 50
+
+	// busyRequests is the number of requests per minute at which warningPercent of them are minFailures.
+	busyRequests = minFailures * 100 / warningPercent
+)
+
+// Count is a number of completed requests, and how many of them failed.
+type Count struct {
+	Requests, Failed uint64
+}
+
+func (c Count) exceeds(percent uint64) bool {
+	return c.Failed >= minFailures && c.Failed*100 >= c.Requests*percent
+}
+
+// Traffic is the recent traffic of a route, pool or backend, summed over all nodes.
+type Traffic struct {
+	Minute, FiveMinutes Count
+}
+
+// ErrorRate describes traffic with too many failures.
+type ErrorRate struct {
+	Count
+	Level  string // api.LevelWarning or api.LevelCritical
+	Period string // such as "the last minute"
+}
+
+// Percent returns the share of failed requests.
+func (e ErrorRate) Percent() float64 { return min(100*float64(e.Failed)/float64(e.Requests), 100) }
+
+// Errors reports whether too many recent requests to an object of the given kind failed. It is the only such rule, so
+// lbctl and the dashboard always agree.
+//
+// It judges the last minute, so a finding appears and clears quickly. With little traffic one minute may hold too few
+// failures, and it also judges the last five minutes. A backend is never critical, because retries can hide its
+// failures from clients.
+func (t Traffic) Errors(kind string) (ErrorRate, bool) {
+	e := ErrorRate{Count: t.Minute, Level: api.LevelWarning, Period: "the last minute"}
+	if !e.exceeds(warningPercent) && t.Minute.Requests < busyRequests {
+		e.Count, e.Period = t.FiveMinutes, "the last 5 minutes"
+	}
+	if e.exceeds(criticalPercent) && kind != "backend" {
+		e.Level = api.LevelCritical
+	}
+	return e, e.exceeds(warningPercent)
+}
+
+// errors returns a finding for each route, pool and backend with too many failed requests.
+func (f Facts) errors() (out []api.Finding) {
+	add := func(kind, id string, t Traffic, fix string) {
+		if e, ok := t.Errors(kind); ok {
+			out = append(out, api.Finding{
+				Level: e.Level, Code: "errors", Kind: kind, ID: id, Fix: fix,
+				Text: fmt.Sprintf("%.0f %% of the requests to %s %s failed in %s (%d of %d)", e.Percent(), kind, id, e.Period, e.Failed, e.Requests),
+			})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(f.Routes)) {
+		add("route", id, f.Routes[id], "run `lbctl show stats` to see the errors by kind, route and backend")
+	}
+	for _, p := range f.Pools {
+		add("pool", p.ID, p.Traffic, "run `lbctl top` to see which of its backends fail")
+		for _, id := range p.backendsToName() {
+			add("backend", id, p.BackendTraffic[id], "run `lbctl show backend "+id+"` to see its last error")
+		}
+	}
+	return out
+}
+
+// backendsToName returns the backends whose errors deserve a finding of their own. It returns none if the pool's
+// finding already covers all of them.
+func (p Pool) backendsToName() (ids []string) {
+	for id, t := range p.BackendTraffic {
+		if _, failing := t.Errors("backend"); failing {
+			ids = append(ids, id)
+		}
+	}
+	if _, covered := p.Traffic.Errors("pool"); covered && len(ids) == len(p.BackendTraffic) {
+		return nil
+	}
+	slices.Sort(ids)
+	return ids
+}
