@@ -1,6 +1,6 @@
 # lbnode. Needs Go 1.26, make, gcc (for the race detector) and git; everything else is fetched as Go modules.
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+# VERSION overrides the version in internal/buildinfo/VERSION.
 LDFLAGS := -s -w -X github.com/lbnode/lbnode/internal/buildinfo.version=$(VERSION)
 GO      ?= go
 TOOL    := $(GO) tool -modfile=tools/go.mod

@@ -97,7 +97,7 @@ END`)
 		})
 	}
 	for i, m := range s.hosts {
-		m.put(later, "lbnode_1.1.0_amd64.deb")
+		m.put(later, "lbnode_0.3.0_amd64.deb")
 		step("docs/upgrading.md", m.run(strings.Replace(s.typed("upgrade"), "upgrade n1", fmt.Sprintf("upgrade host%d", i+1), 1)))
 		s.says(m, s.typed("look"), "Healthy: all 3 voters alive, 1 may fail.")
 	}

@@ -2,6 +2,7 @@
 package buildinfo
 
 import (
+	"cmp"
 	_ "embed"
 	"io"
 	"os"
@@ -11,28 +12,45 @@ import (
 	"sync"
 )
 
-// version is set by the linker, for `make build` and releases: -X github.com/lbnode/lbnode/internal/buildinfo.version=v1.2.3.
+// version overrides the version, if the linker sets it: -X github.com/lbnode/lbnode/internal/buildinfo.version=1.2.3.
 var version string
 
-// exported is the commit that `git archive` writes into the sources that it packs, such as those that a forge offers: its hash and its names.
+// release is the version of these sources. Between releases it ends in "-dev".
+//
+//go:embed VERSION
+var release string
+
+// exported is the commit that `git archive` writes into the sources that it packs, such as those that a forge offers: its hash.
 //
 //go:embed commit.txt
 var exported string
 
-// Version returns the release, or else the commit: as the linker was told it, as the Go command found it in the module's
-// version or the checkout, or as it stands in exported sources. Without any of them it is "dev+" and the build's
-// fingerprint, so that two such builds in one cluster can be told apart.
+// Version returns the version of the program, such as "0.2.0". Between releases it also identifies the build, as in
+// "0.3.0-dev+210f88e", so that the builds in one cluster can be told apart. That suffix is the commit if it is known, and
+// otherwise a fingerprint of the binary.
 func Version() string {
-	if version != "" && version != "dev" { // which make says outside a checkout
+	if version != "" {
 		return version
 	}
-	if bi, ok := debug.ReadBuildInfo(); ok && bi.Main.Version != "" && bi.Main.Version != "(devel)" {
-		return bi.Main.Version
-	}
-	if v := commit(exported); v != "" {
+	v := strings.TrimSpace(release)
+	if !strings.HasSuffix(v, "-dev") {
 		return v
 	}
-	return strings.TrimSuffix("dev+"+fingerprint(), "+")
+	var module string
+	if bi, ok := debug.ReadBuildInfo(); ok {
+		module = bi.Main.Version
+	}
+	return strings.TrimSuffix(v+"+"+cmp.Or(moduleCommit(module), commit(exported), fingerprint()), "+")
+}
+
+// moduleCommit returns the commit in a pseudo-version, which the go command gives to builds from a checkout and from
+// `go install`. It returns "" for other versions.
+func moduleCommit(version string) string {
+	m := regexp.MustCompile(`\d{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`).FindStringSubmatch(version)
+	if m == nil {
+		return ""
+	}
+	return m[1] + strings.Replace(m[2], "+", ".", 1)
 }
 
 // fingerprint is the beginning of the hash of the program's content, the last part of what `go tool buildid` prints; "" if it cannot be
@@ -51,16 +69,10 @@ var fingerprint = sync.OnceValue(func() string {
 	return ""
 })
 
-// commit reads what commit.txt has after `git archive`: "210f88e HEAD -> main, tag: v1.2.3". A tag is better than the hash.
+// commit returns the hash that `git archive` wrote into commit.txt, or "" if the sources were not exported.
 func commit(text string) string {
-	hash, names, _ := strings.Cut(strings.TrimSpace(text), " ")
-	if strings.HasPrefix(hash, "$") {
-		return "" // not exported
+	if strings.HasPrefix(text, "$") {
+		return ""
 	}
-	for name := range strings.SplitSeq(names, ", ") {
-		if tag, ok := strings.CutPrefix(name, "tag: "); ok {
-			return tag
-		}
-	}
-	return hash
+	return strings.TrimSpace(text)
 }

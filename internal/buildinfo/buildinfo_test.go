@@ -8,18 +8,17 @@ import (
 	"testing"
 )
 
-func TestCommit(t *testing.T) {
+func TestModuleCommit(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{
-		"$Format:%h %D$\n":                    "",
-		"":                                    "",
-		"210f88e \n":                          "210f88e",
-		"210f88e HEAD -> main\n":              "210f88e",
-		"210f88e HEAD -> main, tag: v1.2.3\n": "v1.2.3",
-		"210f88e tag: v1.2.3, origin/main\n":  "v1.2.3",
+	for version, want := range map[string]string{
+		"":                                   "",
+		"(devel)":                            "",
+		"v0.2.0":                             "",
+		"v0.0.0-20261226112033-210f88e01234": "210f88e",
+		"v0.2.1-0.20261226112033-210f88e01234+dirty": "210f88e.dirty",
 	} {
-		if got := commit(text); got != want {
-			t.Errorf("commit(%q) = %q, want %q", text, got, want)
+		if got := moduleCommit(version); got != want {
+			t.Errorf("moduleCommit(%q) = %q, want %q", version, got, want)
 		}
 	}
 }
@@ -63,7 +62,7 @@ func TestVersion_exportedSources(t *testing.T) {
 	}
 }
 
-// A test binary has neither a version nor a commit.
+// A test binary has no commit, so a development version ends in its fingerprint.
 func TestVersion_unstamped(t *testing.T) {
 	t.Parallel()
 	if commit(exported) != "" {
@@ -73,7 +72,11 @@ func TestVersion_unstamped(t *testing.T) {
 	if err != nil {
 		t.Skipf("go tool buildid: %v", err)
 	}
-	if got, want := Version(), "dev+"+filepath.Base(string(id))[:10]; got != want {
+	want := strings.TrimSpace(release)
+	if strings.HasSuffix(want, "-dev") {
+		want += "+" + filepath.Base(string(id))[:10]
+	}
+	if got := Version(); got != want {
 		t.Errorf("Version() = %q, want %q", got, want)
 	}
 }
