@@ -50,7 +50,7 @@ func applyDocument(c *call) (answer, error) {
 	}
 	progress := c.progress(len(body))
 	var in api.ApplyInput
-	if _, err := strictjson.Decode(body, &in, strictjson.Options{RawFrom: 2}); err != nil {
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
 		return answer{}, err
 	}
 	v := c.latest()
@@ -239,8 +239,13 @@ func sections(in api.ApplyInput) []section {
 // want adds the objects of one kind.
 func (d *desired) want(s section) {
 	secret := seals(s.kind)
-	d.grow(len(s.objects))
 	for i, raw := range s.objects {
+		if len(d.errs) > strictjson.MaxErrors {
+			return
+		}
+		if len(d.ops) == cap(d.ops) { // not for all objects at once: most of them may be invalid
+			d.grow(min(len(s.objects)-i, max(i, 1000)))
+		}
 		if i > 0 && i%progressStep == 0 {
 			d.progress("checked %d of %d %s", i, len(s.objects), s.path[1:])
 		}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/strictjson"
+	"github.com/lbnode/lbnode/state"
 )
 
 // readBody reads the request's body, which must be JSON of at most api.MaxBody bytes.
@@ -59,6 +62,12 @@ func (c *call) noBody() error {
 		return invalid("this request takes no body")
 	}
 	return nil
+}
+
+// decodeSpec decodes an object, or a patch of one, into spec. It returns what [strictjson.Decode] returns.
+func decodeSpec(body []byte, spec state.Spec, opt strictjson.Options) (map[string]json.RawMessage, error) {
+	opt.MaxEntries = state.MaxEntries
+	return strictjson.Decode(asciiHosts(spec.Kind(), body), spec, opt)
 }
 
 // formType is what `curl -d` says when it is not told otherwise.

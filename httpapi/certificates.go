@@ -114,7 +114,7 @@ func writeCertificate(verb state.Verb) func(*call) (answer, error) {
 		if verb == state.VerbPatch {
 			opt = strictjson.Options{Null: true, ReadOnly: unused}
 		}
-		doc, err := strictjson.Decode(asciiHosts(res.kind, body), spec, opt)
+		doc, err := decodeSpec(body, spec, opt)
 		if err != nil {
 			return answer{}, err
 		}

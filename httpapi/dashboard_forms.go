@@ -129,6 +129,10 @@ func dashboardManifest(c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	if err := c.waitLarge(); err != nil { // the YAML parser takes up to a hundred times the size of its input
+		return answer{}, err
+	}
+	defer func() { <-c.s.largeBody }()
 	schema := manifest.Schema{}
 	for _, res := range resources() {
 		schema[res.path[1:]] = reflect.TypeOf(state.NewSpec(res.kind)).Elem()

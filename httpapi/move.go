@@ -45,7 +45,8 @@ func importRecordings(c *call) (answer, error) {
 		return answer{}, err
 	}
 	var in api.RecordingsInput
-	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
+	limit := func(string) int { return max(10_000, len(body)/len(`{"id":"a","meeting_id":"b"}`)) } // valid recordings are no shorter
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{MaxEntries: limit}); err != nil {
 		return answer{}, err
 	}
 	v := c.latest()

@@ -77,14 +77,11 @@ func problemOf(err error, write bool) api.Problem {
 		set(refused(refusal.Code))
 		p.Detail, p.Refs = refusal.Message, refusal.Refs
 		for _, e := range refusal.Errors {
-			p.Errors = append(p.Errors, api.FieldError(e))
+			fields = append(fields, strictjson.Error(e))
 		}
 	case errors.As(err, &fields):
 		set(http.StatusBadRequest, api.CodeInvalid)
 		p.Detail = "the body is not valid"
-		for _, e := range fields {
-			p.Errors = append(p.Errors, api.FieldError(e))
-		}
 	case errors.Is(err, ErrUnknownNode), errors.Is(err, ErrUnknownKey):
 		set(http.StatusNotFound, api.CodeNotFound)
 	case errors.Is(err, ErrUnreachable):
@@ -117,6 +114,9 @@ func problemOf(err error, write bool) api.Problem {
 		if write {
 			p.Outcome = api.OutcomeUnknown
 		}
+	}
+	for _, e := range fields.Truncated() {
+		p.Errors = append(p.Errors, api.FieldError(e))
 	}
 	return p
 }

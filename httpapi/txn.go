@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,7 @@ func runTxn(c *call) (answer, error) {
 		return answer{}, err
 	}
 	var in api.TxnInput
-	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{MaxEntries: maxTxnEntries}); err != nil {
 		return answer{}, err
 	}
 	if len(in.Ops) == 0 || len(in.Ops) > api.MaxOps {
@@ -37,6 +38,9 @@ func runTxn(c *call) (answer, error) {
 		b, errs = batch{confirmWithin: within}, nil
 		for i, op := range in.Ops {
 			errs = append(errs, b.add(v, op, fmt.Sprintf("/ops/%d", i))...)
+			if len(errs) > strictjson.MaxErrors {
+				break
+			}
 		}
 		return len(errs) == 0
 	})
@@ -55,6 +59,14 @@ func runTxn(c *call) (answer, error) {
 		return answer{}, err
 	}
 	return answer{body: api.TxnResult{Index: res.Index, Ops: opsAnswer(res.Ops), ConfirmBy: c.confirmBy(res.Index)}}, nil
+}
+
+// maxTxnEntries limits the operations that are decoded. Their values are limited later, by decodeSpec.
+func maxTxnEntries(pointer string) int {
+	if pointer == "/ops" {
+		return 10 * api.MaxOps
+	}
+	return math.MaxInt
 }
 
 func opsAnswer(ops []state.OpResult) []api.OpResult {
@@ -169,7 +181,7 @@ func (res resource) decodeWhole(raw json.RawMessage) decoded {
 	if res.kind == state.KindCertificate {
 		raw, _ = orderedBody(raw, state.VerbPut, nil)
 	}
-	doc, err := strictjson.Decode(asciiHosts(res.kind, raw), spec, strictjson.Options{Ignored: res.readOnly})
+	doc, err := decodeSpec(raw, spec, strictjson.Options{Ignored: res.readOnly})
 	var errs strictjson.Errors
 	if err != nil && !errors.As(err, &errs) {
 		errs = strictjson.Errors{{Message: err.Error()}}
@@ -223,7 +235,7 @@ func joinMembers(doc map[string]json.RawMessage) json.RawMessage {
 // part checks a merge patch as far as it can be checked without the object.
 func (res resource) part(raw json.RawMessage) (json.RawMessage, lists, strictjson.Errors) {
 	spec := state.NewSpec(res.kind)
-	doc, err := strictjson.Decode(asciiHosts(res.kind, raw), spec, strictjson.Options{Null: true, ReadOnly: res.readOnly})
+	doc, err := decodeSpec(raw, spec, strictjson.Options{Null: true, ReadOnly: res.readOnly})
 	var errs strictjson.Errors
 	if err != nil && !errors.As(err, &errs) {
 		errs = strictjson.Errors{{Message: err.Error()}}

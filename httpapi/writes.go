@@ -74,7 +74,7 @@ func (res resource) patch(c *call) (answer, error) {
 		return answer{}, err
 	}
 	spec := state.NewSpec(res.kind)
-	doc, err := strictjson.Decode(asciiHosts(res.kind, body), spec, strictjson.Options{Null: true, ReadOnly: res.readOnly})
+	doc, err := decodeSpec(body, spec, strictjson.Options{Null: true, ReadOnly: res.readOnly})
 	if err != nil {
 		return answer{}, err
 	}
@@ -137,7 +137,7 @@ func (res resource) decode(c *call, id string) (state.Spec, map[string]json.RawM
 		return nil, nil, err
 	}
 	spec := state.NewSpec(res.kind)
-	doc, err := strictjson.Decode(asciiHosts(res.kind, body), spec, strictjson.Options{Ignored: res.readOnly})
+	doc, err := decodeSpec(body, spec, strictjson.Options{Ignored: res.readOnly})
 	var errs strictjson.Errors
 	if err != nil && !errors.As(err, &errs) {
 		return nil, nil, err

@@ -68,7 +68,7 @@ var rules = map[string]rule{
 	"internal/archtest":       {},
 	"internal/auth":           {},
 	"internal/jwks":           {others: []string{"github.com/go-jose/go-jose/v4"}},
-	"internal/backup":         {ours: []string{"state", "internal/seal"}},
+	"internal/backup":         {ours: []string{"state", "internal/seal", "internal/strictjson"}},
 	"internal/buildinfo":      {},
 	"internal/certtest":       {},
 	"internal/released":       {},

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/internal/seal"
+	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -252,6 +253,9 @@ func (b *Backup) object(k state.Kind, raw json.RawMessage) (state.Spec, error) {
 	s := state.NewSpec(k)
 	if s == nil {
 		return nil, fmt.Errorf("unknown kind %q: a newer lbnode may know it", k)
+	}
+	if err := strictjson.Check(raw, strictjson.Options{MaxEntries: state.MaxEntries}); err != nil {
+		return nil, fmt.Errorf("%s: %w", k, err)
 	}
 	if err := strict(raw, s); err != nil {
 		return nil, fmt.Errorf("%s: %w", k, err)

@@ -1,10 +1,11 @@
 package strictjson
 
 import (
-	"cmp"
+	"bytes"
 	"encoding"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
 	"reflect"
 	"slices"
@@ -21,9 +22,9 @@ type Options struct {
 	Ignored []string
 	// ReadOnly names members of the document's top level that must not be there, although they exist.
 	ReadOnly []string
-	// RawFrom says that all values so many levels below the top go into a json.RawMessage; 0 = none is said to. They are checked
-	// as any other, but no tree is kept of them, which has ten times their size.
-	RawFrom int
+	// MaxEntries returns how many entries the list or object at pointer may have. It is called only for those with more
+	// than [ShortList] entries. A document that exceeds the limit is not decoded. If it is nil, there is no limit.
+	MaxEntries func(pointer string) int
 }
 
 // Decode reads a JSON object into the struct that dst points to and returns the members of its top level that
@@ -35,11 +36,12 @@ func Decode(data []byte, dst any, opt Options) (map[string]json.RawMessage, erro
 		return nil, fmt.Errorf("strictjson: decode into %T, want a pointer to a struct", dst)
 	}
 	d := decoder{opt: opt}
-	v, ok := parse(data, &d.report, cmp.Or(opt.RawFrom, MaxDepth))
-	if !ok {
+	if !check(data, &d.report, opt) {
 		return nil, d.errs
 	}
-	if v.kind != kindObject {
+	d.flawed = len(d.errs) > 0
+	v := value(bytes.TrimSpace(data))
+	if v.kind() != kindObject {
 		d.add("", "must be a JSON object, got %s", v.describe())
 		return nil, d.errs
 	}
@@ -52,49 +54,56 @@ func Decode(data []byte, dst any, opt Options) (map[string]json.RawMessage, erro
 
 type decoder struct {
 	report
-	opt Options
+	opt    Options
+	flawed bool // the document may have duplicate keys
 }
 
-// top is object for the top level.
-func (d *decoder) top(v value, rv reflect.Value) map[string]json.RawMessage {
-	doc := make(map[string]json.RawMessage, len(v.members))
-	rest := value{kind: kindObject, members: v.members[:0]}
-	for _, m := range v.members {
-		switch {
-		case slices.Contains(d.opt.Ignored, m.name):
-		case slices.Contains(d.opt.ReadOnly, m.name):
-			d.add("/"+Escape(m.name), "is read-only: lbnode sets it")
-		default:
-			rest.members = append(rest.members, m)
-			doc[m.name] = json.RawMessage(m.value.raw)
+// members yields the members of an object, and of duplicates only the first. It stops once the report is full.
+func (d *decoder) members(v value) iter.Seq2[string, value] {
+	return func(yield func(string, value) bool) {
+		seen := map[string]bool{}
+		for name, member := range v.members() {
+			if d.full || !seen[name] && !yield(name, member) {
+				return
+			}
+			if d.flawed {
+				seen[name] = true
+			}
 		}
 	}
-	d.object(rest, rv, "")
+}
+
+// top fills the struct of the top level and returns the members that it used.
+func (d *decoder) top(v value, rv reflect.Value) map[string]json.RawMessage {
+	doc := map[string]json.RawMessage{}
+	for name, member := range d.members(v) {
+		switch {
+		case slices.Contains(d.opt.Ignored, name):
+		case slices.Contains(d.opt.ReadOnly, name):
+			d.add("/"+Escape(name), "is read-only: lbnode sets it")
+		default:
+			doc[name] = json.RawMessage(member)
+			d.field(name, member, rv, "")
+		}
+	}
 	return doc
 }
 
-// object fills a struct.
-func (d *decoder) object(v value, rv reflect.Value, pointer string) {
-	fields := fieldsOf(rv.Type())
-	for _, m := range v.members {
-		if d.full { // looking for suggestions is not free
-			return
-		}
-		at := pointer + "/" + Escape(m.name)
-		index, ok := fields[m.name]
-		if !ok {
-			d.add(at, "unknown field %q%s", shorten(m.name), didYouMean(m.name, reflect.VisibleFields(rv.Type())))
-			continue
-		}
-		field, err := rv.FieldByIndexErr(index)
-		if err != nil {
-			d.add(at, "cannot be set")
-			continue
-		}
-		if m.value.kind == kindNull && d.opt.Null {
-			continue
-		}
-		d.value(m.value, field, at)
+// field fills one field of the struct rv, which is at pointer.
+func (d *decoder) field(name string, v value, rv reflect.Value, pointer string) {
+	at := pointer + "/" + Escape(name)
+	index, ok := fieldsOf(rv.Type())[name]
+	if !ok {
+		d.add(at, "unknown field %q%s", shorten(name), didYouMean(name, reflect.VisibleFields(rv.Type())))
+		return
+	}
+	field, err := rv.FieldByIndexErr(index)
+	if err != nil {
+		d.add(at, "cannot be set")
+		return
+	}
+	if v.kind() != kindNull || !d.opt.Null {
+		d.value(v, field, at)
 	}
 }
 
@@ -130,40 +139,42 @@ func jsonName(f reflect.StructField) string {
 
 func (d *decoder) value(v value, rv reflect.Value, pointer string) {
 	if u, ok := rv.Addr().Interface().(encoding.TextUnmarshaler); ok {
-		if v.kind == kindNumber && rv.Kind() == reflect.Int64 { // a duration
+		if v.kind() == kindNumber && rv.Kind() == reflect.Int64 { // a duration
 			d.wrong(v, pointer, `a string with a unit, such as "2s" or "0s"`)
-		} else if v.kind != kindString {
+		} else if v.kind() != kindString {
 			d.wrong(v, pointer, "a string")
-		} else if err := u.UnmarshalText([]byte(v.str)); err != nil {
+		} else if err := u.UnmarshalText([]byte(unquote(v))); err != nil {
 			d.add(pointer, "%s", err)
 		}
 		return
 	}
 	switch rv.Kind() {
 	case reflect.String:
-		if v.kind != kindString {
+		if v.kind() != kindString {
 			d.wrong(v, pointer, "a string")
 			return
 		}
-		rv.SetString(v.str)
+		rv.SetString(unquote(v))
 	case reflect.Bool:
-		if v.kind != kindBool {
+		if v.kind() != kindBool {
 			d.wrong(v, pointer, "true or false")
 			return
 		}
-		rv.SetBool(v.raw[0] == 't')
+		rv.SetBool(v[0] == 't')
 	case reflect.Struct:
-		if v.kind != kindObject {
+		if v.kind() != kindObject {
 			d.wrong(v, pointer, "an object")
 			return
 		}
-		d.object(v, rv, pointer)
+		for name, member := range d.members(v) {
+			d.field(name, member, rv, pointer)
+		}
 	case reflect.Slice:
 		d.slice(v, rv, pointer)
 	case reflect.Map:
 		d.dict(v, rv, pointer)
 	case reflect.Pointer:
-		if v.kind == kindNull {
+		if v.kind() == kindNull {
 			return // answers show it for what there is not, and take it back
 		}
 		p := reflect.New(rv.Type().Elem())
@@ -176,7 +187,7 @@ func (d *decoder) value(v value, rv reflect.Value, pointer string) {
 
 func (d *decoder) wrong(v value, pointer, want string) {
 	got := v.describe()
-	if strings.Contains(pointer, "/secret") && (v.kind == kindString || v.kind == kindNumber) {
+	if strings.Contains(pointer, "/secret") && (v.kind() == kindString || v.kind() == kindNumber) {
 		got = "something else" // which may be one, in the wrong place, and answers show none
 	}
 	d.add(pointer, "must be %s, got %s", want, got)
@@ -184,40 +195,48 @@ func (d *decoder) wrong(v value, pointer, want string) {
 
 func (d *decoder) slice(v value, rv reflect.Value, pointer string) {
 	if rv.Type() == reflect.TypeFor[json.RawMessage]() {
-		rv.SetBytes(slices.Clone(v.raw))
+		rv.SetBytes(slices.Clone(v))
 		return
 	}
-	if v.kind != kindList {
+	if v.kind() != kindList {
 		d.wrong(v, pointer, "a list")
 		return
 	}
-	out := reflect.MakeSlice(rv.Type(), len(v.list), len(v.list))
-	for i, e := range v.list {
+	n := 0
+	for range v.elements() {
+		n++
+	}
+	out, i := reflect.MakeSlice(rv.Type(), n, n), 0
+	for e := range v.elements() {
+		if d.full {
+			break
+		}
 		d.value(e, out.Index(i), pointer+"/"+strconv.Itoa(i))
+		i++
 	}
 	rv.Set(out)
 }
 
 // dict fills a map with string keys.
 func (d *decoder) dict(v value, rv reflect.Value, pointer string) {
-	if v.kind != kindObject {
+	if v.kind() != kindObject {
 		d.wrong(v, pointer, "an object")
 		return
 	}
-	out := reflect.MakeMapWithSize(rv.Type(), len(v.members))
-	for _, m := range v.members {
-		if m.value.kind == kindNull && d.opt.Null {
+	out := reflect.MakeMap(rv.Type())
+	for name, member := range d.members(v) {
+		if member.kind() == kindNull && d.opt.Null {
 			continue
 		}
 		e := reflect.New(rv.Type().Elem()).Elem()
-		d.value(m.value, e, pointer+"/"+Escape(m.name))
-		out.SetMapIndex(reflect.ValueOf(m.name).Convert(rv.Type().Key()), e)
+		d.value(member, e, pointer+"/"+Escape(name))
+		out.SetMapIndex(reflect.ValueOf(name).Convert(rv.Type().Key()), e)
 	}
 	rv.Set(out)
 }
 
 func (d *decoder) number(v value, rv reflect.Value, pointer string) {
-	text := string(v.raw)
+	text := string(v)
 	switch {
 	case rv.CanInt():
 		bits := rv.Type().Bits()
@@ -242,7 +261,7 @@ func (d *decoder) number(v value, rv reflect.Value, pointer string) {
 		}
 		rv.SetUint(n)
 	case rv.CanFloat():
-		if v.kind != kindNumber {
+		if v.kind() != kindNumber {
 			d.wrong(v, pointer, "a number")
 			return
 		}
@@ -259,7 +278,7 @@ func (d *decoder) number(v value, rv reflect.Value, pointer string) {
 
 // integer takes digits only: 1.0 and 1e2 are numbers whose writer had something else in mind.
 func (d *decoder) integer(v value, pointer string) bool {
-	if v.kind != kindNumber || strings.ContainsAny(string(v.raw), ".eE") {
+	if v.kind() != kindNumber || strings.ContainsAny(string(v), ".eE") {
 		d.wrong(v, pointer, "an integer")
 		return false
 	}

@@ -23,20 +23,30 @@ func (e Errors) Error() string {
 	return strings.Join(parts, "; ")
 }
 
-// maxErrors bounds the answer to a document that is wrong all over.
-const maxErrors = 100
+// MaxErrors is the number of errors after which checking a document stops.
+const MaxErrors = 100
 
-// report collects errors up to maxErrors.
+const moreErrors = "there are more errors"
+
+// Truncated returns the first [MaxErrors] errors and, if there are more, one that says so.
+func (e Errors) Truncated() Errors {
+	if len(e) <= MaxErrors {
+		return e
+	}
+	return append(e[:MaxErrors:MaxErrors], Error{"", moreErrors})
+}
+
+// report collects errors up to MaxErrors.
 type report struct {
 	errs Errors
 	full bool
 }
 
 func (r *report) add(pointer, format string, args ...any) {
-	if len(r.errs) >= maxErrors {
+	if len(r.errs) >= MaxErrors {
 		if !r.full {
 			r.full = true
-			r.errs = append(r.errs, Error{"", "there are more errors"})
+			r.errs = append(r.errs, Error{"", moreErrors})
 		}
 		return
 	}

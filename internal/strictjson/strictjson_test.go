@@ -186,26 +186,6 @@ func TestDecode_options(t *testing.T) {
 }
 
 // An error keeps what was right, so that the caller can check that too.
-func TestDecode_rawFromChangesNoResult(t *testing.T) {
-	t.Parallel()
-	type document struct {
-		List []json.RawMessage `json:"list"`
-		One  json.RawMessage   `json:"one"`
-	}
-	for _, text := range []string{
-		`{"list":[{"a":{"b":[{"c":1}]}},{"d":2}],"one":{"e":{"f":3}}}`,
-		`{"list":[{"a":{"b":1,"b":2}}],"one":{"e":"\ud800"}}`,
-		`{"list":{"a":{"b":1}},"other":[{"c":1}]}`,
-	} {
-		var got, want document
-		_, gotErr := Decode([]byte(text), &got, Options{RawFrom: 2})
-		_, wantErr := Decode([]byte(text), &want, Options{})
-		if !cmp.Equal(got, want) || !cmp.Equal(gotErr, wantErr) {
-			t.Errorf("Decode(%s) = %s, %v, want %s, %v", text, got, gotErr, want, wantErr)
-		}
-	}
-}
-
 func TestDecode_partial(t *testing.T) {
 	t.Parallel()
 	var dst thing
@@ -220,8 +200,8 @@ func TestDecode_manyErrors(t *testing.T) {
 	var dst thing
 	_, err := Decode([]byte(in), &dst, Options{})
 	var got Errors
-	if !errors.As(err, &got) || len(got) != maxErrors+1 || got[maxErrors].Message != "there are more errors" {
-		t.Errorf("Decode of 5001 mistakes = %d errors, want %d and a note", len(got), maxErrors)
+	if !errors.As(err, &got) || len(got) != MaxErrors+1 || got[MaxErrors].Message != "there are more errors" {
+		t.Errorf("Decode of 5001 mistakes = %d errors, want %d and a note", len(got), MaxErrors)
 	}
 }
 
@@ -313,5 +293,20 @@ func BenchmarkDecode(b *testing.B) {
 				_, _ = Decode(in, &dst, Options{})
 			}
 		})
+	}
+}
+
+func TestCheck_maxEntries(t *testing.T) {
+	t.Parallel()
+	opt := Options{MaxEntries: func(pointer string) int { return map[string]int{"/a/0": ShortList, "/b": 1500}[pointer] }}
+	list := func(n int) string { return "[" + strings.Repeat("0,", n-1) + "0]" }
+	for text, want := range map[string]string{
+		`{"a":[` + list(ShortList) + `],"b":` + list(1500) + `}`: "<nil>",
+		`{"a":[` + list(ShortList+1) + `]}`:                      "/a/0 has too many entries: more than 1000",
+		`{"b":` + list(1501) + `}`:                               "/b has too many entries: more than 1500",
+	} {
+		if got := fmt.Sprint(Check([]byte(text), opt)); got != want {
+			t.Errorf("Check(%.20s…) = %s, want %s", text, got, want)
+		}
 	}
 }

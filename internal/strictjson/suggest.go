@@ -38,7 +38,7 @@ func Nearest(name string, candidates []string) string {
 
 // plain leaves out what people write differently: case, dashes and underscores.
 func plain(s string) string {
-	return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(s))
+	return strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(s), "-", ""), "_", "")
 }
 
 // distance counts the insertions, deletions, replacements and swaps of neighbours that make b of a.

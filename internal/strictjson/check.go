@@ -1,0 +1,197 @@
+package strictjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// MaxDepth is how deep objects and lists may nest.
+const MaxDepth = 32
+
+// ShortList is the number of entries that every list and object may have. See [Options.MaxEntries].
+const ShortList = 1000
+
+// Check applies the rules of [Decode] that do not depend on a type: syntax, encoding, duplicate keys, depth and
+// [Options.MaxEntries]. The error is an [Errors].
+func Check(data []byte, opt Options) error {
+	var r report
+	if check(data, &r, opt); len(r.errs) > 0 {
+		return r.errs
+	}
+	return nil
+}
+
+// check reports whether a document can be decoded. Errors about keys and strings are collected and do not prevent that.
+func check(data []byte, r *report, opt Options) bool {
+	if len(bytes.TrimSpace(data)) == 0 {
+		r.add("", "the body is empty; it must be a JSON object")
+		return false
+	}
+	if !utf8.Valid(data) {
+		r.add("", "the text is not UTF-8, from byte %d on", firstInvalid(data))
+		return false
+	}
+	if err := checkSyntax(data); err != nil {
+		r.add("", "%s", err)
+		return false
+	}
+	c := checker{cursor: cursor{data: data}, report: r, maxEntries: opt.MaxEntries, path: make([]step, 0, 4)}
+	c.space()
+	c.value()
+	return !c.stopped
+}
+
+// checkSyntax leaves the grammar to encoding/json, which checks all of it before it decodes anything.
+func checkSyntax(data []byte) error {
+	if json.Valid(data) {
+		return nil
+	}
+	err := json.Unmarshal(data, new(json.RawMessage))
+	var syntax *json.SyntaxError
+	if !errors.As(err, &syntax) {
+		return fmt.Errorf("malformed JSON: %w", err)
+	}
+	at := max(0, min(int(syntax.Offset)-1, len(data)))
+	line, column := position(data, at)
+	return fmt.Errorf("malformed JSON at line %d, column %d: %w", line, column, err)
+}
+
+func position(data []byte, at int) (line, column int) {
+	before := string(data[:at])
+	return strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1
+}
+
+func firstInvalid(data []byte) int {
+	for i := 0; i < len(data); {
+		r, n := utf8.DecodeRune(data[i:])
+		if r == utf8.RuneError && n == 1 {
+			return i
+		}
+		i += n
+	}
+	return len(data)
+}
+
+// checker walks a document with valid syntax. It keeps nothing but the keys of the objects that are still open.
+type checker struct {
+	cursor
+	report     *report
+	maxEntries func(pointer string) int // see Options
+	path       []step                   // to the current value
+	stopped    bool
+}
+
+// step leads to a member, or to an element of a list.
+type step struct {
+	name  string
+	index int // -1 for a member
+}
+
+// pointer returns the JSON Pointer of the current value.
+func (c *checker) pointer() string {
+	pointer := ""
+	for _, s := range c.path {
+		if s.index < 0 {
+			pointer += "/" + Escape(s.name)
+		} else {
+			pointer += "/" + strconv.Itoa(s.index)
+		}
+	}
+	return pointer
+}
+
+// fault reports an error about the current value.
+func (c *checker) fault(format string, args ...any) {
+	if !c.report.full {
+		c.report.add(c.pointer(), format, args...)
+	}
+}
+
+// stop reports an error about the current value and skips the rest of the document.
+func (c *checker) stop(format string, args ...any) {
+	c.fault(format, args...)
+	c.stopped, c.at = true, len(c.data)
+}
+
+func (c *checker) value() {
+	switch c.data[c.at] {
+	case '{', '[':
+		c.entries()
+	case '"':
+		c.text()
+	default:
+		c.literal()
+	}
+	c.space()
+}
+
+// entries walks an object or a list.
+func (c *checker) entries() {
+	if len(c.path) >= MaxDepth {
+		c.stop("nests deeper than %d levels", MaxDepth)
+		return
+	}
+	isObject, seen, limit := c.data[c.at] == '{', map[string]bool{}, math.MaxInt
+	c.next()
+	for n := 0; c.more(); n++ {
+		if n == ShortList && c.maxEntries != nil {
+			limit = c.maxEntries(c.pointer())
+		}
+		if n >= limit {
+			c.stop("has too many entries: more than %d", limit)
+			return
+		}
+		at := step{index: n}
+		if isObject {
+			at = step{unquote(c.text()), -1}
+			c.space()
+			c.next() // the colon
+		}
+		c.path = append(c.path, at)
+		c.value()
+		if isObject && !c.report.full {
+			if seen[at.name] {
+				c.fault("occurs twice")
+			}
+			seen[at.name] = true
+		}
+		c.path = c.path[:len(c.path)-1]
+	}
+	c.at = min(c.at+1, len(c.data))
+}
+
+// text checks a string and returns it with its quotes.
+func (c *checker) text() []byte {
+	raw := c.quoted()
+	if bytes.IndexByte(raw, '\\') >= 0 && loneSurrogate(raw) {
+		c.fault("holds half of a surrogate pair: %s", shorten(string(raw)))
+	}
+	return raw
+}
+
+// loneSurrogate finds \uD800 to \uDFFF that are not pairs (RFC 8259 §8.2): decoding would silently lose them.
+func loneSurrogate(raw []byte) bool {
+	high := false
+	for i := 0; i < len(raw); i++ {
+		unit := uint64(0)
+		if raw[i] == '\\' {
+			i++
+			if raw[i] == 'u' {
+				unit, _ = strconv.ParseUint(string(raw[i+1:i+5]), 16, 16)
+				i += 4
+			}
+		}
+		low := unit >= 0xDC00 && unit <= 0xDFFF
+		if high != low {
+			return true
+		}
+		high = unit >= 0xD800 && unit <= 0xDBFF
+	}
+	return high
+}
