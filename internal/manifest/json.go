@@ -8,24 +8,24 @@ import (
 )
 
 // jsonDocuments reads JSON values that stand one after the other, also with YAML's separators between them.
-func jsonDocuments(text string, schema Schema) ([]document, error) {
+func (r *reader) jsonDocuments(text string) ([]document, error) {
 	var out []document
+	line, counted := 0, 0
 	for rest := between(text); rest != ""; rest = between(rest) {
-		line := strings.Count(text[:len(text)-len(rest)], "\n")
+		start := len(text) - len(rest)
+		line, counted = line+strings.Count(text[counted:start], "\n"), start
 		var value json.RawMessage
 		if err := json.NewDecoder(strings.NewReader(rest)).Decode(&value); err != nil {
 			return nil, fmt.Errorf("line %d: %w", line+1, err)
 		}
-		docs, err := yamlDocuments(asYAML(value), schema)
+		docs, err := r.yamlDocuments(asYAML(value))
 		if err != nil {
 			return nil, fmt.Errorf("in the value that begins in line %d: %w", line+1, err)
 		}
 		for _, d := range docs {
-			for at := range d.lines {
-				d.lines[at] += line
-			}
+			d.offset = line
+			out = append(out, d)
 		}
-		out = append(out, docs...)
 		rest = rest[len(value):]
 	}
 	return out, nil

@@ -14,19 +14,18 @@ import (
 type literal struct{ seen map[*yaml.Node]bool }
 
 // sections goes through a document and notes the lines of its sections and their objects.
-func (l literal) sections(doc *yaml.Node, schema Schema, lines map[string]int) {
+func (l literal) sections(doc *yaml.Node, schema Schema, lines map[string][]int) {
 	for i := 0; i+1 < len(doc.Content); i += 2 {
 		key, value := doc.Content[i], resolve(doc.Content[i+1])
 		typ := schema[key.Value]
-		pointer := "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(key.Value)
-		lines[pointer] = key.Line
+		lines[key.Value] = []int{key.Line}
 		l.name(key)
 		if value.Kind != yaml.SequenceNode {
 			l.value(&doc.Content[i+1], typ)
 			continue
 		}
 		for j := range value.Content {
-			lines[pointer+"/"+strconv.Itoa(j)] = value.Content[j].Line
+			lines[key.Value] = append(lines[key.Value], value.Content[j].Line)
 			l.value(&value.Content[j], typ)
 		}
 	}

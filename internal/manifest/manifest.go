@@ -35,8 +35,9 @@ type Schema map[string]reflect.Type
 // Manifest is what all documents say together.
 type Manifest struct {
 	sections map[string]any
-	places   map[string]place // by JSON Pointer: of each section, and of each object in a list
-	blank    []string         // sources without any text
+	places   map[string]place   // of each section, by JSON Pointer
+	items    map[string][]place // of the objects of each list, by the JSON Pointer of the section
+	blank    []string           // sources without any text
 }
 
 // place is where something is written.
@@ -49,9 +50,10 @@ func (p place) String() string { return fmt.Sprintf("%s line %d", p.source, p.li
 
 // Read merges the documents of all sources.
 func Read(sources []Source, schema Schema) (*Manifest, error) {
-	m := &merging{Manifest: Manifest{sections: map[string]any{}, places: map[string]place{}}, objects: map[string]place{}}
+	m := &merging{Manifest: Manifest{sections: map[string]any{}, places: map[string]place{}, items: map[string][]place{}}, objects: map[string]place{}}
+	r := reader{schema, limiter{anchors: map[*yaml.Node]extent{}}}
 	for _, s := range sources {
-		docs, err := documents(s.Text, schema)
+		docs, err := r.documents(s.Text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w%s", s.Name, err, likelyCause(s.Text, err))
 		}
@@ -86,10 +88,14 @@ func (m *Manifest) JSON() ([]byte, error) {
 
 // Locate says where the value is written that a JSON Pointer into the merged document names, "" if it is not known.
 func (m *Manifest) Locate(pointer string) string {
-	for at := pointer; at != ""; at = at[:strings.LastIndexByte(at, '/')] {
-		if p, ok := m.places[at]; ok {
-			return p.String()
-		}
+	name, rest, _ := strings.Cut(strings.TrimPrefix(pointer, "/"), "/")
+	index, _, _ := strings.Cut(rest, "/")
+	items := m.items["/"+name]
+	if i, err := strconv.Atoi(index); err == nil && i >= 0 && i < len(items) {
+		return items[i].String()
+	}
+	if p, ok := m.places["/"+name]; ok {
+		return p.String()
 	}
 	return ""
 }
@@ -103,7 +109,7 @@ type merging struct {
 func (m *merging) add(source string, d document) error {
 	for _, name := range slices.Sorted(maps.Keys(d.sections)) {
 		value, pointer := d.sections[name], "/"+strings.NewReplacer("~", "~0", "/", "~1").Replace(name)
-		here := place{source, d.lines[pointer]}
+		here := place{source, d.line(name, -1)}
 		before, there := m.places[pointer]
 		list, isList := value.([]any)
 		joined, wasList := m.sections[name].([]any)
@@ -117,8 +123,9 @@ func (m *merging) add(source string, d document) error {
 			m.sections[name] = value
 			continue
 		}
+		m.items[pointer] = slices.Grow(m.items[pointer], len(list))
 		for i, object := range list {
-			at := place{source, d.lines[pointer+"/"+strconv.Itoa(i)]}
+			at := place{source, d.line(name, i)}
 			if fields, ok := object.(map[string]any); ok && fields["id"] != nil {
 				ref := fmt.Sprintf("%s %q", name, fmt.Sprint(fields["id"]))
 				if other, taken := m.objects[ref]; taken {
@@ -126,7 +133,7 @@ func (m *merging) add(source string, d document) error {
 				}
 				m.objects[ref] = at
 			}
-			m.places[pointer+"/"+strconv.Itoa(len(joined)+i)] = at
+			m.items[pointer] = append(m.items[pointer], at)
 		}
 		if joined = append(joined, list...); joined == nil {
 			joined = []any{} // which says that there is to be none
@@ -136,27 +143,42 @@ func (m *merging) add(source string, d document) error {
 	return nil
 }
 
-// document is one of a text. lines has, by JSON Pointer, where sections and the objects of lists begin.
+// document is one YAML document or JSON value of a text.
 type document struct {
 	sections map[string]any
-	lines    map[string]int
+	lines    map[string][]int // by section: the line of its name, then the lines of its objects
+	offset   int              // lines of the text before line 1 of the document
+}
+
+// line returns where object i of a section begins, or the section itself for i = -1. It returns 0 if that is not known.
+func (d document) line(section string, i int) int {
+	if lines := d.lines[section]; i+1 < len(lines) {
+		return d.offset + lines[i+1]
+	}
+	return 0
+}
+
+// reader parses the texts of one manifest.
+type reader struct {
+	schema Schema
+	limits limiter
 }
 
 // documents reads a text: YAML, of which JSON is nearly a part, or else JSON values one after the other.
-func documents(text string, schema Schema) ([]document, error) {
+func (r *reader) documents(text string) ([]document, error) {
 	text = strings.ReplaceAll(text, "\n\ufeff", "\n") // of files that were put together
-	docs, err := yamlDocuments(text, schema)
-	if err == nil || !strings.HasPrefix(between(text), "{") {
+	docs, err := r.yamlDocuments(text)
+	if err == nil || errors.Is(err, errLimit) || !strings.HasPrefix(between(text), "{") {
 		return docs, err
 	}
-	docs, jsonErr := jsonDocuments(text, schema)
+	docs, jsonErr := r.jsonDocuments(text)
 	if jsonErr != nil {
 		return nil, fmt.Errorf("neither YAML (%w) nor JSON (%w)", err, jsonErr)
 	}
 	return docs, nil
 }
 
-func yamlDocuments(text string, schema Schema) ([]document, error) {
+func (r *reader) yamlDocuments(text string) ([]document, error) {
 	var out []document
 	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var root yaml.Node
@@ -168,14 +190,17 @@ func yamlDocuments(text string, schema Schema) ([]document, error) {
 			return nil, err
 		}
 		n := root.Content[0]
+		if _, err := r.limits.measure(n); err != nil {
+			return nil, err
+		}
 		if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
 			continue // nothing, or comments
 		}
 		if n.Kind != yaml.MappingNode {
 			return nil, fmt.Errorf("line %d: a document must be a mapping with lists such as backends, pools and routes", n.Line)
 		}
-		doc := document{lines: map[string]int{}}
-		literal{map[*yaml.Node]bool{}}.sections(n, schema, doc.lines)
+		doc := document{lines: map[string][]int{}}
+		literal{map[*yaml.Node]bool{}}.sections(n, r.schema, doc.lines)
 		if err := n.Decode(&doc.sections); err != nil {
 			return nil, err
 		}
@@ -196,6 +221,9 @@ var mistakes = []struct {
 
 // likelyCause is what to add to the error about a text that cannot be read; "" if nothing stands out.
 func likelyCause(text string, err error) string {
+	if errors.Is(err, errLimit) {
+		return ""
+	}
 	if strings.Contains(err.Error(), "already defined") {
 		return "; if files were joined, put a line with --- between them"
 	}

@@ -49,6 +49,7 @@ func TestRead(t *testing.T) {
 			[]string{"backends:\n- {id: 007, weight: 010, interval: 30, factor: 1.50, tags: [2026-01-15, 1.10, 0755, true, 0x1F, no], headers: {X-Day: 2026-01-15, 2024: 1e3}}"},
 			`{"backends":[{"factor":1.5,"headers":{"2024":"1e3","X-Day":"2026-01-15"},"id":"007","interval":"30","tags":["2026-01-15","1.10","0755","true","0x1F","no"],"weight":10}]}`,
 		},
+		{"an anchor of an earlier document", []string{"backends: [&b {id: a}]\n---\nroutes: [*b]"}, `{"backends":[{"id":"a"}],"routes":[{"id":"a"}]}`},
 		{"unknown fields", []string{"more: {a: 2026-01-15, b: 08, c: 1, d: '1', e: ~}"}, `{"more":{"a":"2026-01-15","b":8,"c":1,"d":"1","e":null}}`},
 		{
 			"anchors",

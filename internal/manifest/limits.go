@@ -1,0 +1,85 @@
+package manifest
+
+import (
+	"errors"
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// The limits are far above what a valid configuration needs.
+const (
+	maxAliased = 16 << 20 // bytes that aliases may add to all documents together; the API accepts no more
+	maxKeys    = 1000     // of one mapping; the YAML decoder compares every key with every other
+	maxDepth   = 64
+	// minNodeSize is what a node counts as at least, since short values cost memory too.
+	minNodeSize = 8
+)
+
+// errLimit marks the errors of a limiter, which do not mean that the syntax is wrong.
+var errLimit = errors.New("the document is too complex")
+
+// limiter rejects documents that would take too much time or memory to decode.
+type limiter struct {
+	aliased int                   // bytes that aliases have added so far
+	anchors map[*yaml.Node]extent // the anchored nodes that have been measured, also in earlier documents
+}
+
+// extent describes a node with its aliases expanded.
+type extent struct{ size, depth int }
+
+// measure checks a node and everything below it. It visits each node once: an anchor ends before its aliases, unless it
+// contains them.
+func (l *limiter) measure(n *yaml.Node) (extent, error) {
+	switch n.Kind {
+	case yaml.AliasNode:
+		e, ok := l.anchors[n.Alias]
+		if !ok {
+			return e, fmt.Errorf("line %d: anchor %q contains itself", n.Line, n.Value)
+		}
+		if l.aliased += e.size; l.aliased > maxAliased {
+			return e, fmt.Errorf("line %d: %w: aliases add more than %d MiB; split it, and apply the parts one after the other", n.Line, errLimit, maxAliased>>20)
+		}
+		return e, nil
+	case yaml.MappingNode:
+		if err := checkKeys(n); err != nil {
+			return extent{}, err
+		}
+	case yaml.DocumentNode, yaml.SequenceNode, yaml.ScalarNode:
+	}
+	e := extent{size: max(len(n.Value), minNodeSize)}
+	for _, child := range n.Content {
+		inner, err := l.measure(child)
+		if err != nil {
+			return e, err
+		}
+		e = extent{e.size + inner.size, max(e.depth, inner.depth+1)}
+	}
+	if e.depth > maxDepth {
+		return e, fmt.Errorf("line %d: %w: it nests deeper than %d levels", n.Line, errLimit, maxDepth)
+	}
+	if n.Anchor != "" {
+		l.anchors[n] = e
+	}
+	return e, nil
+}
+
+// checkKeys stops at the first duplicate key. The YAML decoder would report every pair.
+func checkKeys(mapping *yaml.Node) error {
+	if n := len(mapping.Content) / 2; n > maxKeys {
+		return fmt.Errorf("line %d: %w: a mapping must have at most %d keys, got %d", mapping.Line, errLimit, maxKeys, n)
+	}
+	type key struct {
+		kind yaml.Kind
+		text string
+	}
+	lines := map[key]int{}
+	for i := 0; i < len(mapping.Content); i += 2 {
+		n := mapping.Content[i]
+		if first, ok := lines[key{n.Kind, n.Value}]; ok {
+			return fmt.Errorf("line %d: mapping key %.100q already defined at line %d", n.Line, n.Value, first)
+		}
+		lines[key{n.Kind, n.Value}] = n.Line
+	}
+	return nil
+}
