@@ -47,3 +47,14 @@ func (s *RouteSpec) Actions() []RouteAction {
 	all := s.actions()
 	return describe(all[:], s)
 }
+
+// ActionNames returns the field names of all actions of routes and of frontends.
+func ActionNames() (route, frontend []string) {
+	for _, a := range new(RouteSpec).actions() {
+		route = append(route, a.at[1:])
+	}
+	for _, a := range new(FrontendSpec).actions() {
+		frontend = append(frontend, a.at[1:])
+	}
+	return route, frontend
+}
