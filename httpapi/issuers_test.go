@@ -92,3 +92,17 @@ func TestIssuers_credentialsInWebhookURL(t *testing.T) {
 		t.Errorf("writing back what was read changed the issuer: the webhook is %q", got)
 	}
 }
+
+// A rollback to a webhook that had no secret must not send it the secret of the later one.
+func TestIssuers_rollbackRemovesSecret(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPut, "/issuers/le", issuerWith(`{"webhook":"https://a.example"}`)).want(http.StatusCreated)
+	for _, later := range []string{`{"webhook":"https://b.example","secret":"x"}`, `{"server":"ns.example:53","key":"k","secret":"c2VjcmV0"}`} {
+		h.do(http.MethodPut, "/issuers/le", issuerWith(later)).want(http.StatusOK)
+		h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", h.store.View().Index), "").want(http.StatusOK)
+		if got, want := h.issuerDNS(), (state.IssuerDNS{Webhook: "https://a.example"}); got != want {
+			t.Errorf("after the rollback of %s: %+v, want %+v", later, got, want)
+		}
+	}
+}

@@ -254,11 +254,11 @@ func withoutSecrets(before json.RawMessage, cur Object) json.RawMessage {
 	for _, f := range SecretsOf(was) {
 		had[f.Pointer] = f.set()
 	}
+	was.Inherit(cur)
 	patch := map[string]any{}
-	for _, f := range SecretsOf(cur.Spec()) {
+	for _, f := range SecretsOf(was) {
 		if f.set() && !had[f.Pointer] {
-			field, _, _ := strings.Cut(f.Pointer[1:], "/")
-			patch[field] = nil
+			setNull(patch, f.Pointer[1:]) // only the secret: the object may be invalid without the fields around it
 		}
 	}
 	if len(patch) == 0 {
@@ -269,4 +269,19 @@ func withoutSecrets(before json.RawMessage, cur Object) json.RawMessage {
 		return nil
 	}
 	return raw
+}
+
+// setNull makes a merge patch remove the field at a path such as "dns/secret".
+func setNull(patch map[string]any, path string) {
+	name, rest, nested := strings.Cut(path, "/")
+	if !nested {
+		patch[name] = nil
+		return
+	}
+	inner, ok := patch[name].(map[string]any)
+	if !ok {
+		inner = map[string]any{}
+		patch[name] = inner
+	}
+	setNull(inner, rest)
 }
