@@ -146,3 +146,36 @@ func TestRevocation(t *testing.T) {
 		}
 	}
 }
+
+// onRead is a request body that runs a function before it is read.
+type onRead struct {
+	io.Reader
+	f func()
+}
+
+func (r onRead) Read(p []byte) (int, error) {
+	r.f()
+	return r.Reader.Read(p)
+}
+
+// A restore without a token would remove the first token, whether that is created during the upload or this node lags.
+func TestRevocation_restore(t *testing.T) {
+	t.Parallel()
+	source := newHarness(t)
+	source.write(state.VerbPut, state.KindPool, "p", "{}")
+	backup := source.do(http.MethodGet, "/snapshot", "").want(http.StatusOK).body
+	for _, lags := range []bool{false, true} {
+		h := newHarness(t, func(c *httpapi.Config) {
+			if lags {
+				c.Store = staleStore{c.Store, c.Store.View()}
+			}
+		})
+		text := auth.Mint("root")
+		body := onRead{strings.NewReader(backup), func() { h.tokenOf("root", state.RoleAdmin, text, "") }}
+		r, rec := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/snapshot?force=true", body), httptest.NewRecorder()
+		h.srv.ServeHTTP(rec, r)
+		if _, kept := h.store.View().Token("root"); !kept || rec.Code != http.StatusUnauthorized && rec.Code != http.StatusForbidden {
+			t.Errorf("lagging %v: %d %s; the token exists: %v", lags, rec.Code, rec.Body, kept)
+		}
+	}
+}

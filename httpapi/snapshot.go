@@ -69,11 +69,14 @@ func putSnapshot(c *call) (answer, error) {
 		return answer{}, err
 	}
 	v := c.latest()
+	if err := c.s.revoked(c.r, c.who); err != nil { // the upload may have taken long
+		return answer{}, err
+	}
 	out := api.RestoreResult{DryRun: dry, Index: v.Index, Objects: []api.ObjectChange{}, Backup: api.BackupInfo{
 		ClusterID: b.ClusterID, Index: b.Index, Time: b.Time, Node: b.Node, Version: b.Lbnode, Objects: b.Len(), Size: b.Size, SHA256: b.SHA256,
 	}}
 	part := fmt.Sprintf("restore of the backup of %s from index %d", b.Time.UTC().Format(time.RFC3339), b.Index)
-	cmd := state.Command{Type: state.TypeRestore, Actor: c.actor(), At: c.now(), Restore: r, Note: note(c.r, part)}
+	cmd := state.Command{Type: state.TypeRestore, Actor: c.actor(), At: c.now(), Restore: r, Open: c.who.open, Note: note(c.r, part)}
 	if res, ok := c.done(v, part); ok && !dry { // this very request has restored it before
 		if ch, ok := v.Change(res.Index); ok {
 			out.Applied, out.Index, out.Objects = true, res.Index, objectChanges(ch.Names().Objects)
