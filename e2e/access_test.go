@@ -135,7 +135,7 @@ func TestAccess_tokens(t *testing.T) {
 	g.as(n3, web).run(0, "add", "backend", "127.0.0.1:1", "--id", "b1", "--pool", "web")
 	g.applied(n3)
 	for line, says := range map[string]string{
-		"add backend 127.0.0.1:2 --id b2 --pool other": `only backends and routes of web; backend "b2" is of pool "other"`,
+		"add backend 127.0.0.1:2 --id b2 --pool other": `only backends and routes of web, so its backend cannot refer to pool "other"`,
 		"set backend b1 --pool other":                  `only backends and routes of web`,
 		"delete pool other":                            `only backends and routes of web`,
 		"token list":                                   "token/ci has the role operator",

@@ -26,8 +26,8 @@ func (c *call) checkPoolRefs(ops []state.Op) (err error) {
 	c.look(func(v *state.View) bool {
 		for _, op := range ops {
 			if pool := c.who.foreignPool(op, v.Get(op.Kind, op.ID)); pool != "" {
-				err = forbidden(fmt.Sprintf("%s is bound to %s, so its %s cannot refer to pool %q; add that pool to the token, or use a token that is not bound",
-					c.actor(), strings.Join(c.who.pools, ", "), op.Kind, pool))
+				err = forbidden(fmt.Sprintf("the token may change only backends and routes of %s, so its %s cannot refer to pool %q; add that pool to the token",
+					strings.Join(c.who.pools, ", "), op.Kind, pool))
 				return false
 			}
 		}
