@@ -197,6 +197,7 @@ type Match struct {
 	Method   string            `json:"method"`
 	Headers  map[string]string `json:"headers"`
 	Query    map[string]string `json:"query"`
+	Scheme   string            `json:"scheme"` // http or https
 }
 
 // Timeouts bound the parts of one request. "0s" = none.
@@ -247,6 +248,7 @@ type MatchInput struct {
 	Method   string            `json:"method,omitempty"`
 	Headers  map[string]string `json:"headers,omitempty"`
 	Query    map[string]string `json:"query,omitempty"`
+	Scheme   string            `json:"scheme,omitempty"`
 }
 
 // TimeoutsInput is what a client says about timeouts. Empty fields are left out.

@@ -219,7 +219,11 @@ func (m *rowMaker) pool(r *row, p *state.Pool) {
 func (m *rowMaker) route(r *row, o *state.Route) {
 	a := routeAnswer(o)
 	r.Pools = o.Pools()
-	r.Text = strings.TrimSpace(a.Match.Method + " " + a.Match.Host + a.Match.Path)
+	host := a.Match.Host
+	if a.Match.Scheme != "" {
+		host = a.Match.Scheme + "://" + cmp.Or(host, "*")
+	}
+	r.Text = strings.TrimSpace(a.Match.Method + " " + host + a.Match.Path)
 	if o.Match.PathType != state.PathPrefix {
 		r.Text += " (" + a.Match.PathType + ")"
 	}

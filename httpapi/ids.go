@@ -49,7 +49,7 @@ func readableID(spec state.Spec, uuid string) string {
 	if !ok || len(uuid) < digits {
 		return uuid
 	}
-	words := strings.FieldsFunc(strings.ToLower(r.Match.Host+" "+r.Match.Path+" "+r.Match.Method), func(c rune) bool {
+	words := strings.FieldsFunc(strings.ToLower(r.Match.Scheme+" "+r.Match.Host+" "+r.Match.Path+" "+r.Match.Method), func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < '0' || c > '9')
 	})
 	name := cmp.Or(strings.Join(words, "-"), "root")

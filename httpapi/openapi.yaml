@@ -2784,7 +2784,7 @@ components:
         discover: {allOf: [{$ref: "#/components/schemas/DiscoverInput"}], nullable: true}
     Match:
       type: object
-      required: [host, path, path_type, method, headers, query]
+      required: [host, path, path_type, method, headers, query, scheme]
       additionalProperties: false
       properties:
         host: {type: string}
@@ -2793,6 +2793,7 @@ components:
         method: {type: string}
         headers: {type: object, additionalProperties: {type: string}}
         query: {type: object, additionalProperties: {type: string}}
+        scheme: {type: string, enum: ["", http, https], description: "the scheme that the client used, or that a trusted proxy reports; empty = both"}
     Timeouts:
       type: object
       required: [connect, first_byte, total, idle, upgraded_idle, body, write]
@@ -2815,6 +2816,7 @@ components:
         method: {type: string, nullable: true}
         headers: {type: object, nullable: true, additionalProperties: {type: string, nullable: true}}
         query: {type: object, nullable: true, additionalProperties: {type: string, nullable: true}}
+        scheme: {type: string, nullable: true}
     TimeoutsInput:
       type: object
       additionalProperties: false

@@ -30,7 +30,7 @@ func routeAnswer(r *state.Route) api.Route {
 	m := r.Match
 	out := api.Route{
 		ID: r.ID, Priority: r.Priority, BackendPool: r.BackendPool, Algorithm: string(r.Algorithm), Hash: hashAnswer(r.Hash), Retries: r.Retries,
-		Match: api.Match{Host: m.Host, Path: m.Path, PathType: string(m.PathType), Method: m.Method, Headers: dict(m.Headers), Query: dict(m.Query)},
+		Match: api.Match{Host: m.Host, Path: m.Path, PathType: string(m.PathType), Method: m.Method, Headers: dict(m.Headers), Query: dict(m.Query), Scheme: m.Scheme},
 		Timeouts: api.Timeouts{
 			Connect: r.Timeouts.Connect.String(), FirstByte: r.Timeouts.FirstByte.String(),
 			Total: r.Timeouts.Total.String(), Idle: r.Timeouts.Idle.String(), UpgradedIdle: r.Timeouts.UpgradedIdle.String(),

@@ -135,6 +135,7 @@ func (a *adviser) route(r *state.Route) {
 	a.admitting(r)
 	a.identity(r)
 	a.rivals(r)
+	a.checkScheme(r)
 	a.compressed(r)
 	for method := range strings.SplitSeq(r.Match.Method, ",") {
 		switch {

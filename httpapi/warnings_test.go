@@ -30,7 +30,7 @@ func TestWarnings(t *testing.T) {
 		{"fine", "PUT", "/routes/r", route(`{"path":"/api","method":"GET,POST"}`), ""},
 		{"pool without backends", "POST", "/routes", `{"id":"r","backend_pool":"users-service"}`, `route "r" sends requests to pool "users-service", which has no backends: they get 503`},
 		{"share without backends", "POST", "/routes", `{"id":"r","split":[{"pool":"full","weight":1},{"pool":"empty","weight":1}]}`, `pool "empty", which has no backends`},
-		{"redirect without backends", "POST", "/routes", `{"id":"r","redirect":{"status":301,"scheme":"https"}}`, ""},
+		{"redirect without backends", "POST", "/routes", `{"id":"r","match":{"scheme":"http"},"redirect":{"status":301,"scheme":"https"}}`, ""},
 		{"star", "PUT", "/routes/r", route(`{"path":"/api/*"}`), `literal "*": leave it out, the prefix /api matches all below`},
 		{"star for all", "PUT", "/routes/r", route(`{"path":"/*"}`), `the prefix / matches`},
 		{"template", "PUT", "/routes/r", route(`{"path":"/users/{id}"}`), `literal "{id}": with path_type regex`},

@@ -105,6 +105,10 @@ func (n *Node) explain(q api.ExplainedRequest) api.NodeExplanation {
 	if x.Redirect != nil {
 		return out // no backend is asked
 	}
+	if m.Target.Pool == "" {
+		out.Notes = append(out.Notes, "the route has no pool: narrow its match, for example with --scheme http, or give it a pool")
+		return out
+	}
 	if x.Refusal == nil && x.Pick == "" && !x.Mounted {
 		out.Outcome = api.OutcomeQueued
 	}

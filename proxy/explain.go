@@ -101,7 +101,7 @@ func (p *Proxy) Explain(q Question) Explanation {
 		name := textproto.CanonicalMIMEHeaderKey(string(f.Name()))
 		header[name] = append(header[name], string(f.Value()))
 	}
-	p.explain(&out, t, &route.Request{Method: out.Method, Host: out.Host, Path: out.Path, Query: out.Query, Header: header, Client: q.Client, Relayed: len(header["Via"]) > 0})
+	p.explain(&out, t, &route.Request{Method: out.Method, Host: out.Host, Path: out.Path, Query: out.Query, Header: header, Client: q.Client, Relayed: len(header["Via"]) > 0, HTTPS: scheme == "https"})
 	return out
 }
 

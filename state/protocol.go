@@ -55,6 +55,8 @@ func newer() map[string]uint8 {
 		"route.auth.jwt.header": 4, "route.auth.jwt.claim_headers": 4, "route.auth.jwt.user_claim": 4,
 		"route.auth.keys": 4, "route.auth.keys.header": 4, "route.auth.keys.keys": 4, "route.auth.keys.keys.name": 4, "route.auth.keys.keys.hash": 4,
 
+		"route.match.scheme": 5,
+
 		"route.compress": 4, "route.compress.types": 4, "route.compress.min_size": 4,
 		"route.timeouts.body": 4, "route.timeouts.write": 4,
 		"route.redirect.port": 4, "route.redirect.host={host}": 4, "route.redirect.host={host_without_www}": 4, "route.redirect.host={subdomain}": 4,

@@ -24,6 +24,8 @@ type Match struct {
 	Method   string            `json:"method"`  // one, or several separated by commas
 	Headers  map[string]string `json:"headers"` // exact value; "*" = present; "~re" = RE2, anchored
 	Query    map[string]string `json:"query"`   // as headers
+	// Scheme is "http" or "https": the scheme that the client used, or that a trusted proxy reports.
+	Scheme string `json:"scheme,omitempty"`
 }
 
 // Timeouts bound the parts of one request. 0 = none.
@@ -96,6 +98,7 @@ func (s *RouteSpec) Inherit(old Object) {
 func (s *RouteSpec) Normalize() {
 	m := &s.Match
 	m.Host = strings.ToLower(strings.TrimSpace(m.Host))
+	m.Scheme = strings.ToLower(strings.TrimSpace(m.Scheme))
 	setDefault(&m.Path, "/")
 	setDefault(&m.PathType, PathPrefix)
 	if m.PathType == PathPrefix && len(m.Path) > 1 {
@@ -147,6 +150,9 @@ func (s *RouteSpec) Validate() []FieldError {
 func (c *checks) match(m Match) {
 	if m.Host != "" && !validHostPattern(m.Host, true) {
 		c.add("/match/host", "must be a host name without port, or *.suffix, got %q", m.Host)
+	}
+	if m.Scheme != "" && m.Scheme != "http" && m.Scheme != "https" {
+		c.add("/match/scheme", "must be http or https, or left out to match both, got %q", m.Scheme)
 	}
 	oneOf(c, "/match/path_type", m.PathType, []PathType{PathPrefix, PathExact, PathRegex})
 	switch {

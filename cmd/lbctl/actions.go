@@ -33,23 +33,31 @@ func shares(cmd *cobra.Command, flag string) (any, error) {
 	return out, nil
 }
 
-// destination says in a few words where a route leads.
+// destination returns a route's pools and its redirect. A route can have both: its pools serve the requests that need
+// no redirect.
 func destination(r api.Route) string {
-	switch {
-	case r.Redirect.Status != 0:
-		for _, a := range actionsOf(r) {
-			if a.Name == "redirect" {
-				return "redirect " + a.Text
-			}
-		}
-	case len(r.Split) > 0:
-		parts := make([]string, len(r.Split))
-		for i, s := range r.Split {
-			parts[i] = fmt.Sprintf("%s=%d", s.Pool, s.Weight)
-		}
-		return strings.Join(parts, " ")
+	pools := poolsText(r)
+	if r.Redirect.Status == 0 {
+		return pools
 	}
-	return r.BackendPool
+	for _, a := range actionsOf(r) {
+		if a.Name == "redirect" {
+			return strings.TrimPrefix(pools+", redirect "+a.Text, ", ")
+		}
+	}
+	return pools
+}
+
+// poolsText returns a route's pool, or the pools and weights of its split.
+func poolsText(r api.Route) string {
+	if len(r.Split) == 0 {
+		return r.BackendPool
+	}
+	parts := make([]string, len(r.Split))
+	for i, s := range r.Split {
+		parts[i] = fmt.Sprintf("%s=%d", s.Pool, s.Weight)
+	}
+	return strings.Join(parts, " ")
 }
 
 // actionsOf says what a route does to requests.

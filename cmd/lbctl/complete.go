@@ -34,7 +34,7 @@ func flagChoices() map[string]string {
 		"protocol": "auto http1 h2 h2c", "proxy-protocol": "none v1 v2", "sticky-same-site": "lax strict none",
 		"retry-on": "connect_failure reset timeout 502 503 504",
 		"method":   "GET HEAD POST PUT PATCH DELETE OPTIONS", "path-type": "prefix exact regex", "rewrite-host": "preserve backend",
-		"redirect": "301 302 303 307 308", "redirect-scheme": "http https", "split-by": "random client_ip header: cookie:",
+		"redirect": "301 302 303 307 308", "scheme": "http https", "redirect-scheme": "http https", "split-by": "random client_ip header: cookie:",
 		"rate-per": "route client_ip user header:", "rate-scope": "node cluster", "client-certificate": "required optional",
 		"recording-visibility": "unpublished published protected public public_protected",
 		"challenge":            "http-01 tls-alpn-01 dns-01", "directory": "letsencrypt letsencrypt-staging zerossl google",

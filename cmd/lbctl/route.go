@@ -14,6 +14,7 @@ func routeResource() *resource {
 		name: "route", path: "routes", args: "[ID]", input: reflect.TypeFor[api.RouteInput](),
 		fields: append([]field{
 			{flag: "id", path: "id", usage: "id; left out, one is made", only: "add"},
+			{flag: "scheme", path: "match.scheme", usage: "http or https (default both)"},
 			{flag: "host", path: "match.host", usage: "host name, or *.suffix (default any)"},
 			{flag: "path", path: "match.path", usage: "path (default /)"},
 			{flag: "path-type", path: "match.path_type", usage: "prefix (by whole segments), exact or regex (default prefix)"},
@@ -98,7 +99,7 @@ func routeColumns(*app) []column[api.Route] {
 		{head: "ID", cell: func(r api.Route) string { return r.ID }},
 		{head: "PRIORITY", cell: func(r api.Route) string { return strconv.Itoa(r.Priority) }},
 		{head: "METHOD", cell: func(r api.Route) string { return firstOf(r.Match.Method, "*") }},
-		{head: "HOST", cell: func(r api.Route) string { return firstOf(r.Match.Host, "*") }},
+		{head: "HOST", cell: hostText},
 		{head: "PATH", cell: pathText},
 		{head: "POOL", cell: destination},
 		{head: "ALGORITHM", cell: func(r api.Route) string { return r.Algorithm + hashText(r.Algorithm, r.Hash) }},
@@ -109,6 +110,15 @@ func routeColumns(*app) []column[api.Route] {
 			return fmt.Sprintf("%s/%s/%s", r.Timeouts.Connect, r.Timeouts.FirstByte, r.Timeouts.Total)
 		}, wide: true},
 	}
+}
+
+// hostText returns the route's host, preceded by its scheme if it has one.
+func hostText(r api.Route) string {
+	host := firstOf(r.Match.Host, "*")
+	if r.Match.Scheme != "" {
+		return r.Match.Scheme + "://" + host
+	}
+	return host
 }
 
 func pathText(r api.Route) string {
@@ -137,11 +147,12 @@ func describeRoute(a *app, r api.Route) {
 		{"Route", r.ID},
 		{"Priority", strconv.Itoa(r.Priority)},
 		{"Method", firstOf(r.Match.Method, "any")},
+		{"Scheme", r.Match.Scheme},
 		{"Host", firstOf(r.Match.Host, "any")},
 		{"Path", r.Match.Path + " (" + r.Match.PathType + ")"},
 		{"Headers", pairsText(r.Match.Headers)},
 		{"Query", pairsText(r.Match.Query)},
-		{"Pool", destination(r)},
+		{"Pool", firstOf(poolsText(r), "none")},
 		{"Algorithm", firstOf(r.Algorithm+hashText(r.Algorithm, r.Hash), "as the pool")},
 		{"Timeouts", fmt.Sprintf("connect %s, first byte %s, total %s", none(r.Timeouts.Connect), none(r.Timeouts.FirstByte), none(r.Timeouts.Total)) + otherTimeouts(r.Timeouts)},
 		{"Retries", strconv.Itoa(r.Retries)},

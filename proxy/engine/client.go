@@ -365,6 +365,7 @@ func (l *loop) ask(e *exchange) {
 	m := &l.match
 	m.Method, m.Host, m.Path, m.Query = text(r.Method), text(r.Host), text(r.Path), text(r.Query)
 	m.Header, m.Client, m.Relayed = &l.values, e.who.Addr, r.Relayed()
+	m.HTTPS = e.who.Scheme(m) == "https"
 }
 
 // admitted sends a request on its way to a backend. Parameters and result are those of try.

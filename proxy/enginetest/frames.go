@@ -40,6 +40,7 @@ func RunFrames(t *testing.T, mk New) {
 		{"many", testH2Many},
 		{"socket", testH2Socket},
 		{"urgency", testH2Urgency},
+		{"scheme", testSchemePseudoHeader},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

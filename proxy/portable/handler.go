@@ -235,6 +235,7 @@ func (s *serving) read() {
 	r.Host = http1.WithoutEmptyPort(r.Host)
 	path, query, hasQuery := splitTarget(http1.EscapeTarget(r.RequestURI))
 	s.req = route.Request{Method: r.Method, Host: r.Host, Path: path, Query: query, Header: r.Header, Client: s.client.Addr, Random: randomNumber(r.Context()), Relayed: len(r.Header["Via"]) > 0}
+	s.req.HTTPS = s.client.Scheme(&s.req) == "https"
 	s.url.RawQuery, s.url.ForceQuery = query, hasQuery
 }
 

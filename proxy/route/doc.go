@@ -12,10 +12,11 @@
 //  1. higher priority
 //  2. host: exact, then *.suffix by length, then any
 //  3. path: exact, then regex by length of the expression, then prefix by length
-//  4. with a method list before without
-//  5. more header and query conditions
-//  6. an operator's before one that is built in (see [state.View.BuiltInRoutes])
-//  7. id, in the order of its bytes
+//  4. with a scheme before without
+//  5. with a method list before without
+//  6. more header and query conditions
+//  7. an operator's before one that is built in (see [state.View.BuiltInRoutes])
+//  8. id, in the order of its bytes
 //
 // # Which path is compared
 //

@@ -11,7 +11,7 @@ import (
 
 // Clause is one condition of a route, as a request meets it.
 type Clause struct {
-	Name  string // host, path, method, header NAME, query NAME
+	Name  string // scheme, host, path, method, header NAME, query NAME
 	Want  string // what the route says
 	Got   string // what the request has; "" = nothing
 	Holds bool
@@ -82,7 +82,8 @@ func (t *Table) Nearly(r *Request, taken string, limit int) []NearMiss {
 			}
 		}
 		s.common = common(rule.path, clean)
-		if s.fails > 0 && s.holds == 0 && s.common < 2 {
+		onlyScheme := s.fails == 1 && !rule.takesScheme(r)
+		if s.fails > 0 && s.holds == 0 && s.common < 2 && !onlyScheme {
 			continue
 		}
 		s.miss.Outranked = s.fails == 0
@@ -120,6 +121,9 @@ func (c *rule) clauses(r *Request, host, path string) (out []Clause) {
 			got = got[:maxGot] + "…"
 		}
 		out = append(out, Clause{name, want, got, holds})
+	}
+	if m.Scheme != "" {
+		add("scheme", m.Scheme, r.scheme(), c.takesScheme(r))
 	}
 	if m.Host != "" {
 		add("host", m.Host, host, c.takesHost(host))

@@ -21,7 +21,7 @@ func oracle(v *state.View, r *Request, path string) string {
 	var bestKey []int
 	for x := range v.Routes() {
 		m := x.Match
-		key := []int{x.Priority, 0, 0, 0, len(m.Path), 0, len(m.Headers) + len(m.Query)}
+		key := []int{x.Priority, 0, 0, 0, len(m.Path), 0, 0, len(m.Headers) + len(m.Query)}
 		switch {
 		case m.Host == "":
 		case strings.HasPrefix(m.Host, "*."):
@@ -45,6 +45,10 @@ func oracle(v *state.View, r *Request, path string) string {
 		}
 		if m.Method != "" {
 			ok = ok && strings.Contains(","+m.Method+",", ","+r.Method+",")
+			key[6] = 1
+		}
+		if m.Scheme != "" {
+			ok = ok && r.HTTPS == (m.Scheme == "https")
 			key[5] = 1
 		}
 		for k, want := range m.Headers {
@@ -80,6 +84,7 @@ func TestMatch_againstOracle(t *testing.T) {
 			if rapid.IntRange(0, 3).Draw(r, "method") == 0 {
 				m.Method = rapid.SampledFrom([]string{"GET", "GET,POST", "PUT"}).Draw(r, "methods")
 			}
+			m.Scheme = rapid.SampledFrom([]string{"", "", "http", "https"}).Draw(r, "scheme")
 			if rapid.IntRange(0, 4).Draw(r, "header") == 0 {
 				m.Headers = map[string]string{"X-A": rapid.SampledFrom([]string{"1", "2"}).Draw(r, "value")}
 			}
@@ -99,6 +104,7 @@ func TestMatch_againstOracle(t *testing.T) {
 				Host:   rapid.SampledFrom([]string{"a.test", "b.a.test", "x.b.a.test", "test", "other"}).Draw(r, "req host"),
 				Path:   rapid.SampledFrom([]string{"/", "/a", "/ab", "/abc", "/a/", "/a/b", "/a/b/c", "/a/bc", "/a/bc/d", "/b", "/c"}).Draw(r, "req path"),
 				Query:  rapid.SampledFrom([]string{"", "q=1", "q=2", "x=1&q=1"}).Draw(r, "req query"),
+				HTTPS:  rapid.Bool().Draw(r, "req https"),
 				Header: http.Header{"X-A": {rapid.SampledFrom([]string{"1", "2", "3"}).Draw(r, "req header")}},
 			}
 			if got, want := routeOf(table, req), oracle(b.View(), req, req.Path); got != want {

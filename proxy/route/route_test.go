@@ -91,6 +91,9 @@ func TestMatch(t *testing.T) {
 		{"IPv6 host", []string{`{"id":"a","match":{"host":"::1"}}`}, &Request{Method: "GET", Host: "[::1]:8080", Path: "/"}, "a"},
 		{"method", []string{`{"id":"a","match":{"method":"post,GET"}}`}, get("/"), "a"},
 		{"other method", []string{`{"id":"a","match":{"method":"POST"}}`}, get("/"), "! no route matches"},
+		{"scheme before method", []string{`{"id":"a","match":{"method":"GET"}}`, `{"id":"b","match":{"scheme":"HTTP"}}`}, get("/"), "b"},
+		{"path before scheme", []string{`{"id":"a","match":{"scheme":"http"}}`, `{"id":"b","match":{"path":"/x"}}`}, get("/x"), "b"},
+		{"other scheme", []string{`{"id":"a","match":{"scheme":"https"}}`}, get("/"), "! no route matches"},
 		{"method list before none", []string{`{"id":"a"}`, `{"id":"b","match":{"method":"GET"}}`}, get("/"), "b"},
 		{"falls back to the shorter prefix", []string{`{"id":"a"}`, `{"id":"b","match":{"path":"/x","method":"POST"}}`}, get("/x"), "a"},
 		{

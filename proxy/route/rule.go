@@ -18,6 +18,7 @@ type rule struct {
 	wild   bool
 	path   string // decoded; for a regex the literal text that every match begins with
 	re     *regexp.Regexp
+	scheme string   // "" = any
 	method []string // nil = any
 	header []condition
 	query  []condition
@@ -42,7 +43,7 @@ type condition struct {
 
 func newRule(r *state.Route) *rule {
 	m := r.Match
-	c := &rule{route: r, path: m.Path}
+	c := &rule{route: r, path: m.Path, scheme: m.Scheme}
 	switch suffix, wild := strings.CutPrefix(m.Host, "*."); {
 	case wild:
 		c.host, c.wild = "."+normalHost(suffix), true
@@ -101,7 +102,7 @@ func before(a, b *rule) int {
 }
 
 // sortKey is what decides a rule's place before its id does; less comes first.
-type sortKey [8]int32
+type sortKey [9]int32
 
 func (c *rule) sortKey() sortKey {
 	pathRank, hostRank := 0, 2
@@ -119,7 +120,8 @@ func (c *rule) sortKey() sortKey {
 	}
 	var key sortKey
 	for i, n := range [...]int{
-		c.route.Priority, hostRank, len(c.host), pathRank, len(c.route.Match.Path), min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
+		c.route.Priority, hostRank, len(c.host), pathRank, len(c.route.Match.Path),
+		min(len(c.scheme), 1), min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
 	} {
 		key[i] = int32(-n)
 	}
@@ -136,7 +138,7 @@ func builtInRank(r *state.Route) int {
 
 // accepts checks all conditions but host and path prefix, which the table has looked up.
 func (c *rule) accepts(r *Request, path string) bool {
-	if !c.takesMethod(r.Method) {
+	if !c.takesScheme(r) || !c.takesMethod(r.Method) {
 		return false
 	}
 	for i := range c.header {
@@ -154,8 +156,10 @@ func (c *rule) accepts(r *Request, path string) bool {
 
 // isBare says that accepts would accept everything.
 func (c *rule) isBare() bool {
-	return c.method == nil && len(c.header)+len(c.query) == 0 && c.re == nil
+	return c.scheme == "" && c.method == nil && len(c.header)+len(c.query) == 0 && c.re == nil
 }
+
+func (c *rule) takesScheme(r *Request) bool { return c.scheme == "" || c.scheme == r.scheme() }
 
 func (c *rule) takesMethod(method string) bool {
 	return c.method == nil || slices.Contains(c.method, method)

@@ -39,6 +39,15 @@ type Request struct {
 	Random uint64
 	// Relayed says that there is a field Via.
 	Relayed bool
+	// HTTPS reports whether the client used TLS, to this node or to a trusted proxy.
+	HTTPS bool
+}
+
+func (r *Request) scheme() string {
+	if r.HTTPS {
+		return "https"
+	}
+	return "http"
 }
 
 // Header gives all values of a field by its canonical name. http.Header is one.

@@ -2,7 +2,7 @@
 
 // A section is [its title, what it is for, the first steps of its fields' pointers if that is not just the title].
 const sections = [
-  ['Match', 'method, headers, query, priority', 'match priority'],
+  ['Match', 'scheme, method, headers, query, priority', 'match priority'],
   ['Health', 'how backends are checked', 'health initial'],
   ['Balancing', 'which backend gets a request', 'algorithm hash split split_by slow_start load_factor backup required_tags'],
   ['Sticky sessions', 'keep a client on its backend', 'sticky'],
@@ -57,6 +57,7 @@ const hints = {
   '/match/host': 'such as www.example.org or *.example.org; empty: any',
   '/match/path': 'this path and all below it, unless Match › Path type says otherwise',
   '/match/path_type': 'a prefix matches by whole segments',
+  '/match/scheme': 'only requests over HTTP, or only over HTTPS; default: both',
   '/match/method': 'one, or several separated by commas; empty: any',
   '/match/headers': 'a request must have all; an empty value is any, ~ in front makes a regular expression',
   '/match/query': 'parameters, written as the headers are',

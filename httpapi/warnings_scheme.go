@@ -1,0 +1,23 @@
+package httpapi
+
+import "github.com/lbnode/lbnode/state"
+
+// checkScheme warns about a route whose match.scheme is missing or does not fit its redirect.
+func (a *adviser) checkScheme(r *state.Route) {
+	// A client older than match.scheme drops the field when it reads a route and writes it back.
+	if old, ok := a.before.Route(r.ID); ok && old.Match.Scheme != "" && r.Match.Scheme == "" {
+		a.add("route %q matched only %s and now matches both http and https; if you did not intend that, run `lbctl set route %s --scheme %s`",
+			r.ID, old.Match.Scheme, r.ID, old.Match.Scheme)
+		return
+	}
+	to := r.Redirect.Scheme
+	onlyScheme := to != "" && r.Redirect == state.Redirect{Status: r.Redirect.Status, Scheme: to, Port: r.Redirect.Port}
+	if !onlyScheme || len(r.Destinations()) > 0 || r.Match.Scheme != "" && r.Match.Scheme != to {
+		return
+	}
+	from := "http"
+	if to == "http" {
+		from = "https"
+	}
+	a.add("route %q redirects to %s and has no pool, so the %s requests that it matches get 503; run `lbctl set route %s --scheme %s`", r.ID, to, to, r.ID, from)
+}
