@@ -46,7 +46,7 @@ func createToken(c *call) (answer, error) {
 		return answer{}, err
 	}
 	spec := &state.TokenSpec{}
-	doc, err := strictjson.Decode(body, spec, strictjson.Options{ReadOnly: resourceOf(state.KindToken).readOnly})
+	doc, err := decodeSpec(body, spec, strictjson.Options{ReadOnly: resourceOf(state.KindToken).readOnly})
 	var errs strictjson.Errors
 	if err != nil && !errors.As(err, &errs) || doc == nil {
 		return answer{}, err
