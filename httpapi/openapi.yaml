@@ -2436,7 +2436,7 @@ components:
         server: {type: string, example: "ns1.example.com:53"}
         key: {type: string, description: "name of the key that signs, as the server has it"}
         algorithm: {type: string, example: hmac-sha256}
-        webhook: {type: string, description: URL}
+        webhook: {type: string, description: "URL; a user name and password in it are shown as xxxxx, and writing that back keeps them"}
     IssuerInput:
       type: object
       description: fields that lbnode sets itself are ignored, unknown ones refused; secrets that are left out of a PUT stay as they are
@@ -2465,7 +2465,7 @@ components:
             key: {type: string, nullable: true}
             algorithm: {type: string, nullable: true}
             webhook: {type: string, nullable: true}
-            secret: {type: string, writeOnly: true, nullable: true, description: "the key's secret in base64, or the webhook's bearer token"}
+            secret: {type: string, writeOnly: true, nullable: true, description: "the key's secret in base64, or the webhook's bearer token; required again when the webhook changes"}
     IssuerPatch:
       type: object
       additionalProperties: false
