@@ -1,7 +1,6 @@
 package tlsstore
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -10,7 +9,6 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -102,7 +100,7 @@ func versionOf(c *state.Certificate) version {
 // table is immutable.
 type table struct {
 	byID   map[string]*entry
-	byName map[string][]*entry // exact, or *.suffix; the one that is valid longest first
+	byName map[string][]*entry // exact, or *.suffix; in order of preference
 	byIP   []*entry            // those with addresses, likewise
 }
 
@@ -144,16 +142,11 @@ func (s *Store) Update(v *state.View) {
 			next.byIP = append(next.byIP, e)
 		}
 	}
-	for _, list := range next.byName {
-		slices.SortFunc(list, longest)
+	for name, list := range next.byName {
+		sortByPreference(list, name)
 	}
-	slices.SortFunc(next.byIP, longest)
+	sortByPreference(next.byIP, "")
 	s.table.Store(next)
-}
-
-// longest puts what is valid longest first.
-func longest(a, b *entry) int {
-	return cmp.Or(b.cert.Leaf.NotAfter.Compare(a.cert.Leaf.NotAfter), strings.Compare(a.id, b.id))
 }
 
 func (s *Store) report(c *state.Certificate, err error) {
@@ -229,62 +222,6 @@ func Names(leaf *x509.Certificate, more []string) []string {
 func Covers(leaf *x509.Certificate, names []string) bool {
 	has := Names(leaf, nil)
 	return !slices.ContainsFunc(names, func(n string) bool { _, ok := slices.BinarySearch(has, n); return !ok })
-}
-
-// Certificate picks what a client is shown: the certificate for the very name that it asks for, else one for its
-// domain, else the default. Who goes to an address asks for no name: its certificate is the one for that address, and behind one that
-// the host does not know of, after the default, any that has addresses. It fits [tls.Config.GetCertificate].
-func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	t, name := s.table.Load(), strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
-	unnamed := name == ""
-	if unnamed && len(t.byIP) > 0 && hello.Conn != nil {
-		if a, err := netip.ParseAddrPort(hello.Conn.LocalAddr().String()); err == nil {
-			name = a.Addr().Unmap().WithZone("").String()
-		}
-	}
-	list := t.list(name)
-	if len(list) == 0 && !unnamed && s.ordered(name) {
-		s.await(hello.Context(), name)
-		t = s.table.Load()
-		list = t.list(name)
-	}
-	if c := fitting(list, hello); c != nil {
-		return c, nil
-	}
-	if s.cfg.Default != nil {
-		if c := s.cfg.Default(); c != nil {
-			return c, nil
-		}
-	}
-	if e := t.byID[DefaultID]; e != nil {
-		return e.cert, nil
-	}
-	if c := fitting(t.byIP, hello); unnamed && c != nil {
-		return c, nil
-	}
-	return nil, ErrNoCertificate
-}
-
-// list has the certificates for a name, else those for its domain.
-func (t *table) list(name string) []*entry {
-	list := t.byName[name]
-	if _, domain, ok := strings.Cut(name, "."); ok && len(list) == 0 {
-		list = t.byName["*."+domain]
-	}
-	return list
-}
-
-// fitting is the first certificate that a client can use, else the first.
-func fitting(list []*entry, hello *tls.ClientHelloInfo) *tls.Certificate {
-	if len(list) == 0 {
-		return nil
-	}
-	for _, e := range list {
-		if len(list) == 1 || hello.SupportsCertificate(e.cert) == nil {
-			return e.cert
-		}
-	}
-	return list[0].cert
 }
 
 // Leaves yields what is at hand on this node of the state's certificates, by id and in no order, without their chains.

@@ -3,9 +3,11 @@
 package certtest
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -69,13 +71,32 @@ func (a *Authority) Leaf(names ...string) Leaf { return a.LeafFor(time.Hour, nam
 // LeafFor is Leaf for another time, which may be past.
 func (a *Authority) LeafFor(valid time.Duration, names ...string) Leaf {
 	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	return a.Issue(Options{From: -2 * time.Hour, Until: valid}, names...)
+}
+
+// Options describe a certificate for [Authority.Issue].
+type Options struct {
+	From, Until time.Duration // validity period, relative to now
+	RSA         bool          // use an RSA-2048 key instead of ECDSA P-256
+}
+
+func newKey(o Options) (crypto.Signer, error) {
+	if o.RSA {
+		return rsa.GenerateKey(rand.Reader, 2048)
+	}
+	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+}
+
+// Issue is like Leaf, with a choice of validity period and key type.
+func (a *Authority) Issue(o Options, names ...string) Leaf {
+	a.t.Helper()
+	key, err := newKey(o)
 	if err != nil {
 		a.t.Fatal(err)
 	}
 	a.last++
 	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(a.last), NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(valid),
+		SerialNumber: big.NewInt(a.last), NotBefore: time.Now().Add(o.From), NotAfter: time.Now().Add(o.Until),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	for i, n := range names {

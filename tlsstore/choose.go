@@ -1,0 +1,101 @@
+package tlsstore
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Certificate chooses the certificate for a client. It fits [tls.Config.GetCertificate].
+//
+// The candidates are the certificates for the exact name, then wildcards, then the default from files if it contains the name. A
+// client that sends no name is matched by the IP address it connected to. If the store has no certificate for the name, the
+// candidates are the defaults and, for a client without a name, all certificates for IP addresses (the node may be behind NAT).
+func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	t, name := s.table.Load(), strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
+	unnamed := name == ""
+	if unnamed && len(t.byIP) > 0 && hello.Conn != nil {
+		if a, err := netip.ParseAddrPort(hello.Conn.LocalAddr().String()); err == nil {
+			name = a.Addr().Unmap().WithZone("").String()
+		}
+	}
+	candidates := t.list(name)
+	if len(candidates) == 0 && !unnamed && s.ordered(name) {
+		s.await(hello.Context(), name)
+		t = s.table.Load()
+		candidates = t.list(name)
+	}
+	useDefaults := len(candidates) == 0
+	if s.cfg.Default != nil {
+		if c := s.cfg.Default(); c != nil && (useDefaults || c.Leaf != nil && c.Leaf.VerifyHostname(name) == nil) {
+			candidates = append(candidates, c)
+		}
+	}
+	if e := t.byID[DefaultID]; useDefaults && e != nil {
+		candidates = append(candidates, e.cert)
+	}
+	if useDefaults && unnamed {
+		candidates = appendCertificates(candidates, t.byIP)
+	}
+	if len(candidates) == 0 {
+		return nil, ErrNoCertificate
+	}
+	return choose(candidates, *hello, time.Now()), nil
+}
+
+// list returns a new slice with the certificates for name, followed by the wildcards that match it.
+func (t *table) list(name string) []*tls.Certificate {
+	list := appendCertificates(nil, t.byName[name])
+	if _, domain, ok := strings.Cut(name, "."); ok {
+		list = appendCertificates(list, t.byName["*."+domain])
+	}
+	return list
+}
+
+func appendCertificates(list []*tls.Certificate, entries []*entry) []*tls.Certificate {
+	for _, e := range entries {
+		list = append(list, e.cert)
+	}
+	return list
+}
+
+// choose returns the first candidate that the client supports and that is valid at now. Failing that, it returns the first
+// that the client supports, so that the client can report why it rejects the certificate.
+func choose(candidates []*tls.Certificate, hello tls.ClientHelloInfo, now time.Time) *tls.Certificate {
+	if len(candidates) == 1 {
+		return candidates[0]
+	}
+	hello.ServerName = "" // the caller has matched the name, which may come from hosts rather than from the certificate
+	var supported *tls.Certificate
+	for _, c := range candidates {
+		if hello.SupportsCertificate(c) != nil {
+			continue
+		}
+		if c.Leaf == nil || !now.Before(c.Leaf.NotBefore) && !now.After(c.Leaf.NotAfter) {
+			return c
+		}
+		supported = cmp.Or(supported, c)
+	}
+	return cmp.Or(supported, candidates[0])
+}
+
+// sortByPreference orders the certificates for name: first those that contain the name, then those with a key other than RSA
+// (which takes far longer to sign with), then by latest expiry.
+func sortByPreference(list []*entry, name string) {
+	rank := func(e *entry) (n int) {
+		if !Covers(e.cert.Leaf, []string{name}) {
+			n += 2
+		}
+		if e.cert.Leaf.PublicKeyAlgorithm == x509.RSA {
+			n++
+		}
+		return n
+	}
+	slices.SortFunc(list, func(a, b *entry) int {
+		return cmp.Or(rank(a)-rank(b), b.cert.Leaf.NotAfter.Compare(a.cert.Leaf.NotAfter), strings.Compare(a.id, b.id))
+	})
+}
