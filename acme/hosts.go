@@ -41,17 +41,29 @@ func hostsOf(v *state.View) map[string]bool {
 	return out
 }
 
-// uncovered lists the hosts that no certificate is for, in order.
-func uncovered(v *state.View) (out []string) {
-	has := map[string]bool{}
+// takeOverBefore is how long before an uploaded certificate expires its hosts count as uncovered. It leaves time for the order.
+const takeOverBefore = 10 * time.Minute
+
+// uncovered returns the sorted hosts that need a certificate, and the time at which to check again. A certificate with issuers
+// always covers its names, because it is renewed. An uploaded one covers them only while it is valid.
+func uncovered(v *state.View, now time.Time) (out []string, recheck time.Time) {
+	has, recheck := map[string]bool{}, now.Add(atLeast)
 	for c := range v.Certificates() {
-		for _, n := range slices.Concat(c.Names, c.Hosts) {
-			has[n] = true
+		names, leaf := slices.Concat(c.Names, c.Hosts), leafOf(c)
+		if leaf != nil {
+			names = tlsstore.Names(leaf, names)
 		}
-		if leaf := leafOf(c); leaf != nil {
-			for _, n := range tlsstore.Names(leaf, nil) {
-				has[n] = true
+		if leaf != nil && len(c.Issuers) == 0 {
+			end := leaf.NotAfter.Add(-takeOverBefore)
+			if !end.After(now) || leaf.NotBefore.After(now.Add(takeOverBefore)) {
+				continue
 			}
+			if end.Before(recheck) {
+				recheck = end
+			}
+		}
+		for _, n := range names {
+			has[n] = true
 		}
 	}
 	for host := range hostsOf(v) {
@@ -60,7 +72,7 @@ func uncovered(v *state.View) (out []string) {
 		}
 	}
 	slices.Sort(out)
-	return out
+	return out, recheck
 }
 
 // followHosts makes certificates for hosts that have none, if an issuer is to see to that.
@@ -96,7 +108,9 @@ func (l *Leader) followHosts(ctx context.Context) {
 		if issuer == "" {
 			continue
 		}
-		for _, host := range uncovered(v) {
+		hosts, recheck := uncovered(v, time.Now())
+		timer.Reset(time.Until(recheck))
+		for _, host := range hosts {
 			made = slices.DeleteFunc(made, func(at time.Time) bool { return time.Since(at) > newWithin })
 			if len(made) == maxNew {
 				timer.Reset(time.Until(made[0].Add(newWithin)))
@@ -105,12 +119,12 @@ func (l *Leader) followHosts(ctx context.Context) {
 			if refused[host] {
 				continue
 			}
-			err := l.cover(ctx, host, issuer)
+			err := l.cover(ctx, v, host, issuer)
 			var refusal *state.Refusal
 			switch {
 			case err == nil:
 				made = append(made, time.Now())
-			case errors.As(err, &refusal): // as when a certificate for something else has that id
+			case errors.As(err, &refusal):
 				refused[host] = true
 				l.cfg.Log.Warn("there is no certificate for a host, and none can be made", "host", host, "issuer", issuer, "error", err)
 			default:
@@ -121,9 +135,9 @@ func (l *Leader) followHosts(ctx context.Context) {
 }
 
 // cover makes a certificate for a host.
-func (l *Leader) cover(ctx context.Context, host, issuer string) error {
+func (l *Leader) cover(ctx context.Context, v *state.View, host, issuer string) error {
 	id := host
-	if state.CheckID(id) != "" { // a long one
+	if _, taken := v.Certificate(id); taken || state.CheckID(id) != "" { // an expired upload may have the id, or the name is too long
 		sum := sha256.Sum256([]byte(host))
 		id = "host-" + hex.EncodeToString(sum[:8])
 	}
