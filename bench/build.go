@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -52,11 +53,16 @@ type certificate struct {
 
 // makeCertificate writes a fresh self-signed P-256 certificate for localhost to dir.
 func makeCertificate(dir string) (certificate, error) {
-	var c certificate
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return c, err
+		return certificate{}, err
 	}
+	return writeCertificate(dir, key)
+}
+
+// writeCertificate writes key and a self-signed certificate for localhost to dir.
+func writeCertificate(dir string, key crypto.Signer) (certificate, error) {
+	var c certificate
 	now := time.Now()
 	tmpl := x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: "localhost"},
@@ -64,7 +70,7 @@ func makeCertificate(dir string) (certificate, error) {
 		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, &tmpl, &tmpl, &key.PublicKey, key)
+	der, err := x509.CreateCertificate(rand.Reader, &tmpl, &tmpl, key.Public(), key)
 	if err != nil {
 		return c, err
 	}

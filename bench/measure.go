@@ -19,6 +19,8 @@ type sample struct {
 	outcome
 	CPU float64 // of the proxy, in microseconds a request
 	RPS float64
+
+	Handshakes float64 `json:",omitempty"` // per second, during a storm
 }
 
 // cell names what samples belong together.
@@ -67,6 +69,11 @@ func (l *lab) measureAll(ctx context.Context) (*results, error) {
 	}
 	if err := l.measureAlgorithms(ctx, algorithms, res); err != nil {
 		return nil, err
+	}
+	if l.wants(stormID) {
+		if err := l.measureStorm(ctx, res); err != nil {
+			return nil, err
+		}
 	}
 	if l.wants("pulse") {
 		if err := l.measurePulse(ctx, res); err != nil {

@@ -69,6 +69,8 @@ func makeReport(cfg Config, host machine, peers []present, res *results, began t
 	r.section(&b, "Requests a second", "Origin and load share a core. With small requests the proxy is the bottleneck, with large ones they are, and only the table above says what it costs.",
 		r.table(closed, func(s sample) float64 { return s.RPS }))
 	r.section(&b, "Latency at a fixed rate", "64 connections, open loop, from the moment a request was due; µs.", r.latency(open))
+	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on keep-alive connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
+		stormRate, stormClients), r.stormTable())
 	r.section(&b, "Size of the configuration", "CPU µs a request, GET 128 B over 64 connections; routes at 20,000/s, backends as fast as answers come.", r.table(scaled, func(s sample) float64 { return s.CPU }))
 	r.section(&b, "Algorithms", "lbnode alone, CPU µs a request at 20,000/s, GET 128 B over 64 connections; ip_hash with 64 client addresses, consistent_hash with 50,000 paths. Brackets: ratio of turns that followed each other, the middle one.", r.algorithmTable())
 	r.section(&b, "Memory and rest", fmt.Sprintf("%s keep-alive connections (HTTP/2: %s) that had one answer each; proportional set size, without the kernel's sockets.",

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/tls"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	stormID      = "storm"
+	stormClients = 64
+	stormRate    = 250 // requests per second on keep-alive connections
+)
+
+// measureStorm measures the latency of ordinary requests while clients saturate each proxy with RSA-2048 handshakes.
+func (l *lab) measureStorm(ctx context.Context, res *results) error {
+	defer l.stopAll()
+	defer func(usual certificate) { l.cert = usual }(l.cert)
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(l.dir, "rsa")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if l.cert, err = writeCertificate(dir, key); err != nil {
+		return err
+	}
+	if err := l.startAll(ctx, workload{}); err != nil {
+		return err
+	}
+	for round := range l.cfg.Rounds {
+		l.say("round %d of %d: handshake storm", round+1, l.cfg.Rounds)
+		for i := range l.up {
+			r := l.up[(i+round)%len(l.up)]
+			if r.peer.floor || r.peer.brief && round > 0 {
+				continue
+			}
+			s, err := l.stormOnce(ctx, r, round)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err != nil {
+				l.skip("%s, handshake storm, round %d: %v", r.peer.name, round+1, err)
+			} else if err := l.keep(res, cell{stormID, r.peer.name}, round, s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// stormOnce takes one sample. It is three times as long as others, because a p99 needs several hundred requests.
+func (l *lab) stormOnce(ctx context.Context, r *running, round int) (sample, error) {
+	dialer := tls.Dialer{Config: &tls.Config{
+		InsecureSkipVerify: true, MinVersion: tls.VersionTLS13,
+		CurvePreferences: []tls.CurveID{tls.X25519}, // which all peers support
+	}}
+	storm, stop := context.WithCancel(ctx)
+	var clients sync.WaitGroup
+	var done, failed atomic.Int64
+	begun := time.Now()
+	for range stormClients {
+		clients.Go(func() {
+			for storm.Err() == nil {
+				if c, err := dialer.DialContext(storm, "tcp", local(r.site.HTTPS)); err == nil {
+					c.Close()
+					done.Add(1)
+				} else if storm.Err() == nil {
+					failed.Add(1)
+				}
+			}
+		})
+	}
+	s, err := l.measure(ctx, r, workload{Path: smallPath, Conns: 64, Expect: small, Rate: stormRate}, round, l.cfg.Warm, 3*l.cfg.Time)
+	s.Handshakes = float64(done.Load()) / time.Since(begun).Seconds()
+	stop()
+	clients.Wait()
+	if err == nil && (failed.Load() > 0 || s.Errors > 0) {
+		err = fmt.Errorf("%d handshakes and %d requests failed", failed.Load(), s.Errors)
+	}
+	return s, err
+}
+
+func (r *reporter) stormTable() string {
+	t := table{head: r.head("")}
+	add := func(name string, f func(sample) float64) {
+		if row, ok := r.row(name, func(peer string) spread { return summarize(r.res.samples[cell{stormID, peer}], f) }); ok {
+			t.rows = append(t.rows, row)
+		}
+	}
+	add("p50, ms", func(s sample) float64 { return s.P50 / 1e3 })
+	add("p99, ms", func(s sample) float64 { return s.P99 / 1e3 })
+	add("Handshakes per second", func(s sample) float64 { return s.Handshakes })
+	if len(t.rows) == 0 {
+		return ""
+	}
+	return t.String()
+}
