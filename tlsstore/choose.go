@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/handshake"
 )
 
 // Certificate chooses the certificate for a client. It fits [tls.Config.GetCertificate].
@@ -25,7 +27,9 @@ func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	}
 	candidates := t.list(name)
 	if len(candidates) == 0 && !unnamed && s.ordered(name) {
-		s.await(hello.Context(), name)
+		if err := handshake.Wait(hello.Context(), func() { s.await(hello.Context(), name) }); err != nil {
+			return nil, err
+		}
 		t = s.table.Load()
 		candidates = t.list(name)
 	}

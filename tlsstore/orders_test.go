@@ -2,14 +2,19 @@ package tlsstore
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"log/slog"
+	"net"
+	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/internal/handshake"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -75,4 +80,34 @@ func TestStore_await(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Handshakes that wait for an issuer do not keep other handshakes from computing.
+func TestStore_awaitReturnsHandshakeToken(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := &world{t: t, view: state.NewView()}
+		w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/"}`)})
+		w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example"]}`)})
+		w.put("old", certtest.New(t, "ca").Leaf("old.example"))
+		s, limiter := newStore(t, nil, slog.New(slog.DiscardHandler)), handshake.NewLimiter()
+		s.cfg.Order = func(context.Context, string) bool { return true }
+		s.Update(w.view)
+		connect := func(ctx context.Context, name string) error {
+			client, server := net.Pipe()
+			defer client.Close()
+			c := limiter.Wrap(server)
+			go func() { _ = c.Handshake(t.Context(), tls.Server(c, s.Server())) }() // the client sees a failure
+			return tls.Client(client, &tls.Config{ServerName: name, InsecureSkipVerify: true}).HandshakeContext(ctx)
+		}
+		for range runtime.GOMAXPROCS(0) {
+			go func() { _ = connect(t.Context(), "new.example") }() // never gets a certificate
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), maxWait/2)
+		defer cancel()
+		if err := connect(ctx, "old.example"); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -210,8 +210,8 @@ func TestParse_refuses(t *testing.T) {
 	}
 }
 
-// handshake connects a client to a store and says whether its session was resumed.
-func handshake(t *testing.T, s *Store, cfg *tls.Config) bool {
+// resumes connects a client to a store and reports whether its session was resumed.
+func resumes(t *testing.T, s *Store, cfg *tls.Config) bool {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -268,10 +268,10 @@ func TestTickets_resumeOnAnotherNode(t *testing.T) {
 			{"a node of another cluster", node(bytes.Repeat([]byte{9}, 32), now), false},
 		} {
 			cfg := &tls.Config{InsecureSkipVerify: true, ServerName: "n", MinVersion: version, MaxVersion: version, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
-			if handshake(t, node(clusterKey, now), cfg) {
+			if resumes(t, node(clusterKey, now), cfg) {
 				t.Fatal("the first handshake was resumed")
 			}
-			if got := handshake(t, tt.node, cfg); got != tt.want {
+			if got := resumes(t, tt.node, cfg); got != tt.want {
 				t.Errorf("TLS %x on %s: resumed %v, want %v", version, tt.name, got, tt.want)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/internal/graceful"
+	"github.com/lbnode/lbnode/internal/handshake"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
@@ -53,8 +54,9 @@ type Engine struct {
 	portable    *portable.Engine
 	loops       []*loop
 	door        *connlimit.Limiter // counts client connections, those of portable too
-	seekers     atomic.Int32       // new clients that wait for a place
-	asked       atomic.Uint32      // which loop was asked for one first
+	handshakes  *handshake.Limiter
+	seekers     atomic.Int32  // new clients that wait for a place
+	asked       atomic.Uint32 // which loop was asked for one first
 	draining    atomic.Bool
 	lastWord    atomic.Int64 // second of the last complaint
 	total       *stats.Handle
@@ -92,7 +94,7 @@ func New(cfg Config) (*Engine, error) {
 	e := &Engine{
 		cfg: cfg, portable: p, door: d, answer: http1.AnswerLimits(min(int(up.MaxHeaderBytes), readSize/2)), plain: up.Dial == nil,
 		total: cfg.Proxy.Stats().Total(), log: cfg.Proxy.AccessLog(), maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
-		connect: up.Names.Dialer(&net.Dialer{}), growth: cfg.Proxy.Set().Growth(),
+		connect: up.Names.Dialer(&net.Dialer{}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
 	}
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
 	if cfg.PlainCalls {

@@ -197,10 +197,12 @@ func (e *Engine) handshake(raw net.Conn, cfg *tls.Config, l *loop) {
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
 	defer cancel()
-	mem := &memConn{Conn: portable.Opening(behind)}
+	opening := portable.Opening(behind)
+	limited := e.handshakes.Wrap(opening)
+	mem := &memConn{Conn: limited}
 	conn := tls.Server(mem, cfg)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		e.portable.HandshakeFailed(mem.Conn, peer.Addr(), err)
+	if err := limited.Handshake(ctx, conn); err != nil {
+		e.portable.HandshakeFailed(opening, peer.Addr(), err)
 		e.leave(client)
 		mem.Close()
 		return

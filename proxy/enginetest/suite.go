@@ -132,6 +132,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"slow_action_drain", testSlowActionDrain},
 		{"proxy_protocol", testProxyProtocol},
 		{"proxy_protocol_tls", testProxyProtocolTLS},
+		{"handshake_limit", testHandshakeLimit},
 		{"proxy_protocol_refused", testProxyProtocolRefused},
 		{"corpus", testCorpus},
 		{"answers", testAnswers},

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/graceful"
+	"github.com/lbnode/lbnode/internal/handshake"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
@@ -51,6 +52,7 @@ type Engine struct {
 	hurry    atomic.Bool        // connections are cut off
 	handed   *handed            // connections that another engine accepted
 	door     *connlimit.Limiter // of client connections
+	limiter  *handshake.Limiter
 	open     openConns
 	growth   *http2.Growth
 	opensH2  bool           // net/http calls openH2
@@ -77,6 +79,7 @@ func New(cfg Config) (*Engine, error) {
 	}
 	base, cancel := context.WithCancel(context.Background())
 	e := &Engine{Handler: NewHandler(cfg.Proxy), cfg: cfg, total: cfg.Proxy.Stats().Total(), cancel: cancel, wake: make(chan struct{}, 1), door: cfg.Door}
+	e.limiter = handshake.NewLimiter()
 	e.growth = cfg.Proxy.Set().Growth()
 	if e.door == nil {
 		e.door = connlimit.New(cfg.Limits.Conns, cfg.Limits.ClientConns)

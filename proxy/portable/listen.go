@@ -126,10 +126,11 @@ func peerOf(c net.Conn) netip.Addr {
 
 func (t *readyListener) handshake(raw net.Conn) {
 	first := Opening(raw)
-	c := tls.Server(first, t.cfg)
+	limited := t.e.limiter.Wrap(first)
+	c := tls.Server(limited, t.cfg)
 	ctx, cancel := context.WithTimeout(t.ctx, t.e.cfg.Limits.HandshakeTimeout)
 	defer cancel()
-	if err := c.HandshakeContext(ctx); err != nil {
+	if err := limited.Handshake(ctx, c); err != nil {
 		t.e.HandshakeFailed(first, peerOf(raw), err)
 		raw.Close()
 		return

@@ -1,0 +1,120 @@
+// Package handshake limits how many TLS handshakes compute at once.
+//
+// A handshake is a goroutine that computes for about a millisecond. Go's scheduler has no priorities, so without a limit the
+// event loops and Raft queue behind every pending handshake. With a [Limiter], a handshake must hold a token to compute. It
+// returns the token whenever it reads, writes or calls [Wait], so a slow client never holds one.
+package handshake
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"runtime"
+)
+
+// Limiter hands out tokens. It is safe for concurrent use.
+type Limiter struct {
+	tokens chan struct{} // one element per handshake that computes
+	// entry limits how many new handshakes wait for a token; the others wait here. Handshakes that have already responded skip
+	// it, so under overload they finish rather than time out after the expensive part.
+	entry chan struct{}
+}
+
+// NewLimiter returns a Limiter that leaves one of the scheduler's processors for other work, if there are several.
+func NewLimiter() *Limiter { return newLimiter(max(runtime.GOMAXPROCS(0)-1, 1)) }
+
+func newLimiter(n int) *Limiter {
+	return &Limiter{tokens: make(chan struct{}, n), entry: make(chan struct{}, n)}
+}
+
+// Conn is the connection underneath a [tls.Conn] whose handshake is limited. Outside [Conn.Handshake] it only forwards calls.
+type Conn struct {
+	net.Conn
+	limiter   *Limiter
+	ctx       context.Context // of the running handshake, for Read and Write; otherwise nil
+	holding   bool
+	responded bool
+}
+
+// Wrap returns c as a connection whose handshake counts against l.
+func (l *Limiter) Wrap(c net.Conn) *Conn { return &Conn{Conn: c, limiter: l} }
+
+type connKey struct{}
+
+// Handshake runs the handshake of server, which must read and write through c. Waiting for a token ends with ctx.
+func (c *Conn) Handshake(ctx context.Context, server *tls.Conn) error {
+	c.ctx = ctx
+	defer func() {
+		c.release()
+		c.ctx = nil
+	}()
+	return server.HandshakeContext(context.WithValue(ctx, connKey{}, c))
+}
+
+// Wait calls block without holding the handshake's token. Callbacks of a [tls.Config] must use it for anything that blocks,
+// with the context of their [tls.ClientHelloInfo]. It returns an error if the handshake ends before it has a token again.
+func Wait(ctx context.Context, block func()) error {
+	c, ok := ctx.Value(connKey{}).(*Conn)
+	if !ok {
+		block()
+		return nil
+	}
+	c.release()
+	block()
+	return c.acquire()
+}
+
+// Read implements [net.Conn].
+func (c *Conn) Read(p []byte) (int, error) {
+	if c.ctx == nil {
+		return c.Conn.Read(p)
+	}
+	c.release()
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		return n, err
+	}
+	return n, c.acquire()
+}
+
+// Write implements [net.Conn].
+func (c *Conn) Write(p []byte) (int, error) {
+	if c.ctx == nil {
+		return c.Conn.Write(p)
+	}
+	c.release()
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		return n, err
+	}
+	c.responded = true
+	return n, c.acquire() // crypto/tls may have buffered the client's next message, and then computes without a Read
+}
+
+// NetConn returns the wrapped connection.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
+func (c *Conn) acquire() error {
+	if !c.responded {
+		select {
+		case c.limiter.entry <- struct{}{}:
+			defer func() { <-c.limiter.entry }()
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		}
+	}
+	select {
+	case c.limiter.tokens <- struct{}{}:
+		c.holding = true
+		return nil
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	}
+}
+
+func (c *Conn) release() {
+	if c.holding {
+		c.holding = false
+		<-c.limiter.tokens
+	}
+}

@@ -1,0 +1,185 @@
+package handshake
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/internal/certtest"
+)
+
+// server runs limited handshakes over pipes, on which a write blocks until the peer reads.
+type server struct {
+	t       *testing.T
+	limiter *Limiter
+	cfg     *tls.Config
+}
+
+// newServer returns a server that calls onHello during each handshake.
+func newServer(t *testing.T, limit int, onHello func(*tls.ClientHelloInfo) error) *server {
+	cert := certtest.New(t, "ca").Leaf("a").TLS(t)
+	get := func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) { return &cert, onHello(hello) }
+	return &server{t, newLimiter(limit), &tls.Config{GetCertificate: get}}
+}
+
+// accept starts a handshake, and returns the client's end and the server's result.
+func (s *server) accept(ctx context.Context) (net.Conn, <-chan error) {
+	client, raw := net.Pipe()
+	s.t.Cleanup(func() { client.Close() })
+	c, result := s.limiter.Wrap(raw), make(chan error, 1)
+	go func() { result <- c.Handshake(ctx, tls.Server(c, s.cfg)) }()
+	return client, result
+}
+
+// connect starts a client, and returns when all goroutines are blocked.
+func connect(c net.Conn, cfg *tls.Config) {
+	cfg.InsecureSkipVerify = true
+	go func() { _ = tls.Client(c, cfg).Handshake() }() // the tests check the server's result
+	synctest.Wait()
+}
+
+func (s *server) handshake(ctx context.Context, name string) <-chan error {
+	c, result := s.accept(ctx)
+	connect(c, &tls.Config{ServerName: name})
+	return result
+}
+
+func (s *server) wantTokens(n int) {
+	s.t.Helper()
+	synctest.Wait()
+	if got := len(s.limiter.tokens); got != n {
+		s.t.Errorf("%d tokens are held, want %d", got, n)
+	}
+}
+
+func TestLimiter_limitsAndTimesOut(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		var computing atomic.Int32
+		finish := make(chan struct{})
+		s := newServer(t, 2, func(*tls.ClientHelloInfo) error { computing.Add(1); <-finish; return nil })
+		short, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var patient, impatient []<-chan error
+		for range 3 {
+			patient = append(patient, s.handshake(t.Context(), "a"))
+		}
+		for range 3 { // one waits for a token, two for entry
+			impatient = append(impatient, s.handshake(short, "a"))
+		}
+		for _, result := range impatient {
+			if err := <-result; !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("a queued handshake ended with %v, want its timeout", err)
+			}
+		}
+		if n := computing.Load(); n != 2 {
+			t.Errorf("%d handshakes compute, want 2", n)
+		}
+		close(finish)
+		for _, result := range patient {
+			if err := <-result; err != nil {
+				t.Error(err)
+			}
+		}
+		s.wantTokens(0)
+	})
+}
+
+// stalling blocks until resume is closed, after a number of reads and writes.
+type stalling struct {
+	net.Conn
+	calls  int
+	resume chan struct{}
+}
+
+func (s *stalling) step() {
+	if s.calls--; s.calls < 0 {
+		<-s.resume
+	}
+}
+
+func (s *stalling) Read(p []byte) (int, error)  { s.step(); return s.Conn.Read(p[:min(len(p), 200)]) }
+func (s *stalling) Write(p []byte) (int, error) { s.step(); return s.Conn.Write(p) }
+
+func TestLimiter_stalledClientHoldsNoToken(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return nil })
+		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+			for calls, complete := 0, false; !complete; calls++ { // stall at every point of the handshake
+				c, result := s.accept(t.Context())
+				client := &stalling{c, calls, make(chan struct{})}
+				connect(client, &tls.Config{MaxVersion: version})
+				complete = len(result) > 0
+				s.wantTokens(0)
+				close(client.resume)
+				if err := <-result; err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	})
+}
+
+func TestLimiter_failureReturnsToken(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		errNone := errors.New("no certificate")
+		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return errNone })
+		if err := <-s.handshake(t.Context(), "a"); !errors.Is(err, errNone) {
+			t.Errorf("Handshake = %v, want %v", err, errNone)
+		}
+		s.wantTokens(0)
+	})
+}
+
+func TestLimiter_finishesBeforeStartingMore(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		next := make(chan struct{})
+		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { <-next; return nil })
+		var results []<-chan error
+		for range 20 {
+			results = append(results, s.handshake(t.Context(), "a"))
+		}
+		for range 6 {
+			next <- struct{}{}
+			synctest.Wait()
+		}
+		if len(results[0]) == 0 {
+			t.Error("the first handshake still waits behind new ones")
+		}
+		close(next)
+		for _, result := range results {
+			if err := <-result; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+func TestWait(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		issued, finish := make(chan struct{}), make(chan struct{})
+		s := newServer(t, 1, func(hello *tls.ClientHelloInfo) error {
+			err := Wait(hello.Context(), func() { <-issued })
+			<-finish
+			return err
+		})
+		result := s.handshake(t.Context(), "a")
+		s.wantTokens(0)
+		close(issued)
+		s.wantTokens(1)
+		close(finish)
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
+}
