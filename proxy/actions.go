@@ -3,6 +3,7 @@ package proxy
 import (
 	"maps"
 	"net/http"
+	"net/netip"
 	"net/textproto"
 	"strings"
 	"time"
@@ -22,6 +23,8 @@ type actionRun struct {
 	next         int            // action
 	zips         bool           // the client takes compressed answers, and the route may send them
 	awaits       *Decision      // of a worker; nil = none
+
+	replaced *upstream.Upstream // the backend whose error an operator's page replaces; nil = none
 }
 
 // Admit does what a route does to a request before a backend is chosen: its actions may answer it. It is called once after Route, by
@@ -43,7 +46,7 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 		plan = noPlan
 	}
 	s := &actionRun{Plan: plan, site: x.Site, q: action.Request{
-		Vars: action.Vars{Client: c.Addr, Host: r.Host, Path: r.Path, Route: x.Target.RouteID}, Method: r.Method, Scheme: c.Scheme(r), Query: r.Query, To: r.Path, Parts: r,
+		Vars: x.vars(r, c.Addr), Method: r.Method, Scheme: c.Scheme(r), Query: r.Query, To: r.Path, Parts: r,
 		Now: time.Since(p.start), Dry: dry,
 	}}
 	if x.Site != nil && x.Site.Clients != nil {
@@ -54,6 +57,11 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 	}
 	x.actions = s
 	return s.act()
+}
+
+// vars returns the template variables that are known once a request is routed.
+func (x *Exchange) vars(r *route.Request, client netip.Addr) action.Vars {
+	return action.Vars{Client: client, Host: r.Host, Path: r.Path, Route: x.Target.RouteID}
 }
 
 // act does the actions that are left.
@@ -257,22 +265,6 @@ func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scra
 	return scratch
 }
 
-// Answer changes the fields of a backend's final answer as the route's actions say.
-func (x *Exchange) Answer(r *http1.Response, backend string) {
-	if x.actions != nil { // in a function of its own, so that this one is inlined
-		x.actions.answer(r, backend)
-	}
-}
-
-func (s *actionRun) answer(r *http1.Response, backend string) {
-	for _, cookie := range s.q.Cookies {
-		wireFields{&r.Head}.Add("Set-Cookie", cookie)
-	}
-	if s.Response != nil {
-		s.Response.Apply(wireFields{&r.Head}, s.on(backend))
-	}
-}
-
 // Compress says whether the body of a backend's final answer is to be compressed. The fields say so then; what frames the body is up to the engine. It
 // follows Answer.
 func (x *Exchange) Compress(r *http1.Response) bool {
@@ -315,22 +307,4 @@ func (x *Exchange) ForwardHeader(in http.Header, backend string) http.Header {
 		out["User-Agent"] = []string{""} // keeps net/http from sending its own
 	}
 	return out
-}
-
-// AnswerHeader is Answer for fields of package net/http.
-func (x *Exchange) AnswerHeader(out http.Header, backend string) {
-	s := x.actions
-	if s == nil {
-		return
-	}
-	for _, cookie := range s.q.Cookies {
-		headerFields(out).Add("Set-Cookie", cookie)
-	}
-	if s.Response == nil {
-		return
-	}
-	s.Response.Apply(headerFields(out), s.on(backend))
-	if _, ok := out["Date"]; !ok && s.Response.Removes("Date") {
-		out["Date"] = nil // keeps net/http from making one
-	}
 }

@@ -1,11 +1,14 @@
 package proxy
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/reply"
+	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -59,9 +62,9 @@ func AcceptOf(r *http1.Request) string {
 	return all
 }
 
-// Instead is the answer in the place of a backend's error, if the operator wants that; nil: the client gets what the backend says. accept
-// gives the client's field Accept.
-func (x *Exchange) Instead(status int, accept func() string) *Refusal {
+// Instead returns the operator's page that replaces an error of the backend u, or nil if the client gets the backend's response. accept
+// returns the request's Accept header, and header the response's end-to-end headers.
+func (x *Exchange) Instead(u *upstream.Upstream, status int, accept func() string, header func() http.Header) *Refusal {
 	a, s := x.Target.Actions, x.Site
 	if status < 500 || (a == nil || !a.Pages.Replaces()) && (s == nil || !s.Pages.Replaces()) {
 		return nil
@@ -70,5 +73,23 @@ func (x *Exchange) Instead(status int, accept func() string) *Refusal {
 	if to := x.reader(f, accept(), func() string { return "" }); to.Page == "" || to.Wants() != reply.HTML {
 		return nil
 	}
-	return f
+	x.actions.replaced = u
+	return reply.New(status, f.Code, f.Detail, f.Kind, keptOnPage(header())...)
+}
+
+// keptOnPage returns the headers of a backend's error that stay valid when its body is replaced. The others are dropped, because they
+// describe the body or may reveal what the page is meant to hide.
+func keptOnPage(h http.Header) (kept []reply.Field) {
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		if !isAnyOf(name, "Set-Cookie", "Retry-After", "Strict-Transport-Security", HeaderRequestID) &&
+			!hasPrefixFold(name, "Access-Control-") && !hasPrefixFold(name, "RateLimit") && !hasPrefixFold(name, "X-RateLimit-") {
+			continue
+		}
+		for _, value := range h[name] {
+			if http1.ValidValue(value) {
+				kept = append(kept, reply.Field{Name: name, Value: value})
+			}
+		}
+	}
+	return kept
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
@@ -74,6 +75,9 @@ func (p *Proxy) match(x *Exchange, t *route.Table, r *route.Request) *Refusal {
 		x.settle(r)
 	}
 	if p.set.Fenced() {
+		if plan := x.Target.Actions; plan != nil { // no action runs, but the refusal gets the route's response headers
+			x.actions = &actionRun{Plan: plan, q: action.Request{Vars: x.vars(r, r.Client), To: r.Path}}
+		}
 		return refuseFenced
 	}
 	return nil

@@ -131,21 +131,31 @@ func compileFields(m map[string]string) []field {
 
 // Apply changes a message: first removals, then what is set, then what is added. A value that the request's
 // parts make invalid, or an empty one that comes of variables alone, is left out.
-func (h *Headers) Apply(f Fields, v *Vars) {
+func (h *Headers) Apply(f Fields, v *Vars) { h.ApplyExcept(f, v, nil) }
+
+// ApplyExcept is like Apply, but leaves the headers alone for which fixed reports true. fixed may be nil.
+func (h *Headers) ApplyExcept(f Fields, v *Vars, fixed func(name string) bool) {
+	applies := func(name string) bool { return fixed == nil || !fixed(name) }
 	for _, name := range h.remove {
-		f.Remove(name)
+		if applies(name) {
+			f.Remove(name)
+		}
 	}
 	for i := range h.set {
-		h.set[i].clear(f)
-		h.set[i].put(f, v)
+		if applies(h.set[i].name) {
+			h.set[i].clear(f)
+			h.set[i].put(f, v)
+		}
 	}
 	for i := range h.add {
-		if h.add[i].identity {
+		if h.add[i].identity && applies(h.add[i].name) {
 			h.add[i].clear(f)
 		}
 	}
 	for i := range h.add {
-		h.add[i].put(f, v)
+		if applies(h.add[i].name) {
+			h.add[i].put(f, v)
+		}
 	}
 }
 

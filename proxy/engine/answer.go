@@ -116,10 +116,19 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 
 // errorPage answers with an operator's page in the place of a backend's error, if there is one for this client. It uses l.req.
 func (l *loop) errorPage(e *exchange, status int) bool {
-	f := e.x.Instead(status, func() string {
+	accept := func() string {
 		l.req.Reset()
 		_, _ = l.req.Parse(e.raw, &l.lim.Head) // it was parsed before
 		return proxy.AcceptOf(&l.req)
+	}
+	f := e.x.Instead(e.at.Upstream, status, accept, func() http.Header {
+		h := http.Header{}
+		for _, field := range l.resp.Fields() {
+			if !field.Hop() {
+				h.Add(string(field.Name()), string(field.Value()))
+			}
+		}
+		return h
 	})
 	if f == nil {
 		return false

@@ -478,13 +478,14 @@ func (l *loop) refuse(e *exchange, f *proxy.Refusal) {
 func (l *loop) writeRefusal(e *exchange, f *proxy.Refusal, conn http1.Conn) {
 	l.out = l.out[:0]
 	l.req.Reset()
-	if f.Redirects() {
+	_, why := l.req.Parse(e.raw, &l.lim.Head) // it was parsed before
+	f = e.x.Complete(f, func() string { id, _ := e.trail.RequestOf(&l.req); return id })
+	switch {
+	case f.Redirects() || why != http1.OK:
 		l.out = f.Append(l.out, l.p.NodeID(), e.verb, conn)
-	} else if _, why := l.req.Parse(e.raw, &l.lim.Head); why != http1.OK { // cannot be: it was parsed before
-		l.out = f.Append(l.out, l.p.NodeID(), e.verb, conn)
-	} else if e.verb == http1.POST && proxy.IsGRPC(text(l.req.Get(http1.ContentType))) { // so are all calls of gRPC
+	case e.verb == http1.POST && proxy.IsGRPC(text(l.req.Get(http1.ContentType))): // so are all calls of gRPC
 		l.out = f.AppendGRPC(l.out, l.p.NodeID(), conn)
-	} else {
+	default:
 		to := e.x.Reader(f, &l.req, &e.trail)
 		l.out = f.AppendTo(l.out, l.p.NodeID(), e.verb, conn, &to)
 	}

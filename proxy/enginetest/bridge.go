@@ -61,12 +61,17 @@ func RunH2(t *testing.T, mk New, secure bool, deviations map[string]string) {
 	for name, why := range deviations {
 		without[name] = why
 	}
-	Run(t, func(t testing.TB, p *proxy.Proxy, s Settings) proxy.Engine {
+	Run(t, overH2(mk, secure), without)
+}
+
+// overH2 puts a bridge in front of the engines that mk creates.
+func overH2(mk New, secure bool) New {
+	return func(t testing.TB, p *proxy.Proxy, s Settings) proxy.Engine {
 		if secure {
 			s.TLSAddrs, s.Certificate = []string{"127.0.0.1:0"}, certificate(t)
 		}
 		return &bridged{Engine: mk(t, p, s), t: t, secure: secure}
-	}, without)
+	}
 }
 
 // bridged is an engine with a bridge before it, by which HTTP/1.1 clients speak HTTP/2 with it.
@@ -358,7 +363,11 @@ func (x *crossing) head(f *http2.MetaHeadersFrame) error {
 	length := false
 	if x.key != "" && status == "200" {
 		x.begun, x.socket = true, true
-		return x.end("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: "+acceptOf(x.key)+"\r\n\r\n", false)
+		b.WriteString("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: " + acceptOf(x.key) + "\r\n")
+		for _, h := range f.RegularFields() {
+			fmt.Fprintf(&b, "%s: %s\r\n", http.CanonicalHeaderKey(h.Name), h.Value)
+		}
+		return x.end(b.String()+"\r\n", false)
 	}
 	fmt.Fprintf(&b, "HTTP/1.1 %s %s\r\n", status, map[string]string{"100": "Continue"}[status])
 	for _, h := range f.RegularFields() {

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,6 +47,12 @@ func TestPortable_behavesOverTLS(t *testing.T) {
 		"expect_refused": "net/http sends its 100 although the backend has refused the body",
 		"not_taken_body": "net/http does not say that a request with a body was not taken up",
 	})
+}
+
+func TestPortable_responsePathsOverH2(t *testing.T) {
+	t.Parallel()
+	upgrades := func(p responsePath) bool { return p.source == fromUpgrade } // net/http has no WebSockets over HTTP/2
+	checkResponsePaths(t, overH2(newPortable, true), slices.DeleteFunc(responsePaths(), upgrades))
 }
 
 func TestPortable_leavesNothing(t *testing.T) { Leaks(t, newPortable) } // not parallel: it counts the process's

@@ -124,6 +124,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"forward_auth_beside", testForwardAuthBeside},
 		{"forward_auth_socket", testForwardAuthSocket},
 		{"error_pages", testErrorPages},
+		{"response_paths", testResponsePaths},
 		{"maintenance", testMaintenance},
 		{"frontend_defaults", testFrontendDefaults},
 		{"client_certificate", testClientCertificate},

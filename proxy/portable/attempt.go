@@ -117,9 +117,8 @@ func (s *serving) attempt(a upstream.Attempt) (k upstream.Kind, done bool) {
 		resp.Body.Close()
 	default:
 		o.Status, done = resp.StatusCode, true
-		s.setCookie(a.Upstream, resp)
 		t.loginAnswered(ctx, a.Upstream, resp)
-		if o.Kind, o.Err = s.respond(ctx, t, resp); o.Kind == upstream.OK {
+		if o.Kind, o.Err = s.respond(ctx, t, a.Upstream, resp); o.Kind == upstream.OK {
 			o.Err = upstream.Fault(t.conn)
 		}
 	}

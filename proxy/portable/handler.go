@@ -187,7 +187,7 @@ func (s *serving) refuse(f *proxy.Refusal) {
 	if !s.unread && !f.Redirects() {
 		to = s.x.ReaderOfHeader(f, s.r.Header, s.requestID)
 	}
-	s.bytesOut = f.Write(s.w, s.r, s.p.NodeID(), &to)
+	s.bytesOut = s.x.Complete(f, s.requestID).Write(s.w, s.r, s.p.NodeID(), &to)
 }
 
 // requestID is the id of the request, also of one that was not forwarded.
@@ -389,42 +389,3 @@ func (s *serving) forwarded() {
 	s.x.StripCookieHeader(s.header)
 	proxy.CountHopInHeader(s.r.Method, s.header)
 }
-
-// mount lets a mounted handler answer.
-func (s *serving) mount(h http.Handler) {
-	c := &countingWriter{ResponseWriter: s.w}
-	r := new(http.Request)
-	*r = *s.r
-	r.Header = proxy.MountedHeader(s.r.Header, s.client.Scheme(&s.req), s.client.Trusted)
-	h.ServeHTTP(c, r)
-	s.status, s.bytesOut, s.kind = c.status, c.bytes, stats.OK
-	if s.status == 0 {
-		s.status = http.StatusOK
-	}
-}
-
-// countingWriter counts what a mounted handler writes.
-type countingWriter struct {
-	http.ResponseWriter
-	status int
-	bytes  uint64
-}
-
-func (c *countingWriter) WriteHeader(status int) {
-	if c.status == 0 && status >= 200 {
-		c.status = status
-	}
-	c.ResponseWriter.WriteHeader(status)
-}
-
-func (c *countingWriter) Write(b []byte) (int, error) {
-	if c.status == 0 {
-		c.status = http.StatusOK
-	}
-	n, err := c.ResponseWriter.Write(b)
-	c.bytes += uint64(n)
-	return n, err
-}
-
-// Unwrap lets http.ResponseController reach flushing, deadlines and hijacking.
-func (c *countingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }

@@ -15,15 +15,16 @@ import (
 )
 
 // respond passes a backend's answer on to the client.
-func (s *serving) respond(ctx context.Context, t *attempt, resp *http.Response) (upstream.Kind, error) {
+func (s *serving) respond(ctx context.Context, t *attempt, u *upstream.Upstream, resp *http.Response) (upstream.Kind, error) {
 	defer resp.Body.Close()
-	if f := s.x.Instead(resp.StatusCode, func() string { return strings.Join(s.r.Header["Accept"], ",") }); f != nil {
+	accept := func() string { return strings.Join(s.r.Header["Accept"], ",") }
+	if f := s.x.Instead(u, resp.StatusCode, accept, func() http.Header { return endToEnd(resp.Header) }); f != nil {
 		s.refuse(f)
 		return upstream.OK, nil
 	}
 	out := s.w.Header()
 	proxy.ResponseHeader(out, resp.Header)
-	s.x.AnswerHeader(out, s.backend)
+	s.x.AnswerHeader(resp.StatusCode, out, u)
 	s.zips = s.x.CompressHeader(resp.StatusCode, bodyLength(resp), out)
 	if _, ok := out["Content-Type"]; !ok {
 		out["Content-Type"] = nil // keeps net/http from guessing
@@ -54,6 +55,13 @@ func (s *serving) respond(ctx context.Context, t *attempt, resp *http.Response) 
 		trailers(out, resp.Trailer, announced)
 	}
 	return kind, err
+}
+
+// endToEnd returns a copy of a response's header without the hop-by-hop headers.
+func endToEnd(h http.Header) http.Header {
+	out := make(http.Header, len(h))
+	proxy.ResponseHeader(out, h)
+	return out
 }
 
 // bodyLength is that of an answer's body; -1 = unknown, 0 = there is none.

@@ -66,7 +66,6 @@ func (s *serving) upgrade(ctx context.Context, cancel context.CancelCauseFunc, u
 	if s.total != nil {
 		s.total.release() // an upgraded connection may last
 	}
-	s.setCookie(u, resp)
 	conn, rw, err := http.NewResponseController(s.w).Hijack()
 	if err != nil {
 		return fmt.Errorf("take over the client's connection: %w", err)
@@ -83,7 +82,7 @@ func (s *serving) upgrade(ctx context.Context, cancel context.CancelCauseFunc, u
 	if u, ok := conn.(interface{ Upgraded() }); ok {
 		u.Upgraded()
 	}
-	if writeSwitching(rw.Writer, resp.Header) != nil {
+	if s.writeSwitching(rw.Writer, u, resp.Header) != nil {
 		s.kind = stats.ClientGone
 		return nil
 	}
@@ -93,9 +92,9 @@ func (s *serving) upgrade(ctx context.Context, cancel context.CancelCauseFunc, u
 	return nil
 }
 
-func writeSwitching(w *bufio.Writer, h http.Header) error {
-	out := make(http.Header, len(h))
-	proxy.ResponseHeader(out, h)
+func (s *serving) writeSwitching(w *bufio.Writer, u *upstream.Upstream, h http.Header) error {
+	out := endToEnd(h)
+	s.x.AnswerHeader(http.StatusSwitchingProtocols, out, u)
 	delete(out, "Content-Length") // RFC 9110 §8.6
 	out["Connection"], out["Upgrade"] = []string{"Upgrade"}, h["Upgrade"]
 	if _, err := w.WriteString("HTTP/1.1 101 Switching Protocols\r\n"); err != nil {

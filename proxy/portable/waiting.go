@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
@@ -68,13 +67,6 @@ func (s *serving) decide() *proxy.Refusal {
 		return proxy.RefusalOf(upstream.TotalTimeout)
 	}
 	return refuseGone
-}
-
-// setCookie ties the client to the backend.
-func (s *serving) setCookie(u *upstream.Upstream, resp *http.Response) {
-	if c := s.x.AppendCookie(nil, u); len(c) > 0 {
-		resp.Header["Set-Cookie"] = append(slices.Clip(resp.Header["Set-Cookie"]), string(c))
-	}
 }
 
 // addrs are the two ends of the client's connection, as the PROXY protocol tells them.
