@@ -382,6 +382,7 @@ func TestGateway_joinPage(t *testing.T) {
 		{"room", browser, "", 503, `http-equiv="refresh"`},
 		{"none", browser, "en", 404, "does not exist"},
 		{"room", "*/*", "de", 200, "<returncode>FAILED"},
+		{"room", "text/html, image/gif, image/jpeg, */*; q=0.2", "", 200, "<returncode>FAILED"}, // Java
 	} {
 		resp := join(c.room, c.accept, c.language, "")
 		b, err := io.ReadAll(resp.Body)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/bbb/xml"
+	"github.com/lbnode/lbnode/proxy/reply"
 )
 
 // tryAgain is after how many seconds a browser asks again whether a server is back.
@@ -68,7 +69,7 @@ small { opacity: .7 }
 // people answers a browser whose join is refused: with a page, or by sending it where the tenant wants that. false: it is none, and
 // gets XML as programs do.
 func people(w http.ResponseWriter, r *http.Request, q *request, a answer) bool {
-	if a.key == "" || !strings.Contains(r.Header.Get("Accept"), "text/html") {
+	if a.key == "" || reply.FormOf(r.Header.Get("Accept")) != reply.HTML {
 		return false
 	}
 	w.Header().Set("Cache-Control", "no-store")

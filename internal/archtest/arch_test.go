@@ -116,7 +116,7 @@ var rules = map[string]rule{
 	"bbb/load":                {ours: []string{"state", "bbb/ids", "bbb/place", "bbb/sign", "bbb/xml"}},
 	"bbb/instance":            {ours: []string{"state", "bbb/ids", "bbb/load"}},
 	"bbb/control":             {ours: []string{"state", "bbb/instance", "bbb/load", "bbb/sign", "bbb/xml"}},
-	"bbb":                     {ours: []string{"state", "bbb/ids", "bbb/instance", "bbb/load", "bbb/place", "bbb/public", "bbb/server", "bbb/sign", "bbb/xml"}},
+	"bbb":                     {ours: []string{"state", "bbb/ids", "bbb/instance", "bbb/load", "bbb/place", "bbb/public", "bbb/server", "bbb/sign", "bbb/xml", "proxy/reply"}},
 	"bbb/service":             {ours: []string{"api", "bbb", "bbb/instance", "bbb/move", "bbb/callback", "bbb/control", "bbb/former", "bbb/load", "bbb/place", "bbb/recording", "bbb/server", "bbb/sign", "cluster", "cluster/transport", "state"}},
 	"bbb/b3api":               {ours: []string{"bbb/control", "bbb/load", "bbb/place", "bbb/recording", "bbb/server", "internal/auth", "state"}},
 	"bbb/b3api/b3test":        {},
