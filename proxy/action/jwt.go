@@ -3,11 +3,13 @@ package action
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/lbnode/lbnode/internal/jwks"
 	"github.com/lbnode/lbnode/proxy/http1"
@@ -81,6 +83,9 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 	check := func() (Result, error) {
 		gen := t.keys.Gen() // first: what is remembered must not outlive its key
 		claims, err := t.keys.Verify(token, &t.want, time.Now())
+		if err == nil && strings.ContainsRune(claims.Text(t.user), utf8.RuneError) { // different names may have been decoded to this one
+			err = fmt.Errorf("its claim %s is not valid UTF-8", t.user)
+		}
 		if err != nil {
 			return func(q *Request) *reply.Refusal { return otherwise(q, err) }, err
 		}

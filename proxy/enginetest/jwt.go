@@ -99,6 +99,10 @@ func testJWT(t *testing.T, mk New) {
 		}
 	}
 	c.send(get).want(401, "*")
+	// Decoding turns every invalid character into U+FFFD, so this could be Müller or Möller.
+	if resp, body := ask(id.token(map[string]any{"iss": "id", "aud": "shop", "role": "admin", "sub": "M\xfcller"})); resp.StatusCode != 401 || !strings.Contains(body, "sub is not valid UTF-8") {
+		t.Errorf("a user name that is not UTF-8: %d %q, want 401", resp.StatusCode, body)
+	}
 	// A token with a key that nobody knows has the keys fetched again, but not each time.
 	claims["role"] = "admin"
 	id.rotate("2")
