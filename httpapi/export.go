@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"maps"
 	"reflect"
 	"slices"
@@ -114,13 +115,16 @@ func (res resource) export(o state.Object) (json.RawMessage, error) {
 		return nil, err
 	}
 	whole = slices.DeleteFunc(whole, func(m documentField) bool { return slices.Contains(res.readOnly, m.name) })
-	short, err := json.Marshal(whole.without(usual))
-	if err != nil {
-		return nil, err
-	}
-	// Some defaults depend on other fields. What would not become the same object is written in full.
-	if again, errs := state.DecodeSpec(res.kind, short, o); len(errs) == 0 && reflect.DeepEqual(again, spec) {
-		return short, nil
+	// Some defaults depend on other fields. If the short form would not become the same object, a field that shows such a
+	// default is left out. If that does not help, the object is written in full.
+	for doc := range whole.without(usual).variants() {
+		short, err := json.Marshal(doc)
+		if err != nil {
+			return nil, err
+		}
+		if again, errs := state.DecodeSpec(res.kind, short, o); len(errs) == 0 && reflect.DeepEqual(again, spec) {
+			return short, nil
+		}
 	}
 	return json.Marshal(whole)
 }
@@ -178,6 +182,28 @@ func (o *document) UnmarshalJSON(raw []byte) error {
 		*o = append(*o, m)
 	}
 	return nil
+}
+
+// variants yields the document, and then the document without one field of a nested object, for each such field.
+func (o document) variants() iter.Seq[document] {
+	return func(yield func(document) bool) {
+		if !yield(o) {
+			return
+		}
+		for i, m := range o {
+			var inner document
+			if m.value[0] != '{' || json.Unmarshal(m.value, &inner) != nil {
+				continue
+			}
+			for j := range inner {
+				next := slices.Clone(o)
+				next[i].value = encoded(slices.Concat(inner[:j], inner[j+1:]), m.value)
+				if !yield(next) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // without leaves out what is the same in other, also within objects.

@@ -1,0 +1,78 @@
+package apitest
+
+import "github.com/lbnode/lbnode/state"
+
+// seeds are the objects that [Generate] starts from, by kind. A seed needs only what a generic value cannot provide:
+// required fields, references, addresses that a node connects to, and one side of fields that exclude each other. Seed i
+// of a kind has the ID kind-i unless it names another. A kind without seeds starts from an empty object.
+//
+// $secret stands for a secret in the form that its field requires. The other variables are set in [Generate].
+func seeds() map[state.Kind][]string {
+	const (
+		accounts = `"basic":{"users":[{"name":"ann","password_hash":"$secret"},{"name":"007","password_hash":"$secret"}]},` +
+			`"keys":{"keys":[{"name":"ci","hash":"$secret"}]}`
+		auth        = `"auth":{` + accounts + `,"jwt":{"jwks_url":"https://$server/jwks"},"forward":{"pool":"pool-1"}}`
+		maintenance = `"maintenance":{"on":true}`
+		limit       = `"rate_limit":{"requests_per_second":5}`
+	)
+	return map[state.Kind][]string{
+		state.KindSettings: {`{"id":"` + state.SettingsID + `",` + maintenance + `}`},
+		state.KindNetwork:  {`{"addresses":["192.0.2.0/24","2001:db8::/32"]}`},
+		state.KindIssuer: {
+			`{"directory":"https://$server/acme","ca":"$ca","eab":{"kid":"kid-1","hmac_key":"$secret"},"challenge":"tls-alpn-01"}`,
+			`{"directory":"https://$server/acme","dns":{"server":"$dns","key":"lbnode","secret":"$secret"}}`,
+			`{"directory":"https://$server/acme","dns":{"webhook":"https://$server/hook"}}`,
+		},
+		state.KindCertificate: {
+			`{"certificate":"$certificate","private_key":"$key"}`,
+			`{"issuers":["issuer-1","issuer-0"],"names":["issued.example.org"]}`,
+		},
+		state.KindPool: {
+			`{"tls":{"ca":"$ca","client_certificate":"certificate-0"},"health":{"type":"http"},"algorithm":"consistent_hash","hash":{"source":"header","name":"X-User"}}`,
+			`{"fallback":"pool-0","health":{"type":"grpc"},"protocol":"h2","sticky":{"cookie":"lb"},"queue":{"size":5},"max_connections":9}`,
+			`{"discover":{"name":"app.example.org","port":$port,"server":"$dns"},"health":{"type":"tcp"}}`,
+			`{"discover":{"srv":"_http._tcp.example.org","server":"$dns"},"health":{"type":"http"}}`,
+			`{"type":"bbb","health":{"type":"bbb"}}`,
+		},
+		state.KindBackend: {
+			`{"address":"$server","pool":"pool-0","admin_state":"ready"}`,
+			`{"address":"https://$server/bigbluebutton/api","pool":"pool-4","admin_state":"ready"}`,
+			`{"address":"https://$server/stopped","pool":"pool-1","admin_state":"stopped","drain":{"deadline":"$time"}}`,
+		},
+		state.KindRoute: {
+			`{"backend_pool":"pool-0","match":{"path":"/app"},"mirror":{"pool":"pool-1"},"access":{"allow":["@network-0"]},` + auth + `,` + limit + `}`,
+			`{"split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"cookie:side","rewrite":{"regex":"^/(a+)"},` + maintenance + `}`,
+			`{"redirect":{"status":308,"path":"/new"}}`,
+			`{"backend_pool":"pool-0","match":{"path":"/old"},"rewrite":{"strip_prefix":"/old"},"algorithm":"consistent_hash","hash":{"source":"cookie","name":"user"}}`,
+			`{"backend_pool":"pool-1","match":{"path":"/v1"},"rewrite":{"replace_prefix":"/v2"}}`,
+		},
+		state.KindFrontend: {
+			`{"hosts":["app.example.org"],"key":"app","client_auth":{"ca":"$ca"},` + auth + `,` + limit + `,` + maintenance + `}`,
+			`{"hosts":["bbb.example.org"],"key":"uni","bbb":{"default_presentation":{"url":"https://$server/slides.pdf"}}}`,
+		},
+		state.KindToken: {`{"role":"admin"}`, `{"role":"operator","pools":["pool-0"]}`},
+		state.KindVIP:   {`{"address":"192.0.2.10"}`, `{"address":"2001:db8::10"}`},
+		state.KindZone: {
+			`{"id":"lb.example.org"}`,
+			`{"id":"pushed.example.org","update":{"server":"$dns","key":"lbnode","secret":"$secret"}}`,
+		},
+	}
+}
+
+// InputOnly reports whether a field changes other fields and is never stored itself.
+func (f Field) InputOnly() bool {
+	switch f.Name {
+	case "network.add", "network.remove", "route.maintenance.for", "frontend.maintenance.for", "settings.maintenance.for":
+		return true
+	}
+	return false
+}
+
+// ReadOnly reports whether only the cluster sets a field.
+func (f Field) ReadOnly() bool {
+	switch f.Name {
+	case "token.hash", "certificate.until", "certificate.automatic":
+		return true
+	}
+	return f.Name == "backend.source."+f.Path[len(f.Path)-1]
+}
