@@ -179,6 +179,29 @@ echo '{"error":"the data directory is older"}' >&3
 	l.wantAtMost(t, 0, time.Time{}, n)
 }
 
+// The old process fails if the new one dies, so that a supervisor that still watches the old one restarts the node.
+func TestHandover_successorDies(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, "--drain-timeout", "2m")
+	n, b := c.nodes[0], c.serve(1)[0]
+	request, old := n.hold("/hold", b), n.cmd
+	ended := n.replace(n)
+	successor := n.cmd.Process
+	n.kill()
+	eventually(t, formTime, "the new process is reaped", func() error {
+		if successor.Signal(syscall.Signal(0)) == nil {
+			return fmt.Errorf("process %d exists", successor.Pid)
+		}
+		return nil
+	})
+	b.release()
+	request.finished(t)
+	<-ended
+	if code := old.ProcessState.ExitCode(); code != 1 {
+		t.Errorf("the old process exited with %d, want 1", code)
+	}
+}
+
 // With a socket of systemd's, clients wait while the node restarts.
 func TestRestart_socketUnit(t *testing.T) {
 	t.Parallel()

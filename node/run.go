@@ -30,7 +30,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.drain()
 		failure = n.leaveCluster()
 	case next := <-n.successor:
-		if failure = n.handOver(next, stopLoops); failure == nil {
+		if failure = n.handOver(ctx.Done(), next, stopLoops); failure == nil {
 			return nil
 		}
 	case failure = <-n.fatal:
@@ -143,6 +143,7 @@ func (n *Node) drain() {
 		n.log.Warn("requests were cut off at the end of the drain timeout", "error", err)
 	}
 	n.finishBBB(ctx)
+	n.awaitPredecessor(ctx)
 	n.closeAPI()
 }
 

@@ -72,11 +72,14 @@ func (n *Node) startSuccessor(ctx context.Context, program string) (*handover.Su
 			f.Close()
 		}
 	}()
-	return handover.Start(ctx, handover.Config{Program: program, Args: n.opts.Command, Sockets: sockets, Kept: n.opts.Given.Kept()})
+	return handover.Start(ctx, handover.Config{
+		Program: program, Args: n.opts.Command, Sockets: sockets, Kept: n.opts.Given.Kept(), Sibling: systemd.Supervised(),
+	})
 }
 
 // handOver lets another process take the place of this one, and ends when all requests have ended. On error nobody has taken it.
-func (n *Node) handOver(next *handover.Successor, stopLoops func()) error {
+// If stop is closed by the time the new process serves, both shut down.
+func (n *Node) handOver(stop <-chan struct{}, next *handover.Successor, stopLoops func()) (err error) {
 	n.log.Info("a new process takes over", "version", next.Version, "pid", next.PID)
 	begun := time.Now()
 	<-time.After(answerFirst)
@@ -108,9 +111,39 @@ func (n *Node) handOver(next *handover.Successor, stopLoops func()) error {
 		}
 	}
 	n.log.Info("the new process serves; this one finishes its requests", "version", next.Version, "pid", next.PID, "took", time.Since(begun).Round(time.Millisecond))
-	n.tellSystemd(fmt.Sprintf("%s\n%s", systemd.MainPID(next.PID), systemd.Ready))
-	n.finish(next)
+	select {
+	case <-stop: // systemd accepts no new main process while it stops a service, and kills the rest when this one exits
+		if err := next.Terminate(); err != nil {
+			n.log.Warn("the new process could not be told to shut down", "error", err)
+		}
+		err = n.finish(next)
+		<-next.Gone()
+	default:
+		n.tellSystemd(fmt.Sprintf("%s\n%s", systemd.MainPID(next.PID), systemd.Ready))
+		err = n.finish(next)
+	}
+	if err != nil {
+		return err
+	}
 	return n.path.close()
+}
+
+// awaitPredecessor waits until the process that this one replaced has finished its requests, or ctx ends. systemd kills that
+// process as soon as this one exits.
+func (n *Node) awaitPredecessor(ctx context.Context) {
+	if n.opts.Before == nil {
+		return
+	}
+	select {
+	case <-n.opts.Before.Finished():
+		return
+	default:
+	}
+	n.log.Info("waiting for the previous process to finish its requests")
+	select {
+	case <-n.opts.Before.Finished():
+	case <-ctx.Done():
+	}
 }
 
 // moveVIPs lets other nodes have the virtual addresses, which end with the process that holds them, and serves who came by them.
@@ -125,14 +158,19 @@ func (n *Node) moveVIPs() {
 	n.vips.Finish(ctx)
 }
 
-// finish serves what has begun, for as long as a drain may take.
-func (n *Node) finish(next *handover.Successor) {
+// finish serves what has begun, for as long as a drain may take. It returns an error if next has exited meanwhile: systemd
+// rejects a dead main process, and then restarts the node only if this one fails.
+func (n *Node) finish(next *handover.Successor) error {
 	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
 	defer cancel()
 	quiet, cancelQuiet := context.WithTimeout(context.Background(), quietAfter)
 	defer cancelQuiet()
 	done, end := context.WithCancel(context.Background())
 	told := make(chan struct{})
+	defer func() {
+		end()
+		<-told
+	}()
 	go func() {
 		defer close(told)
 		next.Finish(done, quiet, n.running, n.engine.CutOff)
@@ -141,8 +179,13 @@ func (n *Node) finish(next *handover.Successor) {
 		n.log.Warn("requests were cut off at the end of the drain timeout", "error", err)
 	}
 	n.finishBBB(ctx)
-	end()
-	<-told
+	n.awaitPredecessor(ctx)
+	select {
+	case <-next.Gone():
+		return errors.New("the new process exited right after the upgrade; see its log")
+	default:
+		return nil
+	}
 }
 
 // running counts what runs on the backends.

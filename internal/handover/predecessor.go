@@ -142,6 +142,9 @@ func (p *Predecessor) Quiet() bool {
 	return p.quiet
 }
 
+// Finished returns a channel that is closed when the old process has finished its requests or has exited.
+func (p *Predecessor) Finished() <-chan struct{} { return p.gone }
+
 // CutOff has the old process end what it has running on a backend.
 func (p *Predecessor) CutOff(backend string) {
 	if p.InFlight(backend) > 0 {

@@ -40,12 +40,46 @@ func start(cfg Config) (*Successor, error) {
 		kept = 1
 	}
 	env = append(env, fmt.Sprintf("%s=%d,%d", variable, len(cfg.Sockets), kept))
-	pid, err := syscall.ForkExec(cfg.Program, cfg.Args, &syscall.ProcAttr{Env: env, Files: files})
+	spawn := startChild
+	if cfg.Sibling {
+		spawn = startSibling
+	}
+	p, err := spawn(cfg, syscall.ProcAttr{Env: env, Files: files})
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
-	return newSuccessor(pid, conn)
+	s := &Successor{PID: p.Pid, link: newLink(conn), messages: make(chan message, 4), gone: p.gone, process: p.Process}
+	s.follow()
+	return s, nil
+}
+
+// process is a started program.
+type process struct {
+	*os.Process
+	gone chan struct{} // closed when it has exited
+}
+
+func startChild(cfg Config, attr syscall.ProcAttr) (*process, error) {
+	pid, err := syscall.ForkExec(cfg.Program, cfg.Args, &attr)
+	if err != nil {
+		return nil, err
+	}
+	return watch(pid, func(p *os.Process) { _, _ = p.Wait() }) // the process logs why it exits
+}
+
+// watch returns the process pid. The function wait must block until that has exited.
+func watch(pid int, wait func(*os.Process)) (*process, error) {
+	found, err := os.FindProcess(pid)
+	if err != nil {
+		return nil, err
+	}
+	p := &process{found, make(chan struct{})}
+	go func() {
+		defer close(p.gone)
+		wait(found)
+	}()
+	return p, nil
 }
 
 func socketPair() ([2]int, error) {

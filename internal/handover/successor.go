@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -17,6 +17,9 @@ type Config struct {
 	Args    []string   // with the name of the program, which the new process uses to start the next one
 	Sockets []*os.File // that listen; Start leaves them open
 	Kept    bool       // a third process has them too, see listen.Sockets
+	// Sibling makes the new process a child of this process's parent, where the system allows it. A service manager learns of a
+	// process's exit, and can wait for it, only if it is the parent.
+	Sibling bool
 }
 
 // Successor is the new process, as the old one sees it.
@@ -51,12 +54,8 @@ func Start(ctx context.Context, cfg Config) (*Successor, error) {
 	return s, nil
 }
 
-// follow takes what the process says and notes when it ends.
+// follow receives the messages of the process.
 func (s *Successor) follow() {
-	go func() {
-		_, _ = s.process.Wait()
-		close(s.gone)
-	}()
 	go func() {
 		defer close(s.messages)
 		s.link.receive(func(m message) {
@@ -144,12 +143,8 @@ func (s *Successor) Stop() {
 	s.link.conn.Close()
 }
 
-func newSuccessor(pid int, c net.Conn) (*Successor, error) {
-	p, err := os.FindProcess(pid)
-	if err != nil {
-		return nil, err
-	}
-	s := &Successor{PID: pid, link: newLink(c), messages: make(chan message, 4), gone: make(chan struct{}), process: p}
-	s.follow()
-	return s, nil
-}
+// Terminate asks the process to shut down in order.
+func (s *Successor) Terminate() error { return s.process.Signal(syscall.SIGTERM) }
+
+// Gone returns a channel that is closed when the process has exited.
+func (s *Successor) Gone() <-chan struct{} { return s.gone }

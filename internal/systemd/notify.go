@@ -17,6 +17,9 @@ const (
 // MainPID says that another process goes on in the place of this one.
 func MainPID(pid int) string { return "MAINPID=" + strconv.Itoa(pid) }
 
+// Supervised reports whether a service manager expects notifications from this process.
+func Supervised() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
+
 // Notify says states to the service manager that has started this process, one in each line. Without one it does nothing.
 func Notify(states string) error {
 	return notify(os.Getenv("NOTIFY_SOCKET"), states)
