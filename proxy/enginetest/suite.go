@@ -115,6 +115,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"empty_lines", testEmptyLines},
 		{"plain_http", testPlainHTTP},
 		{"forwarded_proto", testForwardedProto},
+		{"match_scheme", testMatchScheme},
 		{"evasion", testEvasion},
 		{"auth", testAuth},
 		{"jwt", testJWT},
