@@ -238,7 +238,6 @@ func sections(in api.ApplyInput) []section {
 
 // want adds the objects of one kind.
 func (d *desired) want(s section) {
-	secret := seals(s.kind)
 	for i, raw := range s.objects {
 		if len(d.errs) > strictjson.MaxErrors {
 			return
@@ -259,7 +258,7 @@ func (d *desired) want(s section) {
 		read := s.decodeWhole(raw)
 		id := cmp.Or(s.only, read.spec.ObjectID())
 		o, errs := read.whole(id)
-		if len(errs) == 0 && secret {
+		if len(errs) == 0 {
 			o.value, errs = d.c.sealed(d.v, s.kind, id, o.value)
 		}
 		for _, e := range errs {

@@ -22,7 +22,7 @@ func frontendBBBAnswer(f state.FrontendBBB) api.FrontendBBB {
 		MaxDuration: f.MaxDuration.String(), SharedIDs: f.SharedIDs,
 	}
 	if p := f.DefaultPresentation; p != nil {
-		out.DefaultPresentation = api.Presentation{URL: p.URL, Force: p.Force}
+		out.DefaultPresentation = api.Presentation{URL: hideUserinfo(p.URL), Force: p.Force}
 	}
 	return out
 }

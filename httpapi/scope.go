@@ -62,12 +62,7 @@ func (p principal) guesses(op state.Op, old state.Object) bool {
 		return false
 	}
 	spec := givenSpec(op)
-	if s, ok := spec.(*state.IssuerSpec); ok {
-		if _, userinfo, _ := state.CutUserinfo(s.DNS.Webhook); userinfo != "" {
-			return true
-		}
-	}
-	return slices.ContainsFunc(state.SecretsOf(spec), func(f state.SecretField) bool {
+	return len(state.URLsWithUserinfo(spec)) > 0 || slices.ContainsFunc(state.SecretsOf(spec), func(f state.SecretField) bool {
 		return slices.ContainsFunc(f.Texts, func(text *string) bool { return *text != "" })
 	})
 }

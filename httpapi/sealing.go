@@ -19,18 +19,13 @@ func seals(k state.Kind) bool {
 // sealed returns an object, or a patch of one, with the secrets sealed that the state holds sealed. A secret that is the stored one keeps its
 // seal, so that the same request again is the same change.
 func (c *call) sealed(v *state.View, k state.Kind, id string, value json.RawMessage) (json.RawMessage, strictjson.Errors) {
-	if !seals(k) {
-		return value, nil
+	value, errs := c.restoreUserinfo(k, id, value)
+	if len(errs) > 0 || !seals(k) {
+		return value, errs
 	}
 	spec := state.NewSpec(k)
 	if json.Unmarshal(value, spec) != nil { // what is wrong with it others say
 		return value, nil
-	}
-	if s, ok := spec.(*state.IssuerSpec); ok {
-		var errs strictjson.Errors
-		if value, errs = c.restoreUserinfo(id, s.DNS.Webhook, value); len(errs) > 0 {
-			return value, errs
-		}
 	}
 	stored := map[string]string{}
 	if old := v.Get(k, id); old != nil {

@@ -1,45 +1,9 @@
 package httpapi
 
 import (
-	"encoding/json"
-	"regexp"
-	"strings"
-
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
-
-// hiddenUserinfo replaces the user name and password of a URL in responses. Tokens are often passed as the user name.
-const hiddenUserinfo = "xxxxx"
-
-var userinfoPattern = regexp.MustCompile(`://[^/?#\s"]+@`)
-
-// hideUserinfo returns a text with the credentials of every URL in it hidden.
-func hideUserinfo(text string) string {
-	return userinfoPattern.ReplaceAllLiteralString(text, "://"+hiddenUserinfo+"@")
-}
-
-// destination returns a webhook's URL without its credentials. The path counts, because one host may serve many accounts.
-func destination(webhook string) string {
-	before, _, after := state.CutUserinfo(strings.TrimSpace(webhook))
-	return strings.TrimRight(before+strings.TrimPrefix(after, "@"), "/")
-}
-
-// restoreUserinfo puts the stored credentials back into an issuer whose webhook is written the way responses show it.
-func (c *call) restoreUserinfo(id, webhook string, issuer json.RawMessage) (json.RawMessage, strictjson.Errors) {
-	before, userinfo, after := state.CutUserinfo(webhook)
-	if userinfo != hiddenUserinfo {
-		return issuer, nil
-	}
-	if old, ok := c.latest().Issuer(id); ok && destination(old.DNS.Webhook) == destination(webhook) {
-		if _, stored, _ := state.CutUserinfo(old.DNS.Webhook); stored != "" {
-			return setText(issuer, []string{"dns", "webhook"}, before+stored+after), nil
-		}
-	}
-	return issuer, strictjson.Errors{{
-		Pointer: "/dns/webhook", Message: "no credentials are stored for this URL; replace " + hiddenUserinfo + " with the user name and password",
-	}}
-}
 
 // checkWebhooks rejects operations that would send an issuer's stored dns.secret to another URL. Otherwise an operator
 // could read the secret by pointing the webhook at a server of their own.

@@ -119,9 +119,8 @@ func secretsOf(spec state.Spec) map[string][]string {
 		}
 		out[f.Pointer] = texts
 	}
-	if s, ok := spec.(*state.IssuerSpec); ok {
-		_, userinfo, _ := state.CutUserinfo(s.DNS.Webhook)
-		out["/dns/webhook"] = []string{userinfo}
+	for _, f := range state.URLsWithUserinfo(spec) {
+		out[f.Pointer] = []string{f.Userinfo()}
 	}
 	return out
 }

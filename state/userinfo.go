@@ -16,3 +16,34 @@ func CutUserinfo(url string) (before, userinfo, after string) {
 	start := len(scheme) + len("://")
 	return url[:start], url[start : start+at], url[start+at:]
 }
+
+// URLField is a field of a spec that holds a URL with a user name or password. Responses hide that part of it.
+type URLField struct {
+	Pointer string  // RFC 6901, into the object
+	Text    *string // points into the spec and into nothing else
+}
+
+// Userinfo returns the user name and password.
+func (f URLField) Userinfo() string {
+	_, userinfo, _ := CutUserinfo(*f.Text)
+	return userinfo
+}
+
+// URLsWithUserinfo returns the URLs of a spec that contain credentials. All other URL fields reject them.
+func URLsWithUserinfo(s Spec) []URLField {
+	var f URLField
+	switch s := s.(type) {
+	case *IssuerSpec:
+		f = URLField{"/dns/webhook", &s.DNS.Webhook}
+	case *FrontendSpec:
+		if s.BBB.DefaultPresentation != nil {
+			own := *s.BBB.DefaultPresentation
+			s.BBB.DefaultPresentation = &own
+			f = URLField{"/bbb/default_presentation/url", &own.URL}
+		}
+	}
+	if f.Text == nil || f.Userinfo() == "" {
+		return nil
+	}
+	return []URLField{f}
+}

@@ -7,7 +7,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// The URL of an issuer's webhook may contain a user name and password. That part is sealed in place, and the result is
+// Some URLs may contain a user name and password. That part is sealed in place, and the result is
 // still a valid URL. Release 0.2.0 wrote it in clear text.
 
 // sealedUserinfoProtocol is the first protocol whose readers open the credentials. An older one would restore the
@@ -16,15 +16,15 @@ const sealedUserinfoProtocol = 5
 
 // userinfoProtocol returns the protocol that a backup needs for the credentials in its URLs, or 0 if there are none.
 func userinfoProtocol(v *state.View) uint8 {
-	for i := range v.Issuers() {
-		if _, userinfo, _ := state.CutUserinfo(i.DNS.Webhook); userinfo != "" {
+	for s := range v.Specs() {
+		if len(state.URLsWithUserinfo(s)) > 0 {
 			return sealedUserinfoProtocol
 		}
 	}
 	return 0
 }
 
-// sealUserinfo seals the credentials in the URL of s, if there are any.
+// sealUserinfo seals the credentials in the URLs of s, if there are any.
 func sealUserinfo(s state.Spec, keyring *seal.Keyring) error {
 	return changeUserinfo(s, func(h hidden) (err error) {
 		*h.text, err = keyring.Seal(h.purpose, []byte(*h.text))
@@ -32,7 +32,7 @@ func sealUserinfo(s state.Spec, keyring *seal.Keyring) error {
 	})
 }
 
-// openUserinfo opens the credentials in the URL of s, if they are sealed.
+// openUserinfo opens the credentials in the URLs of s, if they are sealed.
 func openUserinfo(s state.Spec, keyring *seal.Keyring) error {
 	return changeUserinfo(s, func(h hidden) error {
 		if !seal.Is(*h.text) {
@@ -43,17 +43,12 @@ func openUserinfo(s state.Spec, keyring *seal.Keyring) error {
 }
 
 func changeUserinfo(s state.Spec, change func(hidden) error) error {
-	issuer, ok := s.(*state.IssuerSpec)
-	if !ok {
-		return nil
+	for _, f := range state.URLsWithUserinfo(s) {
+		before, userinfo, after := state.CutUserinfo(*f.Text)
+		if err := change(hidden{text: &userinfo, purpose: fmt.Sprintf("backup %s %s %s userinfo", s.Kind(), s.ObjectID(), f.Pointer)}); err != nil {
+			return err
+		}
+		*f.Text = before + userinfo + after
 	}
-	before, userinfo, after := state.CutUserinfo(issuer.DNS.Webhook)
-	if userinfo == "" {
-		return nil
-	}
-	if err := change(hidden{text: &userinfo, purpose: fmt.Sprintf("backup %s %s webhook userinfo", s.Kind(), s.ObjectID())}); err != nil {
-		return err
-	}
-	issuer.DNS.Webhook = before + userinfo + after
 	return nil
 }
