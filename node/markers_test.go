@@ -1,0 +1,79 @@
+package node
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lbnode/lbnode/httpapi/apitest"
+	"github.com/lbnode/lbnode/state"
+)
+
+// markers has the name of a secret for each spelling of it.
+type markers map[string]string
+
+// add looks for a secret as plain text, in hex, and in base64 wherever it starts in a longer encoded text.
+func (m markers) add(secret, name string) {
+	m[secret], m[hex.EncodeToString([]byte(secret))] = name, name
+	for skip := range 3 {
+		whole := []byte(secret[skip : len(secret)-(len(secret)-skip)%3])
+		m[base64.StdEncoding.EncodeToString(whole)], m[base64.URLEncoding.EncodeToString(whole)] = name, name
+	}
+}
+
+// in returns the name of each secret that a text contains, with the text around it.
+func (m markers) in(text string) map[string]string {
+	found := map[string]string{}
+	for spelling, name := range m {
+		if at := strings.Index(text, spelling); at >= 0 {
+			found[name] = text[max(at-120, 0):min(at+len(spelling)+20, len(text))]
+		}
+	}
+	return found
+}
+
+// markersOf returns the markers that a configuration uses. It fails the test if a secret field has none.
+func markersOf(t *testing.T, config apitest.Configuration) markers {
+	t.Helper()
+	var bodies strings.Builder
+	for _, o := range config.Objects {
+		bodies.WriteString(o.Body.String() + o.Seed.String())
+	}
+	used := markers{}
+	for secret, name := range config.Markers {
+		one := markers{}
+		if one.add(secret, name); len(one.in(bodies.String())) > 0 {
+			used.add(secret, name)
+		}
+	}
+	marked := used.in(bodies.String())
+	for _, k := range state.Kinds() {
+		for _, f := range apitest.Fields(k) {
+			if f.Secret && !f.ReadOnly() && marked[f.Name] == "" {
+				t.Errorf("no generated object has a marker in %s", f.Name)
+			}
+		}
+	}
+	return used
+}
+
+// A field that is missing from its kind's SecretFields is stored in backups in clear text, and no test looks for it.
+func TestSecrets_areDeclared(t *testing.T) {
+	t.Parallel()
+	suspicious := regexp.MustCompile(`(secret|passw|passphrase|token|credential|authorization|private|hash|key)[^.]*$`)
+	public := []string{
+		"frontend.key",                      // the tenant's name in URLs
+		"issuer.dns.key", "zone.update.key", // the name of a TSIG key
+		"settings.old_secrets_for", // a duration
+	}
+	for _, k := range state.Kinds() {
+		for _, f := range apitest.Fields(k) {
+			if suspicious.MatchString(f.Name) && !f.Secret && !slices.Contains(public, f.Name) {
+				t.Errorf("%s looks like a secret: add it to the kind's SecretFields, or to the public fields here", f.Name)
+			}
+		}
+	}
+}
