@@ -55,7 +55,10 @@ func testForwardedProto(t *testing.T, mk New) {
 func testEvasion(t *testing.T, mk New) {
 	w := newWorld(t, mk, "", httpBackend(t, echo))
 	w.put(state.KindRoute, `{"id":"admin","match":{"path":"/admin"},"redirect":{"status":302,"host":"sso.example","path":"/"}}`)
-	for path, status := range map[string]int{"/admin": 302, "/%61dmin": 302, "/admin;a=b": 302, "//admin": 400, "/x/../admin": 400, "//x": 200, "/x;admin": 200} {
+	for path, status := range map[string]int{
+		"/admin": 302, "/%61dmin": 302, "/admin;a=b": 302, "//x": 200, "/x;admin": 200,
+		"//admin": 400, "/x/../admin": 400, "/x//../admin": 400, "/x/..;/admin": 400, "/x/%2f../admin": 400, "/.;/admin": 400,
+	} {
 		w.dial().send("GET "+path+" HTTP/1.1\r\nHost: a\r\n\r\n").want(status, "*")
 	}
 }

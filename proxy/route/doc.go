@@ -20,12 +20,18 @@
 //
 // # Which path is compared
 //
-// A request is forwarded with the path as it came, and matched on a decoded copy without dot segments. If
-// the path holds escaped slashes or backslashes, or dot segments, a backend may read it in the one way or in
-// the other, so both readings are matched, and when they lead to different routes the request is refused
-// with [ErrAmbiguous]. So it is when only empty segments (//admin) keep a path from a route that comes before
-// the one it matches. Parameters of segments (/shop;jsessionid=1) are left out, unless a route has them. Paths
-// that hold NUL, climb above the root or are no valid escapes are refused always.
+// A request is forwarded with its path unchanged, and matched on a decoded copy without dot segments. Segment parameters
+// (/shop;jsessionid=1) are ignored, unless a route contains them. A path that contains NUL or an invalid escape, or that climbs
+// above the root, is always rejected.
+//
+// Backends disagree on dot segments, empty segments, parameters, backslashes and encoded slashes. For a path with any of these,
+// every combination of the backends' normalization steps is matched. The request is rejected with [ErrAmbiguous] if one reading
+//
+//   - matches a route of higher precedence,
+//   - matches a route with a guard that the chosen route lacks, or
+//   - leaves the chosen route through dot segments.
+//
+// It is also rejected if the path as sent and the fully normalized path match different routes.
 //
 // # Tags and empty groups
 //

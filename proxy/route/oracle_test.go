@@ -39,7 +39,7 @@ func oracle(v *state.View, r *Request, path string) string {
 		case state.PathExact:
 			ok, key[3] = path == m.Path, 2
 		case state.PathRegex:
-			ok, key[3] = regexp.MustCompile(`^(?:`+m.Path+`)$`).MatchString(path), 1
+			ok, key[3] = regexp.MustCompile(`^(?s:`+m.Path+`)$`).MatchString(path), 1
 		default:
 			ok = m.Path == "/" || path == m.Path || strings.HasPrefix(path, m.Path+"/")
 		}

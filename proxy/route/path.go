@@ -9,47 +9,77 @@ func readings(raw string) (sent, clean string, err error) {
 	if plain(raw) {
 		return raw, raw, nil
 	}
-	if raw == "" || raw[0] != '/' {
+	if !validPath(raw) {
 		return "", "", ErrBadPath
 	}
-	s, c := make([]byte, 0, len(raw)), make([]byte, 0, len(raw))
-	for i := 0; i < len(raw); i++ {
-		b := raw[i]
-		if b == '%' {
-			if i+2 >= len(raw) {
-				return "", "", ErrBadPath
-			}
-			hi, ok1 := unhex(raw[i+1])
-			lo, ok2 := unhex(raw[i+2])
-			if !ok1 || !ok2 {
-				return "", "", ErrBadPath
-			}
-			b = hi<<4 | lo
-			i += 2
-			if b == '/' || b == '\\' {
-				s = append(s, '%', "0123456789ABCDEF"[hi], "0123456789ABCDEF"[lo])
-				c = append(c, '/')
-				continue
-			}
-		}
-		if b == 0 {
-			return "", "", ErrBadPath
-		}
-		s = append(s, b)
-		if b == '\\' {
-			b = '/'
-		}
-		c = append(c, b)
+	sent = decodeSegments(raw)
+	separated := replacing("/", `\`, "%2f", "%2F", "%5c", "%5C")(raw)
+	decoded := sent
+	if separated != raw {
+		decoded = decodeSegments(separated)
 	}
-	c, ok := removeDots(c)
+	if !strings.Contains(decoded, "/.") {
+		return sent, decoded, nil
+	}
+	resolved, ok := removeDots([]byte(decoded))
 	if !ok {
 		return "", "", ErrBadPath
 	}
-	sent = string(s)
-	if sent == string(c) {
+	if string(resolved) == sent {
 		return sent, sent, nil
 	}
-	return sent, string(c), nil
+	return sent, string(resolved), nil
+}
+
+// validPath reports whether a path starts with a slash, has only valid escapes and contains no NUL.
+func validPath(raw string) bool {
+	if raw == "" || raw[0] != '/' {
+		return false
+	}
+	for i := range len(raw) {
+		if raw[i] == 0 || raw[i] == '%' && escapeAt(raw, i) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// escapeAt returns the byte that the escape at s[i] stands for, or 0 if the escape is invalid.
+func escapeAt(s string, i int) byte {
+	if i+2 >= len(s) {
+		return 0
+	}
+	hi, ok1 := unhex(s[i+1])
+	lo, ok2 := unhex(s[i+2])
+	if !ok1 || !ok2 {
+		return 0
+	}
+	return hi<<4 | lo
+}
+
+// decodeSegments decodes a valid path. Slashes and backslashes stay encoded, so that the segments stay the same.
+func decodeSegments(raw string) string {
+	if strings.IndexByte(raw, '%') < 0 {
+		return raw
+	}
+	var out strings.Builder
+	out.Grow(len(raw))
+	for i := 0; i < len(raw); i++ {
+		if raw[i] != '%' {
+			out.WriteByte(raw[i])
+			continue
+		}
+		switch b := escapeAt(raw, i); b {
+		case '/':
+			out.WriteString("%2F")
+		case '\\':
+			out.WriteString("%5C")
+		default:
+			out.WriteByte(b)
+		}
+		i += 2
+	}
+	return out.String()
 }
 
 // plain says that a path can be read in one way only, and needs no decoding.
@@ -108,6 +138,9 @@ func removeDots(p []byte) ([]byte, bool) {
 
 // withoutParameters takes the parameters of segments out of a path: /a;b=1/c is /a/c.
 func withoutParameters(p string) string {
+	if strings.IndexByte(p, ';') < 0 {
+		return p
+	}
 	out := make([]byte, 0, len(p))
 	skip := false
 	for i := range len(p) {
@@ -126,6 +159,9 @@ func withoutParameters(p string) string {
 
 // withoutEmpty takes empty segments out of a path: //a///b/ is /a/b/.
 func withoutEmpty(p string) string {
+	if !strings.Contains(p, "//") {
+		return p
+	}
 	out := make([]byte, 0, len(p))
 	for i := range len(p) {
 		if p[i] != '/' || i == 0 || p[i-1] != '/' {
@@ -170,7 +206,7 @@ func unescape(s string) string {
 	return string(out)
 }
 
-// normalHost gives the form in which hosts are compared: lower case, without port, brackets or a final dot.
+// normalHost gives the form in which hosts are compared: lower case, without port, brackets or final dots.
 func normalHost(h string) string {
 	if len(h) > 0 && h[0] == '[' {
 		if k := strings.IndexByte(h, ']'); k > 0 {
@@ -180,5 +216,5 @@ func normalHost(h string) string {
 	if k := strings.LastIndexByte(h, ':'); k >= 0 && strings.IndexByte(h[:k], ':') < 0 {
 		h = h[:k]
 	}
-	return strings.ToLower(strings.TrimSuffix(h, "."))
+	return strings.ToLower(strings.TrimRight(h, "."))
 }

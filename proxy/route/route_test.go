@@ -81,6 +81,10 @@ func TestMatch(t *testing.T) {
 		{"exact is exact", []string{`{"id":"b","match":{"path":"/a/b","path_type":"exact"}}`}, get("/a/b/"), "! no route matches"},
 		{"regex before prefix", []string{`{"id":"a","match":{"path":"/api/v1"}}`, `{"id":"b","match":{"path":"/api/v[0-9]+(/.*)?","path_type":"regex"}}`}, get("/api/v1/x"), "b"},
 		{"regex is anchored", []string{`{"id":"b","match":{"path":"/a|/b","path_type":"regex"}}`}, get("/a/x"), "! no route matches"},
+		{"regex and a line feed", []string{`{"id":"b","match":{"path":"/a/.*","path_type":"regex"}}`}, get("/a/x%0ay"), "b"},
+		{"query regex and a line feed", []string{`{"id":"b","match":{"query":{"do":"~.*delete.*"}}}`}, get("/?do=delete%0a"), "b"},
+		{"regex that ends in a quotation", []string{`{"id":"b","match":{"path":"/a\\Q.b","path_type":"regex","query":{"q":"~\\Q("}}}`}, get("/a.b?q=("), "b"},
+		{"several final dots", []string{`{"id":"a","match":{"host":"a.example"}}`}, &Request{Method: "GET", Host: "a.example..:80", Path: "/"}, "a"},
 		{"regex without literal beginning", []string{`{"id":"b","match":{"path":"(?i)/ABC","path_type":"regex"}}`}, get("/abc"), "b"},
 		{"priority beats all", []string{`{"id":"a","match":{"path":"/x","path_type":"exact","host":"www.example.org"}}`, `{"id":"b","priority":1}`}, get("/x"), "b"},
 		{"priority below 0", []string{`{"id":"a","match":{"path":"/x"},"priority":-1}`, `{"id":"b"}`}, get("/x"), "b"},
@@ -161,6 +165,20 @@ func TestMatch_ambiguousPaths(t *testing.T) {
 		{"/x;admin", "root"},
 		{"/kept;v=1", "kept"}, // as its route has it
 		{"/kept", "root"},
+		{"/x//../admin", "ambiguous"},
+		{"/x/y//../../admin", "ambiguous"},
+		{"/x/%2f../admin", "ambiguous"},
+		{"/x/..;/admin", "ambiguous"},
+		{"/.;/admin", "ambiguous"},
+		{"/pub/..;/manager", "ambiguous"}, // leaves /pub
+		{"/pub//../x", "ambiguous"},
+		{"/..;/x", "ambiguous"},
+		{"/admin%0a", "ambiguous"},
+		{"/pub/a//../b", "pub"},
+		{"/pub;v=1/a/../b", "pub"},
+		{"/pub/x%0a", "pub"},
+		{"/pub/..a;b/...", "pub"},
+		{"/pub/w_1;h_2/https:%2F%2Fa.example//b%5Cc.png", "pub"},
 		{"/..", "bad"},
 		{"/x/../../y", "bad"},
 		{"/%2e%2e/%2e%2e/etc/passwd", "bad"},
@@ -183,6 +201,35 @@ func TestMatch_ambiguousPaths(t *testing.T) {
 		}
 		if got != tt.want {
 			t.Errorf("Match(%q) = %q, %v, want %q", tt.path, got, err, tt.want)
+		}
+	}
+}
+
+// A backend that knows no parameters reads /shop;id=1 as a path of the route for /.
+func TestMatch_parametersAndGuards(t *testing.T) {
+	t.Parallel()
+	const office, everyone = `,"access":{"allow":["10.0.0.0/8"]}`, `,"access":{"allow":["0.0.0.0/0"]}`
+	for _, tt := range []struct {
+		name, frontend, root, shop string
+		ambiguous                  bool
+	}{
+		{"no guards", "", "", "", false},
+		{"guard of the shop", "", "", office, false},
+		{"guard of the frontend", office, "", "", false},
+		{"equal guards", "", office, office, false},
+		{"rate limit of the root", "", `,"rate_limit":{"requests_per_second":1}`, "", false},
+		{"guard of the root", "", office, "", true},
+		{"different guards", "", office, everyone, true},
+		{"shop lifts the frontend's guard", office, "", everyone, true},
+	} {
+		b := newBench(t).routes(`{"id":"root","backend_pool":"p"`+tt.root+`}`, `{"id":"shop","backend_pool":"p","match":{"path":"/shop"}`+tt.shop+`}`)
+		b.Put(state.KindFrontend, `{"id":"f","hosts":["www.example.org"]`+tt.frontend+`}`)
+		table := b.table()
+		if _, err := table.Match(get("/shop;id=1")); errors.Is(err, ErrAmbiguous) != tt.ambiguous {
+			t.Errorf("%s: error = %v, want ambiguous = %t", tt.name, err, tt.ambiguous)
+		}
+		if got := routeOf(table, get("/shop/cart;id=1")); got != "shop" {
+			t.Errorf("%s: /shop/cart;id=1 takes %q, want shop", tt.name, got)
 		}
 	}
 }

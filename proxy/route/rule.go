@@ -65,8 +65,14 @@ func newRule(r *state.Route) *rule {
 	return c
 }
 
-// anchored compiles an expression that Apply has checked, so that it must match the whole string.
-func anchored(expr string) *regexp.Regexp { return regexp.MustCompile(`^(?:` + expr + `)$`) }
+// anchored compiles an expression that Apply has checked, so that it must match the whole string. A dot also matches a line
+// feed: otherwise a client could avoid the route for /admin/.* by adding %0a.
+func anchored(expr string) *regexp.Regexp {
+	if re, err := regexp.Compile(`^(?s:` + expr + `)$`); err == nil {
+		return re
+	}
+	return regexp.MustCompile(`^(?s:` + expr + `\E)$`) // the expression ends inside \Q, which swallowed the parenthesis
+}
 
 func conditions(m map[string]string, name func(string) string) []condition {
 	out := make([]condition, 0, len(m))

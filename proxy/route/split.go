@@ -90,10 +90,3 @@ func (m *Match) MirrorGroup() *Group {
 	to.Spill(nil)
 	return to.Group
 }
-
-// oneReading says whether a path can be read in one way only: without dot segments, backslashes and escaped
-// slashes. Of others a rewrite would make something that the backend reads differently.
-func oneReading(path string) bool {
-	sent, clean, err := readings(path)
-	return err == nil && sent == clean
-}

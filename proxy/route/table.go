@@ -194,8 +194,8 @@ func (t *Table) Match(r *Request) (Match, error) {
 	if sent != clean && t.find(r, host, sent) != e {
 		return Match{}, ErrAmbiguous
 	}
-	if strings.IndexByte(clean, ';') >= 0 || strings.Contains(clean, "//") {
-		if e, err = t.outranked(r, host, clean, e); err != nil {
+	if sent != clean || irregular(clean) {
+		if e, err = t.resolve(r, host, clean, e); err != nil {
 			return Match{}, err
 		}
 	}
@@ -208,21 +208,6 @@ func (t *Table) Match(r *Request) (Match, error) {
 		return Match{}, ErrLoop
 	}
 	return Match{Target: to, Group: t.group(to, f.tags), Frontend: f.id, Site: f.site, tags: f.tags, table: t, first: to}, nil
-}
-
-// outranked looks whether a path gets past the route that would take it without the parameters of its segments or without its
-// empty segments, and returns the entry that is to have it. Parameters (/shop;jsessionid=1) are not a part of a segment's name.
-// Whether an empty segment counts, backends see differently.
-func (t *Table) outranked(r *Request, host, path string, e *entry) (*entry, error) {
-	before := func(o *entry) bool { return o != nil && (e == nil || o.rank < e.rank) }
-	named := withoutParameters(path)
-	if o := t.find(r, host, named); before(o) {
-		e = o
-	}
-	if o := t.find(r, host, withoutEmpty(named)); e != nil && before(o) {
-		return nil, ErrAmbiguous
-	}
-	return e, nil
 }
 
 // group is the group of a target for a tag set.
