@@ -21,6 +21,7 @@ import (
 //   - While a snapshot comes in, Raft does nothing else, for as long as TCP believes in a leader that is gone.
 type inbox struct {
 	in           <-chan raft.RPC
+	heartbeats   chan raft.RPC // cap 1: the leader has its response already
 	out          chan raft.RPC
 	log          raft.LogStore
 	raft         func() *raft.Raft      // nil until it has started
@@ -36,6 +37,8 @@ func (b *inbox) run() {
 	for {
 		select {
 		case rpc := <-b.in:
+			b.pass(rpc)
+		case rpc := <-b.heartbeats:
 			b.pass(rpc)
 		case <-b.done:
 			return

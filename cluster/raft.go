@@ -86,7 +86,7 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 		Timeout:               n.timing.RPC,
 	})
 	n.notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
-	trans.lead, trans.notices = n.leadsWith, n.notices
+	trans.lead, trans.deposed, trans.notices = n.leadsWith, n.pastTerm, n.notices
 	n.fsm.onCommit = n.notices.commit
 	prepare := n.startPreparing()
 	n.store.log.storing = func(logs []*raft.Log) {
@@ -95,8 +95,9 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 	}
 	requests := &inbox{
 		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.log, raft: n.raft.Load,
-		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(),
+		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(), heartbeats: make(chan raft.RPC, 1),
 	}
+	trans.NetworkTransport.SetHeartbeatHandler(requests.heartbeat)
 	trans.inbox = requests.out
 	n.spawn(requests.run)
 	n.spawn(func() { n.acceptFeeds(layer, requests) })
@@ -127,6 +128,12 @@ func (n *Node) leadsWith(term uint64, peer raft.ServerID) bool {
 	}
 	_, ok := n.server(string(peer))
 	return ok
+}
+
+// pastTerm reports whether this node has seen a term after the given one.
+func (n *Node) pastTerm(term uint64) bool {
+	r := n.raft.Load()
+	return r != nil && r.CurrentTerm() > term
 }
 
 // servers returns the latest configuration, nil without one.

@@ -183,7 +183,9 @@ type raftTransport struct {
 	inbox <-chan raft.RPC
 	// lead reports whether this node still leads in that term, with that peer in
 	// its configuration.
-	lead    func(term uint64, peer raft.ServerID) bool
+	lead func(term uint64, peer raft.ServerID) bool
+	// deposed reports whether this node has seen a later term.
+	deposed func(term uint64) bool
 	notices *notifier // nil = none
 
 	mu    sync.Mutex
@@ -193,7 +195,7 @@ type raftTransport struct {
 func newRaftTransport(layer *streamLayer, cfg *raft.NetworkTransportConfig) *raftTransport {
 	return &raftTransport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(cfg), layer: layer,
-		lead: func(uint64, raft.ServerID) bool { return false }, alive: make(map[raft.ServerID]chan struct{}),
+		alive: make(map[raft.ServerID]chan struct{}),
 	}
 }
 
@@ -212,6 +214,11 @@ func (t *raftTransport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []
 // AppendEntries implements raft.Transport.
 func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
+	// Raft reads the entries one by one, outside its main loop. If a new leader has replaced some of them meanwhile, the
+	// request mixes two logs, and a follower that is still in the old term would accept it.
+	if t.deposed(req.Term) {
+		return raft.ErrLeadershipLost
+	}
 	bound(req)
 	if t.notices != nil && t.notices.sentEarly(id, req, resp) {
 		t.notices.acknowledged(id, *req)

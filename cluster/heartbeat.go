@@ -1,0 +1,29 @@
+package cluster
+
+import "github.com/hashicorp/raft"
+
+// SetHeartbeatHandler implements raft.Transport. It discards Raft's handler, which would change the node's term and role
+// concurrently with Raft's main loop. A deposed leader could then store its own commands under the new leader's term, and
+// skip the real entries as duplicates. See DESIGN.md.
+func (t *raftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// heartbeat passes a heartbeat to Raft's main loop, like any other request.
+//
+// The main loop may be waiting for the disk, and a leader without timely responses steps down. So a heartbeat of the
+// current term gets its response at once. Raft accepts every such heartbeat, and the response only extends the leader's
+// lease: commits and linearizable reads do not depend on it.
+func (b *inbox) heartbeat(rpc raft.RPC) {
+	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	r := b.raft()
+	if !ok || r == nil || req.Term != r.CurrentTerm() {
+		b.pass(rpc)
+		return
+	}
+	select {
+	case b.heartbeats <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
+	default: // an earlier heartbeat is still waiting, and has the same effect
+	}
+	rpc.Respond(&raft.AppendEntriesResponse{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raftProtocol}, Term: req.Term, LastLog: r.LastIndex(), Success: true,
+	}, nil)
+}
