@@ -23,6 +23,7 @@ const (
 func (n *soakNode) compare(log *slog.Logger) {
 	cfg := lbfsm.DefaultComparisonConfig()
 	cfg.FSM, cfg.NodeID, cfg.Logger, cfg.Every, cfg.Wait = n.machine, n.cfg.NodeID, log, compareEvery, compareWaiting
+	cfg.Quarantine = n.Quarantine
 	n.comparison = lbfsm.NewComparison(cfg)
 	n.Handle(methodCompare, func(ctx context.Context, _ transport.Peer, req []byte) ([]byte, error) {
 		return n.comparison.Serve(ctx, req)

@@ -1,6 +1,11 @@
 package cluster
 
-import "github.com/hashicorp/raft"
+import (
+	"time"
+
+	metrics "github.com/armon/go-metrics"
+	"github.com/hashicorp/raft"
+)
 
 // SetHeartbeatHandler implements raft.Transport. It discards Raft's handler, which would change the node's term and role
 // concurrently with Raft's main loop. A deposed leader could then store its own commands under the new leader's term, and
@@ -13,6 +18,7 @@ func (t *raftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 // current term gets its response at once. Raft accepts every such heartbeat, and the response only extends the leader's
 // lease: commits and linearizable reads do not depend on it.
 func (b *inbox) heartbeat(rpc raft.RPC) {
+	defer metrics.MeasureSince([]string{"raft", "rpc", "processHeartbeat"}, time.Now()) // as Raft's handler reports it
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	r := b.raft()
 	if !ok || r == nil || req.Term != r.CurrentTerm() {

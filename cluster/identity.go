@@ -71,6 +71,9 @@ type identity struct {
 	// is removed once this node is in. Until it has joined, this node starts no
 	// cluster of its own.
 	Replaces string `json:"replaces,omitempty"`
+	// QuarantinedAt is the log index at which this node's state differed from the
+	// majority's, or 0. See [Node.Quarantine].
+	QuarantinedAt uint64 `json:"quarantined_at,omitempty"`
 }
 
 // dataDir is the locked data directory and the identity in it.

@@ -67,6 +67,24 @@ func (l *leadership) gained() {
 		l.ctx, l.cancel = context.WithCancel(context.Background())
 	}
 	l.mu.Unlock()
+	l.wakeUp()
+}
+
+// restart ends the present term, if there is one, and makes run start over with the same leadership.
+func (l *leadership) restart() {
+	l.mu.Lock()
+	if l.cancel != nil {
+		l.cancel()
+		l.ctx, l.cancel = context.WithCancel(context.Background())
+		l.term = nil
+	}
+	l.mu.Unlock()
+	l.wakeUp()
+	l.n.news.ring()
+	l.n.changes.tell()
+}
+
+func (l *leadership) wakeUp() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -114,7 +132,9 @@ func (l *leadership) run() {
 			continue
 		}
 		stop := context.AfterFunc(l.n.ctx, l.lost)
-		if term, ok := l.establish(ctx); ok {
+		if l.n.quarantined() {
+			l.n.abdicate(ctx)
+		} else if term, ok := l.establish(ctx); ok {
 			l.announce(Term{Number: term, Ctx: ctx})
 			l.n.reconcile(ctx)
 		}
@@ -200,14 +220,14 @@ func offer(ch chan Term, t Term) {
 }
 
 // ready waits until the present leadership is established, and reports false as
-// soon as this node does not lead.
+// soon as this node does not lead or is quarantined.
 func (l *leadership) ready(ctx context.Context) (Term, bool) {
 	for {
 		changed := l.n.news.wait()
 		l.mu.Lock()
 		term := l.term
 		l.mu.Unlock()
-		if l.n.dead() || !l.n.IsLeader() {
+		if l.n.dead() || !l.n.IsLeader() || l.n.quarantined() {
 			return Term{}, false
 		}
 		if term != nil {

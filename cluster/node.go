@@ -40,6 +40,8 @@ type Node struct {
 	joined chan struct{} // closed once in a configuration
 	isIn   atomic.Bool   // joined is closed
 
+	quarantinedAt atomic.Uint64 // see Quarantine
+
 	committedVoters atomic.Pointer[[]string] // by the latest configuration that is known to be committed
 	lastVoters      atomic.Pointer[decodedVoters]
 	entering        sync.Mutex // held over an attempt to get into a cluster, which may start Raft and gossip
@@ -172,6 +174,7 @@ func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
 		return nil, err
 	}
 	n.cfg.NodeID = n.dir.get().NodeID
+	n.quarantinedAt.Store(n.dir.get().QuarantinedAt)
 	if err := n.loadKeys(); err != nil {
 		return nil, err
 	}

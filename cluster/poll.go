@@ -43,6 +43,8 @@ type nodeStatus struct {
 	Applied    uint64 `json:"applied,omitempty"` // consumed by the state machine
 	Last       uint64 `json:"last,omitempty"`
 
+	QuarantinedAt uint64 `json:"quarantined_at,omitempty"` // see Node.Quarantine
+
 	// Leads is set by an established leader whose latest configuration, of index
 	// ConfIndex, is committed. It knows whether the asking node is a Member.
 	Leads     bool   `json:"leads,omitempty"`
@@ -91,7 +93,7 @@ func (n *Node) ownStatus(id identity) nodeStatus {
 	s := nodeStatus{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, Phase: id.Phase, NonVoter: id.NonVoter,
 		Expect: n.cfg.BootstrapExpect, Claim: n.book.own(), Meta: n.states.currentMeta(),
-		Keys: n.keys.get().name(),
+		Keys: n.keys.get().name(), QuarantinedAt: n.quarantinedAt.Load(),
 	}
 	r := n.raft.Load()
 	if r == nil {

@@ -86,7 +86,7 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 		Timeout:               n.timing.RPC,
 	})
 	n.notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
-	trans.lead, trans.deposed, trans.notices = n.leadsWith, n.pastTerm, n.notices
+	trans.lead, trans.deposed, trans.quarantined, trans.notices = n.leadsWith, n.pastTerm, n.quarantined, n.notices
 	n.fsm.onCommit = n.notices.commit
 	prepare := n.startPreparing()
 	n.store.log.storing = func(logs []*raft.Log) {

@@ -102,6 +102,7 @@ func (r Recovery) rewrite(d *dataDir, self SurveyMember) (err error) {
 	}
 	next := d.get()
 	next.ClusterID, next.NonVoter, next.MemberSince, next.Servers, next.Promise, next.NotBefore = r.ClusterID, false, 1, nil, "", 0
+	next.QuarantinedAt = 0 // its state is the new cluster's
 	if err := s.own(next); err != nil || failed != nil {
 		return cmpErr(failed, err)
 	}

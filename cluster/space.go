@@ -259,7 +259,7 @@ func (n *Node) roomy() string {
 	r := n.raft.Load()
 	for _, s := range n.servers() {
 		p := n.peers.get(string(s.ID))
-		if s.Suffrage == raft.Voter && string(s.ID) != n.ID() && p.up && !p.Full && p.Last+caughtUp >= r.LastIndex() {
+		if s.Suffrage == raft.Voter && string(s.ID) != n.ID() && p.up && !p.Full && p.QuarantinedAt == 0 && p.Last+caughtUp >= r.LastIndex() {
 			return string(s.ID)
 		}
 	}

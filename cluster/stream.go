@@ -186,7 +186,9 @@ type raftTransport struct {
 	lead func(term uint64, peer raft.ServerID) bool
 	// deposed reports whether this node has seen a later term.
 	deposed func(term uint64) bool
-	notices *notifier // nil = none
+	// quarantined reports whether this node's state differs from the majority's.
+	quarantined func() bool
+	notices     *notifier // nil = none
 
 	mu    sync.Mutex
 	alive map[raft.ServerID]chan struct{} // closed by the next heartbeat that gets through
@@ -216,7 +218,7 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	// Raft reads the entries one by one, outside its main loop. If a new leader has replaced some of them meanwhile, the
 	// request mixes two logs, and a follower that is still in the old term would accept it.
-	if t.deposed(req.Term) {
+	if !heartbeat && t.deposed(req.Term) {
 		return raft.ErrLeadershipLost
 	}
 	bound(req)

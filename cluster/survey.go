@@ -26,6 +26,8 @@ type Survey struct {
 	LastIndex, LastTerm         uint64 // of the log, or of the snapshot when there is no entry after it
 	SnapshotIndex, SnapshotTerm uint64 // 0 = there is none
 
+	QuarantinedAt uint64 // see [Node.Quarantine]
+
 	ConfIndex uint64 // of the configuration
 	Members   []SurveyMember
 }
@@ -64,7 +66,7 @@ func openExisting(dir string) (*dataDir, error) {
 
 func survey(d *dataDir) (Survey, error) {
 	id := d.get()
-	out := Survey{NodeID: id.NodeID, ClusterID: id.ClusterID, Phase: string(id.Phase)}
+	out := Survey{NodeID: id.NodeID, ClusterID: id.ClusterID, Phase: string(id.Phase), QuarantinedAt: id.QuarantinedAt}
 	path := d.file(raftDir, boltFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && id.Phase == phaseNew {
 		return out, nil
@@ -205,6 +207,9 @@ func (v *Survey) String() string {
 		fmt.Fprintf(&b, "snapshot    index %d, term %d\n", v.SnapshotIndex, v.SnapshotTerm)
 	} else {
 		b.WriteString("snapshot    none\n")
+	}
+	if v.QuarantinedAt > 0 {
+		fmt.Fprintf(&b, "WARNING     this node's state differed from the majority's at index %d; recover another survivor if there is one\n", v.QuarantinedAt)
 	}
 	fmt.Fprintf(&b, "members     as of entry %d\n", v.ConfIndex)
 	for _, m := range v.Members {

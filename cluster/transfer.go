@@ -17,8 +17,8 @@ type transferRequest struct {
 
 // Transfer makes toID the leader, "" the most up-to-date other voter; any node
 // may be asked. It returns once the new leader is known. ErrUnknownNode: no such
-// voter. ErrNotSafe: it does not answer or is behind. ErrNoLeader: nothing
-// happened. Other errors: the attempt failed, and this node may lead as before.
+// voter. ErrNotSafe: it does not answer, is behind or is quarantined. ErrNoLeader:
+// nothing happened. Other errors: the attempt failed, and this node may lead as before.
 func (n *Node) Transfer(ctx context.Context, toID string) error {
 	return n.onLeader(ctx,
 		func(ctx context.Context) error { return n.transferHere(ctx, toID) },
@@ -43,6 +43,11 @@ func (n *Node) transferHere(ctx context.Context, to string) error {
 	if to == n.ID() {
 		return nil
 	}
+	return n.handOver(ctx, to)
+}
+
+// handOver is transferHere for a leadership that need not be established.
+func (n *Node) handOver(ctx context.Context, to string) error {
 	if err := n.lockMembership(ctx); err != nil {
 		return err
 	}
@@ -78,6 +83,10 @@ func (n *Node) successor(to string) (best raft.Server, err error) {
 		}
 		p := n.peers.get(id)
 		switch fit := p.up && p.Last+caughtUp >= last; {
+		case p.QuarantinedAt > 0:
+			if to != "" {
+				return best, fmt.Errorf("%w: %s cannot lead: %w", ErrNotSafe, to, errQuarantined)
+			}
 		case to != "" && !fit:
 			return best, fmt.Errorf("%w: %s does not answer or is behind the log", ErrNotSafe, to)
 		case fit && (best.ID == "" || bestFull && !p.Full || bestFull == p.Full && p.Last > bestLast):

@@ -34,7 +34,7 @@ func (n *Node) watchVacancy(stand func()) {
 	for {
 		select {
 		case id := <-n.vacancy:
-			if n.vacant(id) {
+			if !n.quarantined() && n.vacant(id) {
 				n.log.Info("the leader's process has ended", "leader", id)
 				stand()
 			}

@@ -19,6 +19,8 @@ import (
 type Members interface {
 	// Others lists the ids of the other members, dead ones included.
 	Others() []string
+	// Voters lists the ids of the members that vote, including this node if it does.
+	Voters() []string
 	// Compare has a member serve a request with [Comparison.Serve]. It may block until ctx ends.
 	Compare(ctx context.Context, id string, req []byte) ([]byte, error)
 }
@@ -28,7 +30,7 @@ type Members interface {
 //
 // The leader chooses an index and asks every node for the hash of its state there. It has all nodes keep what came of it,
 // so that each can say it. A node that gives no hash, or only one of another index, is unknown, not different: it is behind,
-// or down, or older than this.
+// or down, or older than this. Each node checks its own hash against the majority's, and is quarantined if they differ.
 //
 // A hash costs processor time in proportion to the state. It is made once in a while, and seldom when it takes long.
 type Comparison struct {
@@ -45,14 +47,19 @@ type Comparison struct {
 
 // ComparisonConfig is what a Comparison needs.
 type ComparisonConfig struct {
-	FSM    *FSM
-	NodeID string
-	Logger *slog.Logger
-	Every  time.Duration // the least time between two comparisons
-	Wait   time.Duration // how long a node waits for the index to come
+	FSM     *FSM
+	NodeID  string
+	Version string // of lbnode; see [Majority]
+	Logger  *slog.Logger
+	Every   time.Duration // the least time between two comparisons
+	Wait    time.Duration // how long a node waits for the index to come
+
+	// Quarantine receives the index at which this node's state differs from the majority's, or 0 if it is the same.
+	// It is called after every comparison that shows one or the other.
+	Quarantine func(index uint64) error
 }
 
-// DefaultComparisonConfig leaves FSM, NodeID and Logger to the caller.
+// DefaultComparisonConfig leaves all but the durations to the caller.
 func DefaultComparisonConfig() ComparisonConfig {
 	return ComparisonConfig{Every: time.Minute, Wait: 2 * time.Second}
 }
@@ -65,6 +72,8 @@ const (
 	compareTries = 3
 	// answerWithin bounds how long a node may take for its hash.
 	answerWithin = 30 * time.Second
+	// tellWithin limits how long a node may take to accept the result. The next comparison tells it again.
+	tellWithin = 2 * time.Second
 	// hashShare bounds the processor time of hashes: one part in so many.
 	hashShare = 200
 )
@@ -76,12 +85,14 @@ type Compared struct {
 	Same      []string          `json:"same"`
 	Different map[string]uint64 `json:"different,omitempty"` // nodes with another state than those, and the index at which that was seen last
 	Unknown   []string          `json:"unknown,omitempty"`
+	Majority  *Majority         `json:"majority,omitempty"` // nil if Same is no majority, or the leader runs 0.2.0
 }
 
 // stateAt names a state.
 type stateAt struct {
-	Index uint64 `json:"index"`
-	Hash  string `json:"hash"`
+	Index   uint64 `json:"index"`
+	Hash    string `json:"hash"`
+	Version string `json:"version,omitempty"` // empty from 0.2.0
 }
 
 // compareRequest asks for the state from an index on, or tells what came of a comparison.
@@ -146,12 +157,15 @@ func (c *Comparison) Compare(ctx context.Context, m Members) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		came = compare(c.cfg.NodeID, others, states, c.Last())
+		came = round{leader: c.cfg.NodeID, others: others, voters: m.Voters(), states: states}.verdict(c.Last())
 		if !slices.ContainsFunc(slices.Collect(maps.Values(states)), func(s stateAt) bool { return s.Index != came.Index }) {
 			break
 		}
 	}
 	came.At = time.Now().UTC()
+	// If this node is the one that differs, note ends its term and with it ctx. The others must still get the result.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tellWithin)
+	defer cancel()
 	c.note(came)
 	body, err := json.Marshal(compareRequest{Came: &came})
 	if err != nil {
@@ -217,48 +231,36 @@ func (c *Comparison) stateFrom(ctx context.Context, index uint64) stateAt {
 	defer c.hashing.Unlock()
 	if of := weak.Make(v); c.hashed != of {
 		begun := time.Now()
-		c.hashed, c.state = of, stateAt{Index: v.Index, Hash: state.Digest(v)}
+		c.hashed, c.state = of, stateAt{Index: v.Index, Hash: state.Digest(v), Version: c.cfg.Version}
 		c.took = time.Since(begun)
 	}
 	return c.state
 }
 
-// compare says which nodes have another state than most of those that are at the leader's index. If there is no
-// majority, the leader's state counts. Who was found different stays so until the contrary is seen.
-func compare(leader string, others []string, states map[string]stateAt, before Compared) Compared {
-	out := Compared{Index: states[leader].Index, Different: map[string]uint64{}}
-	nodes := slices.Sorted(slices.Values(append([]string{leader}, others...)))
-	votes := map[string]int{}
-	for _, s := range states {
-		if s.Index == out.Index {
-			votes[s.Hash]++
-		}
+// judge quarantines this node or lifts its quarantine. It relies on the hash that this node computed itself, not on the
+// lists of nodes, which may be about an earlier member with the same id.
+func (c *Comparison) judge(came Compared) error {
+	if came.Majority == nil {
+		return nil
 	}
-	right := states[leader].Hash
-	for _, hash := range slices.Sorted(maps.Keys(votes)) {
-		if votes[hash] > votes[right] {
-			right = hash
-		}
+	c.hashing.Lock()
+	defer c.hashing.Unlock()
+	switch {
+	case c.state.Hash == "" || c.state.Index != came.Index:
+		return nil
+	case c.state.Hash == came.Majority.Hash:
+		return c.cfg.Quarantine(0)
+	case came.Majority.contradicts(c.state):
+		return c.cfg.Quarantine(came.Index)
 	}
-	for _, id := range nodes {
-		s, answered := states[id]
-		seen, was := before.Different[id]
-		switch {
-		case answered && s.Index == out.Index && s.Hash == right:
-			out.Same = append(out.Same, id)
-		case answered && s.Index == out.Index:
-			out.Different[id] = out.Index
-		case was:
-			out.Different[id] = seen
-		default:
-			out.Unknown = append(out.Unknown, id)
-		}
-	}
-	return out
+	return nil
 }
 
 // note keeps what came of a comparison, and sounds the alarm when it has changed.
 func (c *Comparison) note(came Compared) {
+	if err := c.judge(came); err != nil {
+		c.cfg.Logger.Error("the result of the state comparison was not stored; the next comparison tries again", "error", err)
+	}
 	c.mu.Lock()
 	before := c.last
 	c.last = came
@@ -269,7 +271,7 @@ func (c *Comparison) note(came Compared) {
 	case len(came.Different) > 0:
 		c.cfg.Logger.Error("nodes have a different state: they serve by another configuration than the rest of the cluster",
 			"nodes", names(came), "index", came.Different[names(came)[0]], "same_state", came.Same,
-			"fix", "have each of these nodes join anew: lbnode rejoin")
+			"fix", "lbctl status prints the command that repairs each node")
 	default:
 		c.cfg.Logger.Info("all nodes have the same state again", "index", came.Index)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -21,28 +22,48 @@ import (
 
 // replicas is a cluster in which every node applies what it is given. It implements Members for the first node, "a".
 type replicas struct {
-	t     *testing.T
-	fsms  map[string]*FSM
-	nodes map[string]*Comparison
-	logs  map[string]*bytes.Buffer
-	old   string // a node that does not know the question
+	t      *testing.T
+	fsms   map[string]*FSM
+	nodes  map[string]*Comparison
+	logs   map[string]*bytes.Buffer
+	ids    []string
+	traits map[string]string // "silent" or "non-voter"
+	marks  sync.Map          // by node: the index of its quarantine
 }
 
 func newReplicas(t *testing.T, ids ...string) *replicas {
-	r := &replicas{t: t, fsms: map[string]*FSM{}, nodes: map[string]*Comparison{}, logs: map[string]*bytes.Buffer{}}
+	r := &replicas{t: t, ids: ids, traits: map[string]string{}, fsms: map[string]*FSM{}, nodes: map[string]*Comparison{}, logs: map[string]*bytes.Buffer{}}
 	for _, id := range ids {
 		r.fsms[id], r.logs[id] = newFSM(t), &bytes.Buffer{}
 		cfg := DefaultComparisonConfig()
 		cfg.FSM, cfg.NodeID, cfg.Logger = r.fsms[id], id, slog.New(slog.NewTextHandler(r.logs[id], nil))
+		cfg.Version, cfg.Quarantine = "new", func(index uint64) error { r.marks.Store(id, index); return nil }
 		r.nodes[id] = NewComparison(cfg)
 	}
 	return r
 }
 
-func (r *replicas) Others() []string { return []string{"b", "c"} }
+func (r *replicas) Others() []string { return r.ids[1:] }
+
+func (r *replicas) Voters() []string {
+	return slices.DeleteFunc(slices.Clone(r.ids), func(id string) bool { return r.traits[id] == "non-voter" })
+}
+
+// quarantined returns the ids of the quarantined nodes as one string.
+func (r *replicas) quarantined() (ids string) {
+	for _, id := range r.ids {
+		if index, ok := r.marks.Load(id); ok && index != uint64(0) {
+			ids += id
+		}
+	}
+	return ids
+}
 
 func (r *replicas) Compare(ctx context.Context, id string, req []byte) ([]byte, error) {
-	if id == r.old {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if r.traits[id] == "silent" {
 		return nil, errors.New("unknown method")
 	}
 	return r.nodes[id].Serve(ctx, req)
@@ -73,7 +94,7 @@ func (r *replicas) compare() Compared {
 	r.t.Helper()
 	_ = r.nodes["a"].Compare(r.t.Context(), r) // an old node is an error, for the log
 	came := r.nodes["a"].Last()
-	came.At = time.Time{}
+	came.At, came.Majority = time.Time{}, nil
 	return came
 }
 
@@ -109,9 +130,9 @@ func TestComparison(t *testing.T) {
 		if got := r.logs["b"].String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "same state again") {
 			t.Errorf("the log has %q, want the alarm and its end", got)
 		}
-		r.old = "c"
+		r.traits["c"] = "silent"
 		want("one is of an older version", Compared{Index: 3, Same: []string{"a", "b"}, Different: none, Unknown: []string{"c"}})
-		r.old = ""
+		r.traits["c"] = ""
 		r.apply(4, putBackend("x", 8), "a")
 		r.apply(4, putBackend("x", 9), "b", "c")
 		want("the leader differs from all others", Compared{Index: 4, Same: []string{"b", "c"}, Different: map[string]uint64{"a": 4}})
