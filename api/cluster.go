@@ -30,12 +30,16 @@ type StateCheck struct {
 	Same      []string          `json:"same"`
 	Different []StateDifference `json:"different"`
 	Unknown   []string          `json:"unknown"` // dead, behind, or of a version that does not say
+	// Majority reports whether the nodes in Same are at least two and include more than half of the voters.
+	Majority bool `json:"majority"`
 }
 
 // StateDifference is a member with another state than the others.
 type StateDifference struct {
 	Node  string `json:"node"`
 	Index uint64 `json:"index"` // at which it was seen last
+	// Quarantined reports whether the node has stopped leading and serving consistent reads, changes and backups.
+	Quarantined bool `json:"quarantined"`
 }
 
 // Leader is where the leader is.

@@ -3652,7 +3652,7 @@ components:
     StateCheck:
       type: object
       description: whether all members have the same state
-      required: [index, at, same, different, unknown]
+      required: [index, at, same, different, unknown, majority]
       additionalProperties: false
       properties:
         index: {type: integer, minimum: 0, description: "of the log, at which they were compared"}
@@ -3660,13 +3660,15 @@ components:
         same: {type: array, items: {type: string}}
         different: {type: array, items: {$ref: "#/components/schemas/StateDifference"}}
         unknown: {type: array, items: {type: string}, description: "members that are dead, behind, or of a version that does not say"}
+        majority: {type: boolean, description: whether the members in `same` are at least two and include more than half of the voters}
     StateDifference:
       type: object
-      required: [node, index]
+      required: [node, index, quarantined]
       additionalProperties: false
       properties:
         node: {type: string}
         index: {type: integer, minimum: 0, description: at which the difference was seen last}
+        quarantined: {type: boolean, description: "whether the node has stopped leading, and rejects consistent reads, changes and backups with 503 `not_ready`"}
     Leader:
       type: object
       required: [id, api, proxy]

@@ -44,8 +44,11 @@ func (e endpoint) withReadParams() endpoint {
 }
 
 // catchUp does ?consistency and ?min_index: it waits, for a bounded time, until this node is as new as the client
-// wants it.
+// wants it. A quarantined node can never be that.
 func (c *call) catchUp(e endpoint) error {
+	if err := c.checkQuarantine(e); err != nil {
+		return err
+	}
 	if !e.reads() {
 		return nil
 	}

@@ -134,6 +134,9 @@ func (b *backups) attempt(v *state.View, now time.Time) {
 
 // save writes a backup unless the newest one has all that operators have said, and forgets the oldest.
 func (b *backups) save(v *state.View, now time.Time) (*backup.Backup, string, error) {
+	if err := b.n.checkQuarantine(); err != nil { // backups of a wrong state would replace the good ones
+		return nil, "", err
+	}
 	dir := b.dir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, "", err

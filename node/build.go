@@ -219,7 +219,7 @@ func (n *Node) buildAPI() error {
 	n.guards = newGuardMetrics(n.cluster.Disk)
 	n.backups = newBackups(n, n.cfg)
 	n.cluster.Handle(backupStatusMethod, n.backups.serveStatus)
-	for _, c := range []prometheus.Collector{nameMetrics{n.names}, n.guards, newStateMetrics(n.comparison.Last), n.backups.success, n.backups.failures, newCertificateMetrics(n)} {
+	for _, c := range []prometheus.Collector{nameMetrics{n.names}, n.guards, newStateMetrics(n.stateCheck), n.backups.success, n.backups.failures, newCertificateMetrics(n)} {
 		if err := reg.Register(c); err != nil {
 			return err
 		}

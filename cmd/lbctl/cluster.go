@@ -109,7 +109,7 @@ func clusterSummary(c api.Cluster) string {
 		for _, d := range c.StateCheck.Different {
 			nodes = append(nodes, d.Node)
 		}
-		return fmt.Sprintf("STATE DIFFERS on %s: another configuration is in force there. Run `lbnode rejoin` there.", strings.Join(nodes, ", "))
+		return fmt.Sprintf("STATE DIFFERS on %s: requests may be routed differently there. Run `lbctl status` for the repair command.", strings.Join(nodes, ", "))
 	case c.LiveVoters < len(c.Voters):
 		return fmt.Sprintf("DEGRADED: %d of %s alive; %d more may fail.", c.LiveVoters, count(len(c.Voters), "voter"), c.FailureTolerance)
 	case len(c.Voters) == 1:

@@ -54,7 +54,7 @@ type Failing struct {
 // Of finds what there is to say, worst first.
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
-		f.cluster(), f.nodes(), f.pools(), f.errors(), f.backups(), f.vips(), f.certificates(), f.pending())}
+		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.errors(), f.backups(), f.vips(), f.certificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	if out.Findings == nil {
 		out.Findings = []api.Finding{}
@@ -122,14 +122,6 @@ func (f Facts) cluster() (out []api.Finding) {
 	}
 	if c.Stale {
 		add(api.LevelWarning, "stale", "", "node %s answers from its disk; no leader has confirmed it yet", c.Node)
-	}
-	if c.StateCheck != nil {
-		for _, d := range c.StateCheck.Different {
-			out = append(out, api.Finding{
-				Level: api.LevelCritical, Code: "state_differs", Kind: "node", ID: d.Node, Fix: "run `lbnode rejoin` there",
-				Text: fmt.Sprintf("node %s serves by another configuration than the others", d.Node),
-			})
-		}
 	}
 	return out
 }

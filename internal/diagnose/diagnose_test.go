@@ -41,13 +41,15 @@ func TestOf(t *testing.T) {
 		"no route":    {pool(Pool{Backends: 1, Usable: 1}), "ok", "", "No route to a backend: 3 of 3 voters alive; `lbctl add route --pool POOL` adds one"},
 		"all is well": {func(*Facts) {}, "ok", "", "All is well: 3 of 3 voters alive, 3 of 3 backends usable"},
 
-		"not formed":      {func(f *Facts) { f.Cluster = api.Cluster{Node: "n1"}; f.Nodes, f.Pools = nil, nil }, "critical", "no_cluster", "node n1 belongs to no cluster yet"},
-		"no leader":       {func(f *Facts) { f.Cluster.Leader, f.Cluster.Healthy, f.Cluster.LiveVoters = nil, false, 1 }, "critical", "no_leader", "the cluster takes no changes: 1 of 3 voters alive, and no leader"},
-		"a voter down":    {func(f *Facts) { f.Cluster.LiveVoters, f.Cluster.FailureTolerance = 2, 0 }, "warning", "voters_down", "1 of 3 voters down; no more may fail"},
-		"a single voter":  {func(f *Facts) { f.Cluster.Voters, f.Cluster.LiveVoters = []string{"n1"}, 1 }, "ok", "single_voter", "All is well: 1 of 1 voter alive, 3 of 3 backends usable"},
-		"two voters":      {func(f *Facts) { f.Cluster.Voters, f.Cluster.LiveVoters = []string{"n1", "n2"}, 2 }, "ok", "two_voters", ""},
-		"from disk":       {func(f *Facts) { f.Cluster.Stale = true }, "warning", "stale", ""},
-		"states differ":   {func(f *Facts) { f.Cluster.StateCheck = &api.StateCheck{Different: []api.StateDifference{{Node: "n2"}}} }, "critical", "state_differs", "node n2 serves by another configuration than the others"},
+		"not formed":     {func(f *Facts) { f.Cluster = api.Cluster{Node: "n1"}; f.Nodes, f.Pools = nil, nil }, "critical", "no_cluster", "node n1 belongs to no cluster yet"},
+		"no leader":      {func(f *Facts) { f.Cluster.Leader, f.Cluster.Healthy, f.Cluster.LiveVoters = nil, false, 1 }, "critical", "no_leader", "the cluster takes no changes: 1 of 3 voters alive, and no leader"},
+		"a voter down":   {func(f *Facts) { f.Cluster.LiveVoters, f.Cluster.FailureTolerance = 2, 0 }, "warning", "voters_down", "1 of 3 voters down; no more may fail"},
+		"a single voter": {func(f *Facts) { f.Cluster.Voters, f.Cluster.LiveVoters = []string{"n1"}, 1 }, "ok", "single_voter", "All is well: 1 of 1 voter alive, 3 of 3 backends usable"},
+		"two voters":     {func(f *Facts) { f.Cluster.Voters, f.Cluster.LiveVoters = []string{"n1", "n2"}, 2 }, "ok", "two_voters", ""},
+		"from disk":      {func(f *Facts) { f.Cluster.Stale = true }, "warning", "stale", ""},
+		"states differ": {func(f *Facts) {
+			f.Cluster.StateCheck = &api.StateCheck{Majority: true, Different: []api.StateDifference{{Node: "n2"}}}
+		}, "critical", "state_differs", "node n2 has a different state than the majority, so it may route requests differently"},
 		"a dead voter":    {func(f *Facts) { f.Nodes[0].Status = "dead" }, "ok", "", ""}, // counted as a voter
 		"a dead other":    {func(f *Facts) { f.Nodes[0].Status, f.Nodes[0].Voter = "dead", false }, "warning", "node_down", "node n1 is dead"},
 		"who has left":    {func(f *Facts) { f.Nodes[0].Status, f.Nodes[0].Version = "left", "0" }, "ok", "", ""},

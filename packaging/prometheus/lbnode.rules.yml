@@ -61,6 +61,13 @@ groups:
           summary: "One more node that fails stops changes"
           action: "lbctl show nodes"
 
+      - alert: LbnodeStateDiffers
+        expr: max by (job, node) (lb_cluster_state_different) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} has a different state than the other nodes, and may route requests differently"
+          action: "lbctl status prints the command that repairs it"
+
       - alert: LbnodeNodeDown
         expr: up{job=~"lbnode.*"} == 0
         for: 1m

@@ -218,3 +218,20 @@ tests:
             exp_annotations:
               summary: "The backends of pool web cannot be looked up, and stay as they are"
               action: "lbctl show pool web"
+  - name: a node has a different state
+    interval: 30s
+    input_series:
+      - series: 'lb_cluster_state_different{job="lbnode",node="n1",instance="n1"}'
+        values: '0x4'
+      - series: 'lb_cluster_state_different{job="lbnode",node="n3",instance="n1"}'
+        values: '1x4'
+      - series: 'lb_cluster_state_different{job="lbnode",node="n3",instance="n2"}'
+        values: '1x4'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: LbnodeStateDiffers
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "lbnode", node: "n3"}
+            exp_annotations:
+              summary: "Node n3 has a different state than the other nodes, and may route requests differently"
+              action: "lbctl status prints the command that repairs it"

@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// checkQuarantine rejects a request that needs the cluster's state if this node's state differs from the majority's. The
+// code is not_ready, which makes clients of every version try the next node.
+func (c *call) checkQuarantine(e endpoint) error {
+	if !c.needsClusterState(e) {
+		return nil
+	}
+	check, self := c.s.cfg.Nodes.StateCheck(), c.s.cfg.NodeID
+	if check == nil || !slices.ContainsFunc(check.Different, func(d api.StateDifference) bool { return d.Quarantined && d.Node == self }) {
+		return nil
+	}
+	return &failure{
+		status: http.StatusServiceUnavailable, code: api.CodeNotReady,
+		detail: fmt.Sprintf("node %s is quarantined because its state differs from the majority's; "+
+			"send this request to another node, and run `lbctl status` for the command that repairs this one", self),
+	}
+}
+
+// needsClusterState reports whether a request is a consistent read, a backup or a change. Changes are computed from this
+// node's state. Those of the membership are not, and the repair needs them.
+func (c *call) needsClusterState(e endpoint) bool {
+	if e.method != http.MethodGet {
+		return !strings.HasPrefix(e.path, "/nodes/") && e.path != "/cluster/transfer-leader" && e.path != "/backends/{id}/load"
+	}
+	level := c.params.get(paramConsistency)
+	return e.reads() && (level == api.ReadLeader || level == api.ReadLinearizable || c.params.get(paramMinIndex) != "" || e.path == "/snapshot")
+}

@@ -1,0 +1,54 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// stateCheck reports the nodes whose state differs, each with the command that repairs it.
+func (f Facts) stateCheck() (out []api.Finding) {
+	check := f.Cluster.StateCheck
+	if check == nil {
+		return nil
+	}
+	for _, d := range check.Different {
+		o := api.Finding{Level: api.LevelCritical, Code: "state_differs", Kind: "node", ID: d.Node, Fix: f.repair(d.Node)}
+		switch {
+		case d.Quarantined:
+			o.Text = fmt.Sprintf("node %s is quarantined: its state differs from the majority's, so it may route requests differently", d.Node)
+		case check.Majority:
+			o.Text = fmt.Sprintf("node %s has a different state than the majority, so it may route requests differently", d.Node)
+		default:
+			o.Text = fmt.Sprintf("node %s has a different state than %s, and neither state has a majority", d.Node, strings.Join(check.Same, ", "))
+			o.Fix = fmt.Sprintf("compare `lbctl export` on the nodes. If %s is the wrong one, %s", d.Node, o.Fix)
+		}
+		out = append(out, o)
+	}
+	return out
+}
+
+// repair returns the steps that replace a node's state with the cluster's.
+func (f Facts) repair(id string) string {
+	stop := "stop lbnode on " + id
+	if voters := f.Cluster.Voters; len(voters) == 2 && slices.Contains(voters, id) {
+		stop = "run `lbctl node remove " + id + "`" // the other voter could not remove a stopped node by itself
+	}
+	return fmt.Sprintf("%s, then run `lbnode rejoin --force --join %s` on %s with its usual flags", stop, f.joinAddress(id), id)
+}
+
+// joinAddress returns the cluster address of another member, preferably of a live one.
+func (f Facts) joinAddress(id string) string {
+	address := "HOST:PORT"
+	for _, n := range f.Nodes {
+		if n.ID == id || n.Address == "" {
+			continue
+		}
+		if address = n.Address; n.Status == "alive" {
+			break
+		}
+	}
+	return address
+}
