@@ -57,7 +57,9 @@ func applyDocument(c *call) (answer, error) {
 	d := desired{c: c, v: v, progress: progress, wanted: map[string]bool{}, pools: map[string]bool{}, specs: map[string]*state.PoolSpec{}, kept: []string{}}
 	wanted := sections(in)
 	for _, res := range wanted {
-		d.want(res)
+		if err := d.want(res); err != nil {
+			return answer{}, err
+		}
 	}
 	if len(d.errs) > 0 {
 		return answer{}, d.errs
@@ -236,11 +238,19 @@ func sections(in api.ApplyInput) []section {
 	return out
 }
 
-// want adds the objects of one kind.
-func (d *desired) want(s section) {
+// minObjectSize is the size in bytes that an object counts as at least when the node checks its free memory.
+const minObjectSize = 48
+
+// want adds the objects of one kind. Their mistakes go to d.errs; the error means that there is not enough memory for them.
+func (d *desired) want(s section) error {
 	for i, raw := range s.objects {
 		if len(d.errs) > strictjson.MaxErrors {
-			return
+			break
+		}
+		if i == progressStep { // so the document is not invalid throughout, and all of it may have to be kept
+			if err := d.c.s.cfg.Room(len(s.objects) * minObjectSize); err != nil {
+				return fmt.Errorf("each of the %d %s counts as at least %d bytes: %w", len(s.objects), s.path[1:], minObjectSize, err)
+			}
 		}
 		if len(d.ops) == cap(d.ops) { // not for all objects at once: most of them may be invalid
 			d.grow(min(len(s.objects)-i, max(i, 1000)))
@@ -275,6 +285,7 @@ func (d *desired) want(s section) {
 			d.change(s.resource, id, o, at)
 		}
 	}
+	return nil
 }
 
 // change adds an operation if an object is not already as it is wanted.

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/state"
 )
 
 // repeated joins n copies of format with commas. A %d in it stands for the number of the copy.
@@ -72,4 +74,19 @@ func TestInvalidDocuments_costLittle(t *testing.T) {
 			t.Errorf("%s: a body of %d KiB allocated %d KiB, want at most %d KiB", name, len(tc.body)>>10, used>>10, limit>>10)
 		}
 	}
+}
+
+// Very short objects take more memory than the size of their document suggests.
+func TestApply_chargesShortObjects(t *testing.T) {
+	t.Parallel()
+	body := `{"pools":[` + repeated(12_000, `{"id":"%d"}`) + `,{}]}`
+	h := newHarness(t, func(cfg *httpapi.Config) {
+		cfg.Room = func(size int) error {
+			if size > 2*len(body) {
+				return state.ErrTooLarge
+			}
+			return nil
+		}
+	})
+	h.do(http.MethodPost, "/apply", body).problem(http.StatusRequestEntityTooLarge, api.CodeTooLarge)
 }
