@@ -123,16 +123,23 @@ func (m *takeover) at(ports map[string]string) string {
 // theirs asks the program that the configuration is for.
 func (m *takeover) theirs() {
 	m.t.Helper()
-	binary, err := exec.LookPath(m.program)
-	if err != nil {
+	if _, err := exec.LookPath(m.program); err != nil {
 		m.t.Logf("%s is not installed: the node alone is asked", m.program)
 		return
 	}
-	ports, dir := map[string]string{}, m.t.TempDir()
-	file := filepath.Join(dir, "config")
+	ports := map[string]string{}
 	text := ofSystem.ReplaceAllString(m.at(ports), "")
+	startOriginal(m.t, m.program, text, ports["80"])
+	m.compare(m.program, ports)
+}
+
+// startOriginal runs nginx or HAProxy until the end of the test, and waits until it listens on addr.
+func startOriginal(t *testing.T, program, text, addr string) {
+	t.Helper()
+	dir := t.TempDir()
+	file := filepath.Join(dir, "config")
 	args := []string{"-db", "-f", file}
-	if m.program == "nginx" {
+	if program == "nginx" {
 		temp := "access_log off;\n"
 		for _, what := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 			temp += fmt.Sprintf("%s_temp_path %s/%s;\n", what, dir, what)
@@ -140,37 +147,36 @@ func (m *takeover) theirs() {
 		text = fmt.Sprintf("daemon off;\nmaster_process off;\npid %s/pid;\nerror_log %s/error.log;\n", dir, dir) + strings.Replace(text, "http {", "http {\n"+temp, 1)
 		args = []string{"-e", filepath.Join(dir, "error.log"), "-c", file}
 	}
-	writeFile(m.t, file, text)
-	cmd := exec.CommandContext(m.t.Context(), binary, args...)
+	writeFile(t, file, text)
+	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.SysProcAttr = childAttr()
 	var said strings.Builder
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Start(); err != nil {
-		m.t.Fatal(err)
+		t.Fatal(err)
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
 	stopped := false
-	m.t.Cleanup(func() {
+	t.Cleanup(func() {
 		if !stopped {
 			_ = cmd.Process.Kill()
 			<-exited
 		}
 	})
-	eventually(m.t, formTime, m.program+" listens", func() error {
+	eventually(t, formTime, program+" listens", func() error {
 		select {
 		case err := <-exited:
 			stopped = true
-			m.t.Fatalf("%s ended: %v\n%s", m.program, err, said.String())
+			t.Fatalf("%s ended: %v\n%s", program, err, said.String())
 		default:
 		}
-		conn, err := net.Dial("tcp", ports["80"])
+		conn, err := net.Dial("tcp", addr)
 		if err == nil {
 			conn.Close()
 		}
 		return err
 	})
-	m.compare(m.program, ports)
 }
 
 // ours asks a node that has imported the configuration.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func dashboardImport(c *call) (answer, error) {
 		return answer{}, err
 	}
 	defer func() { <-c.s.largeBody }()
-	translate := map[string]func(importInput) (importPlan, error){"haproxy": importProxy, "nginx": importProxy, "b3scale": c.importB3scale}[in.Format]
+	translate := map[string]func(importInput) (importPlan, error){"haproxy": c.importProxy, "nginx": c.importProxy, "b3scale": c.importB3scale}[in.Format]
 	if translate == nil {
 		return answer{}, strictjson.Errors{{Pointer: "/format", Message: "must be one of haproxy, nginx, b3scale"}}
 	}
@@ -64,15 +65,16 @@ func dashboardImport(c *call) (answer, error) {
 	return answer{body: plan}, nil
 }
 
-func importProxy(in importInput) (out importPlan, err error) {
+// importProxy translates a configuration of HAProxy or nginx. It stops when the client disconnects.
+func (c *call) importProxy(in importInput) (out importPlan, err error) {
 	name, read := "haproxy.cfg", importer.HAProxy
 	if in.Format == "nginx" {
-		name, read = "nginx.conf", func(f importer.Files, paths []string) (*importer.Plan, error) {
-			return importer.Nginx(f, paths, in.Rest)
+		name, read = "nginx.conf", func(ctx context.Context, f importer.Files, paths []string) (*importer.Plan, error) {
+			return importer.Nginx(ctx, f, paths, in.Rest)
 		}
 	}
 	files := newUploads(upload{name, in.Text}, in.Files)
-	plan, err := read(files, []string{name})
+	plan, err := read(c.r.Context(), files, []string{name})
 	if err != nil {
 		return importPlan{Named: files.named}, err
 	}

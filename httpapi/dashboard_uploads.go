@@ -60,7 +60,9 @@ func (u *uploads) Read(name string) (string, error) {
 
 // Glob implements [importer.Files].
 func (u *uploads) Glob(pattern string) ([]string, error) {
-	u.note(pattern)
+	if u.note(pattern); u.lists[pattern] == nil {
+		return nil, &fs.PathError{Op: "glob", Path: pattern, Err: fs.ErrNotExist}
+	}
 	return u.lists[pattern], nil
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,14 +25,14 @@ import (
 // proxyImport is how the configuration of another proxy is taken over.
 type proxyImport struct {
 	name, title, files string
-	read               func(files importer.Files, paths []string, rest string) (*importer.Plan, error)
+	read               func(ctx context.Context, files importer.Files, paths []string, rest string) (*importer.Plan, error)
 	rest               bool // it can go on beside the nodes, for what they do not do
 }
 
 func proxyImports() []proxyImport {
 	return []proxyImport{
-		{name: "haproxy", title: "HAProxy", files: "/etc/haproxy/haproxy.cfg", read: func(f importer.Files, paths []string, _ string) (*importer.Plan, error) {
-			return importer.HAProxy(f, paths)
+		{name: "haproxy", title: "HAProxy", files: "/etc/haproxy/haproxy.cfg", read: func(ctx context.Context, f importer.Files, paths []string, _ string) (*importer.Plan, error) {
+			return importer.HAProxy(ctx, f, paths)
 		}},
 		{name: "nginx", title: "nginx", files: "/etc/nginx/nginx.conf", read: importer.Nginx, rest: true},
 	}
@@ -47,6 +48,7 @@ func (a *app) importProxyCmd(p proxyImport) *cobra.Command {
   lbctl import %[2]s --confirm-within 5m %[3]s
 
 It lists the lines that were left out or work in another way, with what to do about them, and what is to be set on each node.
+If it cannot translate a line that could affect access, it locks the routes concerned and prints the command that unlocks them.
 What is already so is not touched, so that the import can be repeated. docs/import.md says what becomes of what.`, p.title, p.name, p.files),
 	}
 	out := cmd.Flags().String("out", "", "write the configuration to this file, as lbctl apply takes it, and change nothing; - is standard output")
@@ -59,10 +61,10 @@ What is already so is not touched, so that the import can be repeated. docs/impo
 		if len(paths) == 0 {
 			return usagef("%s needs the files of %s, such as %s; - is standard input", cmd.CommandPath(), p.title, p.files)
 		}
-		plan, err := p.read(configFiles{a}, paths, *rest)
+		plan, err := p.read(cmd.Context(), configFiles{a}, paths, *rest)
 		if err != nil {
 			var missing *fs.PathError
-			if errors.As(err, &missing) {
+			if errors.As(err, &missing) || errors.Is(err, context.Canceled) {
 				return err
 			}
 			return invalidError(err.Error())
@@ -90,9 +92,12 @@ func (configFiles) Glob(pattern string) ([]string, error) {
 		pattern = filepath.Join(pattern, "*")
 	}
 	found, err := filepath.Glob(pattern)
+	if err == nil && len(found) == 0 { // Glob does not report a folder that is missing or unreadable
+		_, err = os.ReadDir(filepath.Dir(pattern))
+	}
 	return slices.DeleteFunc(found, func(path string) bool {
 		info, err := os.Stat(path)
-		return err != nil || info.IsDir()
+		return err == nil && info.IsDir() // a broken link stays, so that reading it fails
 	}), err
 }
 

@@ -29,7 +29,7 @@ func TestImport_manual(t *testing.T) {
 				}
 				continue
 			}
-			line = regexp.MustCompile(`\S+\.(cfg|yaml)\b`).ReplaceAllStringFunc(line, func(name string) string { return filepath.Join(dir, name) })
+			line = regexp.MustCompile(`\S+\.(cfg|conf|yaml)\b`).ReplaceAllStringFunc(line, func(name string) string { return filepath.Join(dir, name) })
 			got := w.line(line)
 			parts := strings.Split(regexp.QuoteMeta(strings.TrimSpace(want)), "\n…")
 			if !regexp.MustCompile("^" + strings.Join(parts, `(?s:\n.*)?`) + "$").MatchString(strings.TrimSpace(strings.ReplaceAll(got.stdout, dir+"/", ""))) {

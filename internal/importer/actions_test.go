@@ -31,7 +31,7 @@ func TestRead_actions(t *testing.T) {
 		{name: "host of the backend", text: site + "proxy_set_header Host $proxy_host; } }", want: `"rewrite":{"host":"backend"}`},
 		{name: "expires", text: site + "expires 1h; } }", left: "Cache-Control"},
 		{name: "method", text: site + "proxy_method POST; } }", left: "the client's method"},
-		{name: "methods for some", text: site + "limit_except GET { allow 10.0.0.0/8; deny all; } } }", want: `"deny":["0.0.0.0/0"`, left: "lets nobody in"},
+		{name: "methods for some", text: site + "limit_except GET { allow 10.0.0.0/8; deny all; } } }", want: `"access":{"allow":["10.0.0.0/8"]}`},
 		{name: "internal", text: site + "} location /x { proxy_pass http://hidden; internal; } }", not: "hidden"},
 		{name: "internal, by try_files", text: "server { location / { try_files $uri @a; } location @a { internal; proxy_pass http://app; } }", want: `"backend_pool":"app"`, left: "no files"},
 		{name: "internal further out", text: site + "} location /x { internal; location /x/y { proxy_pass http://hidden; } } }", not: "hidden"},

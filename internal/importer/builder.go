@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,49 +33,85 @@ func unfilled(at Place) error {
 	return fmt.Errorf("%s is a template (%.40s): import the file that is made of it", at, at.Words)
 }
 
-// builder collects what a plan has.
+// builder collects the parts of a plan.
 type builder struct {
+	algebra
 	remarks
 	files Files
 	plan  Plan
 
-	pools, backends, certificates ids
-	places                        map[string]Place // of backends and pools, for errors about them
+	pools, backends, certificates, networks ids
+
+	places    map[string]Place // of backends and pools, for errors about them
+	prefixes  map[string]Place // where a path prefix first appears
+	addresses []string         // hosts that nodes are to listen on
+	locks     []*lock
+	lockOf    map[lock]*lock
+	lists     map[listKey][]string // long access lists that have become networks
 }
 
-func newBuilder(files Files) *builder {
-	return &builder{files: files, pools: ids{"health": true}, backends: ids{"health": true}, certificates: ids{"health": true}, places: map[string]Place{}}
-}
-
-// finish makes the plan of what the listeners do.
-func (b *builder) finish(sites []site) *Plan {
-	pool := ""
-	if len(b.plan.Pools) > 0 {
-		pool = b.plan.Pools[0].ID
+func newBuilder(ctx context.Context, files Files) *builder {
+	return &builder{
+		algebra: algebra{budget: budget{canceled: ctx.Err}, regexps: map[string]*regexp.Regexp{}, compared: map[string]regions{}},
+		files:   files, pools: newIDs(), backends: newIDs(), certificates: newIDs(), networks: newIDs(),
+		places: map[string]Place{}, prefixes: map[string]Place{}, lockOf: map[lock]*lock{}, lists: map[listKey][]string{},
 	}
-	list := b.merge(sites)
-	b.plan.Routes = b.remarks.routes(list, pool)
-	b.unused()
-	b.check()
+}
+
+// read returns the text of a file and charges for it.
+func (b *builder) read(name string) (string, error) {
+	text, err := b.files.Read(name)
+	b.spend(costRoute + costByte*len(text))
+	return text, err
+}
+
+// glob lists files and charges for them.
+func (b *builder) glob(pattern string) ([]string, error) {
+	files, err := b.files.Glob(pattern)
+	b.spend(costRoute + costItem*len(files))
+	return files, err
+}
+
+// finish builds the plan from the entries of the listeners.
+func (b *builder) finish(sites []site) *Plan {
+	list := b.settle(b.merge(sites))
+	b.loosen(list)
+	taken, locks := newIDs(), make([][]*lock, len(list))
+	for i, priority := range b.priorities(list) {
+		e := &list[i]
+		b.spendAt(e.at, costItem)
+		in := e.in
+		if e.end == closed {
+			in, e.locks = api.RouteInput{BackendPool: b.anyPool(e.at)}, nil
+		}
+		in.ID, in.Priority, in.Match, in.Access = taken.of(e.name()), priority, e.input(), b.access(e.draft)
+		b.repair(&in, &e.draft)
+		b.plan.Routes, locks[i] = append(b.plan.Routes, in), e.locks
+	}
+	b.dropUnused()
+	b.checkPools()
+	b.applyLocks(locks)
 	b.plan.Remarks = b.sorted()
 	return &b.plan
 }
 
-// unused leaves out the pools that no route sends requests to, with their backends.
-func (b *builder) unused() {
+// anyPool returns a pool for a route that rejects all requests.
+func (b *builder) anyPool(at Place) string {
+	if len(b.plan.Pools) == 0 {
+		id := b.pools.of("refused")
+		b.places["pool/"+id] = at
+		b.plan.Pools = append(b.plan.Pools, api.PoolInput{ID: id})
+	}
+	return b.plan.Pools[0].ID
+}
+
+// dropUnused removes the pools that no route uses, with their backends.
+func (b *builder) dropUnused() {
 	used := map[string]bool{}
 	for _, r := range b.plan.Routes {
 		used[r.BackendPool] = true
 		if r.Mirror != nil {
 			used[r.Mirror.Pool] = true
-		}
-		for _, s := range r.Split {
-			used[s.Pool] = true
-		}
-	}
-	for range b.plan.Pools { // fallbacks of fallbacks
-		for _, p := range b.plan.Pools {
-			used[p.Fallback] = used[p.Fallback] || used[p.ID]
 		}
 	}
 	b.plan.Pools = slices.DeleteFunc(b.plan.Pools, func(p api.PoolInput) bool {
@@ -86,38 +123,82 @@ func (b *builder) unused() {
 	b.plan.Backends = slices.DeleteFunc(b.plan.Backends, func(o api.BackendInput) bool { return !used[o.Pool] })
 }
 
-// check leaves out what no node would take, and says why: one wrong object would have the whole plan refused.
-func (b *builder) check() {
-	for i, p := range b.plan.Pools { // which routes name
-		if !b.valid(state.KindPool, p.ID, p) {
+// checkPools leaves out the settings of pools and the backends that a node would reject, because one invalid object fails the whole plan.
+func (b *builder) checkPools() {
+	valid := func(kind state.Kind, id string, errs []state.FieldError) bool {
+		for _, e := range errs {
+			b.add(LeftOut, b.places[string(kind)+"/"+id], "%s", invalid(kind, id, e))
+		}
+		return len(errs) == 0
+	}
+	for i, p := range b.plan.Pools {
+		if !valid(state.KindPool, p.ID, validate(b, state.KindPool, p)) {
 			b.plan.Pools[i] = api.PoolInput{ID: p.ID, Initial: "up", Health: &api.HealthCheckInput{Type: "tcp"}}
 		}
 	}
-	b.plan.Backends = slices.DeleteFunc(b.plan.Backends, func(o api.BackendInput) bool { return !b.valid(state.KindBackend, o.ID, o) })
-	for i, r := range b.plan.Routes {
-		if b.valid(state.KindRoute, r.ID, r) {
-			continue
-		}
-		// Without what it does to requests it still takes them, and keeps out whom it kept out.
-		b.plan.Routes[i] = api.RouteInput{ID: r.ID, Priority: r.Priority, Match: r.Match, BackendPool: r.BackendPool, Redirect: r.Redirect, Access: r.Access, Auth: r.Auth}
-	}
-	b.plan.Routes = slices.DeleteFunc(b.plan.Routes, func(r api.RouteInput) bool { return !b.valid(state.KindRoute, r.ID, r) })
+	b.plan.Backends = slices.DeleteFunc(b.plan.Backends, func(o api.BackendInput) bool {
+		return !valid(state.KindBackend, o.ID, validate(b, state.KindBackend, o))
+	})
 }
 
-func (b *builder) valid(kind state.Kind, id string, o any) bool {
+// repair removes the settings of a route that a node would reject, and locks the route if they could affect access.
+// It never drops the route, because its requests would then match a route that may be more open.
+func (b *builder) repair(r *api.RouteInput, d *draft) {
+	for _, e := range validate(b, state.KindRoute, *r) {
+		field, _, _ := strings.Cut(strings.TrimPrefix(e.Pointer, "/"), "/")
+		why, locks := invalid(state.KindRoute, r.ID, e), false
+		switch field {
+		case "response_headers":
+			r.ResponseHeaders = nil
+		case "timeouts":
+			r.Timeouts = nil
+		case "retries":
+			r.Retries = nil
+		case "compress":
+			r.Compress = nil
+		case "error_pages":
+			r.ErrorPages = nil
+		case "mirror":
+			r.Mirror = nil
+		case "rate_limit":
+			r.RateLimit = nil
+		case "request_headers":
+			r.RequestHeaders, locks = nil, true
+		case "rewrite":
+			r.Rewrite, locks = nil, true
+		case "auth":
+			r.Auth, locks = nil, true
+		case "redirect":
+			r.Redirect, r.BackendPool, locks = nil, b.anyPool(d.at), true
+		default:
+			reject(d.at, "%s. Change or remove the lines that lead to this route", why)
+		}
+		if locks {
+			d.addLock(b.newLock(d.at, "%s", why))
+		} else {
+			b.add(LeftOut, d.at, "%s", why)
+		}
+	}
+}
+
+// validate returns the errors that a node would find in an object.
+func validate[T api.RouteInput | api.PoolInput | api.BackendInput](b *builder, kind state.Kind, o T) []state.FieldError {
 	raw, err := json.Marshal(o)
 	if err != nil {
-		return false
+		return []state.FieldError{{Message: err.Error()}}
 	}
+	b.spend(costRoute + costByte*len(raw))
 	_, errs := state.DecodeSpec(kind, raw, nil)
-	for _, e := range errs {
-		b.add(LeftOut, b.places[string(kind)+"/"+id], "%s %s cannot be like this: %s %s", kind, id, strings.ReplaceAll(strings.TrimPrefix(e.Pointer, "/"), "/", "."), e.Message)
-	}
-	return len(errs) == 0
+	return errs
+}
+
+func invalid(kind state.Kind, id string, e state.FieldError) string {
+	return fmt.Sprintf("%s %s would be invalid: %s %s", kind, id, strings.ReplaceAll(strings.TrimPrefix(e.Pointer, "/"), "/", "."), e.Message)
 }
 
 // certificate takes over a pair of files. key is "" if it is in the same file.
 func (b *builder) certificate(at Place, chain, key string) {
+	b.spend(len(b.plan.Certificates))
 	for _, c := range b.plan.Certificates {
 		if c.Chain == chain && c.Key == key {
 			return
@@ -133,13 +214,17 @@ func (b *builder) certificate(at Place, chain, key string) {
 	b.plan.Certificates = append(b.plan.Certificates, Certificate{b.certificates.of(name), chain, key, at})
 }
 
-// listens has the operator bind a port.
-func (b *builder) listens(at Place, address string, tls bool) {
+// listens asks the operator to bind a port.
+func (b *builder) listens(at Place, host string, on listener) {
+	b.spend(costItem + len(b.addresses))
+	if !slices.Contains(b.addresses, host) {
+		b.addresses = append(b.addresses, host)
+	}
 	flag := "--proxy-addr"
-	if tls {
+	if on.tls {
 		flag = "--proxy-tls-addr"
 	}
-	b.add(OnNodes, at, "start each node with %s %s", flag, address)
+	b.add(OnNodes, at, "start each node with %s %s:%d", flag, host, on.port)
 }
 
 // milliseconds reads a time of HAProxy or nginx: a number with a unit, or of the default unit.
@@ -184,12 +269,7 @@ var hostForm = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_.])?$
 // isHost says that a text is a name or an address, and has no variables.
 func isHost(s string) bool {
 	_, err := netip.ParseAddr(strings.Trim(s, "[]"))
-	return err == nil || hostForm.MatchString(s)
-}
-
-// addresses takes a list of addresses and networks if all of it is that.
-func addresses(list []string) bool {
-	return len(list) > 0 && !slices.ContainsFunc(list, func(s string) bool { _, err := state.ParseAddresses(s); return err != nil })
+	return err == nil || len(s) < 254 && hostForm.MatchString(s)
 }
 
 // hostPort joins what has been split, with the port only if there is one.

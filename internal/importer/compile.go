@@ -1,294 +1,356 @@
 package importer
 
 import (
+	"cmp"
 	"maps"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/lbnode/lbnode/api"
 )
 
-// listener is where requests come in.
-type listener struct {
-	tls  bool
-	port int
+// compiler evaluates rules for one listener.
+type compiler struct {
+	*builder
+	on    listener
+	out   []entry
+	depth int
 }
 
-// rule is one line of a configuration that looks at requests: where one of its terms holds, it does something.
-type rule struct {
-	at   Place
-	when []term // one of them; nil = always
-
-	change func(*draft)               // of the route to be; nil = nothing
-	can    func(match, *draft) string // why the change cannot be made for these requests; "" = it can; nil = always
-	then   []rule                     // to go on with in the place of the rules that follow; nil = those
-	end    ending                     // goOn = it is not the last one
-	refuse bool                       // it keeps clients out: where that cannot be said, all are
+// compile returns the entries that have the effect of the rules on a listener.
+func (b *builder) compile(rules []rule, on listener) []entry {
+	c := compiler{builder: b, on: on}
+	c.run(rules, 0, match{}, draft{})
+	return c.out
 }
 
-// term is conditions that hold together.
-type term []literal
-
-// literal is a condition, or with not its opposite. One of the fields is set.
-type literal struct {
-	not   bool
-	any   []match             // one of the sets has the request
-	from  []string            // the client's address is in one of the networks
-	rate  float64             // the client has sent more requests a second than this
-	on    func(listener) bool // decided by where the request came in
-	burst int                 // of rate: how many at once
-	node  string              // a flag of each node that has the same effect
-	no    string              // no route can say it; this is what to say about it
+// run appends entries that together match every request of m. It starts at term i of the first rule.
+func (c *compiler) run(rules []rule, i int, m match, d draft) {
+	if c.depth++; c.depth > maxDepth {
+		c.exhausted()
+	}
+	defer func() { c.depth-- }()
+	for d.end == goOn {
+		if len(rules) == 0 {
+			d.end = nowhere
+			break
+		}
+		r := &rules[0]
+		c.spendAt(r.at, costVisit)
+		switch {
+		case r.when == nil:
+			rules, d = c.apply(rules, d)
+		case i == len(r.when):
+			rules, i = rules[1:], 0
+		case c.branch(rules, i, m, d):
+			return
+		default:
+			i++
+		}
+	}
+	c.emit(m, d)
 }
 
-// ending is what becomes of a request.
-type ending int
-
-const (
-	goOn    ending = iota
-	served         // by the route's pool
-	moved          // by a redirect
-	closed         // refused
-	nowhere        // nothing takes it
-)
-
-// draft is a route that is being made.
-type draft struct {
-	in  api.RouteInput
-	end ending
-	at  Place
+func (c *compiler) emit(m match, d draft) {
+	c.spend(costRoute * m.size())
+	c.out = append(c.out, entry{m, d})
 }
 
-func (d draft) clone() draft {
-	in := &d.in
-	in.RequestHeaders, in.ResponseHeaders = cloneOps(in.RequestHeaders), cloneOps(in.ResponseHeaders)
-	in.Timeouts, in.Rewrite, in.Redirect, in.Auth = cloned(in.Timeouts), cloned(in.Rewrite), cloned(in.Redirect), cloned(in.Auth)
-	in.RateLimit = cloned(in.RateLimit)
-	if a := in.Access; a != nil {
-		in.Access = &api.AccessInput{Allow: slices.Clone(a.Allow), Deny: slices.Clone(a.Deny)}
+// apply performs the action of the first rule and returns the rules that follow it.
+func (c *compiler) apply(rules []rule, d draft) ([]rule, draft) {
+	r := &rules[0]
+	why := ""
+	if r.can != nil {
+		why = r.can(&d)
+	}
+	if r.auth != nil && d.in.Auth != nil && !reflect.DeepEqual(r.auth, d.in.Auth) {
+		why = "a route can ask for only one password. Set auth on the routes"
+	}
+	if why != "" {
+		d.addLock(c.newLock(r.at, "%s", why))
+		return rules[1:], d
+	}
+	if r.change != nil {
+		d = c.change(d, r.change)
+	}
+	if r.lock != nil {
+		c.spend(len(d.locks) * costByte)
+		d.addLock(r.lock)
+	}
+	d.in.Auth = cmp.Or(r.auth, d.in.Auth)
+	if d.end = r.end; r.end != goOn {
+		d.at = r.at
+	}
+	if r.then != nil {
+		return r.then, d
+	}
+	return rules[1:], d
+}
+
+func (c *compiler) change(d draft, f func(*draft)) draft {
+	c.spend(costItem + costVisit*d.size())
+	d = d.clone()
+	f(&d)
+	return d
+}
+
+// part is a set of requests for which a term may hold.
+type part struct {
+	match
+	unknown string // why the term cannot be evaluated for the set; "" = it can
+}
+
+// condition is a term, reduced to what it means for one set of requests.
+type condition struct {
+	parts   []part
+	except  []match   // the term does not hold for these requests
+	clients []literal // it holds only for these clients
+}
+
+const inexpressible = "no route can combine this condition with the earlier ones. Write a route with one expression for both"
+
+// branch handles the requests of m for which term i of the first rule holds. It reports whether that was all of m.
+func (c *compiler) branch(rules []rule, i int, m match, d draft) bool {
+	cond := c.evaluate(rules, i, m, &d)
+	for _, p := range cond.parts {
+		if !c.exclude(rules, i, &p, cond.except, d) {
+			c.act(rules, i, p, cond.clients, d)
+		}
+		if p.equal(&m) {
+			return true
+		}
+	}
+	return false
+}
+
+// exclude passes the exceptions within a part on to the next term. It reports whether that was the whole part.
+func (c *compiler) exclude(rules []rule, i int, p *part, except []match, d draft) bool {
+	for _, e := range except {
+		switch both, v := c.and(p.match, e); v {
+		case unsure:
+			p.unknown = cmp.Or(p.unknown, inexpressible)
+		case some:
+			c.run(rules, i+1, both, d)
+			if both.equal(&p.match) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// act applies the first rule to a part and continues with the rules that follow.
+func (c *compiler) act(rules []rule, i int, p part, who []literal, d draft) {
+	r := &rules[0]
+	switch {
+	case p.unknown == "" && len(who) == 0:
+		rules, d = c.apply(rules, d)
+		c.run(rules, 0, p.match, d)
+		return
+	case p.unknown == "" && r.refuse:
+		c.restrict(r, &d, who)
+	default:
+		d = c.undecided(rules, d, cmp.Or(p.unknown, "a route cannot be chosen by the client's address. Set access on the routes instead"))
+	}
+	c.run(rules, i+1, p.match, d) // the rule's other terms may still hold
+}
+
+// undecided returns the draft for requests to which the first rule may or may not apply.
+func (c *compiler) undecided(rules []rule, d draft, why string) draft {
+	switch r := &rules[0]; {
+	case r.fallback != nil:
+		c.add(LeftOut, r.at, "%s", why)
+		return c.change(d, r.fallback)
+	case r.lock != nil:
+		d.addLock(r.lock)
+	case why == inexpressible && !c.restricts(rules):
+		c.add(LeftOut, r.at, "%s", why)
+	default:
+		d.addLock(c.newLock(r.at, "%s", why))
 	}
 	return d
 }
 
-func cloned[T any](p *T) *T {
-	if p == nil {
-		return nil
-	}
-	v := *p
-	return &v
-}
-
-func cloneOps(h *api.HeaderOpsInput) *api.HeaderOpsInput {
-	if h == nil {
-		return nil
-	}
-	return &api.HeaderOpsInput{Set: maps.Clone(h.Set), Add: maps.Clone(h.Add), Remove: slices.Clone(h.Remove)}
-}
-
-// entry is a route without id and priority. Of a list of them the first that matches counts.
-type entry struct {
-	match
-	draft
-}
-
-// Bounds of the work on one listener: conditions multiply.
-const (
-	maxSteps   = 200_000
-	maxEntries = 10_000
-)
-
-// compiler works out rules for one listener.
-type compiler struct {
-	*remarks
-	on    listener
-	out   []entry
-	steps int
-}
-
-// compile returns what a listener does with requests, by its rules.
-func (r *remarks) compile(rules []rule, on listener) []entry {
-	c := compiler{remarks: r, on: on}
-	c.run(rules, match{}, draft{})
-	if c.full() {
-		r.add(LeftOut, rules[0].at, "so many conditions depend on each other that not all of them became routes: split the file, or write the rest by hand")
-	}
-	return c.out
-}
-
-func (c *compiler) full() bool {
-	c.steps++
-	return c.steps > maxSteps || len(c.out) > maxEntries
-}
-
-// run decides on all requests of a set. What it adds to the list takes all of them.
-func (c *compiler) run(rules []rule, m match, d draft) {
-	if c.full() {
-		return
-	}
-	if len(rules) == 0 {
-		d.end = nowhere
-		c.out = append(c.out, entry{m, d})
-		return
-	}
-	if rules[0].when == nil {
-		c.do(rules, m, d, nil)
-		return
-	}
-	c.try(rules, 0, m, d)
-}
-
-// try looks at the terms of the first rule from number i on.
-func (c *compiler) try(rules []rule, i int, m match, d draft) {
-	r := &rules[0]
-	if c.full() {
-		return
-	}
-	if i == len(r.when) {
-		c.run(rules[1:], m, d)
-		return
-	}
-	sets, clients, ok := c.holds(r, r.when[i], m)
-	if !ok {
-		c.try(rules, i+1, m, d)
-		return
-	}
-	for _, s := range sets {
-		all := false
-		for _, l := range r.when[i] { // first those for which a condition speaks against the rule
-			if !l.not {
-				continue
-			}
-			for _, n := range l.any {
-				both, v := s.and(n)
-				if v == unsure {
-					if c.unable(r); r.refuse { // rather too many than too few
-						continue
-					}
-					both, all = s, true
-				}
-				if v != nothing {
-					c.try(rules, i+1, both, d)
-					all = all || both.equal(s)
-				}
-			}
+// restricts reports whether rules do anything other than forward every request.
+func (c *compiler) restricts(rules []rule) bool {
+	for i := range rules {
+		r := &rules[i]
+		c.spend(costByte)
+		if r.refuse || r.lock != nil || r.auth != nil || r.can != nil || r.end > served || r.then != nil && c.restricts(r.then) {
+			return true
 		}
-		if !all {
-			c.do(rules, s, d, clients)
-		}
-		if s.equal(m) {
-			return
+		if r.when == nil && (r.end == served || r.then != nil) {
+			return false
 		}
 	}
-	c.try(rules, i+1, m, d)
+	return true
 }
 
-// holds returns those requests of a set for which what a term asks for holds, without its opposites. ok is false if there are none.
-func (c *compiler) holds(r *rule, t term, m match) (sets []match, clients []literal, ok bool) {
-	sets = []match{m}
-	for _, l := range t {
+// evaluate reduces term i of the first rule for the requests of m. The result has no parts if the term cannot hold.
+func (c *compiler) evaluate(rules []rule, i int, m match, d *draft) (out condition) {
+	r, unknown := &rules[0], ""
+	out.parts = []part{{match: m}}
+	for _, l := range r.when[i] {
+		c.spend(costVisit)
+		l = c.afterChanges(c.approximate(rules, l), d)
+		unknown = cmp.Or(unknown, l.unknown)
 		switch {
-		case l.node != "":
+		case l.node != "" && r.refuse && !l.not:
 			c.add(OnNodes, r.at, "%s", l.node)
-			return nil, nil, false
-		case l.no != "" && r.refuse && l.not: // who was let in cannot be said, so nobody is
-			c.add(LeftOut, r.at, "%s; the route lets nobody in until you set its access or auth", l.no)
-		case l.no != "":
-			c.add(LeftOut, r.at, "%s", l.no)
-			return nil, nil, false
+			return condition{}
+		case l.node != "":
+			unknown = cmp.Or(unknown, "routes cannot test the number of connections")
+		case l.skip != "" && r.then != nil && c.restricts(r.then):
+			unknown = cmp.Or(unknown, l.skip)
+		case l.skip != "":
+			c.add(LeftOut, r.at, "%s", l.skip)
+			return condition{}
 		case l.on != nil:
 			if l.on(c.on) == l.not {
-				return nil, nil, false
+				return condition{}
 			}
 		case l.from != nil || l.rate > 0:
-			clients = append(clients, l)
-		case !l.not:
-			var next []match
-			for _, s := range sets {
-				for _, a := range l.any {
-					both, v := s.and(a)
-					if v == unsure {
-						if c.unable(r); r.refuse { // rather too many than too few
-							both, v = a, some
-						}
-					}
-					if v == some {
-						next = append(next, both)
-					}
-				}
+			out.clients = append(out.clients, l)
+		case l.unknown != "" && (l.not || l.any == nil):
+		case l.not:
+			c.spend(costVisit * len(l.any))
+			out.except = append(out.except, l.any...)
+		default:
+			if out.parts = c.narrow(out.parts, l.any); len(out.parts) == 0 {
+				return condition{}
 			}
-			sets = next
 		}
 	}
-	if len(clients) > 0 && !r.refuse {
-		c.add(LeftOut, r.at, "routes are not chosen by who the client is; that can only let clients in or keep them out (access, rate_limit)")
-		return nil, nil, false
+	for k := range out.parts {
+		out.parts[k].unknown = cmp.Or(unknown, out.parts[k].unknown)
 	}
-	return sets, clients, len(sets) > 0
+	return out
 }
 
-func (c *compiler) unable(r *rule) {
-	c.add(LeftOut, r.at, "no route can have this condition together with those before it: write one with a path expression (path_type regex) that has both")
-}
-
-// do has the first rule act on a set.
-func (c *compiler) do(rules []rule, m match, d draft, clients []literal) {
-	r, rest := &rules[0], rules[1:]
-	if r.can != nil {
-		if why := r.can(m, &d); why != "" {
-			c.add(LeftOut, r.at, "%s", why)
-			c.run(rest, m, d)
-			return
+// narrow intersects parts with a union of sets.
+func (c *compiler) narrow(parts []part, sets []match) (out []part) {
+	for _, p := range parts {
+		for _, s := range sets {
+			both, v := c.and(p.match, s)
+			if v == nothing {
+				continue
+			}
+			c.spend(2 * costItem)
+			if out = append(out, part{both, p.unknown}); v == unsure {
+				out[len(out)-1].unknown = inexpressible
+			}
 		}
 	}
-	d = d.clone()
-	if r.change != nil {
-		r.change(&d)
-	}
-	if len(clients) > 0 {
-		c.guard(r, &d, clients)
-		c.run(rest, m, d)
-		return
-	}
-	if r.then != nil {
-		rest = r.then
-	}
-	if r.end == goOn {
-		c.run(rest, m, d)
-		return
-	}
-	d.end, d.at = r.end, r.at
-	c.out = append(c.out, entry{m, d})
+	// A set that is certain must come before a superset that is not.
+	slices.SortStableFunc(out, func(a, b part) int { return len(a.unknown) - len(b.unknown) })
+	return out
 }
 
-// guard keeps clients out by their address.
-func (c *compiler) guard(r *rule, d *draft, clients []literal) {
-	if l := clients[0]; l.rate > 0 && !l.not && len(clients) == 1 {
+// approximate replaces a condition of the first rule by its guess if that cannot admit a request that the original rejects.
+func (c *compiler) approximate(rules []rule, l literal) literal {
+	if l.tls && !c.on.tls {
+		return constant(l.not)
+	}
+	r, g := &rules[0], l.guess
+	switch {
+	case g == nil:
+		return l
+	case g.subset && l.not && r.end > served: // the rule rejects more requests
+	case g.subset && !l.not && r.then != nil && !c.restricts(r.then): // the original forwards the requests that the guess misses
+	case r.fallback == nil && !c.restricts(rules): // the original forwards all requests
+	default:
+		return l
+	}
+	if g.remark != "" {
+		c.add(Differs, r.at, "%s", g.remark)
+	}
+	l.any, l.unknown = append([]match{}, g.any...), ""
+	c.spend(costVisit * len(l.any))
+	return l
+}
+
+// afterChanges converts a condition on the request as earlier rules left it into one on the request as the client sent it.
+func (c *compiler) afterChanges(l literal, d *draft) literal {
+	if l.original || l.any == nil || !d.rewritten && len(d.changed) == 0 {
+		return l
+	}
+	const advice = ", and routes match the request as the client sent it. Set access or auth on the routes"
+	sets := []match{}
+	for _, s := range l.any {
+		c.spend(costVisit)
+		if d.rewritten && s.path.kind != pathAny {
+			return literal{unknown: "an earlier rule changes the path" + advice}
+		}
+		if _, ok := d.changed["host"]; ok && (s.host != "" || s.hostRE != "") {
+			return literal{unknown: "an earlier rule changes the Host header" + advice}
+		}
+		holds := true
+		for name, cond := range s.headers {
+			state, ok := d.changed[name]
+			switch {
+			case !ok:
+				continue
+			case state == headerState{}:
+				return literal{unknown: "an earlier rule changes the header " + name + advice}
+			}
+			re, isRE := strings.CutPrefix(cond, "~")
+			holds = holds && !state.removed && (cond == "*" || cond == state.value || isRE && c.matches(re, state.value))
+			s.headers = maps.Clone(s.headers)
+			delete(s.headers, name)
+		}
+		if holds {
+			sets = append(sets, s)
+		}
+	}
+	l.any = sets
+	return l
+}
+
+// restrict rejects the clients that meet all conditions.
+func (c *compiler) restrict(r *rule, d *draft, who []literal) {
+	if l := who[0]; l.rate > 0 && !l.not && len(who) == 1 {
 		d.in.RateLimit = &api.RateLimitInput{RequestsPerSecond: l.rate, Burst: l.burst, Per: "client_ip"}
 		return
 	}
-	if d.in.Access == nil {
-		d.in.Access = &api.AccessInput{}
+	if slices.ContainsFunc(who, func(l literal) bool { return l.rate > 0 && !l.not }) {
+		c.add(LeftOut, r.at, "a route's rate limit applies to all of its clients: lbctl set route ID --rate-limit N --rate-per client_ip")
+		return
 	}
-	a := d.in.Access
-	switch l := clients[0]; {
-	case len(clients) > 1:
-		var all []string // refused unless they are in all of them, or in any: only the first can be said
-		for _, l := range clients {
-			if !l.not || l.from == nil {
-				c.add(LeftOut, r.at, "conditions on the client cannot be combined like this; the route lets nobody in until you set its access")
-				a.Deny = everybody()
-				return
-			}
-			all = append(all, l.from...)
+	var in, out clients // the client is in every positive list and in no negated one
+	positive := false
+	for _, l := range who {
+		c.spend(costByte * len(l.from))
+		switch {
+		case l.rate > 0:
+			d.addLock(c.newLock(r.at, "routes cannot reject clients that stay below a rate"))
+			return
+		case l.not && out == nil:
+			out = l.from
+		case l.not:
+			out = slices.Concat(out, l.from)
+		case positive:
+			in = c.intersect(in, l.from)
+		default:
+			in, positive = l.from, true
 		}
-		a.Allow = all
-	case !l.not:
-		a.Deny = append(a.Deny, l.from...)
-	case len(a.Allow) > 0 && !slices.Equal(a.Allow, l.from):
-		c.add(LeftOut, r.at, "two lists of clients that clients must both be in cannot be said; the route lets nobody in until you set its access")
-		a.Deny = everybody()
+	}
+	switch {
+	case positive && len(d.deny)+len(out) == 0:
+		d.deny = in
+	case positive:
+		c.spend(costByte * len(d.deny))
+		d.deny = slices.Concat(d.deny, c.subtract(in, out))
+	case len(d.allow) == 0:
+		d.allow = out
 	default:
-		a.Allow = l.from
+		d.allow = c.intersect(d.allow, out)
+	}
+	if !positive && len(d.allow) == 0 {
+		d.end, d.at = closed, r.at
+	}
+	if d.proxied != nil {
+		d.addLock(c.newLock(*d.proxied, "the access lists depend on a client address that another proxy reports. "+
+			"Start each node with --trusted-proxies, and make sure that the proxy sends X-Forwarded-For or a PROXY header"))
 	}
 }
-
-func everybody() []string { return []string{"0.0.0.0/0", "::/0"} }

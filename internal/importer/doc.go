@@ -1,11 +1,13 @@
-// Package importer turns the configuration of another proxy into ours: text in, a [Plan] out.
+// Package importer translates the configuration of HAProxy or nginx into a [Plan].
 //
-// [HAProxy] and [Nginx] read files and describe what they do as rules: conditions in their order, and what happens where they
-// hold. The rules are worked out for each listener into a list of routes of which the first that matches counts ([compiler]),
-// the lists of all listeners become one, as our routes know no listener ([merge]), and order becomes priority ([prioritize]).
+// [HAProxy] and [Nginx] parse files into ordered rules. The compiler evaluates the rules of each listener into a list of entries
+// in which the first match wins. The lists are merged, because routes apply to all listeners, and their order becomes priorities.
 //
-// What cannot be said is never guessed: it is a [Remark] with its lines and what to do. Where leaving something out would let
-// somebody in who was kept out, the route is closed instead.
+// The importer fails closed. It has lists of the directives, fetches, flags and variables that it can translate or that cannot
+// affect access. Any other line puts a lock on the routes in its scope. Locks are kept apart from the translated access lists and
+// are applied last, so no rule can remove one.
 //
-// lbctl and the dashboard use it. Files come in by [Files]; nothing here asks a node or writes.
+// All work is charged to one budget, which limits both CPU time and memory.
+//
+// Files are read through [Files]. The package writes nothing and contacts no node.
 package importer

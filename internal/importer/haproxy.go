@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,12 +12,12 @@ import (
 // haproxy reads configurations of HAProxy.
 type haproxy struct {
 	*builder
-	global    []line
+	global    []rule // locks on all proxies
 	proxies   []*proxy
 	backend   map[string]*proxy // backends and listens by name
 	crtBase   string
 	resolvers map[string]string // first name server by section
-	vars      map[string]string // what set-var puts into them
+	assigned  map[string]int    // how many lines set each variable
 }
 
 // line is a directive with its arguments.
@@ -50,11 +51,13 @@ type section struct {
 }
 
 // HAProxy reads files of HAProxy in their order, as `haproxy -f ONE -f TWO` does.
-func HAProxy(files Files, paths []string) (*Plan, error) {
-	h := &haproxy{builder: newBuilder(files), backend: map[string]*proxy{}, resolvers: map[string]string{}, vars: map[string]string{}}
+func HAProxy(ctx context.Context, files Files, paths []string) (_ *Plan, err error) {
+	defer catch(&err)
+	h := &haproxy{builder: newBuilder(ctx, files), backend: map[string]*proxy{}, resolvers: map[string]string{}, assigned: map[string]int{}}
 	var sections []section
 	for _, path := range paths {
-		text, err := files.Read(path)
+		h.at = Place{File: path, Line: 1}
+		text, err := h.read(path)
 		if err != nil {
 			return nil, err
 		}
@@ -81,12 +84,16 @@ func (h *haproxy) sections(file, text string) ([]section, error) {
 	n := 0
 	for raw := range strings.SplitSeq(text, "\n") {
 		n++
-		l, err := haproxyLine(Place{file, n, strings.TrimSpace(raw)})
+		l, err := haproxyLine(newPlace(file, n, raw), raw)
 		if err != nil {
 			return nil, err
 		}
+		h.spendAt(l.at, costVisit*3*len(l.words))
 		for i, w := range l.words {
 			l.words[i] = h.environment(l.at, w)
+			if f := assignment.FindStringSubmatch(w); f != nil {
+				h.assigned[f[1]]++
+			}
 		}
 		switch {
 		case len(l.words) == 0:
@@ -94,7 +101,9 @@ func (h *haproxy) sections(file, text string) ([]section, error) {
 			return nil, unfilled(l.at)
 		case slices.Contains(haproxyKinds, l.words[0]):
 			out = append(out, section{line: l})
-		case len(out) == 0 && strings.HasPrefix(l.words[0], "."): // such as .if
+		case slices.Contains([]string{".diag", ".notice", ".warning", ".elif", ".else", ".endif"}, l.words[0]):
+		case l.words[0] == ".if": // it can enclose whole sections
+			h.global = append(h.global, h.lockRule(l.at, "the importer cannot evaluate .if and has read all of its branches. Keep only the branch that applies, and import again"))
 		case len(out) == 0:
 			return nil, fmt.Errorf("%s is no configuration of HAProxy: it begins with %.40q instead of a section such as global, defaults or frontend", l.at, l.at.Words)
 		default:
@@ -107,13 +116,18 @@ func (h *haproxy) sections(file, text string) ([]section, error) {
 	return out, nil
 }
 
-var envVariable = regexp.MustCompile(`\$\{?([A-Z_][A-Z0-9_]*)(?:-([^}]*))?\}?`)
+var (
+	envVariable   = regexp.MustCompile(`\$\{?([A-Z_][A-Z0-9_]*)(?:-([^}]*))?\}?`)
+	unsetVariable = regexp.MustCompile(`\$\{?[A-Za-z_.]`)
+	assignment    = regexp.MustCompile(`^(?:un)?set-var(?:-fmt)?\(([^,)]*)`)
+)
 
 // environment puts in the variables that HAProxy would find in its environment.
 func (h *haproxy) environment(at Place, word string) string {
 	return envVariable.ReplaceAllStringFunc(word, func(v string) string {
 		f := envVariable.FindStringSubmatch(v)
 		if value := cmp.Or(h.files.Env(f[1]), f[2]); value != "" {
+			h.spend(costByte * len(value))
 			return value
 		}
 		h.add(LeftOut, at, "%s is not set: run this with the environment that HAProxy has, as in %s=… lbctl import haproxy", f[1], f[1])
@@ -122,7 +136,7 @@ func (h *haproxy) environment(at Place, word string) string {
 }
 
 // haproxyLine takes a line apart: white space separates words but in quotes and behind a backslash, # begins a comment.
-func haproxyLine(at Place) (line, error) {
+func haproxyLine(at Place, text string) (line, error) {
 	l := line{at: at}
 	var word strings.Builder
 	inWord, quote := false, rune(0)
@@ -134,7 +148,7 @@ func haproxyLine(at Place) (line, error) {
 		inWord = false
 	}
 	escaped := false
-	for _, r := range at.Words {
+	for _, r := range text {
 		switch {
 		case escaped:
 			if quote == '"' && !strings.ContainsRune(`\"$ #'`, r) || quote == 0 && !strings.ContainsRune(`\"' #`, r) {
@@ -172,24 +186,23 @@ func (h *haproxy) arrange(sections []section) {
 	named := map[string][]line{}
 	var defaults []line
 	for _, s := range sections {
+		h.spendAt(s.at, costRoute+costVisit*len(named[s.after("from")]))
 		switch s.words[0] {
 		case "global":
-			h.global = append(h.global, s.lines...)
 			for _, l := range s.lines {
 				h.globalLine(l)
 			}
 		case "defaults":
-			own := slices.Concat(named[s.after("from")], s.lines)
+			own := slices.Concat(h.defaultsNamed(named, s), s.lines)
 			defaults = own
 			if name := s.word(1); name != "" && name != "from" {
 				named[name] = own
 			}
 		case "frontend", "backend", "listen":
-			inherited := defaults
+			p := &proxy{section: s, inherited: defaults, name: s.word(1), acls: map[string][]line{}, parsed: map[string][]literal{}, vars: map[string]string{}}
 			if from := s.after("from"); from != "" {
-				inherited = named[from]
+				p.inherited = h.defaultsNamed(named, s)
 			}
-			p := &proxy{section: s, inherited: inherited, name: s.word(1), acls: map[string][]line{}}
 			h.proxies = append(h.proxies, p)
 			if s.words[0] != "frontend" {
 				h.backend[p.name] = p
@@ -205,6 +218,16 @@ func (h *haproxy) arrange(sections []section) {
 			h.add(LeftOut, s.at, "a section %s has no counterpart", s.words[0])
 		}
 	}
+}
+
+// defaultsNamed returns the lines of the defaults section that a section names with from.
+func (h *haproxy) defaultsNamed(named map[string][]line, s section) []line {
+	from := s.after("from")
+	lines, ok := named[from]
+	if !ok && from != "" {
+		h.global = append(h.global, h.lockRule(s.at, "the defaults section %.60s is not in these files and may restrict access. Import its file too", from))
+	}
+	return lines
 }
 
 // globalLine reads what holds for the whole process. Most of it is about the program itself.

@@ -124,6 +124,7 @@ func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
 	if l.words[0] == "server-template" {
 		address, options = l.word(3), l.rest(4)
 	}
+	h.spendAt(l.at, costRoute+costVisit*len(b.server))
 	s := server{at: l.at, words: slices.Concat(b.server, options)}
 	s.tls = slices.Contains(s.words, "ssl") && !slices.Contains(options, "no-ssl")
 	s.check = slices.Contains(s.words, "check") && !slices.Contains(options, "no-check")
@@ -149,7 +150,7 @@ func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
 		s.discover = h.discover(b, s, host, port)
 	}
 	id := name
-	if h.backends[strings.ToLower(id)] {
+	if h.backends[strings.ToLower(id)] > 0 {
 		id = b.pool + "-" + name
 	}
 	s.in.ID, s.in.Pool = h.backends.of(id), b.pool
@@ -236,7 +237,7 @@ func (h *haproxy) shared(b *proxy, p *api.PoolInput, servers []server) {
 	}
 	t.ServerName = cmp.Or(h.common(servers, "verifyhost", option("verifyhost")), t.ServerName)
 	if file := h.common(servers, "ca-file", option("ca-file")); file != "" && file[0] != '@' && !strings.HasSuffix(file, "/ca-certificates.crt") && !t.SkipVerify {
-		text, err := h.files.Read(file)
+		text, err := h.read(file)
 		if err != nil {
 			h.add(LeftOut, servers[0].at, "cannot read %s, by which the backends' certificates are checked: lbctl set pool %s --tls-ca-file FILE; until then the system's authorities count", file, p.ID)
 		}
@@ -401,7 +402,7 @@ func (h *haproxy) errorPages(front, back *proxy) *api.ErrorPagesInput {
 			}
 			l := p.set[name]
 			file := l.word(2)
-			text, err := h.files.Read(file)
+			text, err := h.read(file)
 			_, body, found := strings.Cut(strings.ReplaceAll(text, "\r\n", "\n"), "\n\n")
 			switch {
 			case strings.HasSuffix(path.Dir(file), "haproxy/errors") && (err != nil || strings.HasPrefix(strings.TrimSpace(body), "<html><body><h1>"+status)):

@@ -19,7 +19,9 @@ type proxy struct {
 	mode     line
 	binds    []bind
 	acls     map[string][]line
-	set      map[string]line // settings of which the last one counts, by name
+	parsed   map[string][]literal // ACLs that have been translated
+	vars     map[string]string    // samples that variables hold from the unchanged request
+	set      map[string]line      // settings of which the last one counts, by name
 	options  map[string]line
 	requests []line // rules about requests, in the order in which they are looked at
 	uses     []line // use_backend
@@ -28,43 +30,53 @@ type proxy struct {
 	servers  []line
 	server   []string // default-server
 	stats    *line
-	locked   bool // clients must show what cannot be asked for here
+	statsURI string
+	targets  map[*proxy][]rule // the rules of the backends that it uses
+	locks    []rule            // for lines that the importer does not know
+	hosts    []string          // addresses that it listens on
 
 	pool string // "" = none yet
 }
 
 type bind struct {
 	listener
-	at Place
+	at    Place
+	hosts []string
 }
 
-// sites reads all proxies and returns what their listeners do.
+// sites reads all proxies and returns the entries of their listeners.
 func (h *haproxy) sites() []site {
+	var fronts []*proxy
 	for _, p := range h.proxies {
-		p.set, p.options = map[string]line{}, map[string]line{}
+		p.set, p.options, p.targets = map[string]line{}, map[string]line{}, map[*proxy][]rule{}
 		for _, l := range slices.Concat(p.inherited, p.lines) {
+			h.spendAt(l.at, costItem+len(l.words))
 			h.directive(p, l)
 		}
+		switch {
+		case p.words[0] == "backend" || !h.isHTTP(p):
+		case p.stats != nil && len(p.servers)+len(p.uses) == 0 && p.set["default_backend"].words == nil:
+			h.add(Differs, p.stats.at, noStats)
+		default:
+			h.listeners(p)
+			fronts = append(fronts, p)
+		}
 	}
+	// Where frontends share a port, the first one gets the requests. That must not be one on an internal address.
+	slices.SortStableFunc(fronts, func(a, b *proxy) int { return int(widestReach(b.hosts) - widestReach(a.hosts)) })
 	var out []site
 	at := map[listener]int{}
-	for _, p := range h.proxies {
-		if p.words[0] == "backend" || !h.isHTTP(p) {
-			continue
-		}
-		h.listeners(p)
+	for _, p := range fronts {
 		if len(p.binds) == 0 {
-			continue
-		}
-		if p.stats != nil && len(p.servers)+len(p.uses) == 0 && p.set["default_backend"].words == nil {
-			h.add(Differs, p.stats.at, "instead of the statistics page there are http://NODE:9080/ui/, `lbctl top` and /metrics")
 			continue
 		}
 		rules := h.frontRules(p)
 		for _, b := range p.binds {
-			entries := h.compile(rules, b.listener)
+			h.spend(costVisit * len(rules))
+			entries := h.compile(slices.Concat(h.innerLock(b.at, b.hosts), rules), b.listener)
 			if i, ok := at[b.listener]; ok {
 				h.add(LeftOut, p.at, "another frontend has the same port at another address. Routes are the same on all addresses of a node, so its requests go first to where the other one sends them: give the two different hosts")
+				h.spend(costVisit * len(out[i].entries))
 				out[i].entries = append(withoutEnd(out[i].entries), entries...)
 				continue
 			}
@@ -74,6 +86,8 @@ func (h *haproxy) sites() []site {
 	}
 	return out
 }
+
+const noStats = "instead of the statistics page there are http://NODE:9080/ui/, `lbctl top` and /metrics"
 
 func withoutEnd(list []entry) []entry {
 	return slices.DeleteFunc(list, func(e entry) bool { return e.end == nowhere })
@@ -92,7 +106,8 @@ func (h *haproxy) isHTTP(p *proxy) bool {
 			}
 		}
 		bound := slices.ContainsFunc(p.lines, func(l line) bool { return l.words[0] == "bind" && strings.HasSuffix(l.word(1), ":80") })
-		if len(p.requests)+len(p.uses) > 0 && p.stats == nil || bound || p.set["cookie"].words != nil {
+		rules := slices.ContainsFunc(p.requests, func(l line) bool { return l.words[0] != "tcp-request" })
+		if (rules || len(p.uses) > 0) && p.stats == nil || bound || p.set["cookie"].words != nil {
 			return true
 		}
 	}
@@ -107,12 +122,22 @@ func (h *haproxy) isHTTP(p *proxy) bool {
 	return false
 }
 
-// ignored are settings that are about the program, or whose effect is always there.
-var ignored = []string{
-	"log", "description", "id", "option", "capture", "log-format", "log-format-sd", "log-tag", "unique-id-format", "unique-id-header", "hash-balance-factor", "http-reuse", "fullconn",
-	"max-keep-alive-queue", "load-server-state-from-file", "server-state-file-name", "grace", "persist", "email-alert", "error-log-format", "declare", "guid", "nbproc",
-	"bind-process", "transparent", "backlog", "rate-limit", "clitcpka-cnt", "srvtcpka-cnt", "tcpka", "monitor", "default-dh-param",
-}
+// ignored are the settings that concern only HAProxy itself, or whose effect a node always has.
+var ignored = strings.Fields(`log description id capture log-format log-format-sd log-tag unique-id-format unique-id-header hash-balance-factor
+	http-reuse fullconn max-keep-alive-queue load-server-state-from-file server-state-file-name grace persist email-alert error-log-format declare
+	guid nbproc bind-process backlog rate-limit clitcpka-cnt clitcpka-idle clitcpka-intvl srvtcpka-cnt srvtcpka-idle srvtcpka-intvl tcpka monitor
+	default-dh-param enabled`)
+
+// unsupported are the settings that have no counterpart and cannot affect access.
+var unsupported = strings.Fields(`source external-check force-persist ignore-persist dynamic-cookie-key max-session-srv-conns rspirep rsprep`)
+
+// harmlessOptions are the options that cannot affect access.
+var harmlessOptions = strings.Fields(`abortonclose accept-invalid-http-request accept-invalid-http-response allbackups checkcache clitcpka contstats
+	disable-h2-upgrade dontlog-normal dontlognull external-check forceclose forwarded forwardfor h1-case-adjust-bogus-client h1-case-adjust-bogus-server
+	http-buffer-request http-ignore-probes http-keep-alive http-no-delay http-pretend-keepalive http-server-close http-tunnel http-use-htx
+	http-use-proxy-header httpchk httpclose httplog httpslog idle-close-on-response independent-streams ldap-check log-health-checks log-separate-errors
+	logasap mysql-check nolinger originalto persist pgsql-check prefer-last-server redis-check redispatch smtpchk socket-stats splice-auto splice-request
+	splice-response spop-check srvtcpka ssl-hello-chk tcp-check tcp-smart-accept tcp-smart-connect tcpka tcplog`)
 
 // directive reads one line of a proxy. What it means depends on the others, so it is only put where it belongs.
 func (h *haproxy) directive(p *proxy, l line) {
@@ -125,21 +150,11 @@ func (h *haproxy) directive(p *proxy, l line) {
 		}
 	case "acl":
 		if len(l.words) < 3 {
-			h.add(LeftOut, l.at, "an acl has a name and a condition")
-			return
+			reject(l.at, "an acl needs a name and a condition")
 		}
 		p.acls[l.word(1)] = append(p.acls[l.word(1)], l)
-	case "tcp-request":
-		if l.word(2) == "reject" {
-			p.requests = append(p.requests, line{l.at, append([]string{"http-request", "deny"}, l.rest(3)...)})
-		} else {
-			h.add(Needless, l.at, itself)
-		}
-	case "http-request", "redirect", "block", "reqrep", "reqirep", "reqadd", "reqdel", "reqidel", "reqdeny", "reqideny":
+	case "tcp-request", "http-request", "redirect", "block", "reqrep", "reqirep", "reqadd", "reqdel", "reqidel":
 		p.requests = append(p.requests, l)
-		if name, ok := strings.CutPrefix(l.word(1), "set-var("); ok && !slices.Contains(l.words, "if") && !slices.Contains(l.words, "unless") {
-			h.vars[strings.TrimSuffix(name, ")")] = l.word(2)
-		}
 	case "use_backend":
 		p.uses = append(p.uses, l)
 	case "http-response", "http-after-response", "rspadd", "rspdel", "rspidel":
@@ -152,7 +167,13 @@ func (h *haproxy) directive(p *proxy, l line) {
 		if l.word(1) == "enable" || l.word(1) == "uri" || l.word(1) == "auth" {
 			p.stats = &l
 		}
+		if l.word(1) == "uri" {
+			p.statsURI = l.word(2)
+		}
 	case "option":
+		if !slices.Contains(harmlessOptions, l.word(1)) {
+			p.locks = append(p.locks, h.unknown(l.at, "option "+l.word(1)))
+		}
 		p.options[l.word(1)] = l
 	case "no":
 		delete(p.options, l.word(2))
@@ -173,21 +194,27 @@ func (h *haproxy) directive(p *proxy, l line) {
 			h.add(Differs, l.at, "requests go to backends as they came, with their Accept-Encoding")
 		}
 	case "filter":
-		if l.word(1) != "compression" {
+		switch l.word(1) {
+		case "compression":
+			h.add(Needless, l.at, itself)
+		case "cache", "trace", "bwlim-in", "bwlim-out":
 			h.add(LeftOut, l.at, "there are no filters")
-			return
+		default:
+			p.locks = append(p.locks, h.unknown(l.at, "filter "+l.word(1)))
 		}
-		h.add(Needless, l.at, itself)
 	case "monitor-uri":
 		h.add(LeftOut, l.at, "whether a node is ready says GET /readyz of its admin API; this path goes to the backends")
 	case "errorloc", "errorloc302", "errorloc303", "http-error", "errorfiles":
 		h.add(LeftOut, l.at, "error pages are given as files: lbctl set route ID --error-page %s=FILE", cmp.Or(l.word(1), "5xx"))
 	default:
-		if !slices.Contains(ignored, name) {
+		switch {
+		case slices.Contains(ignored, name):
+			h.add(Needless, l.at, itself)
+		case slices.Contains(unsupported, name):
 			h.add(LeftOut, l.at, "%s has no counterpart", name)
-			return
+		default:
+			p.locks = append(p.locks, h.unknown(l.at, name))
 		}
-		h.add(Needless, l.at, itself)
 	}
 }
 
@@ -222,44 +249,69 @@ func (h *haproxy) bind(p *proxy, l line) {
 			host = "[::]"
 		}
 		for port := from; port <= to; port++ {
-			h.listens(l.at, host+":"+strconv.Itoa(port), tls)
-			if b := (bind{listener{tls, port}, l.at}); !slices.ContainsFunc(p.binds, func(o bind) bool { return o.listener == b.listener }) {
-				p.binds = append(p.binds, b)
+			on := listener{tls, port}
+			h.listens(l.at, host, on)
+			h.spend(len(p.binds))
+			i := slices.IndexFunc(p.binds, func(o bind) bool { return o.listener == on })
+			if i < 0 {
+				i, p.binds = len(p.binds), append(p.binds, bind{listener: on, at: l.at})
 			}
+			p.binds[i].hosts = append(p.binds[i].hosts, host)
 		}
+		p.hosts = append(p.hosts, host)
 	}
+	h.bindOptions(p, l)
 	if slices.Contains(l.words, "accept-proxy") {
 		h.add(OnNodes, l.at, "--proxy-protocol-from ADDRESS names the balancers in front that send PROXY headers")
 	}
-	h.bindTLS(p, l)
 }
 
-// bindTLS takes over certificates, and what clients have to show.
-func (h *haproxy) bindTLS(p *proxy, l line) {
-	for i, w := range l.words {
-		switch w {
-		case "crt":
-			h.chains(l, l.word(i+1))
-		case "crt-list":
-			h.certificateList(l, l.word(i+1))
+// The options of bind that cannot affect access, without and with an argument.
+var (
+	bindFlags = strings.Fields(`ssl v4v6 v6only accept-proxy defer-accept tfo transparent allow-0rtt prefer-client-ciphers strict-sni no-ca-names
+		generate-certificates no-sslv3 no-tlsv10 no-tlsv11 no-tlsv12 no-tlsv13 no-tls-tickets force-tlsv10 force-tlsv11 force-tlsv12 force-tlsv13 no-alpn`)
+	bindSettings = strings.Fields(`alpn npn ciphers ciphersuites curves ecdhe ssl-min-ver ssl-max-ver tls-ticket-keys ca-file ca-verify-file crl-file
+		ca-sign-file ca-sign-pass ca-ignore-err crt-ignore-err name id maxconn backlog mss nice process thread shards proto tcp-ut user group uid gid mode`)
+)
+
+// bindOptions reads the certificates of a bind line, and locks the proxy if an option restricts who can connect.
+func (h *haproxy) bindOptions(p *proxy, l line) {
+	for i := 2; i < len(l.words); i++ {
+		option, arg := l.words[i], l.word(i+1)
+		switch {
+		case slices.Contains(bindFlags, option):
+			continue
+		case option == "crt":
+			h.chains(l, arg)
+		case option == "crt-list":
+			h.certificateList(p, l, arg)
+		case option == "verify" && arg != "none":
+			p.locks = append(p.locks, h.lockRule(l.at, clientCertificates, cmp.Or(l.after("ca-file"), "FILE")))
+		case option != "verify" && !slices.Contains(bindSettings, option):
+			p.locks = append(p.locks, h.unknown(l.at, option))
+			return
 		}
-	}
-	if verify := l.after("verify"); verify == "required" || verify == "optional" {
-		h.add(LeftOut, l.at, "certificates of clients belong to a frontend with its hosts: lbctl add frontend ID --host HOST --client-ca-file %s; until the routes have that, nobody comes in", cmp.Or(l.after("ca-file"), "FILE"))
-		p.locked = true
+		i++
 	}
 }
 
-// certificateList takes over the certificates that a file names, one on a line with what else there is to say of it.
-func (h *haproxy) certificateList(l line, file string) {
-	text, err := h.files.Read(file)
+const clientCertificates = "client certificates are a setting of a frontend: lbctl add frontend ID --host HOST --client-ca-file %s"
+
+// certificateList imports the certificates that a crt-list names. Its lines can also require client certificates.
+func (h *haproxy) certificateList(p *proxy, l line, file string) {
+	text, err := h.read(file)
 	if err != nil {
-		h.add(LeftOut, l.at, "cannot read %s, which names certificates: lbctl add certificate ID --cert-file FILE for each", file)
+		p.locks = append(p.locks, h.lockRule(l.at, "cannot read %s, which lists certificates and may require client certificates: run this where the file is", file))
 		return
 	}
 	for entry := range strings.Lines(text) {
-		if words := strings.Fields(entry); len(words) > 0 && words[0][0] != '#' {
-			h.chains(l, words[0])
+		words := strings.Fields(strings.NewReplacer("[", " ", "]", " ").Replace(entry))
+		if len(words) == 0 || words[0][0] == '#' {
+			continue
+		}
+		h.chains(l, words[0])
+		if verify := (line{words: words}).after("verify"); verify != "" && verify != "none" {
+			p.locks = append(p.locks, h.lockRule(l.at, clientCertificates, "FILE"))
 		}
 	}
 }
@@ -269,7 +321,7 @@ func (h *haproxy) chains(l line, file string) {
 	if !strings.HasPrefix(file, "/") && h.crtBase != "" {
 		file = strings.TrimSuffix(h.crtBase, "/") + "/" + file
 	}
-	files, err := h.files.Glob(file)
+	files, err := h.glob(file)
 	if err != nil || len(files) == 0 {
 		files = []string{file}
 	}

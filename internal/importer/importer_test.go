@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -9,11 +10,14 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/api"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -40,7 +44,9 @@ func (m memory) Glob(pattern string) ([]string, error) {
 			out = append(out, name)
 		}
 	}
-	slices.Sort(out)
+	if slices.Sort(out); len(out) == 0 {
+		return nil, fs.ErrNotExist
+	}
 	return out, nil
 }
 
@@ -51,9 +57,9 @@ func read(text string, more memory) (*Plan, error) {
 		files[name] = t
 	}
 	if strings.Contains(text, ";") {
-		return Nginx(files, []string{"nginx.conf"}, "")
+		return Nginx(context.Background(), files, []string{"nginx.conf"}, "")
 	}
-	return HAProxy(files, []string{"haproxy.cfg"})
+	return HAProxy(context.Background(), files, []string{"haproxy.cfg"})
 }
 
 func TestGolden(t *testing.T) {
@@ -71,9 +77,9 @@ func TestGolden(t *testing.T) {
 					t.Fatal(err)
 				}
 				name := filepath.Base(file)
-				plan, err := HAProxy(memory{name: string(text)}, []string{name})
+				plan, err := HAProxy(t.Context(), memory{name: string(text)}, []string{name})
 				if filepath.Ext(file) == ".conf" {
-					plan, err = Nginx(memory{name: string(text)}, []string{name}, "")
+					plan, err = Nginx(t.Context(), memory{name: string(text)}, []string{name}, "")
 				}
 				if err != nil {
 					t.Fatal(err)
@@ -150,18 +156,10 @@ func TestHAProxy_largeMap(t *testing.T) {
 	}
 }
 
-func TestNginx_includesItself(t *testing.T) {
-	t.Parallel()
-	_, err := Nginx(memory{"a.conf": "include a.conf;"}, []string{"a.conf"}, "")
-	if err == nil || !strings.Contains(err.Error(), "does a file include itself?") {
-		t.Errorf("error %v", err)
-	}
-}
-
 func FuzzHAProxy(f *testing.F) {
 	seeds(f, "testdata/haproxy/*.cfg")
 	f.Fuzz(func(t *testing.T, text string) {
-		plan, err := HAProxy(memory{"f": text}, []string{"f"})
+		plan, err := HAProxy(t.Context(), memory{"f": text}, []string{"f"})
 		sound(t, plan, err)
 	})
 }
@@ -169,7 +167,7 @@ func FuzzHAProxy(f *testing.F) {
 func FuzzNginx(f *testing.F) {
 	seeds(f, "testdata/nginx/*.conf")
 	f.Fuzz(func(t *testing.T, text string) {
-		plan, err := Nginx(memory{"f": text}, []string{"f"}, "")
+		plan, err := Nginx(t.Context(), memory{"f": text}, []string{"f"}, "")
 		sound(t, plan, err)
 	})
 }
@@ -186,9 +184,27 @@ func seeds(f *testing.F, pattern string) {
 		}
 		f.Add(string(text))
 	}
+	// The cases of the guards table, completed as in the e2e test.
+	program := path.Base(path.Dir(pattern))
+	table, err := os.ReadFile("testdata/guards/" + program + ".txt")
+	if err != nil {
+		f.Fatal(err)
+	}
+	fill := strings.NewReplacer("HTTPS", "[::]:443 ssl", "HTTP", "*:80", "INNER", "10.0.0.1:81", "PASS_", "proxy_pass http://", "BACKEND_", "app:8")
+	for _, block := range strings.Split(string(table), "\n== ")[1:] {
+		_, text, _ := strings.Cut(block, "\n")
+		text, _, _ = strings.Cut(text, "\n> ")
+		switch text = fill.Replace(regexp.MustCompile(`PASS_.`).ReplaceAllString(text, "$0;")); {
+		case program == "haproxy":
+			text = haproxyHead + text
+		case !strings.Contains(text, "server {"):
+			text = "server {\n" + text + "\n}"
+		}
+		f.Add(text)
+	}
 }
 
-// sound says that a plan can be shown, and that all ids in it are there once.
+// sound checks that a plan can be shown, that its IDs are unique, and that each reported lock is in effect.
 func sound(t *testing.T, plan *Plan, err error) {
 	t.Helper()
 	if err != nil {
@@ -207,5 +223,14 @@ func sound(t *testing.T, plan *Plan, err error) {
 			t.Errorf("route %s is there twice, or its pool %q is not there", r.ID, r.BackendPool)
 		}
 		seen[r.ID] = true
+	}
+	for _, r := range plan.Remarks {
+		for _, id := range r.Routes {
+			i := slices.IndexFunc(plan.Routes, func(o api.RouteInput) bool { return o.ID == id })
+			k := slices.IndexFunc(plan.Networks, func(o api.NetworkInput) bool { return o.ID == r.Network })
+			if i < 0 || k < 0 || !slices.Contains(plan.Routes[i].Access.Deny, "@"+r.Network) || !slices.Equal(plan.Networks[k].Addresses, everybody()) {
+				t.Errorf("route %s is reported as locked by %s, but is not", id, r.Network)
+			}
+		}
 	}
 }

@@ -2,73 +2,108 @@ package importer
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/lbnode/lbnode/api"
 )
 
 // nginx reads configurations of nginx.
 type nginx struct {
 	*builder
 	http      directive // all that holds for every server
+	hasHTTP   bool
 	upstreams map[string]*directive
-	pools     map[string]string // pool by what proxy_pass names
-	maps      map[string]bool   // variables that map makes
-	rest      string            // address of the nginx that goes on doing what no node does; "" = there is none
+	pools     map[string]string          // pool by what proxy_pass names
+	assigned  map[string]bool            // variables that the configuration sets, by lower-case name
+	guards    map[*directive][]rule      // translated allow and deny lines, by block
+	users     map[string][]api.UserInput // by file
+	rest      string                     // address of the nginx that goes on doing what no node does; "" = there is none
 	restPool  string
 }
 
 // Nginx reads files of nginx with those that they include. rest is HOST:PORT of a nginx that keeps what no node can do, such as serving
 // files; "" if there is none.
-func Nginx(files Files, paths []string, rest string) (*Plan, error) {
-	n := &nginx{builder: newBuilder(files), upstreams: map[string]*directive{}, pools: map[string]string{}, maps: map[string]bool{}, rest: rest}
-	var servers []*directive
+func Nginx(ctx context.Context, files Files, paths []string, rest string) (_ *Plan, err error) {
+	defer catch(&err)
+	n := &nginx{
+		builder: newBuilder(ctx, files), rest: rest, upstreams: map[string]*directive{}, pools: map[string]string{},
+		assigned: map[string]bool{}, guards: map[*directive][]rule{}, users: map[string][]api.UserInput{},
+	}
 	for _, name := range paths {
+		n.at = Place{File: name, Line: 1}
 		p := nginxParser{b: n.builder, root: path.Dir(name)}
 		all, err := p.file(name)
 		if err != nil {
 			return nil, err
 		}
-		for _, d := range all {
-			switch d.words[0] {
-			case "http":
-				n.http.block = append(n.http.block, d.block...)
-			case "server", "upstream", "map", "limit_req_zone", "geo", "log_format":
-				n.http.block = append(n.http.block, d) // a file that others include
-			case "stream", "mail":
-				n.add(LeftOut, d.at, "lbnode balances HTTP alone: leave it to nginx")
-			default:
-				n.add(Needless, d.at, itself)
-			}
-		}
+		n.collect(all)
 	}
-	for _, d := range n.http.block {
-		switch d.words[0] {
-		case "server":
-			servers = append(servers, d)
-		case "upstream":
-			n.upstreams[d.word(1)] = d
-		case "map", "geo", "split_clients":
-			n.maps[d.word(len(d.words)-1)] = true
-			n.add(Needless, d.at, itself)
-		}
-	}
-	if len(n.http.block) == 0 {
+	if !n.hasHTTP && len(n.http.all("server"))+len(n.http.all("upstream")) == 0 {
 		return nil, fmt.Errorf("%s has no http or server: is it a configuration of nginx?", strings.Join(paths, ", "))
 	}
-	top := &scope{d: &n.http}
-	n.known(top)
-	return n.finish(n.sites(top, servers)), nil
+	for _, d := range n.http.all("upstream") {
+		n.upstreams[d.word(1)] = d
+	}
+	n.noteVariables(&n.http)
+	n.vet(&n.http)
+	return n.finish(n.sites(&scope{d: &n.http}, n.http.all("server"))), nil
 }
 
-// scope is a block with those around it.
+// collect adds the directives of a file to the http block. A file without an http block is one that nginx includes there.
+func (n *nginx) collect(file []*directive) {
+	isMain := slices.ContainsFunc(file, func(d *directive) bool { return d.words[0] == "http" })
+	for _, d := range file {
+		switch name := d.words[0]; {
+		case name == "http":
+			n.http.block, n.hasHTTP = append(n.http.block, d.block...), true
+		case name == "stream" || name == "mail":
+			n.add(LeftOut, d.at, "lbnode balances HTTP alone: leave it to nginx")
+		case isListed(mainContext, name), isMain && name == "include":
+			n.add(Needless, d.at, itself)
+		default:
+			n.http.block = append(n.http.block, d)
+		}
+	}
+}
+
+// noteVariables records the variables that a block defines. They hide nginx's own variables of the same name.
+func (n *nginx) noteVariables(block *directive) {
+	for _, d := range block.block {
+		switch d.words[0] {
+		case "map", "geo", "split_clients":
+			n.assigned[variableName(d.word(len(d.words)-1))] = true
+			n.add(Needless, d.at, itself)
+		case "set", "auth_request_set":
+			n.assigned[variableName(d.word(1))] = true
+		default:
+			n.noteVariables(d)
+		}
+	}
+}
+
+// scope is a block together with the blocks around it.
 type scope struct {
 	up   *scope
 	d    *directive
-	vars map[string]string // of set
+	vars map[string]string // values from set
+	hops int               // internal redirects that led here
+}
+
+// enter returns the scope of a block inside s.
+func (s *scope) enter(d *directive) *scope { return &scope{up: s, d: d, vars: map[string]string{}} }
+
+// server returns the server block around s.
+func (s *scope) server() *scope {
+	for s.up != nil && s.up.up != nil {
+		s = s.up
+	}
+	return s
 }
 
 // find returns the directives of a name in the nearest block that has any, as nginx inherits them.
@@ -103,88 +138,101 @@ type listen struct {
 	server   *scope
 	standard bool // default_server
 	at       Place
+	hosts    []string
 }
 
-// sites returns what each listener does, by the names of its servers.
+// sites returns the entries of each listener.
 func (n *nginx) sites(top *scope, servers []*directive) []site {
-	var all []listen
+	all := map[listener][]listen{}
 	var order []listener
 	for _, d := range servers {
-		s := &scope{up: top, d: d, vars: map[string]string{}}
-		n.known(s)
-		for _, l := range n.listens(s) {
-			all = append(all, l)
-			if !slices.Contains(order, l.listener) {
+		for _, l := range n.listens(top.enter(d)) {
+			if all[l.listener] == nil {
 				order = append(order, l.listener)
 			}
+			all[l.listener] = append(all[l.listener], l)
 		}
 	}
 	content := map[*scope][]rule{}
 	var out []site
 	for _, on := range order {
-		var here []listen
-		for _, l := range all {
-			if l.listener == on {
-				here = append(here, l)
-			}
-		}
-		standard := max(slices.IndexFunc(here, func(l listen) bool { return l.standard }), 0)
+		// nginx has a default server for each address. That of the most exposed address gets the unknown names here.
+		here := all[on]
+		slices.SortStableFunc(here, func(a, b listen) int { return int(widestReach(b.hosts) - widestReach(a.hosts)) })
+		standard := max(slices.IndexFunc(here, func(l listen) bool { return l.standard && widestReach(l.hosts) == widestReach(here[0].hosts) }), 0)
 		var rules []rule
+		var others rule
 		for i, l := range here {
 			if content[l.server] == nil {
-				content[l.server] = append(n.server(l.server), rule{at: l.server.d.at, end: nowhere})
+				content[l.server] = n.server(l.server)
 			}
-			if i == standard && len(here) == 1 {
-				continue // it takes all names
+			n.spendAt(l.at, costItem*len(content[l.server]))
+			r := rule{at: l.server.d.at, then: slices.Concat(n.innerLock(l.at, l.hosts), n.clientCertificates(l), content[l.server])}
+			if i == standard {
+				others = r
 			}
-			for _, name := range n.names(l.server) {
-				rules = append(rules, rule{at: l.server.d.at, when: []term{{{any: []match{name}}}}, then: content[l.server]})
+			if len(here) > 1 {
+				for _, name := range n.names(l.server) {
+					r.when = []term{{name}}
+					rules = append(rules, r)
+				}
 			}
 		}
-		slices.SortStableFunc(rules, func(a, b rule) int { return nameRank(b) - nameRank(a) })
-		rules = append(rules, rule{at: here[standard].server.d.at, then: content[here[standard].server]})
-		out = append(out, site{on, n.compile(rules, on), here[standard].at})
+		slices.SortStableFunc(rules, func(a, b rule) int { return nameRank(b.when[0][0]) - nameRank(a.when[0][0]) })
+		out = append(out, site{on, n.compile(append(rules, others), on), here[standard].at})
 	}
 	return out
 }
 
-// nameRank has servers with exact names first, then those with wildcards, then expressions.
-func nameRank(r rule) int {
-	best := 0
-	for _, m := range r.when[0][0].any {
-		switch {
-		case m.hostRE != "":
-			best = max(best, 1)
-		case strings.HasPrefix(m.host, "*"):
-			best = max(best, 2+len(m.host))
-		default:
-			best = max(best, 1000)
-		}
+// clientCertificates locks a server that requires client certificates.
+func (n *nginx) clientCertificates(l listen) []rule {
+	if l.server.value("ssl_verify_client") != "on" {
+		return nil
 	}
-	return best
+	return []rule{n.lockRule(l.server.place("ssl_verify_client"), clientCertificates, cmp.Or(l.server.value("ssl_client_certificate"), "FILE"))}
 }
 
-// names are the hosts of a server.
-func (n *nginx) names(s *scope) []match {
-	var out []match
+var trailingWildcard = regexp.MustCompile(`^([\w-]+\\\.)+\.\*$`)
+
+// nameRank orders server names as nginx does: exact names, leading wildcards, trailing wildcards, then expressions.
+func nameRank(name literal) int {
+	if len(name.any) == 0 {
+		return 0
+	}
+	switch m := name.any[0]; {
+	case isName(m.host):
+		return 3000
+	case m.host != "":
+		return 2000 + len(m.host)
+	case trailingWildcard.MatchString(m.hostRE):
+		return 1000 + len(m.hostRE)
+	}
+	return 0
+}
+
+// names returns a condition for each name of a server.
+func (n *nginx) names(s *scope) []literal {
+	var out []literal
+	add := func(m match) { out = append(out, literal{any: []match{m}}) }
 	for _, d := range s.d.all("server_name") {
 		for _, name := range d.words[1:] {
+			n.spendAt(d.at, costRoute)
 			lower := strings.ToLower(name)
+			t := comparison{builder: n.builder, at: d.at, how: "reg", values: []string{strings.TrimPrefix(name, "~")}}
 			switch {
-			case name == "_" || name == "" || strings.HasPrefix(name, "$"):
+			case name == "_" || name == "":
 			case name[0] == '~':
-				re, ok := whole(name[1:], false)
-				if !ok {
-					n.add(LeftOut, d.at, "%s is no expression that nodes know (RE2)", name)
-					continue
-				}
-				out = append(out, match{hostRE: re})
-			case name[0] == '.':
-				out = append(out, match{host: lower[1:]}, match{host: "*" + lower})
-			case strings.HasSuffix(name, ".*"):
-				out = append(out, match{hostRE: regexp.QuoteMeta(strings.TrimSuffix(lower, "*")) + ".*"})
+				out = append(out, t.host())
+			case name[0] == '.' && isHost(name[1:]):
+				add(match{host: lower[1:]})
+				add(match{host: "*" + lower})
+			case strings.HasSuffix(name, ".*") && isHost(strings.TrimSuffix(name, "*")):
+				add(match{hostRE: regexp.QuoteMeta(strings.TrimSuffix(lower, "*")) + ".*"})
 			case isHost(strings.TrimPrefix(name, "*.")):
-				out = append(out, match{host: lower})
+				add(match{host: strings.TrimSuffix(lower, ".")})
+			case name[0] == '$':
+				why := "the name is a variable, so its requests go to the default server. Write the name out and import again"
+				out = append(out, literal{unknown: why, guess: &guess{subset: true, remark: why}})
 			default:
 				n.add(LeftOut, d.at, "%s is no name of a host", name)
 			}
@@ -222,15 +270,16 @@ func (n *nginx) listens(s *scope) []listen {
 		if host == "" || host == "*" {
 			host = "0.0.0.0"
 		}
-		l := listen{listener: listener{ssl || slices.Contains(d.words, "ssl"), p}, server: s, at: d.at}
+		l := listen{listener: listener{ssl || slices.Contains(d.words, "ssl"), p}, server: s, at: d.at, hosts: []string{host}}
 		l.standard = slices.Contains(d.words, "default_server") || slices.Contains(d.words, "default")
-		n.builder.listens(d.at, host+":"+port, l.tls)
+		n.builder.listens(d.at, host, l.listener)
+		n.spend(len(out))
 		if slices.Contains(d.words, "proxy_protocol") {
 			n.add(OnNodes, d.at, "--proxy-protocol-from ADDRESS names the balancers in front that send PROXY headers")
 		}
 		tls = tls || l.tls
 		if k := slices.IndexFunc(out, func(o listen) bool { return o.listener == l.listener }); k >= 0 {
-			out[k].standard = out[k].standard || l.standard
+			out[k].standard, out[k].hosts = out[k].standard || l.standard, append(out[k].hosts, host)
 			continue
 		}
 		out = append(out, l)
@@ -238,6 +287,7 @@ func (n *nginx) listens(s *scope) []listen {
 	if keys := s.find("ssl_certificate_key"); tls {
 		for i, d := range s.find("ssl_certificate") {
 			if i < len(keys) {
+				n.spend(costItem)
 				n.certificate(d.at, n.path(d.word(1)), n.path(keys[i].word(1)))
 			}
 		}

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -19,60 +18,75 @@ func fieldName(variable string) string {
 	return http.CanonicalHeaderKey(strings.ReplaceAll(variable, "_", "-"))
 }
 
-// content is what a block answers with: what it passes on, or what only a web server can do.
-func (n *nginx) content(s *scope, m match) []rule {
-	if deny := s.d.all("deny"); s.up.up != nil && len(deny) > 0 && deny[0].word(1) == "all" && len(s.d.all("allow")) == 0 {
-		return []rule{{at: s.d.at, refuse: true, end: closed}}
+// content returns the rules that produce the response of a block: it forwards the request, or does what only a web server can do.
+func (n *nginx) content(s *scope) []rule {
+	if tries := s.d.all("try_files"); len(tries) > 0 {
+		if out := n.tryFiles(s, tries[0]); out != nil {
+			return out
+		}
 	}
 	for _, d := range s.d.block {
 		switch d.words[0] {
 		case "proxy_pass", "grpc_pass":
-			return n.pass(s, d, m)
+			return n.pass(s, d)
 		case "fastcgi_pass", "uwsgi_pass", "scgi_pass", "memcached_pass":
 			return []rule{n.other(d.at, "nodes speak HTTP with backends, not "+strings.TrimSuffix(d.words[0], "_pass"))}
 		case "stub_status":
 			n.add(Differs, d.at, "GET /metrics of the admin API has the counters of a node")
 			return []rule{{at: d.at, end: nowhere}}
-		case "try_files":
-			last := d.word(len(d.words) - 1)
-			if to := s.passing(last); to != nil && strings.HasPrefix(last, "@") && n.rest == "" {
-				n.add(LeftOut, d.at, "nodes serve no files: %s is asked for them, too", last)
-				return n.inside(to, m)
-			}
 		}
 	}
-	if strings.Contains(s.d.word(len(s.d.words)-1), ".well-known/acme-challenge") && n.rest == "" {
+	switch {
+	case strings.Contains(s.d.word(len(s.d.words)-1), ".well-known/acme-challenge") && n.rest == "":
 		n.add(Differs, s.d.at, "the cluster can get certificates by itself, and answers the authority then: docs/certificates.md")
-		return []rule{{at: s.d.at, end: nowhere}}
-	}
-	if len(s.d.all("rewrite")) > 0 && len(s.d.all("root"))+len(s.d.all("alias"))+len(s.d.all("try_files")) == 0 { // it only redirects
-		return []rule{{at: s.d.at, end: nowhere}}
-	}
-	if s.d.words != nil && s.d.words[0] == "server" && s.value("root") == "" {
-		return nil // it would serve nginx's own welcome page
-	}
-	if d := s.find("root"); len(d) > 0 || len(s.d.all("alias")) > 0 || s.d.words[0] == "location" {
+	case len(s.d.all("rewrite")) > 0 && len(s.d.all("root"))+len(s.d.all("alias"))+len(s.d.all("try_files")) == 0: // it only redirects
+	case s.d.words[0] == "location" || s.value("root") != "": // a server without root has only nginx's welcome page
 		return []rule{n.other(s.d.at, "nodes serve no files")}
 	}
+	return []rule{{at: s.d.at, end: nowhere}}
+}
+
+// maxHops is nginx's limit on internal redirects.
+const maxHops = 10
+
+// tryFiles translates a try_files as if no file existed. It returns nil if the block's other content applies.
+func (n *nginx) tryFiles(s *scope, d *directive) []rule {
+	last := d.word(len(d.words) - 1)
+	to, passes := n.passing(s, last), len(s.d.all("proxy_pass")) > 0
+	named := to != nil && strings.HasPrefix(last, "@")
+	switch {
+	case named && (n.rest == "" || passes):
+		if to.hops = s.hops + 1; to.hops > maxHops {
+			reject(d.at, "try_files leads to %s in a loop, or through more than %d locations. Remove the loop", last, maxHops)
+		}
+		n.add(LeftOut, d.at, "nodes serve no files: %s is asked for them, too", last)
+		return n.handle(to)
+	case named: // the remaining nginx sees the node's address instead of the client's
+		return append(n.addressRules(to), n.other(s.d.at, "nodes serve no files"))
+	case passes:
+		why := n.lockRule(d.at, "nginx forwards a request only if its file exists, and a node would forward all. Make sure that the backend may get them")
+		return append([]rule{why}, n.pass(s, s.d.all("proxy_pass")[0])...)
+	}
 	return nil
 }
 
-// passing is the location of a path or of a name such as @app, nil if there is none that passes requests on.
-func (s *scope) passing(name string) *scope {
-	for at := s; at != nil; at = at.up {
-		for _, l := range at.d.all("location") {
-			if l.word(len(l.words)-1) == name && len(l.all("proxy_pass")) > 0 {
-				return &scope{up: at, d: l, vars: map[string]string{}}
-			}
+// passing returns the location with a path or a name such as @app, or nil if the server has none that forwards requests.
+func (n *nginx) passing(s *scope, name string) *scope {
+	server := s.server()
+	n.spend(len(server.d.all("location")))
+	for _, l := range server.d.all("location") {
+		if l.word(len(l.words)-1) == name && len(l.all("proxy_pass")) > 0 {
+			return server.enter(l)
 		}
 	}
 	return nil
 }
 
-// pass sends requests to a pool.
-func (n *nginx) pass(s *scope, d *directive, m match) []rule {
-	target := n.expand(s, d.word(1))
-	target = strings.TrimSuffix(strings.TrimSuffix(target, "$request_uri"), "$uri$is_args$args")
+// pass returns the rules that send requests to a pool.
+func (n *nginx) pass(s *scope, d *directive) []rule {
+	n.spendAt(d.at, costRoute)
+	full := n.expand(s, d.word(1))
+	target := strings.TrimSuffix(strings.TrimSuffix(full, "$request_uri"), "$uri$is_args$args")
 	scheme, rest, ok := strings.Cut(target, "://")
 	if d.words[0] == "grpc_pass" && !ok {
 		scheme, rest, ok = "grpc", target, true
@@ -86,46 +100,40 @@ func (n *nginx) pass(s *scope, d *directive, m match) []rule {
 	}
 	pool := n.poolFor(s, d, scheme, host)
 	timeouts, compress, mirror := n.timeouts(s), n.compress(s), n.mirror(s)
-	n.unsaid(s)
-	out := n.fields(s, host)
+	out := slices.Concat(n.unsaid(s), n.headers(s, host))
 	if uri != "" {
-		out = append(out, n.newPath(d, m, uri)...)
+		out = append(out, n.newPath(s, d, uri, target != full))
 	}
-	out = append(out, n.pages(s)...)
+	n.pages(s)
 	return append(out, rule{at: d.at, end: served, change: func(d *draft) {
 		d.in.BackendPool, d.in.Timeouts, d.in.Compress, d.in.Mirror = pool, timeouts, compress, mirror
 	}})
 }
 
-// newPath puts the path of proxy_pass in the place of the location's own.
-func (n *nginx) newPath(d *directive, m match, uri string) []rule {
-	w := api.RewriteInput{}
-	own := m.path.text
+// newPath translates the path in a proxy_pass. It replaces the location's prefix, or with prepend it goes in front of the request's path.
+func (n *nginx) newPath(s *scope, d *directive, uri string, prepend bool) rule {
+	kind, own := locationOf(s.d)
+	w := api.RewriteInput{Regex: "^" + regexp.QuoteMeta(own), Replacement: uri}
+	variable := strings.Contains(d.word(1), "$")
 	switch {
-	case m.path.kind == pathRegex || strings.ContainsAny(uri, "?$"):
-		n.add(LeftOut, d.at, "the path for backends: see rewrite in docs/routing.md")
-		return nil
-	case m.path.kind == "" && uri == "/" || uri == own:
-		return nil
-	case m.path.kind == "":
-		w.Regex, w.Replacement = "^/", strings.ReplaceAll(uri, "$", "$$")
-	case uri == "/" && m.path.kind == pathPrefix:
-		w.StripPrefix = own
-	default:
-		w.ReplacePrefix = strings.TrimSuffix(uri, "/")
-		if m.path.kind == pathExact {
-			w.ReplacePrefix = uri
-		}
+	case strings.Contains(uri, "?"):
+		return n.lockRule(d.at, unknownRewrite)
+	case prepend && uri == "/", !variable && uri == own:
+		return rule{at: d.at}
+	case prepend:
+		w.Regex = "^"
+	case variable: // with a variable, the path replaces the whole path of the request
+		w.Regex = "^.*$"
+	case s.d.words[0] != "location" || strings.HasPrefix(kind, "~") || !isPlain(own) || (&url.URL{Path: own}).EscapedPath() != own:
+		return n.lockRule(d.at, unknownRewrite)
+	case uri == "/" && kind != "=" && own != "/":
+		w = api.RewriteInput{StripPrefix: strings.TrimSuffix(own, "/")}
 	}
-	at := d.at
-	return []rule{{at: at, change: func(d *draft) {
-		r := d.rewrite()
-		if r.Regex != "" { // nginx ignores this path after a rewrite
-			n.add(Differs, at, "requests that the location's rewrite does not match keep their path")
-			return
+	return rule{at: d.at, change: func(d *draft) {
+		if r := d.rewrite(); !d.rewritten || variable { // nginx ignores a fixed path after a rewrite
+			r.StripPrefix, r.Regex, r.Replacement = w.StripPrefix, w.Regex, w.Replacement
 		}
-		r.StripPrefix, r.ReplacePrefix, r.Regex, r.Replacement = w.StripPrefix, w.ReplacePrefix, w.Regex, w.Replacement
-	}}}
+	}}
 }
 
 // timeouts are those that the configuration names; nginx's own defaults are not taken over.
@@ -149,255 +157,9 @@ func (n *nginx) timeouts(s *scope) *api.TimeoutsInput {
 	return &t
 }
 
-// poolFor is the pool of what proxy_pass names: an upstream, or a host with or without port.
-func (n *nginx) poolFor(s *scope, d *directive, scheme, host string) string {
-	verify := s.value("proxy_ssl_verify") == "on"
-	key := scheme + "://" + host + strconv.FormatBool(verify) + s.value("proxy_ssl_name")
-	if id, ok := n.pools[key]; ok {
-		return id
-	}
-	u := n.upstreams[host]
-	name := host
-	if u == nil {
-		name = strings.TrimSuffix(strings.TrimSuffix(host, ":80"), ":443")
-	}
-	id := n.builder.pools.of(name)
-	n.pools[key] = id
-	at := d.at
-	if u != nil {
-		at = u.at
-	}
-	p := n.pool(id, at)
-	tls := scheme == "https" || scheme == "grpcs"
-	if strings.HasPrefix(scheme, "grpc") {
-		p.Protocol = map[bool]string{true: "h2", false: "h2c"}[tls]
-	}
-	if tls {
-		p.TLS = &api.BackendTLS{SkipVerify: !verify, ServerName: s.value("proxy_ssl_name")}
-		if file := s.value("proxy_ssl_trusted_certificate"); verify && file != "" {
-			text, err := n.files.Read(n.path(file))
-			if err != nil {
-				n.add(LeftOut, s.place("proxy_ssl_trusted_certificate"), "cannot read %s: lbctl set pool %s --tls-ca-file FILE; until then the system's authorities count", file, id)
-			}
-			p.TLS.CA = text
-		}
-	}
-	if u == nil {
-		n.plan.Backends = append(n.plan.Backends, n.backend(name, address(host, tls), id, at))
-	} else {
-		n.upstream(&p, u, tls)
-	}
-	n.plan.Pools = append(n.plan.Pools, p)
-	return id
-}
-
-// pool is one as nginx has it: requests tell whether a backend works. Here nodes look, too, whether it can be connected to.
-func (n *nginx) pool(id string, at Place) api.PoolInput {
-	n.places["pool/"+id] = at
-	return api.PoolInput{ID: id, Initial: "up", Health: &api.HealthCheckInput{Type: "tcp"}}
-}
-
-func (n *nginx) backend(name, address, pool string, at Place) api.BackendInput {
-	b := api.BackendInput{ID: n.backends.of(name), Address: address, Pool: pool}
-	n.places["backend/"+b.ID] = at
-	return b
-}
-
-// address is a host with a port, as a URL if it speaks TLS.
-func address(host string, tls bool) string {
-	port := "80"
-	if tls {
-		port = "443"
-	}
-	if u, err := url.Parse("//" + host); err == nil && u.Port() == "" {
-		host += ":" + port
-	}
-	if tls {
-		return "https://" + host
-	}
-	return host
-}
-
-// upstream takes over a group of servers.
-func (n *nginx) upstream(p *api.PoolInput, u *directive, tls bool) {
-	servers := u.all("server")
-	for _, d := range u.block {
-		switch d.words[0] {
-		case "server":
-			n.member(p, d, tls, len(servers))
-		case "least_conn":
-			p.Algorithm = "least_connections"
-		case "ip_hash":
-			p.Algorithm = "ip_hash"
-		case "random":
-			p.Algorithm = "random"
-		case "least_time":
-			p.Algorithm = "least_latency"
-		case "hash":
-			n.hash(p, d)
-		case "sticky":
-			if d.word(1) == "cookie" {
-				p.Sticky = &api.StickyInput{Cookie: d.word(2)}
-			}
-		case "keepalive", "keepalive_timeout", "keepalive_requests", "keepalive_time", "zone", "resolver":
-			n.add(Needless, d.at, itself)
-		default:
-			n.add(LeftOut, d.at, "%s has no counterpart", d.words[0])
-		}
-	}
-}
-
-func (n *nginx) hash(p *api.PoolInput, d *directive) {
-	key := strings.TrimPrefix(d.word(1), "$")
-	p.Algorithm = "consistent_hash"
-	source, name, _ := strings.Cut(key, "_")
-	switch {
-	case key == "remote_addr" || key == "binary_remote_addr":
-		p.Algorithm = "ip_hash"
-	case key == "request_uri" || key == "uri":
-		p.Hash = &api.HashKey{Source: "path"}
-	case source == "http":
-		p.Hash = &api.HashKey{Source: "header", Name: fieldName(name)}
-	case source == "cookie":
-		p.Hash = &api.HashKey{Source: "cookie", Name: name}
-	case source == "arg":
-		p.Hash = &api.HashKey{Source: "query", Name: name}
-	default:
-		p.Algorithm = ""
-		n.add(LeftOut, d.at, "hashes are made of the client's address, a header, cookie, parameter or the path")
-	}
-}
-
-// member is a server of an upstream.
-func (n *nginx) member(p *api.PoolInput, d *directive, tls bool, servers int) {
-	host := d.word(1)
-	if strings.HasPrefix(host, "unix:") || strings.Contains(host, "$") {
-		n.add(LeftOut, d.at, "%s is no host and port: lbctl add backend HOST:PORT --pool %s", host, p.ID)
-		return
-	}
-	name, _, _ := strings.Cut(host, ":")
-	b := n.backend(cmp.Or(strings.Trim(name, "[]"), p.ID), address(host, tls), p.ID, d.at)
-	fails, pause := 1, 10*time.Second
-	for _, w := range d.rest(2) {
-		option, v, _ := strings.Cut(w, "=")
-		switch option {
-		case "weight":
-			if w := number(v); w != 1 {
-				b.Weight = &w
-			}
-		case "max_conns":
-			b.MaxConnections = number(v)
-		case "backup":
-			b.Backup = true
-		case "down":
-			b.AdminState = "stopped"
-		case "max_fails":
-			fails = number(v)
-		case "fail_timeout":
-			if d, ok := milliseconds(v, time.Second); ok && d > 0 {
-				pause = d
-			}
-		case "slow_start":
-			if d, ok := milliseconds(v, time.Second); ok {
-				p.SlowStart = seconds(d)
-			}
-		}
-	}
-	if servers > 1 && fails > 0 {
-		p.Outlier = &api.OutlierInput{ConsecutiveErrors: fails, BaseEjection: seconds(max(pause, time.Second)), MaxEjection: seconds(max(pause, time.Second)), MaxPercent: 100}
-		p.Retry = &api.RetryInput{On: []string{"reset", "timeout"}}
-	}
-	n.plan.Backends = append(n.plan.Backends, b)
-}
-
-// fields are the changes of requests and answers that a block makes.
-func (n *nginx) fields(s *scope, target string) []rule {
-	var out []rule
-	host := ""
-	change := func(at Place, answer bool, action, name, value string) {
-		out = append(out, rule{at: at, change: func(d *draft) {
-			to := &d.in.RequestHeaders
-			if answer {
-				to = &d.in.ResponseHeaders
-			}
-			changeField(to, action, name, value)
-		}})
-	}
-	for _, d := range slices.Concat(s.find("proxy_set_header"), s.find("grpc_set_header")) {
-		name, raw := http.CanonicalHeaderKey(d.word(1)), d.word(2)
-		value, known := n.format(s, raw)
-		switch lower := strings.ToLower(name); {
-		case lower == "host" && raw == "$proxy_host": // as without the line
-		case lower == "host":
-			host = cmp.Or(map[string]string{"{host}": "preserve", "{host}:$server_port": "preserve"}[value], value)
-		case slices.Contains([]string{"connection", "upgrade", "x-real-ip", "x-forwarded-for", "x-forwarded-proto", "x-forwarded-host", "x-forwarded-server", "x-request-id", "content-length", "transfer-encoding", "te", "expect"}, lower):
-			n.add(Needless, d.at, itself)
-		case strings.HasPrefix(lower, "x-forwarded-") || raw == "$scheme" || raw == "$server_port" || raw == "$https":
-			n.add(Differs, d.at, "backends get no %s; X-Forwarded-Proto and X-Forwarded-Host say the same", name)
-		case raw == "$http_"+strings.ReplaceAll(lower, "-", "_"):
-			n.add(Needless, d.at, itself)
-		case raw == "":
-			change(d.at, false, "del-header", name, "")
-		case !known:
-			n.add(LeftOut, d.at, "the value has variables that routes do not know: docs/routing.md lists them")
-		default:
-			change(d.at, false, "set-header", name, value)
-		}
-	}
-	if host == "" { // nginx tells backends the name that proxy_pass has
-		host = "backend"
-		if n.upstreams[target] != nil {
-			host = target
-		}
-	}
-	if host != "preserve" {
-		out = append(out, rule{at: s.d.at, change: func(d *draft) { d.rewrite().Host = host }})
-	}
-	for _, d := range s.find("add_header") {
-		if value, known := n.format(s, d.word(2)); known {
-			change(d.at, true, "add-header", http.CanonicalHeaderKey(d.word(1)), value)
-		} else {
-			n.add(LeftOut, d.at, "the value has variables that routes do not know: docs/routing.md lists them")
-		}
-	}
-	for _, d := range s.find("proxy_hide_header") {
-		change(d.at, true, "del-header", http.CanonicalHeaderKey(d.word(1)), "")
-	}
-	return out
-}
-
-var variable = regexp.MustCompile(`\$\{?([a-zA-Z0-9_]+)\}?`)
-
-// format turns a value into one with our variables.
-func (n *nginx) format(s *scope, raw string) (string, bool) {
-	known := true
-	out := variable.ReplaceAllStringFunc(strings.ReplaceAll(n.expand(s, raw), "{", "{{"), func(v string) string {
-		switch strings.Trim(v, "${}") {
-		case "remote_addr", "realip_remote_addr":
-			return "{client_ip}"
-		case "host", "http_host":
-			return "{host}"
-		case "uri", "document_uri", "request_uri":
-			return "{path}"
-		case "request_id":
-			return "{request_id}"
-		case "remote_user":
-			return "{user}"
-		case "upstream_addr":
-			return "{backend}"
-		case "ssl_client_s_dn":
-			return "{tls_client_subject}"
-		}
-		known = false
-		return v
-	})
-	return out, known
-}
-
-// pages are error pages of the configuration.
-func (n *nginx) pages(s *scope) []rule {
+// pages reports the error pages of a block.
+func (n *nginx) pages(s *scope) {
 	for _, d := range s.find("error_page") {
 		n.add(Differs, d.at, "nodes have error pages of their own; for yours: lbctl set route ID --error-page 5xx=FILE")
 	}
-	return nil
 }

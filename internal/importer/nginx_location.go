@@ -1,314 +1,174 @@
 package importer
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/password"
 )
 
-// server is what a server does: what stands outside of locations first, then the location that fits best.
+// server returns the rules of a server: its own rewrite phase, then the search for a location.
 func (n *nginx) server(s *scope) []rule {
-	return append(n.access(s.up), n.inside(s, match{})...)
+	early, _ := n.rewritePhase(s)
+	out := slices.Concat(n.vet(s.up.d), n.vet(s.d), n.realIP(s), early)
+	if ends(out) {
+		return out
+	}
+	out = append(out, n.search(s, nil)...)
+	if ends(out) {
+		return out
+	}
+	return append(out, n.respond(s, nil)...)
 }
 
-// inside is what a block does: what stands outside of locations first, then the location that fits best, and for the rest its own content.
-func (n *nginx) inside(s *scope, m match) []rule {
-	out := n.early(s)
-	if !ends(out) {
-		out = append(out, n.locations(s)...)
+// handle returns the rules for the requests that end up in a location. An outer location passes on its settings, but not its if and return.
+func (n *nginx) handle(s *scope) []rule {
+	n.spendAt(s.d.at, costRoute)
+	var out []rule
+	for at := s; at != s.server(); at = at.up {
+		out = append(out, n.vet(at.d)...)
 	}
-	if !ends(out) {
-		out = slices.Concat(out, n.limitExcept(s), n.content(s, m))
+	if internal := s.find("internal"); len(internal) > 0 && s.hops == 0 {
+		return []rule{{at: internal[0].at, end: nowhere}}
 	}
-	return out
+	early, passes := n.rewritePhase(s)
+	if out = slices.Concat(out, n.realIP(s), early); ends(out) {
+		return out
+	}
+	return append(out, n.respond(s, passes)...)
 }
 
-// ends says that nothing comes behind these rules.
+// respond returns the access and content phases of a block. passes are the proxy_pass lines inside its ifs.
+func (n *nginx) respond(s *scope, passes []rule) []rule {
+	access := n.access(s)
+	if ends(access) && len(s.d.all("limit_except")) == 0 {
+		return access
+	}
+	content := append(passes, n.content(s)...)
+	return slices.Concat(n.limitExcept(s, content), access, content)
+}
+
+// ends reports whether no request gets past the last of the rules.
 func ends(rules []rule) bool {
 	if len(rules) == 0 {
 		return false
 	}
-	last := rules[len(rules)-1]
+	last := &rules[len(rules)-1]
 	return last.when == nil && (last.end != goOn || last.then != nil)
 }
 
-// pathBlock is a location: paths, and what is done with them.
+// locationOf returns the modifier of a location, which is one of "", =, ^~, ~ and ~*, and its path or expression.
+func locationOf(d *directive) (kind, text string) {
+	if len(d.words) > 2 {
+		return d.word(1), d.word(2)
+	}
+	for _, kind := range []string{"=", "^~", "~*", "~"} {
+		if text, ok := strings.CutPrefix(d.word(1), kind); ok {
+			return kind, text
+		}
+	}
+	return "", d.word(1)
+}
+
+// pathBlock is a location.
 type pathBlock struct {
 	*scope
-	kind  string // "", =, ^~ or ~
-	text  string
-	rules []rule
-	set   match
+	kind, text string
 }
 
-// locations are rules for the locations of a block, in the order in which nginx prefers them.
-func (n *nginx) locations(s *scope) []rule {
-	var exact, first, expr, prefix []pathBlock
+// search returns the rules that choose among the locations of a block. If none applies, the rules that follow do.
+//
+// nginx takes an exact location at once. Otherwise it descends into the longest prefix, and then tries the expressions from the
+// innermost block outwards, skipping a block whose prefix has ^~. outer are the expressions of the blocks around s.
+func (n *nginx) search(s *scope, outer []rule) []rule {
+	var exact, exprs []rule
+	var prefixes []pathBlock
+	static := map[string]bool{}
 	for _, d := range s.d.all("location") {
-		l := pathBlock{scope: &scope{up: s, d: d, vars: map[string]string{}}, text: d.word(len(d.words) - 1)}
-		if len(d.words) > 2 {
-			l.kind = d.word(1)
-		} else if kind, text, ok := strings.Cut(l.text, "/"); ok && slices.Contains([]string{"=", "^~"}, kind) { // =/x
-			l.kind, l.text = kind, "/"+text
-		}
-		if strings.HasPrefix(l.text, "@") || n.isErrorPage(s, l) {
-			continue
-		}
-		n.known(l.scope)
-		if !n.where(&l) {
-			continue
-		}
-		switch l.kind {
-		case "=":
-			exact = append(exact, l)
-		case "^~":
-			first = append(first, l)
-		case "~", "~*":
-			expr = append(expr, l)
+		n.spendAt(d.at, costRoute)
+		l := pathBlock{scope: s.enter(d)}
+		l.kind, l.text = locationOf(d)
+		switch {
+		case l.kind == "" && strings.HasPrefix(l.text, "@"):
+		case n.isErrorPage(l):
+			n.add(Needless, d.at, itself)
+		case l.kind == "=":
+			exact, static[l.text] = append(exact, n.enter(l, nil)), true
+		case l.kind == "~" || l.kind == "~*":
+			exprs = append(exprs, n.enter(l, nil))
+		case l.kind == "" || l.kind == "^~":
+			prefixes, static[l.text] = append(prefixes, l), true
 		default:
-			prefix = append(prefix, l)
+			reject(d.at, "%.20q is not a modifier of a location. Use =, ^~, ~ or ~*", l.kind)
 		}
 	}
-	long := func(a, b pathBlock) int { return len(b.text) - len(a.text) }
-	slices.SortStableFunc(first, long)
-	slices.SortStableFunc(prefix, long)
-	for _, f := range first {
-		if slices.ContainsFunc(prefix, func(p pathBlock) bool { return len(p.text) > len(f.text) && strings.HasPrefix(p.text, f.text) }) && len(expr) > 0 {
-			n.add(Differs, f.d.at, "it comes before all locations with expressions, also for what longer prefixes take")
+	exprs = append(exprs, outer...)
+	slices.SortStableFunc(prefixes, func(a, b pathBlock) int { return len(b.text) - len(a.text) })
+	// A plain prefix simply comes after the expressions. The others have their own list of expressions, and so do the prefixes below them.
+	special := slices.DeleteFunc(slices.Clone(prefixes), func(l pathBlock) bool { return l.kind == "" && len(l.d.all("location")) == 0 })
+	var before, after []rule
+	for _, l := range prefixes {
+		if bare := strings.TrimSuffix(l.text, "/"); !static[bare] && bare != "" && len(l.d.all("proxy_pass")) > 0 {
+			exact = append(exact, addSlash(l.d.at, bare))
+		}
+		n.spend(costByte * len(special))
+		switch {
+		case l.kind == "^~":
+			before = append(before, n.enter(l, outer))
+		case slices.ContainsFunc(special, func(o pathBlock) bool { return strings.HasPrefix(l.text, o.text) }):
+			before = append(before, n.enter(l, exprs))
+		default:
+			after = append(after, n.enter(l, nil))
 		}
 	}
-	var out []rule
-	for _, l := range slices.Concat(exact, n.nested(first, prefix), expr, prefix) {
-		r := rule{at: l.d.at, then: l.rules}
-		if !l.set.equal(match{}) {
-			r.when = []term{{{any: []match{l.set}}}}
-		}
-		if to, ok := slashed(l); ok {
-			out = append(out, to)
-		}
-		out = append(out, r)
-	}
-	return out
+	n.spend(costItem * len(exprs))
+	return slices.Concat(exact, before, exprs, after)
 }
 
-// nested puts prefixes without expressions first, but behind longer ones that are about the same paths.
-func (n *nginx) nested(first, prefix []pathBlock) []pathBlock {
-	out := slices.Clone(first)
-	for _, p := range prefix {
-		if i := slices.IndexFunc(out, func(f pathBlock) bool { return len(p.text) > len(f.text) && strings.HasPrefix(p.text, f.text) }); i >= 0 {
-			out = slices.Insert(out, i, p)
-		}
+// enter returns the rule for a location. outer are the expressions that can still take its requests.
+func (n *nginx) enter(l pathBlock, outer []rule) rule {
+	r := rule{at: l.d.at, then: n.search(l.scope, outer)}
+	if !ends(r.then) {
+		r.then = append(r.then, n.handle(l.scope)...)
 	}
-	return out
-}
-
-// slashed is the redirect that nginx makes of /x for a location /x/ that passes requests on.
-func slashed(l pathBlock) (rule, bool) {
-	path := strings.TrimSuffix(l.text, "/")
-	if l.kind != "" && l.kind != "^~" || path == l.text || path == "" || len(l.d.all("proxy_pass")) == 0 {
-		return rule{}, false
-	}
-	to := api.RedirectInput{Status: 301, Path: l.text}
-	return rule{at: l.d.at, when: []term{{{any: []match{{path: pathSet{pathExact, path}}}}}}, end: moved, change: func(d *draft) { d.in.Redirect = &to }}, true
-}
-
-// where works out which paths a location takes, and what it does with them.
-func (n *nginx) where(l *pathBlock) bool {
-	guarded := slices.ContainsFunc(l.d.block, func(d *directive) bool {
-		return slices.Contains([]string{"deny", "auth_basic", "auth_request", "internal"}, d.words[0]) || d.words[0] == "return" && strings.HasPrefix(d.word(1), "40")
-	})
-	t := test{b: n.builder, at: l.d.at, how: "beg", exact: guarded, values: []string{l.text}}
+	t := comparison{builder: n.builder, at: l.d.at, how: "beg", values: []string{l.text}}
 	switch l.kind {
 	case "=":
-		t.how = ""
+		t.how = "str"
 	case "~", "~*":
 		t.how, t.fold = "reg", l.kind == "~*"
 	}
-	sets := t.sets("path", "")
-	if sets == nil {
-		n.add(LeftOut, l.d.at, "%s is no expression that nodes know (RE2 has no lookahead)", l.text)
-		return false
+	if when := t.uri(); len(when.any) != 1 || when.any[0].path.kind != pathAny || when.unknown != "" {
+		r.when = []term{{when}}
 	}
-	l.set = sets[0]
-	if d := l.d.all("internal"); len(d) > 0 {
-		l.rules = []rule{{at: d[0].at, end: nowhere}}
-		return true
-	}
-	l.rules = n.inside(l.scope, l.set)
-	return true
+	return r
 }
 
-// isErrorPage says that a location is where error_page leads, and nothing else.
-func (n *nginx) isErrorPage(s *scope, l pathBlock) bool {
-	for _, d := range s.find("error_page") {
-		if d.word(len(d.words)-1) == l.text && len(l.d.all("proxy_pass")) == 0 {
-			n.add(Needless, l.d.at, itself)
-			return true
-		}
+// uri tests nginx's decoded path. For an expression with lookahead, the result is unknown but limited to the paths that can match.
+func (t comparison) uri() literal {
+	if t.how != "reg" || len(t.values[0]) > maxPattern {
+		return t.path()
 	}
-	return false
+	re := t.values[0]
+	t.values = []string{beforeNewline(re)}
+	l := t.path()
+	if l.unknown != "" {
+		t.values = []string{beforeNewline(withoutLookaround(re))}
+		l.any, l.unknown = t.path().any, "routes cannot run this expression, because RE2 has no lookahead or backreferences. Write routes for these paths"
+	}
+	return l
 }
 
-// early is what nginx looks at before it chooses a location, or before a location's own content: rewrites, returns and who may come in.
-func (n *nginx) early(s *scope) []rule {
-	out := n.access(s)
-	for _, d := range s.d.block {
-		switch d.words[0] {
-		case "set":
-			s.vars[strings.TrimPrefix(d.word(1), "$")] = n.expand(s, d.word(2))
-		case "if":
-			out = append(out, n.condition(s, d)...)
-		case "return":
-			out = append(out, n.reply(s, d))
-			return out
-		case "rewrite":
-			if r, ok := n.rewrite(s, d); ok {
-				out = append(out, r)
-			}
-		}
-	}
-	return out
+// addSlash returns the redirect from /x to /x/ that nginx makes for a location /x/ with proxy_pass.
+func addSlash(at Place, path string) rule {
+	to := api.RedirectInput{Status: 301, Path: path + "/"}
+	return rule{at: at, when: []term{{{any: []match{{path: pathSet{pathExact, path}}}}}}, end: moved, change: func(d *draft) { d.in.Redirect = &to }}
 }
 
-// access are the lists of addresses, passwords and limits of a block itself; what is in force further out has been added there.
-func (n *nginx) access(s *scope) []rule {
-	var out []rule
-	var allow, deny []string
-	lock := func(at Place, format string, args ...any) {
-		n.add(LeftOut, at, format+"; until then nobody comes in", args...)
-		out = append(out, rule{at: at, change: func(d *draft) { d.in.Access = &api.AccessInput{Deny: everybody()} }})
-	}
-	closing, listed := false, false
-	for _, d := range s.d.block {
-		who := d.word(1)
-		listed = listed || d.words[0] == "allow" || d.words[0] == "deny"
-		switch d.words[0] {
-		case "satisfy":
-			if who == "any" {
-				lock(d.at, "an address or a password cannot be enough, only both: set access and auth of the route")
-			}
-		case "allow":
-			if who != "all" {
-				allow = append(allow, who)
-			}
-		case "deny":
-			if who == "all" {
-				closing = true
-			} else if deny = append(deny, who); len(allow) > 0 {
-				lock(d.at, "an address that is refused inside of a network that is let in: set access of the route")
-			}
-		case "auth_request":
-			if who != "off" {
-				lock(d.at, "another service decides who comes in: lbctl set route ID --auth-pool POOL (docs/authentication.md), and take the addresses out of access.deny")
-			}
-		case "auth_basic":
-			if who == "off" {
-				out = append(out, rule{at: d.at, change: func(d *draft) { d.in.Auth = nil }})
-			} else {
-				out = append(out, n.passwords(s, d, lock)...)
-			}
-		case "ssl_verify_client":
-			if who == "on" {
-				lock(d.at, "certificates of clients: lbctl add frontend ID --host HOST --client-ca-file %s, and take the addresses out of access.deny", s.value("ssl_client_certificate"))
-			}
-		case "limit_req":
-			out = append(out, n.limit(s, d)...)
-		}
-	}
-	if !listed {
-		return out
-	}
-	a := &api.AccessInput{Deny: deny}
-	if closing {
-		if a.Allow = allow; len(allow) == 0 {
-			a.Deny = everybody()
-		}
-	}
-	if bad := slices.Concat(allow, deny); len(bad) > 0 && !addresses(bad) {
-		lock(s.d.at, "a list has what is no address or network: set access of the route")
-		return out
-	}
-	if len(a.Allow)+len(a.Deny) == 0 {
-		a = nil
-	}
-	return append([]rule{{at: s.d.at, change: func(d *draft) { d.in.Access = a }}}, out...) // in the place of what holds further out
-}
-
-// passwords takes over a file of users.
-func (n *nginx) passwords(s *scope, d *directive, lock func(Place, string, ...any)) []rule {
-	file := s.value("auth_basic_user_file")
-	text, err := n.files.Read(n.path(file))
-	if err != nil {
-		lock(d.at, "cannot read %s: lbctl set route ID --users-file FILE, and take the addresses out of access.deny", file)
-		return nil
-	}
-	auth := &api.AuthInput{Basic: &api.BasicAuthInput{Realm: d.word(1)}}
-	for l := range strings.Lines(text) {
-		l = strings.TrimSpace(l)
-		name, hash, ok := strings.Cut(l, ":")
-		if l == "" || l[0] == '#' {
-			continue
-		}
-		hash, _, _ = strings.Cut(hash, ":")
-		if _, err := password.Parse(hash); err != nil || !ok {
-			n.add(LeftOut, d.at, "the password of %s is stored in a way that nodes do not know: give a new one, with lbctl hash", name)
-			continue
-		}
-		auth.Basic.Users = append(auth.Basic.Users, api.UserInput{Name: name, PasswordHash: hash})
-	}
-	if len(auth.Basic.Users) == 0 {
-		lock(d.at, "%s has no user: lbctl set route ID --users-file FILE, and take the addresses out of access.deny", file)
-		return nil
-	}
-	return []rule{{at: d.at, change: func(d *draft) { d.in.Auth = auth }}}
-}
-
-var zoneRate = regexp.MustCompile(`^rate=(\d+)r/([sm])$`)
-
-// limit takes over a bound of requests.
-func (n *nginx) limit(s *scope, d *directive) []rule {
-	zone, burst, delayed := "", 0, true
-	for _, w := range d.words[1:] {
-		if v, ok := strings.CutPrefix(w, "zone="); ok {
-			zone = v
-		}
-		if v, ok := strings.CutPrefix(w, "burst="); ok {
-			burst = number(v)
-		}
-		delayed = delayed && w != "nodelay"
-	}
-	for _, z := range n.http.all("limit_req_zone") {
-		name, _, _ := strings.Cut(strings.TrimPrefix(z.word(2), "zone="), ":")
-		rate := zoneRate.FindStringSubmatch(z.word(3))
-		if name != zone || rate == nil {
-			continue
-		}
-		l := &api.RateLimitInput{RequestsPerSecond: float64(number(rate[1])), Burst: burst + 1, Status: 503}
-		if rate[2] == "m" {
-			l.RequestsPerSecond /= 60
-		}
-		if v := number(s.value("limit_req_status")); v > 0 {
-			l.Status = v
-		}
-		switch key := strings.TrimPrefix(z.word(1), "$"); {
-		case key == "binary_remote_addr" || key == "remote_addr":
-			l.Per = "client_ip"
-		case key == "server_name" || key == "host":
-			l.Per = "route"
-		case strings.HasPrefix(key, "http_"):
-			l.Per = "header:" + fieldName(strings.TrimPrefix(key, "http_"))
-		default:
-			n.add(LeftOut, d.at, "rates are counted by address, header, user or route, not by $%s", key)
-			return nil
-		}
-		if delayed && burst > 0 {
-			n.add(Differs, d.at, "up to the burst requests pass at once, they are not held back")
-		}
-		return []rule{{at: d.at, change: func(d *draft) { d.in.RateLimit = l }}}
-	}
-	n.add(LeftOut, d.at, "there is no limit_req_zone %s with a rate in these files", zone)
-	return nil
+// isErrorPage reports whether a location only holds the file of an error_page.
+func (n *nginx) isErrorPage(l pathBlock) bool {
+	pages := l.up.find("error_page")
+	n.spend(len(pages))
+	return slices.ContainsFunc(pages, func(d *directive) bool { return d.word(len(d.words)-1) == l.text }) &&
+		len(l.d.all("root"))+len(l.d.all("alias")) == len(l.d.block)
 }

@@ -13,44 +13,50 @@ import (
 type directive struct {
 	line
 	block []*directive
+
+	byName map[string][]*directive // built on first use
+	vetted bool
+	locks  []rule // see [nginx.vet]
 }
 
 // all lists the directives of a name in a block.
 func (d *directive) all(name string) []*directive {
-	var out []*directive
-	for _, c := range d.block {
-		if c.words[0] == name {
-			out = append(out, c)
+	if d.byName == nil {
+		d.byName = map[string][]*directive{}
+		for _, c := range d.block {
+			d.byName[c.words[0]] = append(d.byName[c.words[0]], c)
 		}
 	}
-	return out
+	return slices.Clip(d.byName[name])
 }
 
 // nginxParser reads files with those that they include.
 type nginxParser struct {
-	b     *builder
-	root  string // directory that relative names are looked up in
-	depth int
-	size  int
+	b        *builder
+	root     string // directory that relative names are looked up in
+	depth    int    // of blocks
+	includes int    // depth of includes
+	size     int
 }
 
 const maxIncludes = 16 // one in the other
 
 // file reads a file into a block.
 func (p *nginxParser) file(name string) ([]*directive, error) {
-	text, err := p.b.files.Read(name)
+	text, err := p.b.read(name)
 	if err != nil {
 		return nil, err
 	}
 	if p.size += len(text); p.size > maxFile {
 		return nil, fmt.Errorf("%s %w", name, ErrTooLong)
 	}
-	for i, raw := range strings.Split(text, "\n") {
-		if words := strings.TrimSpace(raw); template.MatchString(words) && words[0] != '#' {
-			return nil, unfilled(Place{name, i + 1, words})
+	p.b.spend(costVisit * strings.Count(text, "\n"))
+	t := nginxTokens{file: name, text: text, line: 1, raw: strings.Split(text, "\n")}
+	for i, raw := range t.raw {
+		if t.raw[i] = newPlace(name, i+1, raw).Words; template.MatchString(raw) && t.raw[i][0] != '#' {
+			return nil, unfilled(Place{name, i + 1, t.raw[i]})
 		}
 	}
-	t := nginxTokens{file: name, text: text, line: 1, raw: strings.Split(text, "\n")}
 	return p.block(&t, Place{})
 }
 
@@ -65,7 +71,9 @@ func (p *nginxParser) block(t *nginxTokens, open Place) ([]*directive, error) {
 		}
 		if kind != '}' && kind != 0 && len(d.words) == 0 {
 			d.at = t.place()
+			p.b.spendAt(d.at, costItem)
 		}
+		p.b.spend(costVisit)
 		switch kind {
 		case 'w':
 			d.words = append(d.words, word)
@@ -113,38 +121,31 @@ func (p *nginxParser) block(t *nginxTokens, open Place) ([]*directive, error) {
 // stock are files of nginx and certbot that say nothing about where requests go.
 var stock = []string{"mime.types", "options-ssl-nginx.conf", "fastcgi_params", "fastcgi.conf", "uwsgi_params", "scgi_params", "proxy_params", "ssl-dhparams.pem"}
 
-// include puts the statements of other files in the place of an include.
+// include returns the statements of the files that an include names. If a file is not available, the include stays and locks its block.
 func (p *nginxParser) include(d *directive) ([]*directive, error) {
-	name, files := d.word(1), []string(nil)
-	// nginx looks beside its main file, which may be above a file that is read alone, as in sites-available.
-	for _, dir := range []string{p.root, path.Dir(d.at.File), path.Dir(p.root)} {
-		if full := path.Join(dir, name); len(files) == 0 && !path.IsAbs(name) {
-			files, _ = p.b.files.Glob(full)
-		}
-	}
-	if path.IsAbs(name) {
-		files, _ = p.b.files.Glob(name)
-	}
-	if len(files) == 0 {
-		if !strings.ContainsAny(name, "*?[") && !slices.Contains(stock, path.Base(name)) {
-			p.b.add(LeftOut, d.at, "cannot read %s: run this where the file is", name)
-		}
+	name := d.word(1)
+	files, complete := p.find(name, d.at)
+	if len(files) == 0 && (complete || slices.Contains(stock, path.Base(name))) {
 		return nil, nil
 	}
-	if p.depth++; p.depth > maxIncludes {
+	if len(files) == 0 {
+		return []*directive{d}, nil
+	}
+	if p.includes++; p.includes > maxIncludes {
 		return nil, fmt.Errorf("%s: includes go too deep: does a file include itself?", d.at)
 	}
-	defer func() { p.depth-- }()
+	defer func() { p.includes-- }()
 	var out []*directive
 	for _, f := range files {
 		if path.Base(f) == "mime.types" {
 			continue
 		}
 		more, err := p.file(f)
-		var unreadable *fs.PathError
-		if errors.As(err, &unreadable) {
-			p.b.add(LeftOut, d.at, "cannot read %s: run this where the file is", f)
-			continue
+		if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
+			more, err = []*directive{{line: line{d.at, []string{"include", f}}}}, nil
+		}
+		if errors.Is(err, ErrTooLong) {
+			return nil, fmt.Errorf("%s: %w", d.at, err)
 		}
 		if err != nil {
 			return nil, err
@@ -152,6 +153,22 @@ func (p *nginxParser) include(d *directive) ([]*directive, error) {
 		out = append(out, more...)
 	}
 	return out, nil
+}
+
+// find lists the files of an include. If there are none, complete reports that the name is a pattern for a folder that is available.
+func (p *nginxParser) find(name string, at Place) (files []string, complete bool) {
+	dirs := []string{""}
+	if !path.IsAbs(name) { // nginx looks next to its main file, which may be above a file that is read alone, as in sites-available
+		dirs = []string{p.root, path.Dir(at.File), path.Dir(p.root)}
+	}
+	for _, dir := range dirs {
+		files, err := p.b.glob(path.Join(dir, name))
+		if len(files) > 0 && err == nil {
+			return files, true
+		}
+		complete = complete || err == nil && strings.ContainsAny(name, "*?[")
+	}
+	return nil, complete
 }
 
 // nginxTokens takes a text apart.
@@ -162,7 +179,7 @@ type nginxTokens struct {
 }
 
 func (t *nginxTokens) place() Place {
-	return Place{t.file, t.line, strings.TrimSpace(t.raw[min(t.line, len(t.raw))-1])}
+	return Place{t.file, t.line, t.raw[min(t.line, len(t.raw))-1]}
 }
 
 // next returns a word ('w'), one of ; { }, or 0 at the end.
@@ -194,24 +211,21 @@ func (t *nginxTokens) next() (word string, kind byte, err error) {
 
 func (t *nginxTokens) quoted(quote byte) (string, byte, error) {
 	at := t.place()
-	var b strings.Builder
 	for i := 1; i < len(t.text); i++ {
-		switch c := t.text[i]; {
-		case c == '\\' && i+1 < len(t.text) && (t.text[i+1] == quote || t.text[i+1] == '\\'):
+		switch t.text[i] {
+		case '\\':
 			i++
-			b.WriteByte(t.text[i])
-		case c == quote:
-			t.text = t.text[i+1:]
-			return b.String(), 'w', nil
-		default:
-			if c == '\n' {
-				t.line++
-			}
-			b.WriteByte(c)
+		case quote:
+			word := t.text[1:i]
+			t.text, t.line = t.text[i+1:], t.line+strings.Count(word, "\n")
+			return unescape(word), 'w', nil
 		}
 	}
 	return "", 0, fmt.Errorf("%s: the quote %c is not closed", at, quote)
 }
+
+// unescape replaces the escapes that nginx knows, in words with or without quotes.
+var unescape = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n").Replace
 
 // bare is a word without quotes. Braces belong to it behind a dollar, as in ${name}.
 func (t *nginxTokens) bare() string {
@@ -222,7 +236,7 @@ func (t *nginxTokens) bare() string {
 			i++
 			continue
 		case c == '$' && strings.HasPrefix(t.text[i:], "${"):
-			if end := strings.IndexAny(t.text[i:], "}\n"); end > 0 && t.text[i+end] == '}' {
+			if end := strings.IndexAny(t.text[i:min(i+256, len(t.text))], "}\n"); end > 0 && t.text[i+end] == '}' {
 				i += end
 				continue
 			}
@@ -233,5 +247,5 @@ func (t *nginxTokens) bare() string {
 	}
 	word := t.text[:min(i, len(t.text))]
 	t.text = t.text[len(word):]
-	return word
+	return unescape(word)
 }

@@ -14,6 +14,7 @@ type Files interface {
 	// Read returns the text of a file.
 	Read(path string) (string, error)
 	// Glob lists the files that a pattern stands for, in the order of their names, and those in a folder.
+	// It returns an error if the folder is not available, so that the importer cannot know what it contains.
 	Glob(pattern string) ([]string, error)
 	// Env returns an environment variable, "" if it is not set.
 	Env(name string) string
@@ -23,7 +24,11 @@ type Files interface {
 type Place struct {
 	File  string
 	Line  int
-	Words string // as they stand there
+	Words string // the beginning of the line
+}
+
+func newPlace(file string, line int, text string) Place {
+	return Place{file, line, shorten(strings.TrimSpace(text), 200)}
 }
 
 func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
@@ -33,7 +38,8 @@ type Kind int
 
 // The kinds of remarks, worst first.
 const (
-	LeftOut  Kind = iota // it is not in the plan
+	Locked   Kind = iota // it is not in the plan and could affect access, so its routes reject all clients
+	LeftOut              // it is not in the plan
 	Differs              // it is, and works in another way
 	OnNodes              // it is to be set on each node
 	Needless             // it is about the other program itself, or happens here without being asked for
@@ -44,6 +50,10 @@ type Remark struct {
 	Kind   Kind
 	Text   string
 	Places []Place
+
+	// For [Locked]: the IDs of the routes, and of the network that locks them.
+	Routes  []string
+	Network string
 }
 
 // Certificate is a pair of files that the proxy shows to clients.
@@ -59,13 +69,14 @@ type Plan struct {
 	Backends     []api.BackendInput
 	Pools        []api.PoolInput
 	Routes       []api.RouteInput
+	Networks     []api.NetworkInput
 	Certificates []Certificate
 	Remarks      []Remark
 }
 
 // Whole says that nothing was left out.
 func (p *Plan) Whole() bool {
-	return !slices.ContainsFunc(p.Remarks, func(r Remark) bool { return r.Kind == LeftOut })
+	return !slices.ContainsFunc(p.Remarks, func(r Remark) bool { return r.Kind <= LeftOut })
 }
 
 // Document is the plan as POST /apply takes it.
@@ -74,29 +85,39 @@ func (p *Plan) Document() ([]byte, error) {
 		Pools    []api.PoolInput    `json:"pools,omitempty"`
 		Backends []api.BackendInput `json:"backends,omitempty"`
 		Routes   []api.RouteInput   `json:"routes,omitempty"`
-	}{p.Pools, p.Backends, p.Routes})
+		Networks []api.NetworkInput `json:"networks,omitempty"`
+	}{p.Pools, p.Backends, p.Routes, p.Networks})
 }
 
-// remarks collects what there is to say. The same text is said once, for all its places.
+// remarks collects the remarks. Each text appears once, with all of its places.
 type remarks struct {
-	list []Remark
-	at   map[string]int // by kind and text
+	list  []Remark
+	index map[remarkKey]int // position in list
 }
 
-func (r *remarks) add(k Kind, at Place, format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	key := fmt.Sprint(k, text)
-	i, ok := r.at[key]
+// remarkKey identifies a remark, or with a place one of its lines.
+type remarkKey struct {
+	kind Kind
+	text string
+	at   Place
+}
+
+func (b *builder) add(k Kind, at Place, format string, args ...any) {
+	text := printable(fmt.Sprintf(format, args...))
+	b.spend(2*costVisit + len(text))
+	i, ok := b.index[remarkKey{kind: k, text: text}]
 	if !ok {
-		if r.at == nil {
-			r.at = map[string]int{}
+		if b.index == nil {
+			b.index = map[remarkKey]int{}
 		}
-		i = len(r.list)
-		r.at[key] = i
-		r.list = append(r.list, Remark{Kind: k, Text: text})
+		i = len(b.list)
+		b.index[remarkKey{kind: k, text: text}] = i
+		b.list = append(b.list, Remark{Kind: k, Text: text})
 	}
-	if at != (Place{}) && !slices.Contains(r.list[i].Places, at) {
-		r.list[i].Places = append(r.list[i].Places, at)
+	key := remarkKey{k, b.list[i].Text, at}
+	if _, ok := b.index[key]; !ok {
+		b.index[key] = i
+		b.list[i].Places = append(b.list[i].Places, at)
 	}
 }
 
@@ -108,7 +129,10 @@ func (r *remarks) sorted() []Remark {
 }
 
 // ids gives objects of one kind names that they may have here, each once.
-type ids map[string]bool
+// It maps each name in use to the last number that was appended to it.
+type ids map[string]int
+
+func newIDs() ids { return ids{"health": 1} }
 
 // of makes an id of a text.
 func (taken ids) of(text string) string {
@@ -126,9 +150,10 @@ func (taken ids) of(text string) string {
 		base = "imported"
 	}
 	id := base
-	for n := 2; taken[id]; n++ {
-		id = fmt.Sprintf("%s-%d", base, n)
+	for taken[id] > 0 {
+		taken[base]++
+		id = fmt.Sprintf("%s-%d", base, taken[base])
 	}
-	taken[id] = true
+	taken[id] = 1
 	return id
 }

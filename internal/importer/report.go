@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Report writes the remarks for people: each with its lines, their own words, and what to do.
@@ -13,7 +14,7 @@ func (p *Plan) Report(w io.Writer) {
 	for _, part := range []struct {
 		kind Kind
 		head string
-	}{{LeftOut, "Left out"}, {Differs, "Taken over, and works in another way"}, {OnNodes, "To be set on each node"}} {
+	}{{Locked, "Locked, so these routes return 403 to every client"}, {LeftOut, "Left out"}, {Differs, "Taken over, and works in another way"}, {OnNodes, "To be set on each node"}} {
 		headed := false
 		for _, r := range p.Remarks {
 			if r.Kind != part.kind {
@@ -25,12 +26,15 @@ func (p *Plan) Report(w io.Writer) {
 			}
 			const most = 5
 			for _, at := range r.Places[:min(len(r.Places), most)] {
-				fmt.Fprintf(w, "  %s  %s\n", at, clip(at.Words))
+				fmt.Fprintf(w, "  %s  %s\n", printable(at.String()), shorten(printable(at.Words), 100))
 			}
 			if more := r.Places[min(len(r.Places), most):]; len(more) > 0 {
 				fmt.Fprintf(w, "  and %s\n", lines(more))
 			}
 			fmt.Fprintf(w, "      %s\n", r.Text)
+			if r.Kind == Locked {
+				fmt.Fprintf(w, "      routes: %s\n      to unlock them: %s\n", strings.Join(r.Routes, ", "), r.unlockCommand())
+			}
 		}
 	}
 	var needless []Place
@@ -44,18 +48,22 @@ func (p *Plan) Report(w io.Writer) {
 	}
 }
 
-func clip(s string) string {
-	const most = 100
-	s = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
+// printable replaces the characters that could break a line of the report, or control a terminal.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) || r == '\u2028' || r == '\u2029' {
 			return ' '
 		}
 		return r
 	}, s)
-	if len(s) <= most {
+}
+
+// shorten cuts a text after n bytes.
+func shorten(s string, n int) string {
+	if len(s) <= n {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "") + "…"
+	return strings.ToValidUTF8(s[:n], "") + "…"
 }
 
 // lines names places by file, neighbours as a range.
@@ -81,5 +89,5 @@ func lines(places []Place) string {
 		}
 		i = k + 1
 	}
-	return b.String()
+	return printable(b.String())
 }

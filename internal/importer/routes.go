@@ -2,116 +2,133 @@ package importer
 
 import (
 	"cmp"
+	"slices"
 	"strings"
-
-	"github.com/lbnode/lbnode/api"
+	"unicode"
 )
 
-// routes makes routes of a list of which the first that matches counts. pool is one that requests which are refused can name.
-func (r *remarks) routes(list []entry, pool string) []api.RouteInput {
-	list = r.settled(list)
-	priority := make([]int, len(list))
+// priorities returns the lowest priorities with which routes match in the order of the list.
+func (b *builder) priorities(list []entry) []int {
+	priority, ranks := make([]int, len(list)), make([]rank, len(list))
 	for i := len(list) - 1; i >= 0; i-- {
+		b.spendAt(list[i].at, (len(list)-i)/2)
+		ranks[i] = list[i].rank()
 		for k := i + 1; k < len(list); k++ {
-			if priority[k] < priority[i] {
+			if priority[k] < priority[i] || b.disjoint(&list[i].match, &list[k].match) {
 				continue
 			}
-			if _, v := list[i].and(list[k].match); v == nothing {
-				continue
-			}
-			priority[i] = priority[k]
-			if !list[i].before(list[k].match) {
+			if priority[i] = priority[k]; slices.Compare(ranks[i][:], ranks[k][:]) <= 0 {
 				priority[i]++
 			}
 		}
 	}
-	taken := ids{"health": true}
-	out := make([]api.RouteInput, 0, len(list))
-	for i, e := range list {
-		in := e.in
-		in.Priority, in.Match = priority[i], e.input()
-		if e.end == closed {
-			if in.BackendPool = cmp.Or(in.BackendPool, pool); in.BackendPool == "" {
-				continue // nobody is served at all
-			}
-			in.Access = &api.AccessInput{Deny: everybody()}
-		}
-		in.ID = taken.of(e.name())
-		out = append(out, in)
-	}
-	return out
+	return priority
 }
 
-// settled decides on requests that nothing takes. Where a later route would take them, they are refused.
-func (r *remarks) settled(list []entry) []entry {
+// rank orders routes of equal priority as docs/matching.md describes, without the IDs. The higher rank wins.
+type rank [7]int
+
+func (m *match) rank() rank {
+	in, host := m.input(), min(len(m.host), 1)
+	if isName(m.host) {
+		host = 2
+	}
+	path := slices.Index([]string{"", "regex", "exact"}, in.PathType)
+	return rank{host, len(m.host), path, max(len(in.Path), 1), min(len(m.scheme), 1), min(len(m.methods), 1), len(in.Headers) + len(in.Query)}
+}
+
+// settle drops the entries for requests that get no route. If a later route would match such requests, the entry rejects them instead.
+func (b *builder) settle(list []entry) []entry {
 	var out []entry // from the last to the first
-	for i := len(list) - 1; i >= 0; i-- {
-		e := list[i]
+	for _, e := range slices.Backward(list) {
 		if e.end == nowhere {
-			later := false
-			for _, o := range out {
-				_, v := e.and(o.match)
-				later = later || v != nothing
+			b.spendAt(e.at, len(out))
+			k := 0
+			for k < len(out) && b.disjoint(&e.match, &out[k].match) {
+				k++
 			}
-			if !later {
+			if k == len(out) {
 				continue
 			}
-			r.add(Differs, e.at, "some requests that had no backend would get one by a later route: a route refuses them with 403")
+			b.add(Differs, e.at, "a later route would match some requests that had no backend, so a route rejects them with 403")
 			e.end = closed
 		}
 		out = append(out, e)
 	}
-	for i, k := 0, len(out)-1; i < k; i, k = i+1, k-1 {
-		out[i], out[k] = out[k], out[i]
-	}
+	slices.Reverse(out)
 	return out
 }
 
-// before says that a route with this match comes before one with the other by itself, without a priority: the order of
-// docs/routing.md, less the ids.
-func (m match) before(o match) bool {
-	conditions := func(m match) int {
-		in := m.input()
-		return len(in.Headers) + len(in.Query)
-	}
-	host := func(m match) int {
-		switch {
-		case m.host == "":
-			return 0
-		case strings.HasPrefix(m.host, "*"):
-			return 1
+// loosen turns exact translations into the prefixes and expressions that an operator would write, where that admits no rejected request.
+func (b *builder) loosen(list []entry) {
+	for i := range list {
+		e := &list[i]
+		if !e.isOpen() {
+			continue
 		}
-		return 2
+		if e.path.kind == pathRegex {
+			e.path.text = strings.TrimSuffix(e.path.text, finalNewline)
+		}
+		text, slash := strings.CutSuffix(e.path.text, "/")
+		switch {
+		case e.path.kind != pathBegin || !isPlain(text) || strings.HasSuffix(text, "/"):
+			continue
+		case slash && !b.mayGain(list, i, text), !slash && !b.mayLose(list, i):
+			continue
+		case !slash:
+			b.add(Differs, b.prefixes[text], "a prefix matches whole segments: %s matches %[1]s and %[1]s/…, but no longer %[1]sx. To match that too, use path_type regex with %[1]s.*", text)
+		}
+		e.path = pathSet{pathPrefix, text}
 	}
-	path := func(m match) int { return max(rank(m.path), rank(pathSet{kind: pathPrefix})) }
-	size := func(m match) int { return max(len(m.path.text), 1) }
-	return cmp.Or(
-		cmp.Compare(host(m), host(o)),
-		cmp.Compare(len(m.host), len(o.host)),
-		cmp.Compare(path(m), path(o)),
-		cmp.Compare(size(m), size(o)),
-		cmp.Compare(min(len(m.methods), 1), min(len(o.methods), 1)),
-		cmp.Compare(conditions(m), conditions(o)),
-	) > 0
 }
 
-// name is what a route is called: by what it takes, or where it leads.
-func (e entry) name() string {
-	text := strings.TrimPrefix(e.host, "*.")
-	switch {
-	case e.path.kind == pathRegex:
-		text += " " + strings.NewReplacer(`\`, "", "(?i", "", "(?-i", "", "(?", "", ".*", "").Replace(e.path.text)
-	case e.path.text != "":
-		text += " " + e.path.text
+// mayLose reports whether entry i can give up paths such as /apix for /api without a later entry restricting them.
+func (b *builder) mayLose(list []entry, i int) bool {
+	e := &list[i]
+	if last := e.path.text[len(e.path.text)-1]; !unicode.IsLetter(rune(last)) && !unicode.IsDigit(rune(last)) {
+		return false
 	}
-	switch {
-	case strings.Trim(text, " /") != "":
-	case e.in.BackendPool != "":
-		text = e.in.BackendPool
-	case e.end == moved:
-		text = "redirect"
-	case e.end == closed:
-		text = "refused"
+	b.spendAt(e.at, (len(list)-i)/2)
+	for k := i + 1; k < len(list); k++ {
+		switch o := &list[k]; {
+		case b.disjoint(&o.match, &e.match):
+		case !o.isOpen():
+			return false
+		case b.covers(&o.match, &e.match):
+			return true
+		}
+	}
+	return true
+}
+
+// mayGain reports whether entry i can also match a path without taking it from an entry that restricts it.
+func (b *builder) mayGain(list []entry, i int, path string) bool {
+	gained := list[i].match
+	gained.path = pathSet{pathExact, path}
+	b.spendAt(list[i].at, len(list)/2)
+	for k := range list {
+		switch e := &list[k]; {
+		case k == i || b.disjoint(&e.match, &gained):
+		case k > i && !e.isOpen():
+			return false
+		case b.covers(&e.match, &gained):
+			return true
+		}
+	}
+	return false
+}
+
+// name derives the ID of a route from its match or its destination.
+func (e *entry) name() string {
+	text := strings.TrimPrefix(e.host, "*.") + " " + e.path.text
+	if e.path.kind == pathRegex {
+		text = strings.NewReplacer(finalNewline, "", `\`, "", "(?i", "", "(?", "", ".*", "").Replace(text)
+	}
+	if strings.Trim(text, " /") == "" {
+		text = cmp.Or(e.in.BackendPool, map[ending]string{moved: "redirect", closed: "refused"}[e.end])
+	}
+	if e.scheme == "http" {
+		text += " http"
 	}
 	return text
 }

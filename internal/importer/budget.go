@@ -1,0 +1,74 @@
+package importer
+
+import (
+	"errors"
+	"fmt"
+)
+
+// The budget of an import and the costs that are charged to it. A unit stands for roughly 10 ns of CPU time or a few bytes of memory.
+const (
+	maxWork = 100_000_000
+
+	costByte  = 4    // a byte that is read or generated
+	costVisit = 20   // testing a rule or a condition
+	costItem  = 200  // a directive, value or copy that stays in memory
+	costRoute = 2000 // a route or a compiled expression
+
+	maxDepth = 5000 // conditions that apply to the same request
+)
+
+// ErrTooComplex reports that a configuration exceeds the limit on work and memory.
+var ErrTooComplex = errors.New("the configuration is too large or too complex to import")
+
+// budget limits the work of one import. When it runs out, it unwinds the stack to [catch], as the parsers of the standard library do.
+type budget struct {
+	spent    int
+	polled   int          // spent at the last call of canceled
+	canceled func() error // returns an error once the caller has given up
+	at       Place        // the line that is being worked on
+}
+
+// abort is the panic value that ends an import.
+type abort struct{ err error }
+
+// catch converts an abort into an error. It must be deferred.
+func catch(err *error) {
+	switch v := recover().(type) {
+	case nil:
+	case abort:
+		*err = v.err
+	default:
+		panic(v)
+	}
+}
+
+// reject ends the import with an error about a line.
+func reject(at Place, format string, args ...any) {
+	panic(abort{fmt.Errorf("%s: %w", at, fmt.Errorf(format, args...))})
+}
+
+// spend charges work to the current line.
+func (b *budget) spend(cost int) {
+	const pollEvery = 100_000
+	if b.spent += cost; b.spent > maxWork {
+		b.exhausted()
+	}
+	if b.spent-b.polled >= pollEvery {
+		b.polled = b.spent
+		if err := b.canceled(); err != nil {
+			panic(abort{err})
+		}
+	}
+}
+
+// spendAt makes a line the current one and charges work to it.
+func (b *budget) spendAt(at Place, cost int) {
+	if at.Line > 0 {
+		b.at = at
+	}
+	b.spend(cost)
+}
+
+func (b *budget) exhausted() {
+	reject(b.at, "%w. Independent conditions multiply the number of routes: remove some of them, or split the configuration", ErrTooComplex)
+}

@@ -1,0 +1,261 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// sample is what an ACL tests.
+type sample struct {
+	text       string // as it is written
+	fetch, arg string
+	how        string // from a suffix such as _beg
+	converted  bool
+	lower      bool
+	decoded    bool
+	original   bool // it comes from a variable that was set before the request was changed
+}
+
+var (
+	sampleForm    = regexp.MustCompile(`^([a-z0-9_.]+?)(?:_(beg|end|sub|dir|dom|reg))?(?:\(([^)]*)\))?((?:,[a-z_0-9]+(?:\([^)]*\))?)*)$`)
+	converterForm = regexp.MustCompile(`[a-z_0-9]+(?:\([^)]*\))?`)
+	// throttleForm matches the counters that limit load. They do not decide who has access.
+	throttleForm = regexp.MustCompile(`^(sc[0-2]?|src|fe|be)_(conn|sess|http_req|http_err|http_fail|bytes_in|bytes_out)(_rate|_cur)?$`)
+)
+
+// parseSample parses a fetch with its converters. It reports false for an unknown converter.
+func (p *proxy) parseSample(text string) (s sample, ok bool) {
+	if name, rest, ok := strings.Cut(text, ")"); ok && strings.HasPrefix(name, "var(") && p.vars[name[len("var("):]] != "" {
+		text, s.original = p.vars[name[len("var("):]]+rest, true
+	}
+	f := sampleForm.FindStringSubmatch(text)
+	if f == nil {
+		return s, false
+	}
+	s.text = text
+	s.fetch, s.how, s.arg, s.converted = strings.TrimPrefix(f[1], "req."), f[2], f[3], f[4] != ""
+	isHostname := strings.EqualFold(s.arg, "host") && strings.HasSuffix(s.fetch, "hdr")
+	for _, converter := range converterForm.FindAllString(f[4], -1) {
+		switch {
+		case converter == "lower":
+			s.lower = true
+		case isHostname && (converter == "host_only" || converter == "field(1,:)" || converter == "word(1,:)"):
+		case s.fetch == "path" && !s.decoded && (converter == "url_dec" || converter == "url_dec()"):
+			s.decoded = true
+		default:
+			return s, false
+		}
+	}
+	return s, true
+}
+
+// test parses one test of an ACL: a sample, flags and patterns. One of the results must hold.
+func (h *haproxy) test(p *proxy, at Place, words []string) []literal {
+	if len(words) == 0 {
+		reject(at, "the condition is empty")
+	}
+	h.spend(costRoute)
+	unknown := func(format string, args ...any) []literal { return []literal{{unknown: fmt.Sprintf(format, args...)}} }
+	if slices.ContainsFunc(words, unsetVariable.MatchString) {
+		return unknown("the condition uses an environment variable that is not set")
+	}
+	s, ok := p.parseSample(words[0])
+	if !ok {
+		return unknown("routes cannot test %.60s", words[0])
+	}
+	groups, why := h.patterns(at, words[1:])
+	if why != "" {
+		return unknown("%s", why)
+	}
+	var either []literal
+	for _, t := range groups {
+		if t.how == "" && s.how != "" && s.converted { // HAProxy then ignores the suffix
+			return unknown("add -m %s to the test of %.60s", s.how, words[0])
+		}
+		t.how = cmp.Or(t.how, s.how)
+		if s.lower && !t.fold && slices.ContainsFunc(t.values, func(v string) bool { return v != strings.ToLower(v) }) {
+			return unknown("the pattern has upper-case letters, but %.60s has none", words[0])
+		}
+		t.fold = t.fold || s.lower
+		l := h.fetch(p, s, t)
+		l.original = s.original || s.fetch == "capture.req.uri" || s.fetch == "ssl_fc_sni"
+		either = append(either, l)
+	}
+	return either
+}
+
+// patterns parses the flags and patterns of a test. -i applies only to the patterns after it, so the result may have two groups.
+func (h *haproxy) patterns(at Place, words []string) (groups []comparison, why string) {
+	t := comparison{builder: h.builder, at: at}
+	for ; len(words) > 0 && strings.HasPrefix(words[0], "-"); words = words[1:] {
+		flag, arg := words[0], ""
+		if flag == "--" {
+			words = words[1:]
+			break
+		}
+		if (flag == "-m" || flag == "-f" || flag == "-u") && len(words) > 1 {
+			words = words[1:]
+			arg = words[0]
+		}
+		switch flag {
+		case "-i":
+			if len(t.values) > 0 {
+				groups = append(groups, t)
+			}
+			t.fold, t.values = true, nil
+		case "-m":
+			t.how = arg
+		case "-f":
+			text, err := h.read(arg)
+			if err != nil {
+				return nil, fmt.Sprintf("cannot read %s: run this where the file is", arg)
+			}
+			for s := range strings.Lines(text) {
+				if s = strings.TrimLeft(strings.TrimRight(s, "\r\n"), " \t"); s != "" && s[0] != '#' {
+					h.spend(2 * costVisit)
+					t.values = append(t.values, s)
+				}
+			}
+		case "-n", "-u":
+		default:
+			return nil, fmt.Sprintf("the importer does not know the flag %.20s", flag)
+		}
+	}
+	t.values = append(t.values, words...)
+	return append(groups, t), ""
+}
+
+// fetch translates a comparison of a sample. Every fetch that is not listed here is unknown.
+func (h *haproxy) fetch(p *proxy, s sample, t comparison) literal {
+	if l, ok := h.connectionFetch(p, s, t); ok && !s.converted {
+		return l
+	}
+	t.how = cmp.Or(t.how, "str")
+	switch s.fetch {
+	case "path":
+		if s.decoded {
+			return t.path()
+		}
+		return t.rawPath()
+	case "url", "pathq", "capture.req.uri":
+		return t.target()
+	case "base":
+		return t.base()
+	case "method":
+		return t.method()
+	case "hdr":
+		return t.headerList(s.arg)
+	case "fhdr":
+		return t.header(s.arg)
+	case "ssl_fc_sni":
+		l := t.host()
+		l.tls = true
+		return l
+	case "url_param", "urlp":
+		return t.parameter(s.arg)
+	case "cook":
+		if tokenForm.MatchString(s.arg) {
+			return t.cookie(regexp.QuoteMeta(s.arg))
+		}
+	}
+	return literal{unknown: fmt.Sprintf("routes cannot test %.60s", s.text)}
+}
+
+// connectionFetch translates the fetches that do not return text.
+func (h *haproxy) connectionFetch(p *proxy, s sample, t comparison) (l literal, ok bool) {
+	switch s.fetch {
+	case "always_true", "always_false":
+		return constant(s.fetch == "always_true"), t.how == "" && len(t.values) == 0
+	case "ssl_fc":
+		return literal{on: func(on listener) bool { return on.tls }}, (t.how == "" || t.how == "bool") && len(t.values) == 0
+	case "dst_port":
+		holds, ok := t.integer()
+		return literal{on: func(on listener) bool { return holds(on.port) }}, ok
+	case "src":
+		list := strings.Fields(strings.Join(t.values, " "))
+		h.spend(costVisit * len(list))
+		if l.from, ok = parseClients(list); len(list) == 0 {
+			l = constant(false)
+		}
+		return l, ok && (t.how == "" || t.how == "ip")
+	case "hdr_cnt", "fhdr_cnt":
+		return t.headerCount(s.arg)
+	case "nbsrv", "srv_is_up", "connslots", "queue", "avg_queue":
+		return literal{skip: "routes cannot test the state of a pool. For a pool that takes over, run lbctl set pool ID --fallback POOL"}, true
+	case "rand":
+		return literal{skip: "to send a share of the requests to another pool, run lbctl set route ID --split POOL=WEIGHT"}, true
+	}
+	if throttleForm.MatchString(s.fetch) && len(t.values) == 2 && (t.values[0] == "gt" || t.values[0] == "ge") && number(t.values[1]) > 0 {
+		return h.throttle(p, s.fetch, number(t.values[1])), true
+	}
+	return l, false
+}
+
+// integer parses patterns that compare whole numbers.
+func (t comparison) integer() (holds func(int) bool, ok bool) {
+	const most = 1 << 30
+	var ranges [][2]int
+	op := "eq"
+	for _, v := range t.values {
+		if slices.Contains([]string{"eq", "ge", "gt", "le", "lt"}, v) {
+			op = v
+			continue
+		}
+		first, last, isRange := strings.Cut(v, ":")
+		from, err := strconv.Atoi(cmp.Or(first, "0"))
+		to, err2 := strconv.Atoi(cmp.Or(last, strconv.Itoa(most)))
+		if err != nil || err2 != nil || from > most || isRange && op != "eq" {
+			return nil, false
+		}
+		if !isRange {
+			to = from
+		}
+		ranges = append(ranges, map[string][2]int{"eq": {from, to}, "ge": {from, most}, "gt": {from + 1, most}, "le": {0, from}, "lt": {0, from - 1}}[op])
+	}
+	holds = func(n int) bool {
+		t.spend(len(ranges))
+		return slices.ContainsFunc(ranges, func(r [2]int) bool { return r[0] <= n && n <= r[1] })
+	}
+	return holds, t.how == "" || t.how == "int"
+}
+
+// headerCount translates a count that only tests whether a header is present.
+func (t comparison) headerCount(name string) (l literal, ok bool) {
+	holds, ok := t.integer()
+	if name = strings.ToLower(name); !ok || len(t.values) > 2 {
+		return l, false
+	}
+	// A node rejects conflicting copies of these headers and forwards only one.
+	single := name == "host" || name == "content-length"
+	if !single && !slices.Contains([]string{"0", "eq 0", "le 0", "lt 1", "gt 0", "ge 1"}, strings.Join(t.values, " ")) {
+		return l, false
+	}
+	if holds(0) == holds(1) {
+		return constant(holds(0)), true
+	}
+	t.how = "found"
+	l = t.header(name)
+	l.not = holds(0)
+	return l, true
+}
+
+// throttle translates a test that a counter exceeds n.
+func (h *haproxy) throttle(p *proxy, counter string, n int) literal {
+	if strings.HasSuffix(counter, "_conn_cur") {
+		return literal{node: "--max-connections-per-client " + strconv.Itoa(n)}
+	}
+	h.spend(costVisit * len(h.proxies))
+	for _, o := range append([]*proxy{p}, h.proxies...) {
+		_, rest, _ := strings.Cut(o.set["stick-table"].after("store"), "http_req_rate(")
+		period, _, _ := strings.Cut(rest, ")")
+		if d, ok := milliseconds(period, time.Millisecond); ok && d > 0 && strings.HasSuffix(counter, "_http_req_rate") {
+			return literal{rate: float64(n) / d.Seconds(), burst: n}
+		}
+	}
+	return literal{skip: "routes limit only the rate of requests: lbctl set route ID --rate-limit N --rate-per client_ip"}
+}

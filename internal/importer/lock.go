@@ -1,0 +1,95 @@
+package importer
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// lock is a line that could affect access and that the importer cannot translate.
+//
+// In the plan, a lock is a network that contains every address. The deny list of each affected route names that network after its
+// translated entries. Deny takes precedence over allow, so nothing else on the route admits a client. Emptying the network removes
+// that one lock and leaves the route's other locks and guards in place.
+type lock struct {
+	at  Place
+	why string
+}
+
+// newLock registers a lock, so that the report mentions the line even if it ends up on no route.
+func (b *builder) newLock(at Place, format string, args ...any) *lock {
+	key := lock{at, printable(fmt.Sprintf(format, args...))}
+	if l := b.lockOf[key]; l != nil {
+		return l
+	}
+	b.spend(costItem + costByte*len(key.why))
+	b.lockOf[key] = &key
+	b.locks = append(b.locks, &key)
+	return &key
+}
+
+// lockRule returns a rule that locks every request that reaches it.
+func (b *builder) lockRule(at Place, format string, args ...any) rule {
+	return rule{at: at, lock: b.newLock(at, format, args...)}
+}
+
+// unknown returns the rule for a directive or action that is on none of the importer's lists.
+func (b *builder) unknown(at Place, name string) rule {
+	return b.lockRule(at, "the importer does not know %.60q, which may restrict access. If it does, set access or auth on the routes", name)
+}
+
+func (d *draft) addLock(l *lock) {
+	if !slices.Contains(d.locks, l) {
+		d.locks = append(slices.Clip(d.locks), l)
+	}
+}
+
+// applyLocks is the last step that changes routes. locks[i] belongs to route i of the plan.
+func (b *builder) applyLocks(locks [][]*lock) {
+	routes := map[*lock][]*api.RouteInput{}
+	for i, own := range locks {
+		for _, l := range own {
+			b.spendAt(l.at, costItem)
+			routes[l] = append(routes[l], &b.plan.Routes[i])
+		}
+	}
+	for _, l := range b.locks {
+		if routes[l] == nil {
+			b.add(LeftOut, l.at, "%s", l.why)
+			continue
+		}
+		remark := Remark{Kind: Locked, Text: l.why, Places: []Place{l.at}}
+		for _, r := range routes[l] {
+			remark.Routes = append(remark.Routes, r.ID)
+		}
+		// The hash keeps the locks of separate imports apart, even if their files have the same name.
+		sum := sha256.Sum256(fmt.Append(nil, l.at.Words, l.why, remark.Routes))
+		remark.Network = b.networks.of(fmt.Sprintf("lock-%.30s-%d-%x", path.Base(l.at.File), l.at.Line, sum[:3]))
+		b.plan.Networks = append(b.plan.Networks, api.NetworkInput{
+			ID: remark.Network, Addresses: everybody(), Description: shorten("Import lock for "+printable(l.at.String()), 200),
+		})
+		for _, r := range routes[l] {
+			if r.Access == nil {
+				r.Access = &api.AccessInput{}
+			}
+			if r.Access.Deny = append(r.Access.Deny, "@"+remark.Network); len(r.Access.Deny) > maxInline+maxLocks {
+				reject(l.at, "more than %d lines would lock route %s. Remove the lines that do not restrict access", maxLocks, r.ID)
+			}
+		}
+		b.list = append(b.list, remark)
+	}
+}
+
+// maxLocks is the number of locks that always fit into a route's deny list.
+const maxLocks = 400
+
+// unlockCommand returns the command that removes the lock of a remark.
+func (r Remark) unlockCommand() string {
+	return fmt.Sprintf("lbctl set network %s --remove %s", r.Network, strings.Join(everybody(), ","))
+}
+
+func everybody() []string { return []string{"0.0.0.0/0", "::/0"} }

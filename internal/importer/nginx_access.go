@@ -1,0 +1,188 @@
+package importer
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/password"
+)
+
+// access returns the rules of nginx's access phase for a block. Each kind of guard is inherited separately from the nearest block that has it.
+func (n *nginx) access(s *scope) []rule {
+	out := n.addressRules(s)
+	if len(out) > 0 && s.value("satisfy") == "any" {
+		n.add(LeftOut, s.place("satisfy"), "routes require both the address and the password, not just one of them")
+	}
+	if v := s.value("auth_request"); v != "" && v != "off" {
+		out = append(out, n.lockRule(s.place("auth_request"),
+			"another service authenticates these requests. Set it up with lbctl set route ID --auth-pool POOL (see docs/authentication.md)"))
+	}
+	if len(s.find("auth_basic")) > 0 && s.value("auth_basic") != "off" {
+		out = append(out, n.passwords(s))
+	}
+	if limits := s.find("limit_req"); len(limits) > 0 {
+		out = append(out, n.limit(s, limits[len(limits)-1])...)
+	}
+	return out
+}
+
+// addressRules translates the allow and deny lines that apply to a block.
+func (n *nginx) addressRules(s *scope) []rule {
+	for s != nil && len(s.d.all("allow"))+len(s.d.all("deny")) == 0 {
+		s = s.up
+	}
+	if s == nil {
+		return nil
+	}
+	if _, ok := n.guards[s.d]; !ok {
+		n.guards[s.d] = n.addressList(s.d)
+	}
+	return slices.Clone(n.guards[s.d])
+}
+
+// addressList translates an ordered list in which the first matching line decides.
+func (n *nginx) addressList(block *directive) (out []rule) {
+	var allow, deny clients
+	var denyAt Place
+list:
+	for _, d := range block.block {
+		allows := d.words[0] == "allow"
+		if !allows && d.words[0] != "deny" || d.word(1) == "unix:" {
+			continue
+		}
+		n.spendAt(d.at, costVisit)
+		who, ok := parseClients(d.rest(1))
+		switch all := d.word(1) == "all"; {
+		case all && allows:
+			break list
+		case all && len(allow) == 0:
+			return []rule{refusal(d.at)}
+		case all:
+			out = append(out, refusal(d.at, literal{not: true, from: allow}))
+			break list
+		case !ok || len(who) != 1:
+			out = append(out, n.lockRule(d.at, "this is not an IP address or a network. Set access on the routes"))
+		case allows:
+			allow = append(allow, who...)
+		default:
+			deny, denyAt = append(deny, n.subtract(who, allow)...), d.at
+		}
+	}
+	if len(deny) > 0 {
+		out = append(out, refusal(denyAt, literal{from: deny}))
+	}
+	return out
+}
+
+// realIP notes that a block takes the client's address from another proxy.
+func (n *nginx) realIP(s *scope) []rule {
+	found := s.find("set_real_ip_from")
+	if len(found) == 0 {
+		return nil
+	}
+	return []rule{{at: found[0].at, change: func(d *draft) { d.proxied = &found[0].at }}}
+}
+
+// passwords imports the file of users that applies to a block.
+func (n *nginx) passwords(s *scope) rule {
+	const advice = ". Add the users with lbctl set route ID --users-file FILE"
+	at, file := s.place("auth_basic"), s.value("auth_basic_user_file")
+	if _, ok := n.users[file]; !ok {
+		text, err := n.read(n.path(file))
+		if err != nil || file == "" {
+			return n.lockRule(at, "cannot read %s"+advice, file)
+		}
+		n.users[file] = n.parseUsers(at, text)
+	}
+	if len(n.users[file]) == 0 {
+		return n.lockRule(at, "%s has no usable user"+advice, file)
+	}
+	return rule{at: at, auth: &api.AuthInput{Basic: &api.BasicAuthInput{Realm: s.value("auth_basic"), Users: n.users[file]}}}
+}
+
+// parseUsers parses an htpasswd file. As in nginx, the first line of a user counts.
+func (n *nginx) parseUsers(at Place, text string) (users []api.UserInput) {
+	seen := map[string]bool{}
+	for l := range strings.Lines(text) {
+		l = strings.TrimRight(l, "\r\n")
+		name, hash, ok := strings.Cut(l, ":")
+		if !ok || l[0] == '#' || seen[name] {
+			continue
+		}
+		n.spend(costItem)
+		seen[name] = true
+		hash, _, _ = strings.Cut(hash, ":")
+		if _, err := password.Parse(hash); err != nil {
+			n.add(LeftOut, at, "the password of %s is stored in a way that nodes do not know: give a new one, with lbctl hash", name)
+			continue
+		}
+		users = append(users, api.UserInput{Name: name, PasswordHash: hash})
+	}
+	return users
+}
+
+// limitExcept returns the rule for the methods that a location treats separately. The block inherits the guards that it does not replace.
+func (n *nginx) limitExcept(s *scope, content []rule) []rule {
+	var out []rule
+	for _, d := range s.d.all("limit_except") {
+		methods := d.rest(1)
+		if slices.ContainsFunc(methods, func(m string) bool { return strings.EqualFold(m, "GET") }) {
+			methods = append(slices.Clone(methods), "HEAD")
+		}
+		others := comparison{builder: n.builder, at: d.at, how: "str", fold: true, values: methods}.method()
+		others.not = true
+		n.spend(costItem * len(content))
+		out = append(out, rule{at: d.at, when: []term{{others}}, then: slices.Concat(n.vet(d), n.access(s.enter(d)), content)})
+	}
+	return out
+}
+
+var zoneRate = regexp.MustCompile(`^rate=(\d+)r/([sm])$`)
+
+// limit takes over a bound of requests.
+func (n *nginx) limit(s *scope, d *directive) []rule {
+	zone, burst, delayed := "", 0, true
+	for _, w := range d.words[1:] {
+		if v, ok := strings.CutPrefix(w, "zone="); ok {
+			zone = v
+		}
+		if v, ok := strings.CutPrefix(w, "burst="); ok {
+			burst = number(v)
+		}
+		delayed = delayed && w != "nodelay"
+	}
+	for _, z := range n.http.all("limit_req_zone") {
+		n.spend(costItem)
+		name, _, _ := strings.Cut(strings.TrimPrefix(z.word(2), "zone="), ":")
+		rate := zoneRate.FindStringSubmatch(z.word(3))
+		if name != zone || rate == nil {
+			continue
+		}
+		l := &api.RateLimitInput{RequestsPerSecond: float64(number(rate[1])), Burst: burst + 1, Status: 503}
+		if rate[2] == "m" {
+			l.RequestsPerSecond /= 60
+		}
+		if v := number(s.value("limit_req_status")); v > 0 {
+			l.Status = v
+		}
+		switch key := strings.TrimPrefix(z.word(1), "$"); {
+		case key == "binary_remote_addr" || key == "remote_addr":
+			l.Per = "client_ip"
+		case key == "server_name" || key == "host":
+			l.Per = "route"
+		case strings.HasPrefix(key, "http_"):
+			l.Per = "header:" + fieldName(strings.TrimPrefix(key, "http_"))
+		default:
+			n.add(LeftOut, d.at, "rates are counted by address, header, user or route, not by $%s", key)
+			return nil
+		}
+		if delayed && burst > 0 {
+			n.add(Differs, d.at, "up to the burst requests pass at once, they are not held back")
+		}
+		return []rule{{at: d.at, change: func(d *draft) { d.in.RateLimit = l }}}
+	}
+	n.add(LeftOut, d.at, "there is no limit_req_zone %s with a rate in these files", zone)
+	return nil
+}

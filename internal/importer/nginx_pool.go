@@ -1,0 +1,173 @@
+package importer
+
+import (
+	"cmp"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// poolFor is the pool of what proxy_pass names: an upstream, or a host with or without port.
+func (n *nginx) poolFor(s *scope, d *directive, scheme, host string) string {
+	verify := s.value("proxy_ssl_verify") == "on"
+	key := scheme + "://" + host + strconv.FormatBool(verify) + s.value("proxy_ssl_name")
+	if id, ok := n.pools[key]; ok {
+		return id
+	}
+	u := n.upstreams[host]
+	name := host
+	if u == nil {
+		name = strings.TrimSuffix(strings.TrimSuffix(host, ":80"), ":443")
+	}
+	id := n.builder.pools.of(name)
+	n.pools[key] = id
+	at := d.at
+	if u != nil {
+		at = u.at
+	}
+	p := n.pool(id, at)
+	tls := scheme == "https" || scheme == "grpcs"
+	if strings.HasPrefix(scheme, "grpc") {
+		p.Protocol = map[bool]string{true: "h2", false: "h2c"}[tls]
+	}
+	if tls {
+		p.TLS = &api.BackendTLS{SkipVerify: !verify, ServerName: s.value("proxy_ssl_name")}
+		if file := s.value("proxy_ssl_trusted_certificate"); verify && file != "" {
+			text, err := n.read(n.path(file))
+			if err != nil {
+				n.add(LeftOut, s.place("proxy_ssl_trusted_certificate"), "cannot read %s: lbctl set pool %s --tls-ca-file FILE; until then the system's authorities count", file, id)
+			}
+			p.TLS.CA = text
+		}
+	}
+	if u == nil {
+		n.plan.Backends = append(n.plan.Backends, n.backend(name, address(host, tls), id, at))
+	} else {
+		n.upstream(&p, u, tls)
+	}
+	n.plan.Pools = append(n.plan.Pools, p)
+	return id
+}
+
+// pool is one as nginx has it: requests tell whether a backend works. Here nodes look, too, whether it can be connected to.
+func (n *nginx) pool(id string, at Place) api.PoolInput {
+	n.places["pool/"+id] = at
+	return api.PoolInput{ID: id, Initial: "up", Health: &api.HealthCheckInput{Type: "tcp"}}
+}
+
+func (n *nginx) backend(name, address, pool string, at Place) api.BackendInput {
+	b := api.BackendInput{ID: n.backends.of(name), Address: address, Pool: pool}
+	n.places["backend/"+b.ID] = at
+	return b
+}
+
+// address is a host with a port, as a URL if it speaks TLS.
+func address(host string, tls bool) string {
+	port := "80"
+	if tls {
+		port = "443"
+	}
+	if u, err := url.Parse("//" + host); err == nil && u.Port() == "" {
+		host += ":" + port
+	}
+	if tls {
+		return "https://" + host
+	}
+	return host
+}
+
+// upstream takes over a group of servers.
+func (n *nginx) upstream(p *api.PoolInput, u *directive, tls bool) {
+	servers := u.all("server")
+	for _, d := range u.block {
+		n.spendAt(d.at, costRoute)
+		switch d.words[0] {
+		case "server":
+			n.member(p, d, tls, len(servers))
+		case "least_conn":
+			p.Algorithm = "least_connections"
+		case "ip_hash":
+			p.Algorithm = "ip_hash"
+		case "random":
+			p.Algorithm = "random"
+		case "least_time":
+			p.Algorithm = "least_latency"
+		case "hash":
+			n.hash(p, d)
+		case "sticky":
+			if d.word(1) == "cookie" {
+				p.Sticky = &api.StickyInput{Cookie: d.word(2)}
+			}
+		case "keepalive", "keepalive_timeout", "keepalive_requests", "keepalive_time", "zone", "resolver":
+			n.add(Needless, d.at, itself)
+		default:
+			n.add(LeftOut, d.at, "%s has no counterpart", d.words[0])
+		}
+	}
+}
+
+func (n *nginx) hash(p *api.PoolInput, d *directive) {
+	key := strings.TrimPrefix(d.word(1), "$")
+	p.Algorithm = "consistent_hash"
+	source, name, _ := strings.Cut(key, "_")
+	switch {
+	case key == "remote_addr" || key == "binary_remote_addr":
+		p.Algorithm = "ip_hash"
+	case key == "request_uri" || key == "uri":
+		p.Hash = &api.HashKey{Source: "path"}
+	case source == "http":
+		p.Hash = &api.HashKey{Source: "header", Name: fieldName(name)}
+	case source == "cookie":
+		p.Hash = &api.HashKey{Source: "cookie", Name: name}
+	case source == "arg":
+		p.Hash = &api.HashKey{Source: "query", Name: name}
+	default:
+		p.Algorithm = ""
+		n.add(LeftOut, d.at, "hashes are made of the client's address, a header, cookie, parameter or the path")
+	}
+}
+
+// member is a server of an upstream.
+func (n *nginx) member(p *api.PoolInput, d *directive, tls bool, servers int) {
+	host := d.word(1)
+	if strings.HasPrefix(host, "unix:") || strings.Contains(host, "$") {
+		n.add(LeftOut, d.at, "%s is no host and port: lbctl add backend HOST:PORT --pool %s", host, p.ID)
+		return
+	}
+	name, _, _ := strings.Cut(host, ":")
+	b := n.backend(cmp.Or(strings.Trim(name, "[]"), p.ID), address(host, tls), p.ID, d.at)
+	fails, pause := 1, 10*time.Second
+	for _, w := range d.rest(2) {
+		option, v, _ := strings.Cut(w, "=")
+		switch option {
+		case "weight":
+			if w := number(v); w != 1 {
+				b.Weight = &w
+			}
+		case "max_conns":
+			b.MaxConnections = number(v)
+		case "backup":
+			b.Backup = true
+		case "down":
+			b.AdminState = "stopped"
+		case "max_fails":
+			fails = number(v)
+		case "fail_timeout":
+			if d, ok := milliseconds(v, time.Second); ok && d > 0 {
+				pause = d
+			}
+		case "slow_start":
+			if d, ok := milliseconds(v, time.Second); ok {
+				p.SlowStart = seconds(d)
+			}
+		}
+	}
+	if servers > 1 && fails > 0 {
+		p.Outlier = &api.OutlierInput{ConsecutiveErrors: fails, BaseEjection: seconds(max(pause, time.Second)), MaxEjection: seconds(max(pause, time.Second)), MaxPercent: 100}
+		p.Retry = &api.RetryInput{On: []string{"reset", "timeout"}}
+	}
+	n.plan.Backends = append(n.plan.Backends, b)
+}

@@ -1,0 +1,155 @@
+package importer
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// rewritePhase translates the set, if, return and rewrite lines of a block. passes are the proxy_pass lines inside its ifs.
+// They take effect only after the access phase, and the last one that applies wins.
+func (n *nginx) rewritePhase(s *scope) (out, passes []rule) {
+	for _, d := range s.d.block {
+		n.spendAt(d.at, costVisit)
+		switch d.words[0] {
+		case "set":
+			s.vars[variableName(d.word(1))] = n.expand(s, d.word(2))
+		case "if":
+			rules, pass := n.conditional(s, d)
+			out, passes = append(out, rules...), append(passes, pass...)
+		case "rewrite":
+			out = append(out, n.rewrite(s, d)...)
+		case "return":
+			return append(out, n.reply(s, d)), nil
+		}
+	}
+	slices.Reverse(passes)
+	return out, passes
+}
+
+// reply translates a return.
+func (n *nginx) reply(s *scope, d *directive) rule {
+	status, target := number(d.word(1)), d.word(2)
+	if status == 0 { // return URL
+		status, target = 302, d.word(1)
+	}
+	switch {
+	case status == 404 || status == 444 || status == 410:
+		return rule{at: d.at, refuse: true, end: nowhere}
+	case status == 401 || status == 403:
+		return refusal(d.at)
+	case slices.Contains([]int{301, 302, 303, 307, 308}, status):
+		if to, ok := n.location(s, target, status); ok {
+			return rule{at: d.at, end: moved, change: func(d *draft) { d.in.Redirect = &to }}
+		}
+		return n.other(d.at, "the redirect has parts that routes do not know")
+	case status == 200 && probe.MatchString(s.d.word(len(s.d.words)-1)):
+		return n.other(d.at, "nodes have no answers of their own; whether one is ready says GET /readyz of its admin API")
+	}
+	r := n.other(d.at, "nodes have no answers of their own but redirects and errors")
+	r.refuse = status >= 400
+	return r
+}
+
+var (
+	probe     = regexp.MustCompile(`(?i)health|ping|ready|live|status|up$`)
+	wholePath = regexp.MustCompile(`^\^?/?\(\.\*\)\$?$`)
+	capture   = regexp.MustCompile(`\$(\d)`)
+)
+
+// location parses the target of a redirect.
+func (n *nginx) location(s *scope, target string, status int) (api.RedirectInput, bool) {
+	t := n.expand(s, target)
+	t = strings.NewReplacer("$request_uri", "$uri", "$uri$is_args$args", "$uri", "$uri?$args", "$uri", "$uri", "$path", "$document_uri", "$path", "${host}", "{host}", "$http_host", "{host}", "$host", "{host}").Replace(t)
+	plain, same := strings.CutPrefix(t, "$scheme://")
+	if same {
+		t = "http://" + plain
+	}
+	to, why := location(t, status)
+	if same {
+		to.Scheme = ""
+	}
+	return to, why == ""
+}
+
+// rewrite translates a rewrite, which changes the path for the backend or redirects.
+func (n *nginx) rewrite(s *scope, d *directive) []rule {
+	n.spend(costRoute)
+	re, to, flag := d.word(1), n.expand(s, d.word(2)), d.word(3)
+	var when []term
+	if l := (comparison{builder: n.builder, at: d.at, how: "reg", values: []string{re}}).uri(); re != "^" && !wholePath.MatchString(re) {
+		when = []term{{l}}
+	}
+	lock := func(why string) []rule {
+		r := n.lockRule(d.at, "%s", why)
+		r.when = when
+		return []rule{r}
+	}
+	expr, ok := n.whole(re, false)
+	if !ok {
+		return lock(unknownRewrite)
+	}
+	expr = "^(?:" + expr + ")$"
+	if strings.Contains(to, "://") || flag == "permanent" || flag == "redirect" {
+		r, ok := n.redirect(s, d, expr)
+		if !ok {
+			return lock("routes cannot express this redirect, so a node would forward these requests. See redirect in docs/routing.md")
+		}
+		r.when = when
+		return []rule{r}
+	}
+	passes := s.d.all("proxy_pass")
+	switch {
+	case flag != "break" && n.restricted(s.server().d):
+		return lock("nginx searches for a location again after this rewrite, and routes match only once. Give the routes the guards of the new path")
+	case len(s.find("proxy_pass")) == 0:
+		n.add(LeftOut, d.at, "the new path: see rewrite and redirect in docs/routing.md")
+		return nil
+	case len(passes) == 0 || strings.ContainsAny(capture.ReplaceAllString(to, ""), "?$"):
+		return lock(unknownRewrite)
+	}
+	// A rewrite leaves other paths alone, so it needs its own route only if something else rewrites those.
+	if len(s.d.all("rewrite")) == 1 && strings.Count(passes[0].word(1), "/") <= len("//") {
+		when = nil
+	}
+	to = capture.ReplaceAllString(to, "$${$1}")
+	return []rule{{at: d.at, when: when, can: rewritesOnce, change: func(d *draft) {
+		w := d.rewrite()
+		w.Regex, w.Replacement, d.rewritten = expr, to, true
+	}}}
+}
+
+// redirect translates a rewrite that redirects. expr is its expression for the whole path.
+func (n *nginx) redirect(s *scope, d *directive, expr string) (rule, bool) {
+	re, to, status := d.word(1), n.expand(s, d.word(2)), 302
+	if d.word(3) == "permanent" {
+		status = 301
+	}
+	if wholePath.MatchString(re) { // the first group is the path as it came
+		to = strings.TrimSuffix(to, "?")
+		if strings.Contains(re, "/(") {
+			to = strings.Replace(to, "/$1", "$request_uri", 1)
+		}
+		to = strings.Replace(to, "$1", "$request_uri", 1)
+	}
+	origin, path := "", to
+	if scheme, rest, ok := strings.Cut(to, "://"); ok {
+		host, rest, _ := strings.Cut(rest, "/")
+		origin, path = scheme+"://"+host, "/"+rest
+	}
+	if capture.MatchString(path) && !capture.MatchString(origin) && !strings.ContainsAny(capture.ReplaceAllString(path, ""), "?{$") {
+		goal, ok := n.location(s, origin+"$request_uri", status)
+		return rule{at: d.at, end: moved, can: rewritesOnce, change: func(d *draft) {
+			w := d.rewrite()
+			w.Regex, w.Replacement = expr, capture.ReplaceAllString(path, "$${$1}")
+			d.in.Redirect = &goal
+		}}, ok
+	}
+	goal, ok := n.location(s, to, status)
+	if !strings.Contains(to, "$request_uri") {
+		goal.StripQuery = false // nginx appends the query
+	}
+	return rule{at: d.at, end: moved, change: func(d *draft) { d.in.Redirect = &goal }}, ok && !capture.MatchString(to)
+}
