@@ -367,8 +367,7 @@ func TestAccess_rebinding(t *testing.T) {
 	}
 	for sign, want := range map[header]int{
 		"Accept-Language: ": 403, "Origin: http://lb.example.org": 403, "Referer: http://lb.example.org/": 403, "Sec-Fetch-Site: same-origin": 403,
-		"User-Agent: Mozilla/5.0 (X11; Linux x86_64)": 403,
-		"User-Agent: curl/8.14.1":                     200, "User-Agent: python-requests/2.32.3": 200, "Accept-Encoding: gzip, deflate": 200,
+		"User-Agent: Mozilla/5.0 (Windows NT 10.0) PowerShell/7.5.0": 200, "User-Agent: curl/8.14.1": 200, "Accept-Encoding: gzip, deflate": 200,
 	} {
 		if got := ask(loopback, "lb.example.org", sign); got != want {
 			t.Errorf("foreign host with %q: %d, want %d", sign, got, want)

@@ -89,14 +89,15 @@ func rebound(r *http.Request) bool {
 }
 
 // fromBrowser reports whether a request has any header that browsers add. Other programs may use any name for
-// loopback. A page can empty Accept-Language but not remove it, and cannot remove Origin from a write.
+// loopback. A page can empty Accept-Language but not remove it, and cannot remove Origin from a write. User-Agent is no
+// sign: PowerShell sends a browser's.
 func fromBrowser(r *http.Request) bool {
 	for _, name := range []string{"Accept-Language", "Origin", "Referer", "Sec-Fetch-Site"} {
 		if len(r.Header.Values(name)) > 0 {
 			return true
 		}
 	}
-	return strings.HasPrefix(r.UserAgent(), "Mozilla/")
+	return false
 }
 
 // localName reports whether the public DNS has no say over a Host header: an IP address, localhost, or a name without a dot.
