@@ -268,6 +268,9 @@ func (f Facts) certificates() (out []api.Finding) {
 			o.Fix = "lbctl show certificate " + c.ID
 		}
 		switch {
+		case left <= 0 && f.replaced(c):
+			o.Code, o.Since, o.Fix = "certificate_expired", c.NotAfter, "renew it, or run `lbctl delete certificate "+c.ID+"`"
+			o.Text = fmt.Sprintf("certificate %s has expired; valid certificates serve its names", c.ID)
 		case left <= 0:
 			o.Level, o.Code, o.Text, o.Since = api.LevelCritical, "certificate_expired", fmt.Sprintf("certificate %s has expired: clients refuse it", c.ID), c.NotAfter
 		case left < c.NotAfter.Sub(*c.NotBefore)/leftOfLifetime:
@@ -278,6 +281,21 @@ func (f Facts) certificates() (out []api.Finding) {
 		out = append(out, o)
 	}
 	return out
+}
+
+// replaced reports whether valid certificates cover all the names of c, so that clients never see it.
+func (f Facts) replaced(c api.Certificate) bool {
+	for _, name := range c.Names {
+		_, parent, _ := strings.Cut(name, ".")
+		covered := slices.ContainsFunc(f.Certificates, func(o api.Certificate) bool {
+			valid := o.NotBefore != nil && o.NotAfter != nil && !f.Now.Before(*o.NotBefore) && f.Now.Before(*o.NotAfter)
+			return valid && (slices.Contains(o.Names, name) || slices.Contains(o.Names, "*."+parent))
+		})
+		if !covered {
+			return false
+		}
+	}
+	return len(c.Names) > 0
 }
 
 func days(d time.Duration) string {

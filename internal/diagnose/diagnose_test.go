@@ -76,7 +76,13 @@ func TestOf(t *testing.T) {
 		"one that is refused": {func(f *Facts) {
 			f.Certificates = []api.Certificate{{ID: "shop", Status: api.CertificateFailing, LastError: "no"}}
 		}, "warning", "certificate_refused", "no issuer gives certificate shop: no"},
-		"an expired one":        {cert(90*day, 0), "critical", "certificate_expired", ""},
+		"an expired one": {cert(90*day, 0), "critical", "certificate_expired", ""},
+		"an expired one under a valid wildcard": {func(f *Facts) {
+			cert(90*day, 0)(f)
+			end := f.Now.Add(300 * day)
+			f.Certificates[0].Names = []string{"www.a.example"}
+			f.Certificates[1] = api.Certificate{ID: "all", Names: []string{"*.a.example"}, NotBefore: &f.Now, NotAfter: &end}
+		}, "warning", "certificate_expired", "certificate shop has expired; valid certificates serve its names"},
 		"a change on probation": {func(f *Facts) { f.Pending = []api.Pending{{Index: 7, ConfirmBy: f.Now}} }, "ok", "unconfirmed", ""},
 
 		"the worst first": {func(f *Facts) {
