@@ -16,9 +16,20 @@ func irregular(path string) bool {
 	return strings.IndexByte(path, ';') >= 0 || strings.Contains(path, "//") || path[len(path)-1] == '\n'
 }
 
-// resolve returns the entry for a path that backends read in different ways, or ErrAmbiguous if one of the readings would
-// bypass a route. clean is the normalized path, and e is its entry or nil.
-func (t *Table) resolve(r *Request, host, clean string, e *entry) (*entry, error) {
+// findUnusual returns the entry for a path that is not [plain], or nil if no route matches. It returns ErrAmbiguous if a backend
+// could read the path in a way that bypasses a route.
+func (t *Table) findUnusual(r *Request, host string) (*entry, error) {
+	sent, clean, err := readings(r.Path)
+	if err != nil {
+		return nil, err
+	}
+	e := t.find(r, host, clean)
+	switch {
+	case sent == clean && !irregular(clean):
+		return e, nil
+	case sent != clean && t.find(r, host, sent) != e:
+		return nil, ErrAmbiguous
+	}
 	if o := t.find(r, host, withoutParameters(clean)); o.precedes(e) {
 		e = o
 	}

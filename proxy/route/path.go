@@ -13,10 +13,9 @@ func readings(raw string) (sent, clean string, err error) {
 		return "", "", ErrBadPath
 	}
 	sent = decodeSegments(raw)
-	separated := replacing("/", `\`, "%2f", "%2F", "%5c", "%5C")(raw)
 	decoded := sent
-	if separated != raw {
-		decoded = decodeSegments(separated)
+	if strings.IndexByte(sent, '%') >= 0 || strings.IndexByte(sent, '\\') >= 0 {
+		decoded = decodeSegments(replacing("/", `\`, "%2f", "%2F", "%5c", "%5C")(raw))
 	}
 	if !strings.Contains(decoded, "/.") {
 		return sent, decoded, nil
@@ -89,10 +88,10 @@ func plain(p string) bool {
 	}
 	for i := range len(p) {
 		switch p[i] {
-		case '%', '\\', 0:
+		case '%', '\\', ';', 0:
 			return false
-		case '.':
-			if p[i-1] == '/' { // p[0] is '/', so i > 0
+		case '.', '/':
+			if i > 0 && p[i-1] == '/' {
 				return false
 			}
 		}
@@ -216,5 +215,8 @@ func normalHost(h string) string {
 	if k := strings.LastIndexByte(h, ':'); k >= 0 && strings.IndexByte(h[:k], ':') < 0 {
 		h = h[:k]
 	}
-	return strings.ToLower(strings.TrimRight(h, "."))
+	for strings.HasSuffix(h, ".") {
+		h = h[:len(h)-1]
+	}
+	return strings.ToLower(h)
 }

@@ -179,23 +179,19 @@ func (t *Table) Len() int { return t.entries.Len() }
 // Match finds where a request goes: ErrNoRoute, ErrBadPath or ErrAmbiguous if nowhere. It allocates only for
 // unusual paths and hosts in upper case.
 func (t *Table) Match(r *Request) (Match, error) {
-	sent, clean, err := readings(r.Path)
-	if err != nil {
-		return Match{}, err
-	}
-	if sent == "*" { // is about the server as a whole, which is whoever has its root
-		sent, clean = "/", "/"
-	}
 	host := ""
 	if t.byHost() {
 		host = normalHost(r.Host)
 	}
-	e := t.find(r, host, clean)
-	if sent != clean && t.find(r, host, sent) != e {
-		return Match{}, ErrAmbiguous
-	}
-	if sent != clean || irregular(clean) {
-		if e, err = t.resolve(r, host, clean, e); err != nil {
+	var e *entry
+	switch {
+	case r.Path == "*": // is about the server as a whole, so it takes the route of the root
+		e = t.find(r, host, "/")
+	case plain(r.Path):
+		e = t.find(r, host, r.Path)
+	default:
+		var err error
+		if e, err = t.findUnusual(r, host); err != nil {
 			return Match{}, err
 		}
 	}
