@@ -64,6 +64,9 @@ func applyDocument(c *call) (answer, error) {
 	if len(d.errs) > 0 {
 		return answer{}, d.errs
 	}
+	if err := c.checkExpressions(d.ops, d.value); err != nil {
+		return answer{}, err
+	}
 	listed := len(d.ops)
 	if prune {
 		for _, res := range slices.Backward(wanted) {

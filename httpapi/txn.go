@@ -54,6 +54,9 @@ func runTxn(c *call) (answer, error) {
 	if len(errs) > 0 {
 		return answer{}, errs
 	}
+	if err := c.checkExpressions(b.ops, b.value); err != nil {
+		return answer{}, err
+	}
 	res, err := c.propose(&b, "")
 	if err != nil {
 		return answer{}, err

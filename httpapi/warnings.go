@@ -136,6 +136,7 @@ func (a *adviser) route(r *state.Route) {
 	a.identity(r)
 	a.rivals(r)
 	a.checkScheme(r)
+	a.addCostlyExpressions(r)
 	a.compressed(r)
 	for method := range strings.SplitSeq(r.Match.Method, ",") {
 		switch {

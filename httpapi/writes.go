@@ -263,6 +263,9 @@ func (c *call) do(op state.Op) (state.OpResult, error) {
 	if err := c.checkOps([]state.Op{op}, []string{""}); err != nil {
 		return state.OpResult{}, err
 	}
+	if err := c.checkExpressions([]state.Op{op}, []string{""}); err != nil {
+		return state.OpResult{}, err
+	}
 	if err := c.checkFallbacks([]state.Op{op}, []string{""}); err != nil {
 		return state.OpResult{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
@@ -446,11 +447,11 @@ func (c *checks) replacement(r Rewrite) {
 	if len(r.Replacement) > maxPattern || !validTarget(strings.NewReplacer("{", "", "}", "").Replace(r.Replacement)) {
 		c.add("/rewrite/replacement", "must be at most %d bytes that a path may hold, got %q", maxPattern, r.Replacement)
 	}
-	re := regexp.MustCompile(r.Regex)
+	re, _ := syntax.Parse(r.Regex, syntax.Perl) // checked above
 	for _, m := range groupRef.FindAllStringSubmatch(r.Replacement, -1) {
 		name := strings.Trim(m[1], "{}")
 		known := name == "$"
-		for i, g := range re.SubexpNames() {
+		for i, g := range re.CapNames() {
 			known = known || name != "" && (g == name || name == fmt.Sprint(i))
 		}
 		if !known {

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"regexp"
+	"regexp/syntax"
 	"strings"
 	"time"
 )
@@ -192,7 +192,7 @@ func (c *checks) matchers(pointer string, m map[string]string, tokens bool) {
 func (c *checks) regex(pointer, re string) {
 	if len(re) > maxPattern {
 		c.add(pointer, "must be at most %d bytes long", maxPattern)
-	} else if _, err := regexp.Compile(re); err != nil {
+	} else if _, err := syntax.Parse(re, syntax.Perl); err != nil { // fails exactly when regexp.Compile does, at far less cost
 		c.add(pointer, "is not a valid RE2 expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
 }

@@ -1,0 +1,137 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp/syntax"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/internal/strictjson"
+	"github.com/lbnode/lbnode/state"
+)
+
+// maxExpressionSize limits a compiled regular expression, in instructions. Matching takes time in proportion to this size
+// times the length of the input, and it runs on an event loop. Apply has no such limit, so stored expressions stay valid.
+const maxExpressionSize = 3000
+
+// routeExpressions holds the fields of a route that may contain regular expressions.
+type routeExpressions struct {
+	Match   state.Match   `json:"match"`
+	Rewrite state.Rewrite `json:"rewrite"`
+}
+
+// expressionsOf returns a copy of a stored route's fields, or the zero value if there is no such route.
+func expressionsOf(v *state.View, id string) routeExpressions {
+	r, ok := v.Route(id)
+	if !ok {
+		return routeExpressions{}
+	}
+	e := routeExpressions{r.Match, r.Rewrite}
+	e.Match.Headers, e.Match.Query = maps.Clone(r.Match.Headers), maps.Clone(r.Match.Query)
+	return e
+}
+
+// costlyExpression is a regular expression above maxExpressionSize.
+type costlyExpression struct {
+	pointer, text string
+	size          int
+}
+
+func (e costlyExpression) problem() string {
+	return fmt.Sprintf("is too costly to match: it compiles to %d instructions, and the limit is %d; use * or + instead of large repeat counts such as {1000}",
+		e.size, maxExpressionSize)
+}
+
+// costly returns the expressions that exceed the limit, sorted by pointer.
+func (e routeExpressions) costly() (out []costlyExpression) {
+	check := func(pointer, text string) {
+		re, err := syntax.Parse(text, syntax.Perl)
+		if err != nil {
+			return // validation reports it
+		}
+		if size := programSize(re); size > maxExpressionSize {
+			out = append(out, costlyExpression{pointer, text, size})
+		}
+	}
+	if e.Match.PathType == state.PathRegex {
+		check("/match/path", e.Match.Path)
+	}
+	for field, conditions := range map[string]map[string]string{"/match/headers/": e.Match.Headers, "/match/query/": e.Match.Query} {
+		for name, value := range conditions {
+			if text, ok := strings.CutPrefix(value, "~"); ok {
+				check(field+strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1"), text)
+			}
+		}
+	}
+	if e.Rewrite.Regex != "" {
+		check("/rewrite/regex", e.Rewrite.Regex)
+	}
+	slices.SortFunc(out, func(a, b costlyExpression) int { return strings.Compare(a.pointer, b.pointer) })
+	return out
+}
+
+// programSize estimates the number of instructions that re compiles to. Compiling it could take over 100 MB.
+func programSize(re *syntax.Regexp) int {
+	size := 0
+	for _, sub := range re.Sub {
+		size += programSize(sub)
+	}
+	switch re.Op {
+	case syntax.OpLiteral:
+		return len(re.Rune)
+	case syntax.OpConcat:
+		return size
+	case syntax.OpAlternate:
+		return size + len(re.Sub) - 1
+	case syntax.OpCapture:
+		return size + 2
+	case syntax.OpRepeat:
+		if re.Max < 0 {
+			return max(re.Min, 1)*size + 1
+		}
+		return re.Max*size + re.Max - re.Min
+	}
+	return size + 1
+}
+
+// checkExpressions rejects operations that give a route a costly regular expression. An expression that the route already has
+// is accepted. pointers are those of the operations' values.
+func (c *call) checkExpressions(ops []state.Op, pointers []string) error {
+	v := c.s.cfg.Store.View()
+	written := map[string]routeExpressions{} // a patch builds on earlier operations
+	var errs strictjson.Errors
+	for i, op := range ops {
+		if op.Kind != state.KindRoute || len(errs) > strictjson.MaxErrors {
+			continue
+		}
+		var e routeExpressions
+		if op.Verb == state.VerbPatch {
+			var ok bool
+			if e, ok = written[op.ID]; !ok {
+				e = expressionsOf(v, op.ID)
+			}
+		}
+		if json.Unmarshal(op.Value, &e) != nil {
+			continue // a deletion, or a value that Apply rejects
+		}
+		written[op.ID] = e
+		for _, found := range e.costly() {
+			if !slices.Contains(expressionsOf(v, op.ID).costly(), found) {
+				errs = append(errs, strictjson.Error{Pointer: pointers[i] + found.pointer, Message: found.problem()})
+			}
+		}
+	}
+	if len(errs) > 0 {
+		return errs
+	}
+	return nil
+}
+
+// addCostlyExpressions warns about the costly regular expressions of a route that was stored before there was a limit.
+func (w *warnings) addCostlyExpressions(r *state.Route) {
+	for _, found := range (routeExpressions{r.Match, r.Rewrite}).costly() {
+		w.add("route %q: %s %s", r.ID, found.pointer, found.problem())
+	}
+}
