@@ -81,6 +81,7 @@ func (a *algebra) program(expr string) *syntax.Prog {
 	if err != nil {
 		return nil
 	}
+	a.sizes[expr] = len(p.Inst)
 	// Only counted repetitions make a program much longer than its expression. Such programs cost more to compile.
 	a.spend(costRoute + costItem*len(p.Inst)/2 + 2*costItem*max(len(p.Inst)-maxPattern, 0))
 	for _, in := range p.Inst {

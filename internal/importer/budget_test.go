@@ -52,6 +52,9 @@ func TestRead_limitsWork(t *testing.T) {
 		{name: "a long chain of rules", text: haproxyHead + numbered(6000, " http-request set-header X 1 if TRUE\n"), want: "too complex"},
 		{name: "a list that is read often", text: haproxyHead + numbered(100, " http-request deny if { src -f l }\n"), files: memory{"l": strings.Repeat("# comment\n", 1<<17)}, want: "too complex"},
 		{name: "defaults that are inherited often", text: "defaults\n" + strings.Repeat(" retries 1\n", 2000) + numbered(2000, "backend b%i\n"), want: "too complex"},
+		{name: "a large expression in many routes", text: haproxyHead + " http-request set-header X 1 if { path_reg " + strings.Repeat("a{1000}", 10) + " }\n" + numbered(1000, " use_backend b if { hdr(host) h%i }\n"), want: "too complex"},
+		{name: "a long line", text: haproxyHead + " acl a path" + strings.Repeat(" /a", 1<<20), want: "longer than 64 KiB"},
+		{name: "a long parameter", text: "server { root " + strings.Repeat("a", 1<<20) + "; }", want: "longer than 4096 bytes"},
 		{name: "large expressions", text: haproxyHead + numbered(200, " http-request deny if { path_reg %i"+strings.Repeat("a{1000}", 100)+" }\n"), want: "too complex"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

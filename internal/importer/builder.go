@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"path"
@@ -52,7 +53,7 @@ type builder struct {
 
 func newBuilder(ctx context.Context, files Files) *builder {
 	return &builder{
-		algebra: algebra{budget: budget{canceled: ctx.Err}, regexps: map[string]*regexp.Regexp{}, compared: map[string]regions{}},
+		algebra: algebra{budget: budget{canceled: ctx.Err}, regexps: map[string]*regexp.Regexp{}, sizes: map[string]int{}, compared: map[string]regions{}},
 		files:   files, pools: newIDs(), backends: newIDs(), certificates: newIDs(), networks: newIDs(),
 		places: map[string]Place{}, prefixes: map[string]Place{}, lockOf: map[lock]*lock{}, lists: map[listKey][]string{},
 	}
@@ -144,6 +145,7 @@ func (b *builder) checkPools() {
 // repair removes the settings of a route that a node would reject, and locks the route if they could affect access.
 // It never drops the route, because its requests would then match a route that may be more open.
 func (b *builder) repair(r *api.RouteInput, d *draft) {
+	b.spend(costItem * b.expressionSize(r))
 	for _, e := range validate(b, state.KindRoute, *r) {
 		field, _, _ := strings.Cut(strings.TrimPrefix(e.Pointer, "/"), "/")
 		why, locks := invalid(state.KindRoute, r.ID, e), false
@@ -179,6 +181,21 @@ func (b *builder) repair(r *api.RouteInput, d *draft) {
 			b.add(LeftOut, d.at, "%s", why)
 		}
 	}
+}
+
+// expressionSize returns the number of instructions in the expressions of a route, which validation compiles again.
+func (b *builder) expressionSize(r *api.RouteInput) (size int) {
+	exprs := slices.Concat(slices.Collect(maps.Values(r.Match.Headers)), slices.Collect(maps.Values(r.Match.Query)), []string{r.Match.Path})
+	if r.Rewrite != nil {
+		exprs = append(exprs, r.Rewrite.Regex)
+	}
+	for _, expr := range exprs {
+		if strings.Contains(expr, "{") { // other expressions are no larger than their text
+			b.regexp(expr)
+			size += b.sizes[expr]
+		}
+	}
+	return size
 }
 
 // validate returns the errors that a node would find in an object.

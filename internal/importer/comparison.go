@@ -72,6 +72,9 @@ func (t comparison) pattern(v, wild string) (re string, ok bool) {
 func (t comparison) path() literal {
 	sets, ok := t.each(func(v string) []match {
 		var p pathSet
+		if t.how != "reg" && strings.Contains(v, `\`) { // routes may read it as a slash
+			return nil
+		}
 		caseless := !t.fold || strings.ToLower(v) == strings.ToUpper(v)
 		switch {
 		case t.how == "found":
@@ -137,7 +140,7 @@ func (t comparison) rawPath() literal {
 	t.values = slices.Clone(t.values)
 	for i, v := range t.values {
 		decoded, err := url.PathUnescape(v)
-		if decoded != v && (err != nil || t.how == "reg" || t.how == "sub" || strings.Contains(strings.ToLower(v), "%2f")) || t.how != "reg" && strings.Contains(v, `\`) {
+		if decoded != v && (err != nil || t.how == "reg" || t.how == "sub" || strings.Contains(strings.ToLower(v), "%2f")) {
 			return literal{unknown: "routes match the decoded path, so they cannot test how it is encoded"}
 		}
 		t.values[i] = decoded
@@ -336,7 +339,9 @@ func (t comparison) hostSets(v string) (exact, common []match) {
 			rest = `(.*\.)?` + regexp.QuoteMeta(bare) + `\..*`
 		}
 		exact = []match{{host: bare}, {host: "*." + bare}, {hostRE: rest}}
-		return exact, exact[:2]
+		if strings.Contains(bare, ".") { // a domain, not a single label such as admin
+			return exact, exact[:2]
+		}
 	default:
 		if t.how == "reg" {
 			name = optionalPort.ReplaceAllString(v, "")

@@ -22,7 +22,7 @@ func (n *nginx) compress(s *scope) *api.CompressInput {
 	}
 	z := &api.CompressInput{Types: []string{"text/html"}, MinSize: size(s.value("gzip_min_length"))}
 	for _, d := range s.find("gzip_types") {
-		n.spend(costItem * len(d.words))
+		n.spend(costByte * d.cost())
 		z.Types = append(z.Types, d.rest(1)...)
 	}
 	if slices.Contains(z.Types, "*") {

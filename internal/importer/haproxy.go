@@ -33,6 +33,15 @@ func (l line) word(i int) string {
 	return ""
 }
 
+// cost is the work of interpreting a line once.
+func (l line) cost() int {
+	n := costItem
+	for _, w := range l.words {
+		n += costByte * (1 + len(w))
+	}
+	return n
+}
+
 // rest is the words from number i on.
 func (l line) rest(i int) []string { return l.words[min(i, len(l.words)):] }
 
@@ -71,6 +80,9 @@ func HAProxy(ctx context.Context, files Files, paths []string) (_ *Plan, err err
 	return h.finish(h.sites()), nil
 }
 
+// maxLine limits the length of a line. HAProxy itself accepts only 64 words.
+const maxLine = 64 << 10
+
 var haproxyKinds = []string{
 	"global", "defaults", "frontend", "backend", "listen", "userlist", "peers", "resolvers", "mailers", "program", "cache", "ring", "http-errors", "fcgi-app",
 	"log-forward", "crt-store", "traces", "acme", "log-profile",
@@ -84,6 +96,9 @@ func (h *haproxy) sections(file, text string) ([]section, error) {
 	n := 0
 	for raw := range strings.SplitSeq(text, "\n") {
 		n++
+		if len(raw) > maxLine {
+			return nil, fmt.Errorf("%s:%d: the line is longer than %d KiB. Move its patterns into a file, and name that with -f", file, n, maxLine>>10)
+		}
 		l, err := haproxyLine(newPlace(file, n, raw), raw)
 		if err != nil {
 			return nil, err

@@ -33,6 +33,9 @@ func (p *proxy) parseSample(text string) (s sample, ok bool) {
 	if name, rest, ok := strings.Cut(text, ")"); ok && strings.HasPrefix(name, "var(") && p.vars[name[len("var("):]] != "" {
 		text, s.original = p.vars[name[len("var("):]]+rest, true
 	}
+	if len(text) > maxPattern {
+		return s, false
+	}
 	f := sampleForm.FindStringSubmatch(text)
 	if f == nil {
 		return s, false
@@ -59,7 +62,7 @@ func (h *haproxy) test(p *proxy, at Place, words []string) []literal {
 	if len(words) == 0 {
 		reject(at, "the condition is empty")
 	}
-	h.spend(costRoute)
+	h.spend(costRoute + line{words: words}.cost())
 	unknown := func(format string, args ...any) []literal { return []literal{{unknown: fmt.Sprintf(format, args...)}} }
 	if slices.ContainsFunc(words, unsetVariable.MatchString) {
 		return unknown("the condition uses an environment variable that is not set")
@@ -80,6 +83,9 @@ func (h *haproxy) test(p *proxy, at Place, words []string) []literal {
 		t.how = cmp.Or(t.how, s.how)
 		if s.lower && !t.fold && slices.ContainsFunc(t.values, func(v string) bool { return v != strings.ToLower(v) }) {
 			return unknown("the pattern has upper-case letters, but %.60s has none", words[0])
+		}
+		if t.how != "reg" && slices.ContainsFunc(t.values, func(v string) bool { return strings.Contains(v, `\`) }) {
+			return unknown("the importer does not know the escapes in this pattern")
 		}
 		t.fold = t.fold || s.lower
 		l := h.fetch(p, s, t)
@@ -249,8 +255,9 @@ func (h *haproxy) throttle(p *proxy, counter string, n int) literal {
 	if strings.HasSuffix(counter, "_conn_cur") {
 		return literal{node: "--max-connections-per-client " + strconv.Itoa(n)}
 	}
-	h.spend(costVisit * len(h.proxies))
+	h.spend(len(h.proxies))
 	for _, o := range append([]*proxy{p}, h.proxies...) {
+		h.spend(o.set["stick-table"].cost())
 		_, rest, _ := strings.Cut(o.set["stick-table"].after("store"), "http_req_rate(")
 		period, _, _ := strings.Cut(rest, ")")
 		if d, ok := milliseconds(period, time.Millisecond); ok && d > 0 && strings.HasSuffix(counter, "_http_req_rate") {

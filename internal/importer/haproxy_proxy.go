@@ -50,7 +50,7 @@ func (h *haproxy) sites() []site {
 	for _, p := range h.proxies {
 		p.set, p.options, p.targets = map[string]line{}, map[string]line{}, map[*proxy][]rule{}
 		for _, l := range slices.Concat(p.inherited, p.lines) {
-			h.spendAt(l.at, costItem+len(l.words))
+			h.spendAt(l.at, l.cost())
 			h.directive(p, l)
 		}
 		switch {
@@ -126,7 +126,7 @@ func (h *haproxy) isHTTP(p *proxy) bool {
 var ignored = strings.Fields(`log description id capture log-format log-format-sd log-tag unique-id-format unique-id-header hash-balance-factor
 	http-reuse fullconn max-keep-alive-queue load-server-state-from-file server-state-file-name grace persist email-alert error-log-format declare
 	guid nbproc bind-process backlog rate-limit clitcpka-cnt clitcpka-idle clitcpka-intvl srvtcpka-cnt srvtcpka-idle srvtcpka-intvl tcpka monitor
-	default-dh-param enabled`)
+	default-dh-param enabled redispatch log-steps hash-preserve-affinity`)
 
 // unsupported are the settings that have no counterpart and cannot affect access.
 var unsupported = strings.Fields(`source external-check force-persist ignore-persist dynamic-cookie-key max-session-srv-conns rspirep rsprep`)

@@ -33,7 +33,7 @@ func (h *haproxy) requestRules(p *proxy) (out requestPhases) {
 	slices.SortStableFunc(lines, func(a, b line) int { return phaseOf(a) - phaseOf(b) })
 	var changes []string // the actions so far that change the request
 	for _, l := range lines {
-		h.spendAt(l.at, costItem)
+		h.spendAt(l.at, l.cost())
 		phase := phaseOf(l)
 		if l.words[0] == "tcp-request" && l.word(1) == "inspect-delay" {
 			h.add(Needless, l.at, itself)
@@ -75,8 +75,8 @@ func (h *haproxy) requestRules(p *proxy) (out requestPhases) {
 // remember records the sample that a variable holds, if only one line sets it and none of the earlier changes concerns the sample.
 func (h *haproxy) remember(p *proxy, name, text string, changes []string) {
 	s, ok := p.parseSample(text)
-	h.spend(costVisit * len(changes))
 	concerns := func(change string) bool {
+		h.spend(costVisit + len(change))
 		words := line{words: strings.Fields(change)}
 		if !strings.HasSuffix(words.word(0), "-header") {
 			return true

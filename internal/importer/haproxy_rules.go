@@ -87,10 +87,12 @@ func (h *haproxy) byMap(p *proxy, l line, f []string) []rule {
 		return []rule{h.lockRule(l.at, "cannot read %s, which chooses the backend: run this where the file is", file)}
 	}
 	var lines []line
-	for n, raw := range strings.Split(text, "\n") {
+	n := 0
+	for raw := range strings.Lines(text) {
+		n++
 		if words := strings.Fields(raw); len(words) > 1 && !strings.HasPrefix(words[0], "#") {
 			h.spend(costItem)
-			lines = append(lines, line{newPlace(file, n+1, raw), words})
+			lines = append(lines, line{newPlace(file, n, raw), words})
 		}
 	}
 	if how == "beg" { // HAProxy picks the longest prefix
@@ -110,6 +112,11 @@ func (h *haproxy) byMap(p *proxy, l line, f []string) []rule {
 
 // forward returns the rule that passes requests from a frontend to the servers of a backend.
 func (h *haproxy) forward(front, b *proxy) rule {
+	for _, p := range []*proxy{front, b} {
+		for _, l := range p.set {
+			h.spendAt(b.at, l.cost())
+		}
+	}
 	h.spendAt(b.at, costRoute)
 	pool, timeouts, pages, compress := h.poolOf(front, b), h.timeouts(front, b), h.errorPages(front, b), h.compress(front, b)
 	var retries *int
@@ -128,7 +135,7 @@ var harmlessAnswers = strings.Fields(`allow cache-store capture replace-value se
 func (h *haproxy) answerRules(p *proxy) []rule {
 	var out []rule
 	for _, l := range p.answers {
-		h.spendAt(l.at, costItem)
+		h.spendAt(l.at, l.cost())
 		old := strings.HasPrefix(l.words[0], "rsp")
 		if old {
 			l = modern(l)

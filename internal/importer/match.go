@@ -36,6 +36,7 @@ const (
 type algebra struct {
 	budget
 	regexps  map[string]*regexp.Regexp
+	sizes    map[string]int // instructions of each compiled expression
 	compared map[string]regions
 }
 

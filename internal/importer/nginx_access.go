@@ -39,6 +39,7 @@ func (n *nginx) addressRules(s *scope) []rule {
 	if _, ok := n.guards[s.d]; !ok {
 		n.guards[s.d] = n.addressList(s.d)
 	}
+	n.spend(costItem * len(n.guards[s.d]))
 	return slices.Clone(n.guards[s.d])
 }
 
@@ -143,6 +144,7 @@ var zoneRate = regexp.MustCompile(`^rate=(\d+)r/([sm])$`)
 
 // limit takes over a bound of requests.
 func (n *nginx) limit(s *scope, d *directive) []rule {
+	n.spend(d.cost())
 	zone, burst, delayed := "", 0, true
 	for _, w := range d.words[1:] {
 		if v, ok := strings.CutPrefix(w, "zone="); ok {
@@ -154,7 +156,7 @@ func (n *nginx) limit(s *scope, d *directive) []rule {
 		delayed = delayed && w != "nodelay"
 	}
 	for _, z := range n.http.all("limit_req_zone") {
-		n.spend(costItem)
+		n.spend(z.cost())
 		name, _, _ := strings.Cut(strings.TrimPrefix(z.word(2), "zone="), ":")
 		rate := zoneRate.FindStringSubmatch(z.word(3))
 		if name != zone || rate == nil {

@@ -12,6 +12,7 @@ var samePath = regexp.MustCompile(`^(https?)://([^/$]+)\$request_uri$`)
 func (n *nginx) mirror(s *scope) *api.MirrorInput {
 	var out *api.MirrorInput
 	for _, d := range s.find("mirror") {
+		n.spend(d.cost())
 		if d.word(1) == "off" {
 			return nil
 		}

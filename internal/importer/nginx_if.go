@@ -10,7 +10,7 @@ import (
 
 // conditional translates an if. It returns the rules for the rewrite phase, and separately the rule for a proxy_pass inside it.
 func (n *nginx) conditional(s *scope, d *directive) (out, passes []rule) {
-	n.spend(costRoute)
+	n.spend(costRoute + d.cost())
 	inner, holds := s.enter(d), n.condition(s, d)
 	out = slices.Clone(n.vet(d))
 	for _, c := range d.block {

@@ -102,15 +102,18 @@ func (n *nginx) search(s *scope, outer []rule) []rule {
 			reject(d.at, "%.20q is not a modifier of a location. Use =, ^~, ~ or ~*", l.kind)
 		}
 	}
+	for _, d := range s.d.all("location") {
+		kind, text := locationOf(d)
+		if bare := strings.TrimSuffix(text, "/"); static[text] && kind != "~" && kind != "~*" && !static[bare] && bare != "" && len(d.all("proxy_pass")) > 0 {
+			exact = append(exact, addSlash(d.at, bare))
+		}
+	}
 	exprs = append(exprs, outer...)
 	slices.SortStableFunc(prefixes, func(a, b pathBlock) int { return len(b.text) - len(a.text) })
 	// A plain prefix simply comes after the expressions. The others have their own list of expressions, and so do the prefixes below them.
 	special := slices.DeleteFunc(slices.Clone(prefixes), func(l pathBlock) bool { return l.kind == "" && len(l.d.all("location")) == 0 })
 	var before, after []rule
 	for _, l := range prefixes {
-		if bare := strings.TrimSuffix(l.text, "/"); !static[bare] && bare != "" && len(l.d.all("proxy_pass")) > 0 {
-			exact = append(exact, addSlash(l.d.at, bare))
-		}
 		n.spend(costByte * len(special))
 		switch {
 		case l.kind == "^~":

@@ -39,7 +39,10 @@ type nginxParser struct {
 	size     int
 }
 
-const maxIncludes = 16 // one in the other
+const (
+	maxIncludes = 16   // one inside the other
+	maxWord     = 4096 // bytes
+)
 
 // file reads a file into a block.
 func (p *nginxParser) file(name string) ([]*directive, error) {
@@ -76,6 +79,9 @@ func (p *nginxParser) block(t *nginxTokens, open Place) ([]*directive, error) {
 		p.b.spend(costVisit)
 		switch kind {
 		case 'w':
+			if len(word) > maxWord {
+				return nil, fmt.Errorf("%s: a parameter is longer than %d bytes, which nginx does not accept either", d.at, maxWord)
+			}
 			d.words = append(d.words, word)
 			continue
 		case ';':

@@ -113,8 +113,9 @@ func (a *algebra) regexp(expr string) *regexp.Regexp {
 
 // matches reports whether an expression matches the whole text.
 func (a *algebra) matches(expr, text string) bool {
-	a.spend(costVisit + len(text)*(1+len(expr)/8))
-	re := a.regexp("(?s)^(?:" + expr + ")$")
+	expr = "(?s)^(?:" + expr + ")$"
+	re := a.regexp(expr)
+	a.spend(costVisit + len(text)*(1+a.sizes[expr]/8))
 	return re != nil && re.MatchString(text)
 }
 
