@@ -62,12 +62,13 @@ func (n *Node) revertUnconfirmed(ctx context.Context) {
 func (n *Node) revert(ctx context.Context, p *state.Pending) bool {
 	ctx, cancel := context.WithTimeout(ctx, revertTimeout)
 	defer cancel()
-	res, err := n.store.Do(ctx, state.Command{
-		Type: state.TypeTxn, Actor: "lbnode@" + n.ID(), Confirm: &state.Confirmation{Index: p.Index, Revert: true},
-	})
+	cmd := state.Reversal(n.store.View(), p)
+	cmd.Actor = "lbnode@" + n.ID()
+	res, err := n.store.Do(ctx, cmd)
+	_, waiting := n.store.View().Pending(p.Index)
 	var refusal *state.Refusal
 	switch {
-	case errors.As(err, &refusal): // confirmed in this very moment
+	case errors.As(err, &refusal) && !waiting: // confirmed in this very moment
 		return true
 	case err != nil:
 		n.log.Warn("a change that nobody confirmed is not undone yet", "index", p.Index, "confirm_by", p.Deadline, "error", err)

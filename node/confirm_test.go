@@ -117,3 +117,25 @@ func TestConfirm_deadlines(t *testing.T) {
 		t.Error("the one with time left was settled too")
 	}
 }
+
+func TestConfirm_revertRecreatesNetwork(t *testing.T) {
+	t.Parallel()
+	n, _ := runNode(t, testConfig(t, "one"))
+	eventually(t, "the protected route", func() bool {
+		s, _ := call(t, "POST", apiOf(n)+"/apply", `{"networks":[{"id":"office","addresses":["10.0.0.0/8"]}],"routes":[{"id":"r","backend_pool":"p","access":{"allow":["@office"]}}]}`)
+		return s == http.StatusOK
+	})
+	index := apply(t, n, `{"routes":[{"id":"r","backend_pool":"p"}]}`, time.Hour)
+	if s, body := call(t, "DELETE", apiOf(n)+"/networks/office", ""); s != http.StatusNoContent {
+		t.Fatalf("DELETE = %d %s", s, body)
+	}
+	p, _ := n.Store().View().Pending(index)
+	if !n.revert(t.Context(), p) {
+		t.Fatal("the change was not undone")
+	}
+	v := n.Store().View()
+	r, _ := v.Route("r")
+	if office, ok := v.Network("office"); !ok || len(office.Addresses) != 1 || !r.Guarded() || reverts(n, index) != 1 {
+		t.Errorf("network %+v, access %+v, %d reverts; want both restored by one revert", office, r.Access, reverts(n, index))
+	}
+}

@@ -16,7 +16,7 @@ const maxPending = 32
 const noOp = -1
 
 // Pending is a change that waits for somebody to confirm it. Whoever leads the cluster compares Deadline with
-// its own clock and then commits a [Settlement] that undoes the change. It keeps the change itself, which the
+// its own clock and then commits the [Reversal] of the change. It keeps the change itself, which the
 // history may have forgotten by then.
 type Pending struct {
 	Index    uint64    `json:"index"` // log index of the change
@@ -125,12 +125,23 @@ func (a *applier) confirm(s Confirmation, c Command) (string, *Refusal) {
 func (a *applier) revert(p *Pending) string {
 	r := reverting{applier: a, change: p.Change}
 	r.run()
+	return r.note(p)
+}
+
+// note describes a revert for the history.
+func (r *reverting) note(p *Pending) string {
 	note := fmt.Sprintf("revert of %d, which was not confirmed by %s", p.Index, p.Deadline.UTC().Format(time.RFC3339))
-	if len(r.changed) > 0 {
-		note += "; left alone, as changed since: " + strings.Join(r.changed, ", ")
+	add := func(label string, objects []string) {
+		if len(objects) > 0 {
+			note += "; " + label + ": " + strings.Join(objects, ", ")
+		}
 	}
-	if len(r.kept) > 0 {
-		note += "; kept, as still in use: " + strings.Join(r.kept, ", ")
+	if r.repairs != nil {
+		add("recreated, as deleted since", r.repairs.recreated)
+		add("restored in part", r.repairs.partial)
+		add("could not be restored", r.repairs.unrestored)
 	}
+	add("left alone, as changed since", r.changed)
+	add("kept, as still in use", r.kept)
 	return note
 }

@@ -17,10 +17,9 @@ type Undoing struct {
 // Undo plans to undo a change on a view. With force, what has changed since is overwritten. What cannot be done is among
 // the operations all the same, so that their refusal says why.
 func Undo(v *View, ch *Change, force bool) Undoing {
-	r := reverting{
-		applier: &applier{t: v.txn(), index: v.Index + 1, at: ch.At}, change: ch,
-		plan: &undoPlan{v: v, force: force, touched: map[ref]bool{}, drained: map[string]bool{}},
-	}
+	r := newReverting(v, ch)
+	r.plan = newUndoPlan(v)
+	r.plan.force = force
 	r.run()
 	return Undoing{Ops: r.plan.ops, Changed: r.changed, Kept: r.kept}
 }
@@ -33,6 +32,12 @@ type reverting struct {
 	changed []string // objects that are not as the change left them
 	kept    []string // objects that others need by now
 	plan    *undoPlan
+	repairs *repairs // set, together with plan, for a [Reversal]
+}
+
+// newReverting returns a reverting that works on a copy of v.
+func newReverting(v *View, ch *Change) *reverting {
+	return &reverting{applier: &applier{t: v.txn(), index: v.Index + 1, at: ch.At, protocol: v.Protocol()}, change: ch}
 }
 
 // undoPlan notes as operations what is done to a copy.
@@ -44,10 +49,18 @@ type undoPlan struct {
 	drained map[string]bool // pools in which a backend drains by them
 }
 
+func newUndoPlan(v *View) *undoPlan {
+	return &undoPlan{v: v, touched: map[ref]bool{}, drained: map[string]bool{}}
+}
+
 // run makes every object of the change again what it was before, but for those that are not as the change left them. It
 // restores first, what is named before what names it, and then deletes, the other way round; backends drain.
 func (r *reverting) run() {
 	order := KindsByDependency()
+	if r.plan != nil { // a route with {user} needs its frontend's auth back first
+		routes, frontends := slices.Index(order, KindRoute), slices.Index(order, KindFrontend)
+		order[routes], order[frontends] = KindFrontend, KindRoute
+	}
 	for _, k := range order {
 		if k == KindFrontend {
 			r.restoreFrontends()
@@ -112,11 +125,14 @@ func (r *reverting) restore(k Kind) {
 
 // failed notes an object that cannot be what it was.
 func (r *reverting) failed(o ObjectChange) {
-	if r.plan != nil {
+	switch {
+	case r.repairs != nil:
+		r.salvage(o)
+	case r.plan != nil:
 		r.plan.put(o)
-		return
+	default:
+		r.changed = append(r.changed, string(o.Kind)+"/"+o.ID)
 	}
-	r.changed = append(r.changed, string(o.Kind)+"/"+o.ID)
 }
 
 // bring puts an object back, and says whether it could.
@@ -124,6 +140,9 @@ func (r *reverting) bring(o ObjectChange, cur Object) bool {
 	spec, errs := DecodeSpec(o.Kind, o.Before, nil)
 	if len(errs) > 0 {
 		return false
+	}
+	if r.repairs != nil {
+		r.recreateDependencies(spec)
 	}
 	if cur == nil || !reflect.DeepEqual(cur.Spec(), spec) {
 		if r.check(spec, cur) != nil {
@@ -203,7 +222,7 @@ func (r *reverting) remove(o ObjectChange, cur Object) {
 }
 
 // planRemoval is remove for a plan: only a pool in which backends drain by this very undoing is kept, and anything else that
-// stands in the way is for the refusal to say.
+// stands in the way is for the refusal to say. A [Reversal] must not be refused, so it keeps such objects too.
 func (r *reverting) planRemoval(o ObjectChange, cur Object) {
 	if b, ok := cur.(*Backend); ok {
 		r.plan.drained[b.Pool] = true
@@ -213,7 +232,10 @@ func (r *reverting) planRemoval(o ObjectChange, cur Object) {
 		return
 	}
 	op := Op{Verb: VerbDelete, Kind: o.Kind, ID: o.ID}
-	_, _ = r.delete(op, cur)
+	if _, refusal := r.delete(op, cur); refusal != nil && r.repairs != nil {
+		r.kept = append(r.kept, string(o.Kind)+"/"+o.ID)
+		return
+	}
 	r.plan.push(op)
 }
 
@@ -234,15 +256,15 @@ func (p *undoPlan) put(o ObjectChange) {
 	if cur == nil && !p.force {
 		op.Verb = VerbCreate
 	}
-	if patch := withoutSecrets(o.Before, cur); patch != nil {
+	if patch := withoutInherited(o.Before, cur); patch != nil {
 		p.push(Op{Verb: VerbPatch, Kind: o.Kind, ID: o.ID, Value: patch})
 	}
 	p.push(op)
 }
 
-// withoutSecrets is a patch that takes secrets away which were not there before, since a put without secrets keeps those
-// there are; nil if there is nothing to take.
-func withoutSecrets(before json.RawMessage, cur Object) json.RawMessage {
+// withoutInherited returns a patch that removes the secrets and the maintenance which an object did not have before. A put
+// that leaves them out would keep them. It returns nil if there is nothing to remove.
+func withoutInherited(before json.RawMessage, cur Object) json.RawMessage {
 	if cur == nil {
 		return nil
 	}
@@ -254,8 +276,11 @@ func withoutSecrets(before json.RawMessage, cur Object) json.RawMessage {
 	for _, f := range SecretsOf(was) {
 		had[f.Pointer] = f.set()
 	}
-	was.Inherit(cur)
 	patch := map[string]any{}
+	if maintenanceOf(was) == nil && maintenanceOf(cur.Spec()) != nil {
+		patch["maintenance"] = nil
+	}
+	was.Inherit(cur)
 	for _, f := range SecretsOf(was) {
 		if f.set() && !had[f.Pointer] {
 			setNull(patch, f.Pointer[1:]) // only the secret: the object may be invalid without the fields around it
@@ -271,6 +296,18 @@ func withoutSecrets(before json.RawMessage, cur Object) json.RawMessage {
 	return raw
 }
 
+func maintenanceOf(spec Spec) *Maintenance {
+	switch s := spec.(type) {
+	case *RouteSpec:
+		return s.Maintenance
+	case *FrontendSpec:
+		return s.Maintenance
+	case *SettingsSpec:
+		return s.Maintenance
+	}
+	return nil
+}
+
 // setNull makes a merge patch remove the field at a path such as "dns/secret".
 func setNull(patch map[string]any, path string) {
 	name, rest, nested := strings.Cut(path, "/")
@@ -284,4 +321,18 @@ func setNull(patch map[string]any, path string) {
 		patch[name] = inner
 	}
 	setNull(inner, rest)
+}
+
+// Without returns a copy of the view in which the objects of a change are as they were before it. The copy is meant for
+// comparisons: its objects are not checked against each other. The change must not be truncated.
+func (v *View) Without(ch *Change) *View {
+	a := applier{t: v.txn(), index: v.Index, at: ch.At}
+	for _, o := range ch.Objects {
+		if o.Before == nil {
+			a.t.delete(o.Kind, o.ID)
+		} else if spec, errs := DecodeSpec(o.Kind, o.Before, nil); len(errs) == 0 { // Apply has accepted it before
+			a.t.put(spec.stored(&a, Stamp{}, a.t.get(o.Kind, o.ID)))
+		}
+	}
+	return a.t.commit()
 }

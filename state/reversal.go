@@ -1,0 +1,193 @@
+package state
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Reversal returns the command with which the leader undoes a change that was not confirmed in time.
+//
+// Normally that is a [Confirmation] with Revert. But Revert is part of the log format, and it gives up on an object that can no
+// longer be stored as it was, for example a route whose network has been deleted. The unconfirmed version, which may be the
+// open one, would stay. In that case Reversal plans the undo as ordinary operations, which every protocol understands. They
+// recreate what was deleted and restore as much of each object as possible.
+//
+// The command is rejected if the objects change before it is applied. The caller then asks for a new one.
+func Reversal(v *View, p *Pending) Command {
+	plain := newReverting(v, p.Change)
+	plain.run()
+	r := newReverting(v, p.Change)
+	r.plan, r.repairs = newUndoPlan(v), &repairs{}
+	r.run()
+	if len(r.repairs.recreated) > 0 || !slices.Equal(sortedSet(r.changed), sortedSet(plain.changed)) {
+		cmd := Command{Type: TypeTxn, Ops: r.plan.ops, Confirm: &Confirmation{Index: p.Index}, Note: r.note(p)}
+		if _, res := Apply(v, v.Index+1, v.Term, cmd); res.Refusal == nil { // a partial undo is better than endless retries
+			return cmd
+		}
+	}
+	cmd := Command{Type: TypeTxn, Confirm: &Confirmation{Index: p.Index, Revert: true}}
+	for _, id := range sortedSet(r.repairs.networks) { // an empty patch fails if the network has just been deleted
+		cmd.Ops = append(cmd.Ops, Op{Verb: VerbPatch, Kind: KindNetwork, ID: id, Value: json.RawMessage(`{}`)})
+	}
+	return cmd
+}
+
+// repairs records what a planned reversal does beyond the plain revert. Objects are listed as kind/id.
+type repairs struct {
+	networks   []string // ids of existing networks that the restored objects name
+	recreated  []string // deleted since the change, and needed by a restored object
+	partial    []string // restored without some fields
+	unrestored []string // with the reason
+}
+
+// dependencies returns the objects that a spec names.
+func dependencies(spec Spec) (out []ref) {
+	add := func(k Kind, ids ...string) {
+		for _, id := range ids {
+			if id != "" {
+				out = append(out, ref{k, id})
+			}
+		}
+	}
+	if s, ok := spec.(guarded); ok {
+		add(KindNetwork, networksOf(s.accessLists())...)
+	}
+	switch s := spec.(type) {
+	case pooled:
+		add(KindPool, s.Pools()...)
+	case *PoolSpec:
+		add(KindCertificate, s.TLS.ClientCertificate)
+		add(KindPool, s.Fallback)
+	case *CertificateSpec:
+		add(KindIssuer, s.Issuers...)
+	}
+	return out
+}
+
+// recreateDependencies brings back the deleted objects that a spec names.
+func (r *reverting) recreateDependencies(spec Spec) {
+	for _, at := range dependencies(spec) {
+		if r.t.get(at.kind, at.id) == nil {
+			r.recreate(at)
+		} else if at.kind == KindNetwork && r.plan.v.Get(at.kind, at.id) != nil {
+			r.repairs.networks = append(r.repairs.networks, at.id)
+		}
+	}
+}
+
+// recreate brings back one deleted object. A network that the history no longer has comes back empty, so that an allow list
+// admits nobody through it.
+func (r *reverting) recreate(at ref) {
+	name := string(at.kind) + "/" + at.id
+	raw, label := r.lastVersion(at), name
+	if raw == nil && at.kind == KindNetwork {
+		raw, label = json.RawMessage(`{}`), name+" (empty)"
+	}
+	spec, errs := decodeSpec(at.kind, at.id, raw, nil)
+	if len(errs) > 0 || slices.Contains(r.repairs.recreated, label) { // pools may fall back on each other
+		return
+	}
+	r.repairs.recreated = append(r.repairs.recreated, label)
+	r.recreateDependencies(spec)
+	if r.check(spec, nil) != nil { // the object that needs it is reported
+		r.repairs.recreated = slices.DeleteFunc(r.repairs.recreated, func(s string) bool { return s == label })
+		return
+	}
+	r.store(spec, nil)
+	r.plan.push(Op{Verb: VerbCreate, Kind: at.kind, ID: at.id, Value: raw})
+	r.changed = slices.DeleteFunc(r.changed, func(s string) bool { return s == name })
+}
+
+// lastVersion returns a deleted object as it was before the change, or else when it was deleted. It returns nil if the history
+// does not have it.
+func (r *reverting) lastVersion(at ref) json.RawMessage {
+	before := func(ch *Change) json.RawMessage {
+		for _, o := range ch.Objects {
+			if (ref{o.Kind, o.ID}) == at {
+				return o.Before
+			}
+		}
+		return nil
+	}
+	if raw := before(r.change); raw != nil {
+		return raw
+	}
+	for ch := range r.plan.v.ChangesBefore(0) {
+		if ch.Index <= r.change.Index {
+			break
+		}
+		if raw := before(ch); raw != nil {
+			return raw
+		}
+	}
+	return nil
+}
+
+// salvage restores an object without the fields that conflict with the current state, so that its guards come back.
+func (r *reverting) salvage(o ObjectChange) {
+	name, cur := string(o.Kind)+"/"+o.ID, r.t.get(o.Kind, o.ID)
+	spec, errs := DecodeSpec(o.Kind, o.Before, nil)
+	if len(errs) > 0 {
+		r.repairs.unrestored = append(r.repairs.unrestored, name+" (it is no longer valid)")
+		return
+	}
+	var dropped []string
+	switch s := spec.(type) {
+	case *FrontendSpec:
+		dropped = r.dropTakenNames(s)
+	case *RouteSpec:
+		dropped = s.dropUserHeaders()
+	}
+	if refusal := r.check(spec, cur); refusal != nil {
+		reason := refusal.Message
+		if len(refusal.Errors) > 0 {
+			reason = refusal.Errors[0].Pointer + ": " + refusal.Errors[0].Message
+		}
+		r.repairs.unrestored = append(r.repairs.unrestored, name+" ("+reason+")")
+		return
+	}
+	r.store(spec, cur)
+	o.Before = encodeSpec(spec)
+	r.plan.put(o)
+	if len(dropped) > 0 {
+		r.repairs.partial = append(r.repairs.partial, name+" (without "+strings.Join(dropped, " and ")+")")
+	}
+}
+
+// dropTakenNames removes the hosts and the key that other frontends have now, and returns what it removed.
+func (r *reverting) dropTakenNames(s *FrontendSpec) (dropped []string) {
+	taken := func(prefix string) bool {
+		return slices.ContainsFunc(slices.Collect(r.t.index.ids(prefix+"\x00")), func(id string) bool { return id != s.ID })
+	}
+	s.Hosts = slices.DeleteFunc(s.Hosts, func(host string) bool {
+		if !taken(frontendsByHost + host) {
+			return false
+		}
+		dropped = append(dropped, "host "+host)
+		return true
+	})
+	if taken(frontendsByKey + s.Key) {
+		s.Key, dropped = "", append(dropped, "its key")
+	}
+	return dropped
+}
+
+// dropUserHeaders removes the header changes that use {user}, which is invalid once no frontend has auth. It returns what it
+// removed. Clients still cannot send these headers themselves.
+func (s *RouteSpec) dropUserHeaders() (dropped []string) {
+	for _, ops := range []*HeaderOps{&s.RequestHeaders, &s.ResponseHeaders} {
+		for _, values := range []map[string]string{ops.Set, ops.Add} {
+			for _, name := range slices.Sorted(maps.Keys(values)) {
+				parts, _ := ParseTemplate(values[name]) // it has been validated
+				if slices.ContainsFunc(parts, func(p TemplatePart) bool { return p.Var == VarUser }) {
+					delete(values, name)
+					ops.Remove, dropped = append(ops.Remove, name), append(dropped, "header "+name)
+				}
+			}
+		}
+	}
+	s.Normalize()
+	return dropped
+}
