@@ -17,10 +17,14 @@ const (
 	backendsByAddress = "a" // see addressKey
 	routesByPool      = "r" // for each of RouteSpec.Pools
 	authRoutesByPool  = "u" // those of them that ask who comes
-	routesByMatch     = "m" // host and path
+	routesByMatch     = "m" // see matchTerm
 	frontendsByHost   = "h"
 	frontendsByKey    = "k"
 	authFrontends     = "f" // without a term
+
+	guardedRoutesByMatch = "g" // see matchTerm
+	guardedFrontends     = "s" // without a term
+	routesByAllowed      = "n" // for each network in access.allow
 )
 
 // indexKeys lists the keys of an object, none for nil.
@@ -35,7 +39,12 @@ func indexKeys(o Object) (keys []string) {
 		add(backendsByPool, o.Pool)
 		add(backendsByAddress, addressKey(o.Address))
 	case *Route:
-		add(routesByMatch, o.Match.Host+" "+o.Match.Path)
+		term := matchTerm(o.Match)
+		add(routesByMatch, term)
+		if o.Guarded() {
+			add(guardedRoutesByMatch, term)
+			add(routesByAllowed, o.Access.AllowedNetworks()...)
+		}
 		add(routesByPool, o.Pools()...)
 		if o.Auth.Asks() {
 			add(authRoutesByPool, o.Pools()...)
@@ -47,6 +56,9 @@ func indexKeys(o Object) (keys []string) {
 		}
 		if o.Auth.Asks() {
 			add(authFrontends, "")
+		}
+		if o.guarded() {
+			add(guardedFrontends, "")
 		}
 	}
 	return keys
@@ -116,9 +128,9 @@ func (v *View) PoolRoutesWithAuth(pool string) iter.Seq[*Route] {
 	return indexed[*Route](v, KindRoute, authRoutesByPool+pool+"\x00")
 }
 
-// RoutesAt goes by id through the routes that have the host and path of a match.
+// RoutesAt yields the routes that have the host and path of m, and possibly a few others, in the order of their ids.
 func (v *View) RoutesAt(m Match) iter.Seq[*Route] {
-	return indexed[*Route](v, KindRoute, routesByMatch+m.Host+" "+m.Path+"\x00")
+	return indexed[*Route](v, KindRoute, routesByMatch+matchTerm(m)+"\x00")
 }
 
 // HasFrontendAuth says that some frontend asks who comes.

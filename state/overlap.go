@@ -1,0 +1,134 @@
+package state
+
+import (
+	"iter"
+	"regexp/syntax"
+	"slices"
+	"strings"
+)
+
+// Routes are indexed by their reversed host, a space and the stem of their path. All subdomains of a domain, and all
+// paths below a prefix, are then one range of keys.
+
+func matchTerm(m Match) string { return reversedHost(m.Host) + " " + spanOf(m).stem }
+
+func reversedHost(host string) string {
+	b := []byte(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+	slices.Reverse(b)
+	return string(b)
+}
+
+// span describes the paths that a match can accept.
+type span struct {
+	stem  string // every path starts with it
+	below string // every path that is longer than stem starts with it
+	exact bool   // no path is longer than stem
+}
+
+func spanOf(m Match) span {
+	switch {
+	case m.PathType == PathRegex:
+		stem := literalPrefix(m.Path)
+		return span{stem: stem, below: stem}
+	case strings.ContainsAny(m.Path, `%\`) || strings.Contains(m.Path, "/.."), strings.Contains(m.Path+"/", "/./"):
+		return span{stem: "/", below: "/"} // the proxy decodes the path and resolves its dot segments
+	}
+	return span{stem: m.Path, below: strings.TrimSuffix(m.Path, "/") + "/", exact: m.PathType == PathExact}
+}
+
+// literalPrefix returns text that starts every match of a regular expression.
+func literalPrefix(expr string) string {
+	re, err := syntax.Parse(strings.TrimPrefix(expr, "^"), syntax.Perl)
+	if err != nil {
+		return ""
+	}
+	if re.Op == syntax.OpConcat {
+		re = re.Sub[0]
+	}
+	if re.Op != syntax.OpLiteral || re.Flags&syntax.FoldCase != 0 {
+		return ""
+	}
+	prefix, _, _ := strings.Cut(string(re.Rune), "\x00")
+	return prefix
+}
+
+// meets reports whether a route with the given stem may share a path with s.
+func (s span) meets(stem string) bool {
+	return strings.HasPrefix(s.stem, stem) || !s.exact && strings.HasPrefix(stem, s.below)
+}
+
+// RoutesOverlapping yields every route that shares a host and a path with m, and possibly a few others.
+func (v *View) RoutesOverlapping(m Match) iter.Seq[*Route] { return v.overlapping(routesByMatch, m) }
+
+// GuardedRoutesOverlapping is like [View.RoutesOverlapping], but yields only routes that have access or auth.
+func (v *View) GuardedRoutesOverlapping(m Match) iter.Seq[*Route] {
+	return v.overlapping(guardedRoutesByMatch, m)
+}
+
+func (v *View) overlapping(letter string, m Match) iter.Seq[*Route] {
+	host, s := reversedHost(m.Host), spanOf(m)
+	return func(yield func(*Route) bool) {
+		found := func(key string) bool {
+			r, _ := v.Route(key[strings.LastIndexByte(key, 0)+1:])
+			return yield(r)
+		}
+		for _, h := range coveringHosts(host) {
+			if !v.index.onPath(letter+h+" ", s, found) {
+				return
+			}
+		}
+		domain, wild := strings.CutSuffix(host, "*")
+		if !wild && host != "" {
+			return
+		}
+		for key := range v.index.Ascend(letter + host + "!") { // "!" skips the keys of host itself
+			if !strings.HasPrefix(key, letter+domain) {
+				return
+			}
+			stem := key[strings.IndexByte(key, ' ')+1 : strings.LastIndexByte(key, 0)]
+			if s.meets(stem) && !found(key) {
+				return
+			}
+		}
+	}
+}
+
+// coveringHosts returns a reversed host pattern and all patterns that include it.
+func coveringHosts(host string) []string {
+	out := []string{""}
+	for i := range len(host) {
+		if host[i] == '.' {
+			out = append(out, host[:i+1]+"*")
+		}
+	}
+	return slices.Compact(append(out, host))
+}
+
+// onPath calls found for the keys of one host whose stems meet s. It reports whether found always returned true.
+func (x index) onPath(host string, s span, found func(key string) bool) bool {
+	each := func(prefix string) bool {
+		for key := range x.Ascend(prefix) {
+			if !strings.HasPrefix(key, prefix) {
+				break
+			}
+			if !found(key) {
+				return false
+			}
+		}
+		return true
+	}
+	last := len(s.stem)
+	if !s.exact && s.below == s.stem {
+		last-- // the range below includes the stem
+	}
+	full := host + s.stem
+	for n := len(host); n <= len(host)+last; n++ {
+		if !x.has(full[:n]) {
+			return true
+		}
+		if !each(full[:n] + "\x00") {
+			return false
+		}
+	}
+	return s.exact || each(host+s.below)
+}
