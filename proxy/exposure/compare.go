@@ -1,0 +1,302 @@
+package exposure
+
+import (
+	"context"
+	"iter"
+	"reflect"
+	"slices"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// Compare returns at most limit findings about the change from before to after. It stops early when it reaches the limit or
+// when ctx ends, and then reports that the list is not complete.
+func Compare(ctx context.Context, before, after *state.View, limit int) (findings []*Finding, complete bool) {
+	if !before.HasGuardedRoutes() && !before.HasGuardedFrontends() && !after.HasGuardedRoutes() && !after.HasGuardedFrontends() {
+		return nil, true
+	}
+	rules := rules{}
+	c := &comparison{
+		before: newConfig(before, rules), after: newConfig(after, rules), rules: rules,
+		done: ctx.Done(), limit: limit, verdicts: map[guardPair]weakness{}, found: map[findingKey]*Finding{},
+	}
+	// Networks matter only in allow lists. Removing an address from a denied network is a routine unban.
+	networks := after.Changed(before, state.KindNetwork)
+	for _, host := range c.changedHosts(networks) {
+		c.compareHost(host)
+	}
+	for _, id := range c.changedRoutes(networks) {
+		c.compareRoute(id)
+	}
+	return c.findings, !c.stopped
+}
+
+// comparison is the state of one call of Compare.
+type comparison struct {
+	before, after *config
+	rules         rules
+	verdicts      map[guardPair]weakness
+	// hostsWeakened is set if some host has lost a frontend's guard. A change between two open routes can then matter too.
+	hostsWeakened bool
+
+	findings []*Finding
+	found    map[findingKey]*Finding
+	limit    int
+	done     <-chan struct{}
+	steps    int
+	stopped  bool
+}
+
+// proceed counts one step of work and reports whether the comparison may continue.
+func (c *comparison) proceed() bool {
+	const stepsPerCheck = 512 // a small comparison always finishes
+	if c.steps++; c.steps%stepsPerCheck == 0 {
+		select {
+		case <-c.done:
+			c.stopped = true
+		default:
+		}
+	}
+	return !c.stopped
+}
+
+// changedHosts returns the host patterns of the frontends that have changed, or whose allowed networks have.
+func (c *comparison) changedHosts(networks []string) []string {
+	before, after := c.before.view, c.after.view
+	if !before.HasGuardedFrontends() && !after.HasGuardedFrontends() {
+		return nil
+	}
+	ids := after.Changed(before, state.KindFrontend)
+	if len(networks) > 0 {
+		for f := range after.Frontends() {
+			if slices.ContainsFunc(f.Access.AllowedNetworks(), func(id string) bool { return slices.Contains(networks, id) }) {
+				ids = append(ids, f.ID)
+			}
+		}
+	}
+	var hosts []string
+	for _, id := range ids {
+		for _, v := range []*state.View{before, after} {
+			if f, ok := v.Frontend(id); ok {
+				hosts = append(hosts, f.Hosts...)
+			}
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// changedRoutes returns the ids of the routes that have changed, or whose allowed networks have.
+func (c *comparison) changedRoutes(networks []string) []string {
+	ids := c.after.view.Changed(c.before.view, state.KindRoute)
+	for _, network := range networks {
+		for r := range c.after.view.RoutesAllowing(network) {
+			ids = append(ids, r.ID)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// wholeHost returns a route that matches every request to a host pattern.
+func wholeHost(host string) *state.Route {
+	return &state.Route{RouteSpec: state.RouteSpec{Match: state.Match{Host: host, Path: "/", PathType: state.PathPrefix}}}
+}
+
+// compareHost examines a host pattern whose frontend has changed.
+func (c *comparison) compareHost(pattern string) {
+	host, site := sampleHost(pattern), wholeHost(pattern)
+	was, is := c.before.frontend(host), c.after.frontend(host)
+	for _, g := range guards() {
+		old, now := c.before.guard(g, nil, was), c.after.guard(g, nil, is)
+		if c.weakness(old, now) != notWeaker {
+			c.hostsWeakened = true
+			for r := range c.after.overlapping(site.Match) {
+				// One request is enough to name the host. Routes that have changed are examined separately.
+				if !c.proceed() || slices.ContainsFunc(c.probe(site, r), func(f *Finding) bool { return f.concernsHost(g, was) }) {
+					break
+				}
+			}
+		}
+		if g != ClientAuth && c.weakness(now, old) != notWeaker {
+			c.checkNewFrontendGuard(site, now)
+		}
+	}
+}
+
+// compareRoute examines a route that was added, changed or deleted.
+func (c *comparison) compareRoute(id string) {
+	was, existed := c.before.view.Route(id)
+	is, exists := c.after.view.Route(id)
+	existed = existed && (was.Guarded() || !alwaysRedirects(was))
+	exists = exists && !alwaysRedirects(is)
+	moved := !existed || !exists || was.Priority != is.Priority || !reflect.DeepEqual(was.Match, is.Match) ||
+		was.Redirect != is.Redirect || is.Redirect.Status != 0 && was.Guarded() != is.Guarded()
+	if exists && c.proceed() {
+		if moved && is.Guarded() && c.before.view.HasGuardedFrontends() || !moved && c.mayBeWeaker(was, is) {
+			c.probe(is, is)
+		}
+		for _, g := range []Guard{Access, Auth} {
+			old, now := c.before.guard(g, was, nil), c.after.guard(g, is, nil)
+			if now.owner != nil && (moved || c.weakness(now, old) != notWeaker) {
+				c.checkNewRouteGuard(is, now)
+			}
+		}
+	}
+	if moved && exists {
+		c.probeRivals(is, c.rivals(is, c.before, is.Guarded() && c.before.view.HasGuardedFrontends()), c.after)
+	}
+	if moved && existed && (was.Guarded() || c.before.view.HasGuardedFrontends()) {
+		c.probeRivals(was, c.rivals(was, c.after, was.Guarded()), c.before)
+	}
+}
+
+// alwaysRedirects reports whether a route only sends its requests to the other scheme, and so exposes nothing.
+func alwaysRedirects(r *state.Route) bool {
+	return r.Match.Scheme != "" && r.Redirect.Scheme != "" && r.Redirect.Scheme != r.Match.Scheme
+}
+
+// mayBeWeaker reports whether an edit that keeps a route's match and priority can expose its requests.
+func (c *comparison) mayBeWeaker(was, is *state.Route) bool {
+	return slices.ContainsFunc([]Guard{Access, Auth}, func(g Guard) bool {
+		old, now := c.before.guard(g, was, nil), c.after.guard(g, is, nil)
+		return old.owner == nil && now.owner != nil && c.before.view.HasGuardedFrontends() || c.weakness(old, now) != notWeaker
+	})
+}
+
+// rivals yields the routes of the other view that may trade requests with r. Open routes are skipped unless they can matter.
+func (c *comparison) rivals(r *state.Route, other *config, includeOpen bool) iter.Seq[*state.Route] {
+	if includeOpen || c.hostsWeakened {
+		return other.overlapping(r.Match)
+	}
+	return other.view.GuardedRoutesOverlapping(r.Match)
+}
+
+// probeRivals examines the requests that r, a route of own, shares with each rival.
+func (c *comparison) probeRivals(r *state.Route, rivals iter.Seq[*state.Route], own *config) {
+	for rival := range rivals {
+		if !c.proceed() {
+			return
+		}
+		// A rival that is in both views and outranks r keeps its requests.
+		if same, _ := own.view.Route(rival.ID); same != rival || !c.rules.of(rival).Precedes(c.rules.of(r)) {
+			c.probe(r, rival)
+		}
+	}
+}
+
+// probe examines the requests that both routes match, and returns the findings that they contributed to.
+func (c *comparison) probe(a, b *state.Route) (found []*Finding) {
+	pattern, ok := narrowerHost(a.Match.Host, b.Match.Host)
+	if !ok {
+		return nil
+	}
+	witnesses := c.rules.witnesses(a, b)
+	if len(witnesses) == 0 {
+		return nil
+	}
+	for _, host := range c.hostsWithin(pattern) {
+		if !c.proceed() {
+			break
+		}
+		var named []*Finding // each gets one example per host
+		for _, w := range witnesses {
+			w.Host = host
+			w, now, ok := c.after.serve(w)
+			if !ok {
+				continue
+			}
+			was := c.before.protector(w)
+			for _, g := range guards() {
+				if f := c.judge(c.before.guard(g, was.route, was.frontend), now); f != nil && !slices.Contains(named, f) {
+					named = append(named, f)
+					f.addRequest(w)
+				}
+			}
+		}
+		found = append(found, named...)
+	}
+	return found
+}
+
+// hostsWithin returns one host for each part of a host pattern that may have a different frontend.
+func (c *comparison) hostsWithin(pattern string) []string {
+	hosts := []string{sampleHost(pattern)}
+	if c.before.view.HasGuardedFrontends() || c.after.view.HasGuardedFrontends() {
+		hosts = slices.Concat(hosts, c.before.frontendHostsWithin(pattern), c.after.frontendHostsWithin(pattern))
+		slices.Sort(hosts[1:])
+	}
+	return slices.Compact(hosts)
+}
+
+// checkNewFrontendGuard finds the routes whose own guard keeps a frontend's new guard from applying.
+func (c *comparison) checkNewFrontendGuard(site *state.Route, want guard) {
+	for r := range c.after.view.GuardedRoutesOverlapping(site.Match) {
+		if !c.proceed() {
+			return
+		}
+		pattern, ok := narrowerHost(site.Match.Host, r.Match.Host)
+		if host := sampleHost(pattern); ok && c.after.frontend(host) == want.owner {
+			c.expect(want, host, c.rules.witnesses(site, r), r)
+		}
+	}
+}
+
+// checkNewRouteGuard finds the routes that take the requests which r is meant to protect. It ignores routes for a part of
+// r's paths or methods, which are exceptions, and routes that send other hosts to other pools.
+func (c *comparison) checkNewRouteGuard(r *state.Route, want guard) {
+	var witnesses []witness
+	for rival := range c.after.overlapping(r.Match) {
+		if !c.proceed() {
+			return
+		}
+		pattern, ok := narrowerHost(r.Match.Host, rival.Match.Host)
+		if !ok || rival == r || !c.rules.of(rival).Precedes(c.rules.of(r)) || pattern != r.Match.Host && !sharePool(r, rival) {
+			continue
+		}
+		if witnesses == nil {
+			witnesses = c.rules.witnesses(r, r)
+		}
+		if host := sampleHost(pattern); c.rules.coversAll(rival, host, witnesses) {
+			c.expect(want, host, witnesses, rival)
+		}
+	}
+}
+
+func sharePool(a, b *state.Route) bool {
+	return slices.ContainsFunc(a.Destinations(), func(pool string) bool { return slices.Contains(b.Destinations(), pool) })
+}
+
+// expect records a finding if the route by serves one of the witnesses without the guard want.
+func (c *comparison) expect(want guard, host string, witnesses []witness, by *state.Route) {
+	for _, w := range witnesses {
+		w.Host = host
+		if served, now, ok := c.after.serve(w); ok && now.route == by && served.Request == w.Request {
+			if f := c.judge(want, now); f != nil {
+				f.addRequest(w)
+				return
+			}
+		}
+	}
+}
+
+// judge returns the finding for a request that had, or should have, the guard want and now has the given outcome. It returns
+// nil if the request is protected at least as well.
+func (c *comparison) judge(want guard, now outcome) *Finding {
+	got := c.after.guard(want.kind, now.route, now.frontend)
+	why := c.weakness(want, got)
+	if why == notWeaker {
+		return nil
+	}
+	f := newFinding(want, got, now, why)
+	f.New = want.config == c.after
+	if known := c.found[f.key()]; known != nil {
+		return known
+	}
+	if len(c.findings) == c.limit {
+		c.stopped = true
+		return nil
+	}
+	c.found[f.key()], c.findings = f, append(c.findings, f)
+	return f
+}

@@ -1,0 +1,178 @@
+package exposure
+
+import (
+	"iter"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/proxy/action"
+	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/state"
+)
+
+// rules caches compiled matches. Two views share the routes that have not changed.
+type rules map[*state.Route]route.Rule
+
+func (all rules) of(r *state.Route) route.Rule {
+	rule, ok := all[r]
+	if !ok {
+		rule = route.NewRule(r)
+		all[r] = rule
+	}
+	return rule
+}
+
+// config resolves requests in one view. It compiles only what the requests need.
+type config struct {
+	view  *state.View
+	rules rules
+
+	frontends map[string]*state.Frontend // by sampleHost of each host pattern; nil until needed
+	within    map[string][]string        // results of frontendHostsWithin
+	builtIn   map[string][]*state.Route  // by host pattern; nil until needed
+	lists     map[string]addresses       // by the joined entries of an access list
+	last      candidates                 // consecutive witnesses often differ only in method or scheme
+}
+
+// candidates are the routes that may match a host and path.
+type candidates struct {
+	host, path string
+	routes     []*state.Route
+}
+
+func newConfig(v *state.View, all rules) *config {
+	return &config{view: v, rules: all, within: map[string][]string{}, lists: map[string]addresses{}}
+}
+
+// outcome is where a request goes. Either field may be nil.
+type outcome struct {
+	route    *state.Route
+	frontend *state.Frontend
+}
+
+// protector resolves a request to the route that is responsible for it. An open route that redirects the request is
+// transparent: if it stops redirecting, it shadows the route behind it.
+func (c *config) protector(w witness) outcome {
+	return c.resolve(w, func(r *state.Route) bool {
+		_, redirected := redirect(r, w)
+		return !redirected || r.Guarded()
+	})
+}
+
+// resolve finds the first of the eligible routes that matches a request.
+func (c *config) resolve(w witness, eligible func(*state.Route) bool) outcome {
+	var best *state.Route
+	if c.last.host != w.Host || c.last.path != w.Path {
+		c.last = candidates{w.Host, w.Path, slices.Collect(c.overlapping(state.Match{Host: w.Host, Path: w.Path, PathType: state.PathExact}))}
+	}
+	for _, r := range c.last.routes {
+		if rule := c.rules.of(r); rule.Matches(&w.Request) && (best == nil || rule.Precedes(c.rules.of(best))) && eligible(r) {
+			best = r
+		}
+	}
+	return outcome{best, c.frontend(w.Host)}
+}
+
+// serve reports whether a request gets as far as authentication. If the request is redirected, serve examines the target of the
+// redirect instead, because a redirecting route serves the requests that are already at its target.
+func (c *config) serve(w witness) (witness, outcome, bool) {
+	for range 2 {
+		out := c.resolve(w, func(*state.Route) bool { return true })
+		if out.route == nil {
+			break
+		}
+		target, redirected := redirect(out.route, w)
+		if !redirected {
+			return w, out, !c.guard(Access, out.route, out.frontend).rejectsAll()
+		}
+		w = target
+	}
+	return w, outcome{}, false
+}
+
+// redirect returns the request that a client sends next if r redirects w.
+func redirect(r *state.Route, w witness) (witness, bool) {
+	if r.Redirect.Status == 0 {
+		return w, false
+	}
+	path := (&url.URL{Path: w.Path}).EscapedPath()
+	q := &action.Request{Vars: action.Vars{Host: w.Host, Path: path}, Scheme: w.scheme(), Query: w.Query, To: path}
+	for _, step := range action.Compile(&state.RouteSpec{Match: r.Match, Redirect: r.Redirect}, nil, &action.Env{}).Actions {
+		a, ok := step.Action.(*action.Redirect)
+		if !ok {
+			continue
+		}
+		location, here, valid := a.Location(q)
+		if u, err := url.Parse(location); err == nil && valid && !here {
+			w.HTTPS, w.Host, w.Path, w.Query = u.Scheme == "https", route.NormalHost(u.Host), u.Path, u.RawQuery
+			return w, true
+		}
+	}
+	return w, false
+}
+
+// overlapping yields the stored routes that may share requests with m, and the built-in routes of m's host.
+func (c *config) overlapping(m state.Match) iter.Seq[*state.Route] {
+	if c.builtIn == nil {
+		c.builtIn = map[string][]*state.Route{}
+		for _, r := range c.view.BuiltInRoutes() {
+			c.builtIn[r.Match.Host] = append(c.builtIn[r.Match.Host], r)
+		}
+	}
+	return func(yield func(*state.Route) bool) {
+		for r := range c.view.RoutesOverlapping(m) {
+			if !yield(r) {
+				return
+			}
+		}
+		for _, host := range slices.Compact([]string{"", m.Host}) {
+			for _, r := range c.builtIn[host] {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (c *config) frontendsByHost() map[string]*state.Frontend {
+	if c.frontends == nil {
+		c.frontends = map[string]*state.Frontend{}
+		for f := range c.view.Frontends() {
+			for _, pattern := range f.Hosts {
+				c.frontends[sampleHost(pattern)] = f
+			}
+		}
+	}
+	return c.frontends
+}
+
+// frontend returns the frontend of a host: the exact match, or else the longest wildcard.
+func (c *config) frontend(host string) *state.Frontend {
+	all := c.frontendsByHost()
+	f := all[host]
+	for _, domain, more := strings.Cut(host, "."); f == nil && more; _, domain, more = strings.Cut(domain, ".") {
+		f = all[unused+"."+domain]
+	}
+	return f
+}
+
+// frontendHostsWithin returns a host for each host pattern of a frontend that is narrower than pattern.
+func (c *config) frontendHostsWithin(pattern string) []string {
+	if pattern != "" && !strings.HasPrefix(pattern, "*") {
+		return nil
+	}
+	hosts, ok := c.within[pattern]
+	if !ok {
+		own := sampleHost(pattern)
+		for host := range c.frontendsByHost() {
+			if host != own && strings.HasSuffix(host, own[len(unused):]) {
+				hosts = append(hosts, host)
+			}
+		}
+		slices.Sort(hosts)
+		c.within[pattern] = hosts
+	}
+	return hosts
+}

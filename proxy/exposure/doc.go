@@ -1,0 +1,17 @@
+// Package exposure finds the requests that lose their protection when the configuration changes.
+//
+// A guard is the access list, the authentication or the required client certificate of a route or frontend. [Compare]
+// takes the views before and after a change. For each changed route or frontend, and each route that overlaps it, it builds a
+// few witness requests that both match. It resolves every witness in both views with the proxy's matching rules, and reports
+// the guards that applied before and do not apply now. It also reports new guards that have no effect, because another route
+// or guard takes precedence.
+//
+// A witness is the most general request that two matches share, so a third route takes it only by covering all the requests
+// that they share. The search is therefore complete for hosts, prefixes, exact paths, schemes, methods and literal header
+// or query values. Regular expressions are sampled, which can miss a loss but never invents one.
+//
+// An edit of a guard in place, such as one more user or allowed address, is not a loss unless it opens the guard to everyone.
+// A guard that takes the place of another object's guard must admit no additional clients.
+//
+// The cost depends on the number of overlapping routes, not on the size of the configuration.
+package exposure

@@ -1,0 +1,133 @@
+package exposure
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// maxRequests limits the examples of one finding.
+const maxRequests = 3
+
+// Finding describes requests that a guard does not protect.
+type Finding struct {
+	Guard Guard
+	Owner state.Object // the route or frontend that has, or had, the guard
+	// By is the object that decides instead: another route or frontend, or Owner itself if its guard was weakened.
+	// It is nil if the host no longer has a frontend.
+	By       state.Object
+	New      bool     // the change adds or tightens the guard, so the requests never had it
+	Requests []string // examples
+
+	why  weakness
+	more bool // there are more examples than Requests holds
+}
+
+func newFinding(want, got guard, now outcome, why weakness) *Finding {
+	f := &Finding{Guard: want.kind, Owner: want.owner, why: why}
+	switch {
+	case want.owner.Kind() == state.KindRoute || sameObject(got.owner, now.route):
+		f.By = now.route
+	case now.frontend != nil:
+		f.By = now.frontend
+	}
+	if sameObject(f.Owner, f.By) && !sameObject(f.Owner, got.owner) {
+		f.why = missing
+	}
+	return f
+}
+
+type findingKey struct {
+	guard     Guard
+	owner, by string
+	isNew     bool
+}
+
+func (f *Finding) key() findingKey { return findingKey{f.Guard, name(f.Owner), name(f.By), f.New} }
+
+func name(o state.Object) string {
+	if o == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s %q", o.Kind(), o.ObjectID())
+}
+
+// concernsHost reports whether f is about a guard that a frontend has lost for a whole host.
+func (f *Finding) concernsHost(g Guard, frontend *state.Frontend) bool {
+	return f.Guard == g && sameObject(f.Owner, frontend) && (f.By == nil || f.By.Kind() == state.KindFrontend)
+}
+
+func (f *Finding) addRequest(w witness) {
+	switch text := w.String(); {
+	case slices.Contains(f.Requests, text):
+	case len(f.Requests) < maxRequests:
+		f.Requests = append(f.Requests, text)
+	default:
+		f.more = true
+	}
+}
+
+// String returns a warning that names the requests, the guard, the cause and the fix.
+func (f *Finding) String() string {
+	requests, verb := strings.Join(f.Requests, ", "), "no longer protects"
+	if f.more {
+		requests += " and others"
+	}
+	if f.New {
+		verb = "does not protect"
+	}
+	cause, fix := f.explain()
+	return fmt.Sprintf("the %s of %s %s requests such as %s: %s. If that is not intended, %s", f.noun(), name(f.Owner), verb, requests, cause, fix)
+}
+
+func (f *Finding) noun() string {
+	if f.Guard == Access {
+		return "access list"
+	}
+	return string(f.Guard)
+}
+
+func (f *Finding) explain() (cause, fix string) {
+	by, noun := name(f.By), f.noun()
+	r, byRoute := f.By.(*state.Route)
+	switch {
+	case f.By == nil:
+		return "no frontend covers the host now", "add the host to a frontend with the same " + noun
+	case sameObject(f.Owner, f.By):
+		return f.explainEdit()
+	case !byRoute:
+		return fmt.Sprintf("the host now belongs to %s, which inherits nothing from other frontends", by), fmt.Sprintf("give %s the same %s", by, noun)
+	case f.Owner.Kind() == state.KindFrontend && f.Guard == Access:
+		return fmt.Sprintf("the access list of %s replaces it and admits more clients", by), "repeat the frontend's allow and deny entries in the route, or remove the route's list"
+	case f.Owner.Kind() == state.KindFrontend:
+		return fmt.Sprintf("the auth of %s replaces it and admits other clients", by), "remove the route's auth"
+	case r.Redirect.Scheme == "https" && r.Match.Scheme == "":
+		return by + " takes them, because it matches HTTPS requests too", "set match.scheme of " + by + " to http"
+	case f.New:
+		return by + " takes precedence", "give " + name(f.Owner) + " a higher priority, or the same host"
+	case r.IsBuiltIn():
+		return by + " takes them", "add a route for them with the same " + noun
+	}
+	cause = by + " takes them and has no " + noun
+	if f.why != missing {
+		cause = fmt.Sprintf("%s takes them and admits other clients", by)
+	}
+	return cause, fmt.Sprintf("give %s the same %s, or give the requests a protected route with a higher priority", by, noun)
+}
+
+// explainEdit explains a guard that was weakened in place.
+func (f *Finding) explainEdit() (cause, fix string) {
+	switch {
+	case f.why == allowsEveryone:
+		return "it now allows every address", "restore the allow list"
+	case f.why == denyListDropped:
+		return "its deny list was replaced", "list the old deny entries together with the new ones"
+	case f.why == passesPreflight:
+		return "CORS preflights (OPTIONS) now reach the backends without credentials", "turn auth.preflight off"
+	case f.Guard == ClientAuth:
+		return "client certificates are no longer required", "restore client_auth with the mode required"
+	}
+	return "the change removes it", "restore it"
+}

@@ -1,0 +1,122 @@
+package exposure
+
+import (
+	"slices"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// Guard is a kind of protection, named after its field in the API.
+type Guard string
+
+// The guards.
+const (
+	Access     Guard = "access"
+	Auth       Guard = "auth"
+	ClientAuth Guard = "client_auth"
+)
+
+func guards() []Guard { return []Guard{Access, Auth, ClientAuth} }
+
+// guard is one guard of a route or frontend. Its owner is nil if there is no such guard.
+type guard struct {
+	kind   Guard
+	owner  state.Object
+	config *config // resolves the networks that access names
+
+	access *state.Access
+	auth   *state.Auth
+	ca     string
+}
+
+// guard returns the guard of a kind that applies to a request. A route's guard replaces the frontend's. r and f may be nil.
+func (c *config) guard(kind Guard, r *state.Route, f *state.Frontend) guard {
+	g := guard{kind: kind, config: c}
+	switch {
+	case kind == Access && r != nil && r.Access.Restricts():
+		g.owner, g.access = r, &r.Access
+	case kind == Access && f != nil && f.Access.Restricts():
+		g.owner, g.access = f, &f.Access
+	case kind == Auth && r != nil && r.Auth.Asks():
+		g.owner, g.auth = r, &r.Auth
+	case kind == Auth && f != nil && f.Auth.Asks():
+		g.owner, g.auth = f, &f.Auth
+	case kind == ClientAuth && f != nil && f.ClientAuth.Required():
+		g.owner, g.ca = f, f.ClientAuth.CA
+	}
+	return g
+}
+
+func sameObject(a, b state.Object) bool {
+	return a != nil && b != nil && a.Kind() == b.Kind() && a.ObjectID() == b.ObjectID()
+}
+
+// weakness is the way in which a guard is weaker than another.
+type weakness int
+
+const (
+	notWeaker weakness = iota
+	missing
+	admitsOthers
+	allowsEveryone
+	denyListDropped
+	passesPreflight
+)
+
+type guardPair struct{ was, is guard }
+
+// weakness compares the guard that a request had with the guard that it has.
+func (c *comparison) weakness(was, is guard) weakness {
+	if was.owner == nil {
+		return notWeaker
+	}
+	w, ok := c.verdicts[guardPair{was, is}]
+	if !ok {
+		w = compareGuards(was, is)
+		c.verdicts[guardPair{was, is}] = w
+	}
+	return w
+}
+
+func compareGuards(was, is guard) weakness {
+	edited := sameObject(was.owner, is.owner)
+	switch {
+	case was.kind == Access && edited:
+		return compareEditedAccess(was, is)
+	case was.kind == Access:
+		return compareReplacedAccess(was, is)
+	case is.owner == nil:
+		return missing
+	case was.kind == Auth && is.auth.Preflight && !was.auth.Preflight:
+		return passesPreflight
+	case !edited && (was.kind == Auth && !includesAuth(was.auth, is.auth) || was.ca != is.ca):
+		return admitsOthers
+	}
+	return notWeaker
+}
+
+// includesAuth reports whether a accepts every client that b accepts. Accounts are compared by name.
+func includesAuth(a, b *state.Auth) bool {
+	return (b.Basic == nil || a.Basic != nil && includesNames(a.Basic.Users, b.Basic.Users, func(u state.AuthUser) string { return u.Name })) &&
+		(b.Keys == nil || a.Keys != nil && includesNames(a.Keys.Keys, b.Keys.Keys, func(k state.AuthKey) string { return k.Name })) &&
+		(b.JWT == nil || a.JWT != nil && includesJWT(a.JWT, b.JWT)) &&
+		(b.Forward == nil || a.Forward != nil && a.Forward.Pool == b.Forward.Pool && a.Forward.Path == b.Forward.Path)
+}
+
+func includesNames[T any](all, some []T, name func(T) string) bool {
+	known := make(map[string]bool, len(all))
+	for _, x := range all {
+		known[name(x)] = true
+	}
+	return !slices.ContainsFunc(some, func(x T) bool { return !known[name(x)] })
+}
+
+func includesJWT(a, b *state.JWTAuth) bool {
+	for name, value := range a.Claims {
+		if got, ok := b.Claims[name]; !ok || value != "*" && got != value {
+			return false
+		}
+	}
+	audience := len(a.Audience) == 0 || len(b.Audience) > 0 && includesNames(a.Audience, b.Audience, func(s string) string { return s })
+	return audience && a.JWKSURL == b.JWKSURL && (a.Issuer == "" || a.Issuer == b.Issuer)
+}

@@ -1,0 +1,159 @@
+package exposure
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/state"
+)
+
+// unused stands for a host label, path segment or value that no route names. Messages show it as "*".
+const unused = "~"
+
+// otherMethod stands for a method that no route names.
+const otherMethod = "OTHER"
+
+// witness is a request that stands for all requests which are routed the same way. Its path is decoded.
+type witness struct{ route.Request }
+
+// fields is the header of a witness. It is used by pointer so that witnesses are comparable.
+type fields struct{ http.Header }
+
+func (w witness) scheme() string {
+	if w.HTTPS {
+		return "https"
+	}
+	return "http"
+}
+
+// String returns the request as an operator would write it.
+func (w witness) String() string {
+	text := w.scheme() + "://" + strings.ReplaceAll(w.Host+w.Path, unused, "*")
+	if w.Query != "" {
+		text += "?" + w.Query
+	}
+	if w.Method != http.MethodGet && w.Method != otherMethod {
+		text = w.Method + " " + text
+	}
+	if f, ok := w.Header.(*fields); ok { // values are left out: they may be secret
+		text += " with the header " + strings.Join(slices.Sorted(maps.Keys(f.Header)), " and ")
+	}
+	return text
+}
+
+// sampleHost returns the most general host that a host pattern matches.
+func sampleHost(pattern string) string {
+	return cmp.Or(strings.Replace(route.NormalHost(pattern), "*", unused, 1), unused)
+}
+
+// narrowerHost returns the host pattern that matches the hosts which a and b share.
+func narrowerHost(a, b string) (pattern string, overlap bool) {
+	includes := func(outer, inner string) bool {
+		o, i := sampleHost(outer), sampleHost(inner)
+		suffix, wild := strings.CutPrefix(o, unused)
+		return o == i || wild && strings.HasSuffix(i, suffix)
+	}
+	if includes(b, a) {
+		return a, true
+	}
+	return b, includes(a, b)
+}
+
+// witnesses returns requests, without a host, that both routes may match. The plainest request comes first.
+func (all rules) witnesses(a, b *state.Route) (out []witness) {
+	var base route.Request
+	if h := sampleValues(a.Match.Headers, b.Match.Headers); len(h) > 0 {
+		f := &fields{http.Header{}}
+		for name, values := range h {
+			f.Header[http.CanonicalHeaderKey(name)] = append(f.Values(name), values...)
+		}
+		base.Header = f
+	}
+	base.Query = sampleValues(a.Match.Query, b.Match.Query).Encode()
+	for _, base.Path = range all.sharedPaths(a, b) {
+		for _, base.Method = range shared(a.Match.Method, b.Match.Method, http.MethodGet, http.MethodPost, otherMethod) {
+			for _, scheme := range shared(a.Match.Scheme, b.Match.Scheme, "https", "http") {
+				base.HTTPS = scheme == "https"
+				out = append(out, witness{base})
+			}
+		}
+	}
+	return out
+}
+
+// coversAll reports whether r matches all witnesses of at least one scheme.
+func (all rules) coversAll(r *state.Route, host string, witnesses []witness) bool {
+	return !slices.ContainsFunc(witnesses, func(w witness) bool {
+		w.Host, w.HTTPS = host, r.Match.Scheme == "https"
+		return !all.of(r).Matches(&w.Request)
+	})
+}
+
+// shared returns the values that two comma-separated lists have in common. An empty list has every value.
+func shared(a, b string, every ...string) []string {
+	if a == "" && b == "" {
+		return every
+	}
+	others := strings.Split(cmp.Or(b, a), ",")
+	return slices.DeleteFunc(strings.Split(cmp.Or(a, b), ","), func(v string) bool { return !slices.Contains(others, v) })
+}
+
+// sampleValues returns values that meet all header or query conditions. A name may be sent more than once.
+func sampleValues(conditions ...map[string]string) url.Values {
+	out := url.Values{}
+	for _, m := range conditions {
+		for name, value := range m {
+			if expr, ok := strings.CutPrefix(value, "~"); ok {
+				value, _ = sampleText(expr) // without a sample the witness does not match, and is harmless
+			} else if value == "*" {
+				value = unused
+			}
+			if !slices.Contains(out[name], value) {
+				out.Add(name, value)
+			}
+		}
+	}
+	return out
+}
+
+// sharedPaths returns the shortest path that both routes match, and a more general path if there is one.
+func (all rules) sharedPaths(a, b *state.Route) (paths []string) {
+	if a.Match.PathType == state.PathRegex || b.Match.PathType == state.PathRegex {
+		for _, shape := range []string{"/.*", "/.*" + unused + ".*"} {
+			if path, ok := sampleText(all.pathExpr(a), all.pathExpr(b), shape); ok {
+				paths = append(paths, path)
+			}
+		}
+		return paths
+	}
+	if len(all.of(a).Path()) < len(all.of(b).Path()) {
+		a, b = b, a
+	}
+	long, short := all.of(a).Path(), all.of(b).Path()
+	below := b.Match.PathType == state.PathPrefix && strings.HasPrefix(long, strings.TrimSuffix(short, "/")+"/")
+	switch {
+	case long != short && !below:
+		return nil
+	case a.Match.PathType == state.PathExact || b.Match.PathType == state.PathExact:
+		return []string{long}
+	}
+	return []string{long, strings.TrimSuffix(long, "/") + "/" + unused}
+}
+
+// pathExpr returns the path of a route as a regular expression.
+func (all rules) pathExpr(r *state.Route) string {
+	switch path := all.of(r).Path(); r.Match.PathType {
+	case state.PathRegex:
+		return r.Match.Path
+	case state.PathExact:
+		return regexp.QuoteMeta(path)
+	default:
+		return regexp.QuoteMeta(strings.TrimSuffix(path, "/")) + "(/.*)?"
+	}
+}

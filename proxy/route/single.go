@@ -1,0 +1,25 @@
+package route
+
+import "github.com/lbnode/lbnode/state"
+
+// Rule is the match of a single route, compiled without a table. It lets the admin API reason about a few routes of a
+// large configuration by the rules that the proxy applies.
+type Rule struct{ c *rule }
+
+// NewRule compiles the match of a stored route.
+func NewRule(r *state.Route) Rule { return Rule{newRule(r)} }
+
+// Matches reports whether the route matches r. The host of r must be in the form that [NormalHost] returns, and its path must
+// be decoded.
+func (x Rule) Matches(r *Request) bool {
+	return x.c.takesHost(r.Host) && x.c.takesPath(r.Path) && x.c.accepts(r, r.Path)
+}
+
+// Precedes reports whether x wins a request that both x and y match.
+func (x Rule) Precedes(y Rule) bool { return before(x.c, y.c) < 0 }
+
+// Path returns the decoded path of a route that matches by prefix or exactly.
+func (x Rule) Path() string { return x.c.path }
+
+// NormalHost returns the form in which hosts are compared.
+func NormalHost(host string) string { return normalHost(host) }
