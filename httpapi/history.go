@@ -206,6 +206,7 @@ func rollback(c *call) (answer, error) {
 	}
 	note := fmt.Sprintf("rollback of %d", ch.Index)
 	if res, ok := c.done(v, note); ok { // the objects have changed since, but by this very request
+		c.adviseOwnExposure(v, v)
 		return answer{body: api.RollbackResult{Index: res.Index, Ops: opsAnswer(res.Ops), Kept: []string{}}}, nil
 	}
 	if ch.Truncated {

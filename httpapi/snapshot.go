@@ -78,18 +78,20 @@ func putSnapshot(c *call) (answer, error) {
 	part := fmt.Sprintf("restore of the backup of %s from index %d", b.Time.UTC().Format(time.RFC3339), b.Index)
 	cmd := state.Command{Type: state.TypeRestore, Actor: c.actor(), At: c.now(), Restore: r, Open: c.who.open, Note: note(c.r, part)}
 	if res, ok := c.done(v, part); ok && !dry { // this very request has restored it before
+		c.adviseOwnExposure(v, v)
 		if ch, ok := v.Change(res.Index); ok {
 			out.Applied, out.Index, out.Objects = true, res.Index, objectChanges(ch.Names().Objects)
 		}
 		return answer{body: out}, nil
 	}
-	ch, refusal := state.Preview(v, cmd)
+	next, ch, refusal := state.Preview(v, cmd)
 	if refusal != nil {
 		return answer{}, refusal
 	}
 	if ch == nil {
 		return answer{body: out, view: v}, nil
 	}
+	c.adviseExposure(v, next)
 	out.Objects = objectChanges(ch.Names().Objects)
 	if dry {
 		return answer{body: out, view: v}, nil

@@ -271,8 +271,7 @@ func (c *call) propose(b *batch, part string) (state.Result, error) {
 	before := c.s.cfg.Store.View()
 	res, err := c.submit(b, part)
 	if err == nil {
-		c.adviseMasks(b.ops)
-		c.advise(before, c.s.cfg.Store.View(), refsOf(b.ops))
+		c.adviseWrite(before, b.ops)
 	}
 	return res, err
 }

@@ -26,6 +26,7 @@ const maxWarnings = 10
 // warnings are those of one answer.
 type warnings struct {
 	texts []string
+	first int // how many of texts were added by addFirst
 	known map[string]bool
 }
 
@@ -40,6 +41,19 @@ func (w *warnings) add(format string, args ...any) {
 	if w.known[text] = true; len(w.texts) < maxWarnings {
 		w.texts = append(w.texts, text)
 	}
+}
+
+// addFirst adds a warning that others must not displace.
+func (w *warnings) addFirst(text string) {
+	if w.known[text] {
+		return
+	}
+	if w.known == nil {
+		w.known = map[string]bool{}
+	}
+	w.known[text] = true
+	w.texts = slices.Insert(w.texts, min(w.first, len(w.texts)), text)
+	w.first, w.texts = w.first+1, w.texts[:min(len(w.texts), maxWarnings)]
 }
 
 // answered puts them into the head of an answer.
@@ -72,9 +86,26 @@ func refsOf(ops []state.Op) []ref {
 	return out
 }
 
-// advise warns of what does not work of the objects that a change is about. before and after are the state without it
-// and with it.
+// advise warns about a change of the given objects. before and after are the views without and with the change.
 func (c *call) advise(before, after *state.View, refs []ref) {
+	if before == after { // there is nothing to change, perhaps because this request is a retry
+		c.adviseOwnExposure(before, after)
+	} else if slices.ContainsFunc(refs, func(r ref) bool { return affectsGuards(r.kind) }) {
+		c.adviseExposure(before, after)
+	}
+	c.adviseObjects(before, after, refs)
+}
+
+// adviseWrite warns about operations that this request has committed. before is a view from before it proposed them.
+func (c *call) adviseWrite(before *state.View, ops []state.Op) {
+	after := c.s.cfg.Store.View()
+	c.adviseOwnExposure(before, after)
+	c.adviseMasks(ops)
+	c.adviseObjects(before, after, refsOf(ops))
+}
+
+// adviseObjects warns about settings of the given objects that cannot work.
+func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 	a := adviser{warnings: &c.warnings, before: before, after: after, usable: map[string]bool{}, members: sync.OnceValue(c.s.cfg.Cluster.Members), listeners: c.s.cfg.Listeners}
 	for _, r := range refs {
 		switch o := after.Get(r.kind, r.id).(type) {
@@ -83,6 +114,7 @@ func (c *call) advise(before, after *state.View, refs []ref) {
 			a.maintenance(o, o.Maintenance)
 		case *state.Frontend:
 			a.weakHashes(o, &o.Auth)
+			a.looseJWT(o, o.Auth.JWT)
 			a.maintenance(o, o.Maintenance)
 		case *state.Settings:
 			a.maintenance(o, o.Maintenance)
@@ -128,9 +160,7 @@ func (a *adviser) route(r *state.Route) {
 	if pool := r.Auth.Forward; pool != nil && !a.isUsable(pool.Pool) {
 		a.add("route %q has pool %q decide who comes in, which has %s: requests get 503", r.ID, pool.Pool, missing(a.after, pool.Pool))
 	}
-	if j := r.Auth.JWT; j != nil && len(j.Audience)+len(j.Claims) == 0 {
-		a.add("route %q lets in every token of its issuer, also those for other services: name the audience", r.ID)
-	}
+	a.looseJWT(r, r.Auth.JWT)
 	a.weakHashes(r, &r.Auth)
 	a.admitting(r)
 	a.identity(r)

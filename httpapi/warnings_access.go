@@ -55,6 +55,19 @@ func (a *adviser) weakHashes(o state.Object, auth *state.Auth) {
 	}
 }
 
+// looseJWT warns about a JWT setting that accepts tokens which were issued for somebody else.
+func (a *adviser) looseJWT(o state.Object, j *state.JWTAuth) {
+	if j == nil {
+		return
+	}
+	if j.Issuer == "" {
+		a.add("%s %q accepts tokens of any issuer, and providers such as Entra ID sign the tokens of all their tenants with the same keys: set auth.jwt.issuer (--jwt-issuer)", o.Kind(), o.ObjectID())
+	}
+	if len(j.Audience)+len(j.Claims) == 0 {
+		a.add("%s %q accepts tokens that were issued for other services: set auth.jwt.audience (--jwt-audience)", o.Kind(), o.ObjectID())
+	}
+}
+
 // maintenance warns of one that is over before it has begun.
 func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	if m != nil && m.On && m.Over(time.Now()) {

@@ -279,8 +279,7 @@ func (c *call) do(op state.Op) (state.OpResult, error) {
 	case len(res.Ops) != 1:
 		return state.OpResult{}, fmt.Errorf("%s %s %q: got %d results for one operation", op.Verb, op.Kind, op.ID, len(res.Ops))
 	}
-	c.adviseMasks([]state.Op{op})
-	c.advise(before, c.s.cfg.Store.View(), refsOf([]state.Op{op}))
+	c.adviseWrite(before, []state.Op{op})
 	return res.Ops[0], nil
 }
 

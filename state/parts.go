@@ -153,14 +153,15 @@ func applyPart(v *View, index, term uint64, c Command) (*View, Result) {
 	return new(Sequence).apply(&next, index, term, whole, maxLargeChange)
 }
 
-// Preview says what a command would change, kept as whole as if it came in parts; nil = nothing.
-func Preview(v *View, c Command) (*Change, *Refusal) {
+// Preview returns the view that a command would produce, and the change, kept as whole as if the command came in parts.
+// The change is nil if nothing would change.
+func Preview(v *View, c Command) (*View, *Change, *Refusal) {
 	next, res := new(Sequence).apply(v, v.Index+1, v.Term, c, maxLargeChange)
 	if res.Refusal != nil {
-		return nil, res.Refusal
+		return nil, nil, res.Refusal
 	}
 	ch, _ := next.Change(next.Index)
-	return ch, nil
+	return next, ch, nil
 }
 
 // join puts a command together.

@@ -1,0 +1,62 @@
+package httpapi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lbnode/lbnode/proxy/exposure"
+	"github.com/lbnode/lbnode/state"
+)
+
+const (
+	// maxExposures leaves room among the warnings for the notice that there may be more.
+	maxExposures = maxWarnings - 2
+	// exposureTimeout limits the analysis of changes in which very many routes overlap. It grows with the configuration.
+	exposureTimeout  = 2 * time.Second
+	exposurePerRoute = 40 * time.Microsecond
+)
+
+func affectsGuards(k state.Kind) bool {
+	return k == state.KindRoute || k == state.KindFrontend || k == state.KindNetwork
+}
+
+// adviseExposure warns about requests that are protected in before and not in after.
+func (c *call) adviseExposure(before, after *state.View) {
+	ctx, cancel := context.WithTimeout(c.r.Context(), exposureTimeout+time.Duration(after.Len(state.KindRoute))*exposurePerRoute)
+	defer cancel()
+	findings, complete := exposure.Compare(ctx, before, after, maxExposures)
+	for _, f := range findings {
+		c.warnings.addFirst(f.String())
+	}
+	if !complete {
+		c.warnings.addFirst("only a part of this change was checked for requests that lose their protection: check the protected URLs with `lbctl explain`")
+	}
+}
+
+// adviseOwnExposure is adviseExposure for the change that this request has committed, if there is one. before may lag behind the
+// leader, or already contain the change if the request is a retry. Unless the change is all that separates the two views, the
+// history supplies the earlier state, so that the warnings are about this change alone.
+func (c *call) adviseOwnExposure(before, after *state.View) {
+	ch, ok := c.doneBefore(after)
+	if !ok {
+		return
+	}
+	if !ch.Truncated && !slices.ContainsFunc(ch.Objects, func(o state.ObjectChange) bool { return affectsGuards(o.Kind) }) {
+		return
+	}
+	if !ch.Truncated && !onlyChange(before, after, ch) {
+		before = after.Without(ch)
+	}
+	c.adviseExposure(before, after)
+}
+
+// onlyChange reports whether ch is the only change between two views.
+func onlyChange(before, after *state.View, ch *state.Change) bool {
+	for other := range after.ChangesAfter(before.Index) {
+		if other != ch {
+			return false
+		}
+	}
+	return before.Index < ch.Index
+}
