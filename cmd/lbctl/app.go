@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -181,7 +182,12 @@ func (a *app) connect() (*client.Client, error) {
 	cfg.Local, cfg.Consistency = true, a.consistency
 	cfg.MaxAnswer = 1 << 30 // /stats has 80 MB for 100,000 backends
 	cfg.UserAgent = "lbctl/" + buildinfo.Version()
-	cfg.Warn = func(text string) { a.notef("warning: %s", clean(text)) }
+	var warned sync.Map // a command that plans before it writes gets each warning twice
+	cfg.Warn = func(text string) {
+		if _, repeated := warned.LoadOrStore(text, true); !repeated {
+			a.notef("warning: %s", clean(text))
+		}
+	}
 	cfg.Progress = func(text string) { a.notef("%s", clean(text)) }
 	if a.transport != nil {
 		cfg.Transport = a.transport
