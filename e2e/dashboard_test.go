@@ -27,6 +27,7 @@ func TestDashboard(t *testing.T) {
 	t.Run("meetings", dashboardMeetings)
 	t.Run("files", dashboardFiles)
 	t.Run("hostile", dashboardHostile)
+	t.Run("exposure", dashboardExposure)
 }
 
 // shows waits until the API's answer has all the texts.

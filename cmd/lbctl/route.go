@@ -68,14 +68,14 @@ func routeResource() *resource {
 // admissionFields are those of routes, and of frontends for all their routes: who comes in, and what people see in the place of errors.
 func admissionFields() []field {
 	return []field{
-		{flag: "allow", path: "access.allow", typ: listField, usage: "address, network or @NAME of a stored network that may come in, and no other (default all)"},
-		{flag: "deny", path: "access.deny", typ: listField, usage: "address, network or @NAME that may not come in, although --allow has it"},
+		{flag: "allow", path: "access.allow", typ: listField, usage: "address, network or @NAME to accept, rejecting all others; replaces the whole list, and a route's access replaces its frontend's"},
+		{flag: "deny", path: "access.deny", typ: listField, usage: "address, network or @NAME to reject, even if allowed; replaces the whole list, and a route's access replaces its frontend's"},
 		{flag: "users-file", path: "auth.basic.users", typ: usersField, usage: "file with who may come in by password, as htpasswd and lbctl hash write it"},
 		{flag: "realm", path: "auth.basic.realm", usage: "what browsers show when they ask for the password (default the route's id)"},
 		{flag: "keys-file", path: "auth.keys.keys", typ: keysField, usage: "file with the keys that may come in; see lbctl hash --help"},
 		{flag: "key-header", path: "auth.keys.header", usage: "field in which keys come (default X-Api-Key; of Authorization what follows Bearer)"},
 		{flag: "jwks-url", path: "auth.jwt.jwks_url", usage: "where an issuer of JSON Web Tokens publishes its keys: who has a token of it may come in"},
-		{flag: "jwt-issuer", path: "auth.jwt.issuer", usage: "iss that tokens must have (default any)"},
+		{flag: "jwt-issuer", path: "auth.jwt.issuer", usage: "iss that tokens must have; always set it, because providers share keys between tenants"},
 		{flag: "jwt-audience", path: "auth.jwt.audience", typ: listField, usage: "aud of which tokens must have one (default any)"},
 		{flag: "jwt-claim", path: "auth.jwt.claims", typ: pairsField, usage: "NAME=VALUE that tokens must say, alone or in a list; NAME: any value"},
 		{flag: "jwt-claim-header", path: "auth.jwt.claim_headers", typ: pairsField, usage: "FIELD=CLAIM that backends get"},
