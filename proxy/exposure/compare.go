@@ -289,7 +289,7 @@ func (c *comparison) judge(want guard, now outcome) *Finding {
 		return nil
 	}
 	f := newFinding(want, got, now, why)
-	f.New = want.config == c.after
+	f.New, f.deleted = want.config == c.after, c.after.view.Get(f.Owner.Kind(), f.Owner.ObjectID()) == nil
 	if known := c.found[f.key()]; known != nil {
 		return known
 	}

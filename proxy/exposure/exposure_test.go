@@ -89,7 +89,7 @@ func TestCompare(t *testing.T) {
 		}},
 		{"a higher priority", "", `patch route shop {"priority":1}`, []string{`route "admin".*shop.test/admin`, `route "stats".*shop.test/stats`}},
 		{"a narrower match", "", `patch route admin {"match":{"method":"GET"}}`, []string{`POST https://shop.test/admin: route "shop" takes them`}},
-		{"a protected route is deleted", "", `delete route admin`, []string{`https://shop.test/admin: route "shop" takes them`}},
+		{"a protected route is deleted", "", `delete route admin`, []string{`https://shop.test/admin: route "shop" takes them.* restore route "admin"`}},
 		{"a protected route is deleted and nothing takes over", "", `delete route forum`, nil},
 		{"a protected route is renamed", "", "delete route admin\n" + `put route new {"match":{"host":"shop.test","path":"/admin"},ALICE}`, nil},
 		{"auth is removed", "", `patch route admin {"auth":null}`, []string{`shop.test/admin: the change removes it`}},

@@ -21,8 +21,9 @@ type Finding struct {
 	New      bool     // the change adds or tightens the guard, so the requests never had it
 	Requests []string // examples
 
-	why  weakness
-	more bool // there are more examples than Requests holds
+	why     weakness
+	deleted bool // the change deletes Owner
+	more    bool // there are more examples than Requests holds
 }
 
 func newFinding(want, got guard, now outcome, why weakness) *Finding {
@@ -113,6 +114,9 @@ func (f *Finding) explain() (cause, fix string) {
 	cause = by + " takes them and has no " + noun
 	if f.why != missing {
 		cause = fmt.Sprintf("%s takes them and admits other clients", by)
+	}
+	if f.deleted {
+		return cause, fmt.Sprintf("restore %s, or give %s the same %s", name(f.Owner), by, noun)
 	}
 	return cause, fmt.Sprintf("give %s the same %s, or give the requests a protected route with a higher priority", by, noun)
 }
