@@ -12,9 +12,6 @@ func (c *call) checkOps(ops []state.Op, pointers []string) error {
 	if err := c.checkPoolRefs(ops); err != nil {
 		return err
 	}
-	if err := c.checkVIPs(ops, pointers); err != nil {
-		return err
-	}
 	return c.checkWebhooks(ops, pointers)
 }
 

@@ -74,21 +74,13 @@ func vipID(s *state.VIPSpec) string {
 	return strings.Trim(strings.ReplaceAll(s.Address, ":", "-"), "-")
 }
 
-// checkVIPs rejects operations that make a node's own address a virtual one.
-func (c *call) checkVIPs(ops []state.Op, pointers []string) error {
-	for i, op := range ops {
-		if op.Kind != state.KindVIP {
-			continue
-		}
-		if s, ok := givenSpec(op).(*state.VIPSpec); ok {
-			var f *failure
-			if errors.As(c.notOwn(s.Address), &f) {
-				f.errs[0].Pointer = pointers[i] + f.errs[0].Pointer
-				return f
-			}
-		}
+// adviseVIP warns about a virtual address that is a node's own. Only the endpoints for a single vip reject it: apply and
+// transactions accepted it in 0.2.0.
+func (c *call) adviseVIP(v *state.VIP) {
+	var f *failure
+	if errors.As(c.notOwn(v.Address), &f) {
+		c.warnings.add("vip %s cannot work: %s", v.ID, f.errs[0].Message)
 	}
-	return nil
 }
 
 // notOwn refuses an address by which a node itself is reached: the others would take it away from that one.

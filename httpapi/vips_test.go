@@ -73,11 +73,14 @@ func TestVIPs_ownAddressInEveryWrite(t *testing.T) {
 	h.fake.Update(func(f *apitest.Fake) {
 		f.Nodes = append(f.Nodes, httpapi.Member{ID: "n2", Addr: "10.0.0.2:7946", Status: "alive"})
 	})
-	h.do(http.MethodPut, "/vips/x", `{"address":"10.0.0.3"}`).want(http.StatusCreated)
 	const own = `{"id":"x","address":"10.0.0.2"}`
 	for _, w := range writesOf("vip", "x", own, own) {
-		if r := h.do(w.method, w.path, w.body).want(http.StatusBadRequest); !strings.Contains(r.body, "node n2's own address") {
-			t.Errorf("%s = %s", r.name, r.body)
+		h.do(http.MethodPut, "/vips/x", `{"address":"10.0.0.3"}`)
+		r := h.do(w.method, w.path, w.body)
+		if w.path == "/vips/x" {
+			r.at("/address", "node n2's own address")
+		} else if got := r.want(http.StatusOK).header.Get("Warning"); !strings.Contains(got, "node n2's own address") {
+			t.Errorf("%s: Warning = %q", r.name, got)
 		}
 	}
 }

@@ -126,6 +126,8 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 			a.certificate(o, c)
 		case *state.Network:
 			a.network(o)
+		case *state.VIP:
+			c.adviseVIP(o)
 		}
 		if b, ok := before.Get(r.kind, r.id).(*state.Backend); ok {
 			a.emptied(b.Pool)
