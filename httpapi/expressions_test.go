@@ -80,6 +80,6 @@ func TestExpressions_storedStayValid(t *testing.T) {
 	h.do("DELETE", "/routes/old", "").want(http.StatusNoContent)
 	warned(h.do("POST", fmt.Sprintf("/history/%d/rollback", h.store.View().Index), ""))
 	h.do("DELETE", "/routes/old", "").want(http.StatusNoContent)
-	h.do("PUT", "/snapshot", saved, noType, ofBackup).want(http.StatusOK)
+	warned(h.do("PUT", "/snapshot", saved, noType, ofBackup))
 	h.do("GET", "/routes/old", "").want(http.StatusOK)
 }

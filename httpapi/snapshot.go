@@ -92,6 +92,9 @@ func putSnapshot(c *call) (answer, error) {
 		return answer{body: out, view: v}, nil
 	}
 	c.adviseExposure(v, next)
+	for r := range next.Routes() {
+		c.warnings.addCostlyExpressions(r)
+	}
 	out.Objects = objectChanges(ch.Names().Objects)
 	if dry {
 		return answer{body: out, view: v}, nil
