@@ -59,7 +59,7 @@ func (e *entry) precedes(o *entry) bool { return e != nil && (o == nil || e.rank
 // skipsGuard reports whether other has a guard, its own or the frontend's, that does not apply to the requests of taken.
 func skipsGuard(taken, other *rule, site *action.Site) bool {
 	a, b := taken.route, other.route
-	if len(b.Access.Allow)+len(b.Access.Deny) > 0 && !reflect.DeepEqual(&a.Access, &b.Access) || b.Auth.Asks() && !reflect.DeepEqual(&a.Auth, &b.Auth) {
+	if b.Access.Restricts() && !reflect.DeepEqual(&a.Access, &b.Access) || b.Auth.Asks() && !reflect.DeepEqual(&a.Auth, &b.Auth) {
 		return true
 	}
 	skipped := func(s action.Step) bool { return s.Yields(taken.shape) && !s.Yields(other.shape) }

@@ -57,7 +57,6 @@ const hints = {
   '/match/host': 'such as www.example.org or *.example.org; empty: any',
   '/match/path': 'this path and all below it, unless Match › Path type says otherwise',
   '/match/path_type': 'a prefix matches by whole segments',
-  '/match/scheme': 'only requests over HTTP, or only over HTTPS; default: both',
   '/match/method': 'one, or several separated by commas; empty: any',
   '/match/headers': 'a request must have all; an empty value is any, ~ in front makes a regular expression',
   '/match/query': 'parameters, written as the headers are',
