@@ -232,7 +232,7 @@ func sections(in api.ApplyInput) []section {
 		}
 	}
 	var out []section
-	for _, k := range state.KindsByDependency() {
+	for _, k := range state.KindsInWriteOrder() {
 		res := configured(k)
 		if s, ok := said[res.path]; ok && res.config {
 			out = append(out, section{res, s.objects})

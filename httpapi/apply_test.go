@@ -140,3 +140,10 @@ func TestApply_refused(t *testing.T) {
 		t.Errorf("errors = %v", p.Errors)
 	}
 }
+
+func TestApply_routeUsesUserOfNewFrontend(t *testing.T) {
+	t.Parallel()
+	newHarness(t).do(http.MethodPost, "/apply", `{
+		"routes": [{"id":"r","backend_pool":"p","request_headers":{"set":{"X-User":"{user}"}}}],
+		"frontends": [{"id":"f","hosts":["a.example"],"auth":{"forward":{"pool":"sso"}}}]}`).want(http.StatusOK)
+}

@@ -53,13 +53,21 @@ func newUndoPlan(v *View) *undoPlan {
 	return &undoPlan{v: v, touched: map[ref]bool{}, drained: map[string]bool{}}
 }
 
+// KindsInWriteOrder returns the order in which a transaction should write objects. Unlike [KindsByDependency], whose order is part of
+// the log format, it puts frontends before routes: a route may use the {user} of a frontend's auth.
+func KindsInWriteOrder() []Kind {
+	order := KindsByDependency()
+	routes, frontends := slices.Index(order, KindRoute), slices.Index(order, KindFrontend)
+	order[routes], order[frontends] = KindFrontend, KindRoute
+	return order
+}
+
 // run makes every object of the change again what it was before, but for those that are not as the change left them. It
 // restores first, what is named before what names it, and then deletes, the other way round; backends drain.
 func (r *reverting) run() {
 	order := KindsByDependency()
-	if r.plan != nil { // a route with {user} needs its frontend's auth back first
-		routes, frontends := slices.Index(order, KindRoute), slices.Index(order, KindFrontend)
-		order[routes], order[frontends] = KindFrontend, KindRoute
+	if r.plan != nil {
+		order = KindsInWriteOrder()
 	}
 	for _, k := range order {
 		if k == KindFrontend {
