@@ -88,12 +88,12 @@ func forwardedProto(lines ...string) string {
 	return ""
 }
 
-// scheme is that of HTTP which s names in any case, "" for all others.
+// scheme returns the HTTP scheme that s names in any case, or "". Traefik reports ws and wss for WebSocket handshakes.
 func scheme(s string) string {
 	switch {
-	case strings.EqualFold(s, "http"):
+	case strings.EqualFold(s, "http"), strings.EqualFold(s, "ws"):
 		return "http"
-	case strings.EqualFold(s, "https"):
+	case strings.EqualFold(s, "https"), strings.EqualFold(s, "wss"):
 		return "https"
 	}
 	return ""

@@ -43,7 +43,7 @@ func testNoLength(t *testing.T, mk New) {
 func testForwardedProto(t *testing.T, mk New) {
 	w := newConfigured(t, mk, func(c *proxy.Config) { c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")} }, "", httpBackend(t, echo))
 	w.put(state.KindRoute, `{"id":"to","priority":1,"redirect":{"status":301,"scheme":"https"},"backend_pool":"web"}`)
-	for proto, status := range map[string]int{"https": 200, "https, http": 200, "HTTPS ,http": 200, "http": 301, "http, https": 301} {
+	for proto, status := range map[string]int{"https": 200, "https, http": 200, "HTTPS ,http": 200, "http": 301, "http, https": 301, "wss": 200, "ws": 301} {
 		w.dial().send("GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-Proto: "+proto+"\r\n\r\n").want(status, "*")
 	}
 	for forwarded, status := range map[string]int{"for=192.0.2.1;proto=https, for=10.0.0.1;proto=http": 200, "for=192.0.2.1;proto=http": 301} {
