@@ -149,6 +149,46 @@ func (c *comparison) compareRoute(id string) {
 	if moved && existed && (was.Guarded() || c.before.view.HasGuardedFrontends()) {
 		c.probeRivals(was, c.rivals(was, c.after, was.Guarded()), c.before)
 	}
+	if exists && is.Match.Scheme == "https" && is.Guarded() && (moved || !was.Guarded()) {
+		c.checkPlainHTTP(is)
+	}
+	if existed && exists && was.Match.Host != is.Match.Host {
+		c.checkNewHost(was, is)
+	}
+}
+
+// checkPlainHTTP finds the route that serves the pool of r, a protected route for HTTPS, over HTTP. It looks behind redirects,
+// because deleting a redirect later takes no guard away and so gets no warning.
+func (c *comparison) checkPlainHTTP(r *state.Route) {
+	for _, w := range c.rules.witnesses(r, r) {
+		w.Host, w.HTTPS = sampleHost(r.Match.Host), false
+		now := c.after.protector(w)
+		if now.route == nil || !sharePool(r, now.route) {
+			continue
+		}
+		if _, redirected := redirect(now.route, w); redirected {
+			continue
+		}
+		for _, g := range []Guard{Access, Auth} {
+			if c.found[findingKey{guard: g, owner: name(r), by: name(now.route)}] != nil {
+				continue // already reported as a loss
+			}
+			if f := c.judge(c.after.guard(g, r, nil), now); f != nil && len(f.Requests) == 0 {
+				f.why = httpsOnly
+				f.addRequest(w)
+			}
+		}
+	}
+}
+
+// checkNewHost finds the guards of a frontend that a route leaves behind when its host changes.
+func (c *comparison) checkNewHost(was, is *state.Route) {
+	left := c.after.frontend(sampleHost(was.Match.Host))
+	for _, g := range guards() {
+		if want := c.after.guard(g, is, left); want.owner != nil && want.owner.Kind() == state.KindFrontend {
+			c.expect(want, sampleHost(is.Match.Host), c.rules.witnesses(is, is), is)
+		}
+	}
 }
 
 // alwaysRedirects reports whether a route only sends its requests to the other scheme, and so exposes nothing.

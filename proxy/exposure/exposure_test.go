@@ -118,6 +118,19 @@ func TestCompare(t *testing.T) {
 		{"a frontend's new deny list does not reach a route", "", `put frontend shop {"hosts":["shop.test"],"access":{"deny":["10.9.9.9"]}}`, []string{
 			`access list of frontend "shop" does not protect requests such as https://shop.test/stats`,
 		}},
+		{"a guard is limited to HTTPS", "", `patch route admin {"match":{"scheme":"https"}}`, []string{`no longer protects requests such as http://shop.test/admin`}},
+		{"a guard is limited to HTTPS behind a redirect", `put route up {"match":{"scheme":"http"},` + toHTTPS + `}`, `patch route admin {"match":{"scheme":"https"}}`, []string{
+			`auth of route "admin" does not protect requests such as http://shop.test/admin: it matches only HTTPS, and route "shop" .* remove match.scheme`,
+		}},
+		{"a new guard for HTTPS only", "", `put route x {"match":{"host":"shop.test","path":"/x","scheme":"https"},OFFICE}`, []string{`http://shop.test/x: it matches only HTTPS`}},
+		{"a new guard for HTTPS only, and another pool for HTTP", "", `put route x {"match":{"host":"shop.test","path":"/x","scheme":"https"},"backend_pool":"other",OFFICE}`, nil},
+		{"a new guard for HTTPS only, and nothing for HTTP", `put route up {"match":{"scheme":"http"},` + toHTTPS + `}`, `put route x {"match":{"host":"x.test","scheme":"https"},OFFICE}`, nil},
+		{"a route leaves its frontend's hosts", "", `patch route intern {"match":{"host":"new.test"}}`, []string{
+			`access list of frontend "intern" does not protect requests such as https://new.test/: no frontend covers the host`,
+		}},
+		{"a route loses its host", "", `patch route machines {"match":{"host":null}}`, []string{`client_auth of frontend "machines" does not protect requests such as https://\*/`}},
+		{"a route moves within its frontend", "", `patch route intern {"match":{"host":"empty.test"}}`, nil},
+		{"a route leaves its frontend with the same guard", "", `patch route intern {"match":{"host":"new.test"},OFFICE}`, nil},
 		{"another pool", "", `patch route admin {"backend_pool":"other"}`, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -98,6 +98,8 @@ func (f *Finding) explain() (cause, fix string) {
 		return "no frontend covers the host now", "add the host to a frontend with the same " + noun
 	case sameObject(f.Owner, f.By):
 		return f.explainEdit()
+	case f.why == httpsOnly:
+		return "it matches only HTTPS, and " + by + " serves HTTP requests unless they are redirected", "remove match.scheme from " + name(f.Owner)
 	case !byRoute:
 		return fmt.Sprintf("the host now belongs to %s, which inherits nothing from other frontends", by), fmt.Sprintf("give %s the same %s", by, noun)
 	case f.Owner.Kind() == state.KindFrontend && f.Guard == Access:

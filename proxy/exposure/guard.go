@@ -61,6 +61,7 @@ const (
 	allowsEveryone
 	denyListDropped
 	passesPreflight
+	httpsOnly
 )
 
 type guardPair struct{ was, is guard }
