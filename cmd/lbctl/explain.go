@@ -98,9 +98,11 @@ func (a *app) printCourse(q api.ExplainedRequest, n api.NodeExplanation) {
 		}
 	}
 	facts := []fact{{"Request", request + " from " + q.ClientIP}, {"Outcome", outcomeText(n)}}
+	// Routes do match an ambiguous path, but none is chosen.
+	ambiguous := n.Route == nil && n.Refusal != nil && n.Refusal.Code == "ambiguous_path"
 	if r := n.Route; r != nil {
 		facts = append(facts, fact{"Route", r.ID + ": " + clausesText(r.Clauses)})
-	} else if n.Read.Host != "" {
+	} else if n.Read.Host != "" && !ambiguous {
 		facts = append(facts, fact{"Route", "none matches"})
 	}
 	if f := n.Frontend; f != nil {
@@ -123,7 +125,7 @@ func (a *app) printCourse(q api.ExplainedRequest, n api.NodeExplanation) {
 		fmt.Fprintln(w)
 		a.printCandidates(p)
 	}
-	if len(n.Near) > 0 {
+	if len(n.Near) > 0 && !ambiguous {
 		fmt.Fprintln(w)
 		printTable(w, []column[api.NearRoute]{
 			{head: "OTHER ROUTE", cell: func(r api.NearRoute) string { return r.ID }},

@@ -18,6 +18,18 @@ func TestPoolText_empty(t *testing.T) {
 	}
 }
 
+func TestPrintCourse_ambiguousPath(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	(&app{stdout: &printer{Writer: &out}}).printCourse(api.ExplainedRequest{}, api.NodeExplanation{
+		Read: api.ReadRequest{Method: "GET", Host: "a.test", Path: "/x/..;/admin"}, Outcome: api.OutcomeRefused,
+		Refusal: &api.ExplainedRefusal{Status: 400, Code: "ambiguous_path"}, Near: []api.NearRoute{{ID: "all", Outranked: true}},
+	})
+	if got := out.String(); !strings.Contains(got, "ambiguous_path") || strings.Contains(got, "none matches") || strings.Contains(got, "comes later") {
+		t.Errorf("got %q, want only the rejection", got)
+	}
+}
+
 // explained is what three nodes say of a request: one that changes it on the way, one that has ejected the backend which
 // the first would pick, and one whose route redirects.
 func explained() []api.NodeExplanation {
