@@ -36,6 +36,14 @@ func dashboardFiles(t *testing.T) {
 	p.do("Undo", "Undid change")
 	n.proxies(404)
 
+	p.click("From nginx")
+	p.fill("nginx.conf", "server { location / { auth_ldap Staff; proxy_pass http://"+b.addr+"; } }")
+	p.see(".plan", "Locked routes return 403")
+	p.submit("Locked routes return 403")
+	n.proxies(403)
+	p.do("Undo", "Undid change")
+	n.proxies(404)
+
 	leaf := certtest.New(t, "ca").Leaf("a.test")
 	p.click("From nginx")
 	p.fill("nginx.conf", "http {\n  include conf.d/*.conf;\n}")

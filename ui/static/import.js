@@ -35,14 +35,23 @@ export function importFrom(format) {
       ];
       if (round === job.round) Object.assign(job, { plan, extras });
       if (plan.error) throw new Failure(400, { detail: lacking(job).length > 0 ? `choose the files that it names. So far, ${plan.error}` : plan.error });
-      return { what: 'apply', values: { confirm_within }, body: plan.document, extras };
+      return { what: 'apply', values: { confirm_within }, body: plan.document, extras, locks: lockWarnings(plan) };
     },
   });
+}
+
+// lockWarnings names the routes that the importer has locked. Their access lists deny a network named lock-….
+function lockWarnings(plan) {
+  const ids = (plan?.document?.routes ?? []).filter((r) => r.access?.deny?.some((entry) => entry.startsWith('@lock-'))).map((r) => r.id);
+  if (ids.length === 0) return [];
+  const names = ids.slice(0, 5).join(', ') + (ids.length > 5 ? ` and ${ids.length - 5} more` : '');
+  return [`locked routes return 403 to every client: ${names}. To unlock one, protect it and then empty the lock network in its access list.`];
 }
 
 // send applies the document, and then what a document cannot hold. Importing again makes up for a part that has failed.
 async function send(request) {
   const { answer, warnings } = await call(request);
+  warnings.unshift(...request.locks);
   const extras = [];
   for (const extra of request.extras) {
     try {
@@ -62,8 +71,9 @@ async function send(request) {
 
 const lacking = (job) => job.plan?.named?.filter((path) => !job.files[path]?.length) ?? [];
 
-const besides = (job) => lacking(job).length + job.extras.length > 0 && [
-  lacking(job).length > 0 && alert('warn', `this plan lacks what is in ${lacking(job).join(', ')}, also rules that keep clients out.`),
+const besides = (job) => lacking(job).length + job.extras.length + lockWarnings(job.plan).length > 0 && [
+  ...lockWarnings(job.plan).map((text) => alert('warn', text)),
+  lacking(job).length > 0 && alert('warn', `this plan lacks what is in ${lacking(job).join(', ')}. Routes that those files could protect are locked.`),
   job.extras.length > 0 && alert('idle', `also stored, and kept by an undo: ${job.extras.map((e) => e.name).join(', ')}.`),
 ];
 
