@@ -257,6 +257,7 @@ func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scra
 	if host := s.hostFor(a.Endpoint); host != "" {
 		r.Host = []byte(host)
 	}
+	s.Request.PurgeLookalikes(wireFields{&r.Head})
 	s.certify(wireFields{&r.Head})
 	s.q.Tell(wireFields{&r.Head})
 	if s.Request != nil {
@@ -298,6 +299,7 @@ func (x *Exchange) ForwardHeader(in http.Header, backend string) http.Header {
 	for name, values := range in {
 		out[name] = values
 	}
+	s.Request.PurgeLookalikes(headerFields(out))
 	s.certify(headerFields(out))
 	s.q.Tell(headerFields(out))
 	if s.Request != nil {

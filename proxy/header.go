@@ -73,7 +73,7 @@ func RequestHeader(in http.Header, host string, c Client) http.Header {
 			continue
 		case slices.Contains(listed, name):
 			continue
-		case forwarding(name, id) && (!c.Trusted || strings.IndexByte(name, '_') >= 0):
+		case forwarding(name, id) && (!c.Trusted || isLookalike(name)):
 			continue
 		case framingTwin(name):
 			continue
@@ -95,7 +95,7 @@ func RequestHeader(in http.Header, host string, c Client) http.Header {
 func MountedHeader(in http.Header, scheme string, trusted bool) http.Header {
 	out := make(http.Header, len(in)+1)
 	for name, values := range in {
-		if !forwarding(name, http1.Identify(name)) || trusted && strings.IndexByte(name, '_') < 0 {
+		if !forwarding(name, http1.Identify(name)) || trusted && !isLookalike(name) {
 			out[name] = values
 		}
 	}
@@ -145,29 +145,18 @@ func setIfNone(h http.Header, name, value string) {
 }
 
 // forwarding says that a field tells of the client: the known ones, whatever else begins like them, and
-// their twins with underscores, which CGI-like backends cannot tell apart.
+// their spellings with underscores or dots, which CGI-like backends cannot tell apart.
 func forwarding(name string, id http1.ID) bool {
-	const prefix = "x-forwarded-"
-	if certField(name) {
-		return true
-	}
-	if id >= http1.Forwarded && id <= http1.XRealIP {
-		return true
-	}
-	if len(name) < len(prefix) {
-		return false
-	}
-	for i := range len(prefix) {
-		b := name[i] | 0x20
-		if name[i] == '_' || name[i] == '-' {
-			b = '-'
-		}
-		if b != prefix[i] {
-			return false
-		}
-	}
-	return true
+	const prefix = "X-Forwarded-"
+	return id >= http1.Forwarded && id <= http1.XRealIP || certField(name) || alike(name, fieldRealIP) ||
+		len(name) >= len(prefix) && alike(name[:len(prefix)], prefix)
 }
+
+// fieldRealIP is the shortest forwarding header that has other spellings.
+const fieldRealIP = "X-Real-Ip"
+
+// isLookalike reports whether a header name has an underscore or a dot, which a backend may read as a dash.
+func isLookalike(name string) bool { return strings.ContainsAny(name, "_.") }
 
 // Names of RFC 9440.
 const (

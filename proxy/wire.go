@@ -167,14 +167,14 @@ func (c *Client) Forward(r *http1.Request, ep *upstream.Endpoint, scratch []byte
 	}
 	forwarded := scratch[s:len(scratch):len(scratch)]
 	r.DropFunc(func(f *http1.Field) bool {
-		if f.ID() == http1.Other && len(f.Name()) < len(fieldCert) {
+		if f.ID() == http1.Other && len(f.Name()) < len(fieldRealIP) {
 			return false
 		}
 		name := text(f.Name())
 		if !forwarding(name, f.ID()) {
 			return false
 		}
-		if !c.Trusted || strings.IndexByte(name, '_') >= 0 || f.Hop() {
+		if !c.Trusted || isLookalike(name) || f.Hop() {
 			return true
 		}
 		switch f.ID() {

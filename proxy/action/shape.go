@@ -105,6 +105,7 @@ type Fields interface {
 type Headers struct {
 	remove   []string
 	set, add []field
+	dashed   []string // the names in remove and set that have a dash, and no underscore or dot
 }
 
 type field struct {
@@ -117,7 +118,10 @@ func compileHeaders(h state.HeaderOps) *Headers {
 	if len(h.Set)+len(h.Add)+len(h.Remove) == 0 {
 		return nil
 	}
-	return &Headers{remove: h.Remove, set: compileFields(h.Set), add: compileFields(h.Add)}
+	dashed := slices.DeleteFunc(slices.Concat(h.Remove, slices.Sorted(maps.Keys(h.Set))), func(name string) bool {
+		return !strings.Contains(name, "-") || strings.ContainsAny(name, "_.")
+	})
+	return &Headers{remove: h.Remove, set: compileFields(h.Set), add: compileFields(h.Add), dashed: dashed}
 }
 
 func compileFields(m map[string]string) []field {
@@ -127,6 +131,17 @@ func compileFields(m map[string]string) []field {
 		out = append(out, field{name, value, state.Names(value, state.VarUser) || slices.ContainsFunc(state.CertVariables(), func(v state.Variable) bool { return state.Names(value, v) })})
 	}
 	return out
+}
+
+// PurgeLookalikes removes the other spellings of the headers that h sets or removes, such as X_User for X-User. A name that has an
+// underscore or a dot is skipped, so that removing X_User does not remove X-User. h may be nil.
+func (h *Headers) PurgeLookalikes(f Fields) {
+	if h == nil {
+		return
+	}
+	for _, name := range h.dashed {
+		f.Purge(name)
+	}
 }
 
 // Apply changes a message: first removals, then what is set, then what is added. A value that the request's

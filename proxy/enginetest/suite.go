@@ -118,6 +118,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"match_scheme", testMatchScheme},
 		{"evasion", testEvasion},
 		{"auth", testAuth},
+		{"lookalike_headers", testLookalikeHeaders},
 		{"jwt", testJWT},
 		{"forward_auth", testForwardAuth},
 		{"forward_auth_spoofed", testForwardAuthSpoofed},
