@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -43,8 +41,7 @@ func (n *Node) leaderIndex(ctx context.Context) (uint64, error) {
 	return n.raft.Load().CommitIndex(), nil
 }
 
-func (n *Node) serveLeaderIndex(ctx context.Context, from transport.Peer, _ empty) (readResponse, error) {
-	n.notices.hurry(raft.ServerID(from.NodeID))
+func (n *Node) serveLeaderIndex(ctx context.Context, _ transport.Peer, _ empty) (readResponse, error) {
 	i, err := n.leaderIndex(ctx)
 	return readResponse{Index: i}, err
 }

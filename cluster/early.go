@@ -13,7 +13,7 @@ import (
 // of the follower's answer only when it wants to send the same entries itself, so its own disk still comes before a commit.
 
 // storing hears of entries that are about to be written. On the leader, it sends commands to the followers that have all
-// before them and no pause. It does not block.
+// before them. It does not block.
 func (n *notifier) storing(logs []*raft.Log) {
 	if len(logs) > 0 && !slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) && n.sendEarly(logs) {
 		runtime.Gosched() // the requests leave before this thread waits for the disk
@@ -24,7 +24,7 @@ func (n *notifier) sendEarly(logs []*raft.Log) (sent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, f := range n.followers {
-		if f.last.Term != logs[0].Term || f.last.PrevLogEntry+1 != logs[0].Index || !f.feed.open.Load() || f.paused() || n.committed(f.last.Term, id) == 0 {
+		if f.last.Term != logs[0].Term || f.last.PrevLogEntry+1 != logs[0].Index || !f.feed.open.Load() || n.committed(f.last.Term, id) == 0 {
 			continue
 		}
 		p := &posted{req: f.last, stored: make(chan bool, 1)}

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -104,12 +102,11 @@ func (n *Node) forwardSingly(ctx context.Context, addr string, batch []*proposal
 	}
 }
 
-func (n *Node) serveProposeBatch(ctx context.Context, from transport.Peer, req []byte) (resp []byte, _ error) {
+func (n *Node) serveProposeBatch(ctx context.Context, _ transport.Peer, req []byte) (resp []byte, _ error) {
 	cmds := splitFields(req)
 	if len(cmds) == 0 || len(cmds) > maxBatch {
 		return nil, &transport.RemoteError{Code: codeNotTaken, Msg: "this is no batch of commands"}
 	}
-	n.notices.hurry(raft.ServerID(from.NodeID))
 	for _, o := range n.applyHere(ctx, cmds...) {
 		code := ""
 		answer, err := o.forFollower()

@@ -156,7 +156,7 @@ func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lead.init(n)
-	n.notices = &notifier{committed: n.committedIn, voters: n.Voters, followers: map[raft.ServerID]*replica{}, pause: followerPause}
+	n.notices = &notifier{committed: n.committedIn, followers: map[raft.ServerID]*replica{}}
 	n.states = gossipStates{meta: cfg.Meta, states: make(map[string]gossip.State), send: make(map[string]func([]byte))}
 	n.states.meta.Voter = false // until it is known
 	n.fsm = &fsm{FSM: cfg.FSM, onConf: func(index uint64, conf raft.Configuration) {

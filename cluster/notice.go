@@ -3,7 +3,6 @@ package cluster
 import (
 	"runtime"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,11 +16,9 @@ type notifier struct {
 	// committed is the commit index if this node leads in that term with that peer, else 0.
 	committed func(term uint64, peer raft.ServerID) uint64
 	connect   func(raft.ServerID) *feed // does not block
-	voters    func() []string
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*replica
-	pause     time.Duration // of a follower that is not needed
 }
 
 // replica is what the leader knows of another member in one term.
@@ -31,13 +28,11 @@ type replica struct {
 	last    raft.AppendEntriesRequest
 	storing uint64  // the last entry that it was sent early, on this feed
 	early   *posted // nil = none
-	pacing
 }
 
 // acknowledged notes a request of Raft that a follower has accepted.
 func (n *notifier) acknowledged(id raft.ServerID, req raft.AppendEntriesRequest) {
-	k := len(req.Entries)
-	if k > 0 {
+	if k := len(req.Entries); k > 0 {
 		req.PrevLogEntry, req.PrevLogTerm, req.Entries = req.Entries[k-1].Index, req.Entries[k-1].Term, nil
 	}
 	n.mu.Lock()
@@ -50,9 +45,6 @@ func (n *notifier) acknowledged(id raft.ServerID, req raft.AppendEntriesRequest)
 	}
 	req.LeaderCommitIndex = max(req.LeaderCommitIndex, f.last.LeaderCommitIndex)
 	f.last = req
-	if k > 0 {
-		n.pace(id, f)
-	}
 	n.tell(id, f)
 }
 

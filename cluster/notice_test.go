@@ -21,8 +21,6 @@ func newLeaderSide(ctx context.Context) *leaderSide {
 	l := &leaderSide{term: 2, index: 3}
 	l.notifier = &notifier{
 		followers: map[raft.ServerID]*replica{},
-		pause:     followerPause,
-		voters:    func() []string { return []string{"a", "b"} },
 		committed: func(term uint64, _ raft.ServerID) uint64 { return map[uint64]uint64{l.term: l.index}[term] },
 		connect: func(raft.ServerID) *feed {
 			f := newFeed(ctx, time.Second)

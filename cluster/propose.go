@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -115,8 +113,7 @@ func (n *Node) forward(ctx context.Context, addr string, cmd []byte) ([]byte, ui
 	return b[8:], binary.BigEndian.Uint64(b), nil
 }
 
-func (n *Node) servePropose(ctx context.Context, from transport.Peer, cmd []byte) ([]byte, error) {
-	n.notices.hurry(raft.ServerID(from.NodeID))
+func (n *Node) servePropose(ctx context.Context, _ transport.Peer, cmd []byte) ([]byte, error) {
 	return n.applyHere(ctx, cmd)[0].forFollower()
 }
 

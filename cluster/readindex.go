@@ -42,8 +42,7 @@ type readResponse struct {
 	Index uint64 `json:"index"`
 }
 
-func (n *Node) serveRead(ctx context.Context, from transport.Peer, _ empty) (readResponse, error) {
-	n.notices.hurry(raft.ServerID(from.NodeID))
+func (n *Node) serveRead(ctx context.Context, _ transport.Peer, _ empty) (readResponse, error) {
 	i, err := n.reads.read(ctx, n)
 	return readResponse{Index: i}, err
 }

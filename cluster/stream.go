@@ -302,3 +302,9 @@ func (t *raftTransport) wait(back <-chan struct{}, term uint64, id raft.ServerID
 		}
 	}
 }
+
+// AppendEntriesPipeline implements raft.Transport. It always declines, because one stalled request would block a
+// pipeline until the leader changes.
+func (t *raftTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
