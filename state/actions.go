@@ -45,11 +45,11 @@ const (
 
 // Redirect is an answer of the node's own that sends the client elsewhere. Status 0 = none.
 type Redirect struct {
-	Status     int    `json:"status"`           // 301, 302, 303, 307 or 308
-	Scheme     string `json:"scheme,omitempty"` // "" = the request's
-	Host       string `json:"host,omitempty"`   // with or without port, may hold [HostVariables]; "" = the request's
-	Port       int    `json:"port,omitempty"`   // 0 = that of Host, or the request's if the scheme stays
-	Path       string `json:"path,omitempty"`   // may hold variables; "" = the request's, after Rewrite
+	Status     int    `json:"status"`                   // 301, 302, 303, 307 or 308
+	Scheme     string `json:"scheme,omitempty"`         // "" = the request's
+	Host       string `json:"host,omitempty"`           // with or without port, may hold [HostVariables]; "" = the request's
+	Port       int    `json:"port,omitempty" since:"4"` // 0 = that of Host, or the request's if the scheme stays
+	Path       string `json:"path,omitempty"`           // may hold variables; "" = the request's, after Rewrite
 	StripQuery bool   `json:"strip_query,omitempty"`
 }
 
@@ -71,7 +71,7 @@ type RateLimit struct {
 	Burst             int     `json:"burst"` // requests at once
 	Per               string  `json:"per"`   // [PerRoute], client_ip, header:NAME or [PerUser]
 	Status            int     `json:"status"`
-	Scope             string  `json:"scope,omitempty"` // "" = each node by itself, or [ScopeCluster]
+	Scope             string  `json:"scope,omitempty" since:"4"` // "" = each node by itself, or [ScopeCluster]
 }
 
 // Values of RateLimit.

@@ -55,9 +55,9 @@ type BackendSpec struct {
 	BBB            BackendBBB `json:"bbb,omitzero"`
 
 	// Backup keeps new requests away while a backend of the pool that is no backup is usable.
-	Backup bool `json:"backup,omitzero"`
+	Backup bool `json:"backup,omitzero" since:"4"`
 
-	Source Source `json:"source,omitzero"`
+	Source Source `json:"source,omitzero" since:"4"`
 }
 
 // BackendStatus is what the cluster knows about a backend. No operator writes it and it moves no

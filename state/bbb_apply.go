@@ -24,8 +24,8 @@ type BBBOp struct {
 	End     *EndMeetings    `json:"end,omitempty"`
 	Clear   *ClearStale     `json:"clear,omitempty"`
 
-	PutHook  *PutHook  `json:"put_hook,omitempty"`
-	DropHook *DropHook `json:"drop_hook,omitempty"`
+	PutHook  *PutHook  `json:"put_hook,omitempty" since:"3"`
+	DropHook *DropHook `json:"drop_hook,omitempty" since:"3"`
 
 	Enqueue *EnqueueCallbacks `json:"enqueue,omitempty"`
 	Finish  *FinishCallbacks  `json:"finish,omitempty"`
@@ -64,7 +64,7 @@ type BindMeeting struct {
 	InternalID string `json:"internal_id,omitempty"`
 	CreateTime int64  `json:"create_time,omitzero"`
 	// Parent is the tenant's id of the meeting whose breakout room this is. It goes where that is, and counts for no quota.
-	Parent string `json:"parent,omitempty"`
+	Parent string `json:"parent,omitempty" since:"3"`
 }
 
 // ConfirmMeeting notes that the server has created a meeting. If it is no longer to be on that backend, what was
@@ -77,7 +77,7 @@ type ConfirmMeeting struct {
 	InternalID string `json:"internal_id,omitempty"`
 	CreateTime int64  `json:"create_time,omitzero"`
 	// Renamed is what the server calls the meeting in spite of what it was asked for; "" = as it was asked.
-	Renamed string `json:"renamed,omitempty"`
+	Renamed string `json:"renamed,omitempty" since:"3"`
 	// Params, if there are any, take the place of those of the reservation.
 	Params map[string]string `json:"params,omitempty"`
 }

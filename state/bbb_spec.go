@@ -72,10 +72,10 @@ type PoolBBB struct {
 	YoungFor       Duration `json:"young_for,omitzero"`
 	// Watching says that another balancer is in charge of the servers: the cluster follows their meetings, and changes nothing
 	// on them by itself. The first call of a tenant ends it.
-	Watching bool `json:"watching,omitzero"`
+	Watching bool `json:"watching,omitzero" since:"4"`
 	// Exclusive says that only this cluster creates meetings on the servers, so that they need not all be asked for a new one.
 	// It does not count while they are watched.
-	Exclusive bool `json:"exclusive,omitzero"`
+	Exclusive bool `json:"exclusive,omitzero" since:"4"`
 }
 
 // The defaults of a pool of BigBlueButton servers.

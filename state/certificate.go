@@ -26,12 +26,12 @@ type CertificateSpec struct {
 
 	// Issuers are asked in order for a certificate with Names, and for the next one before it expires. Until there is one, the
 	// pair above is empty, or one from before. None = operators bring the pair.
-	Issuers []string `json:"issuers,omitempty"`
-	Names   []string `json:"names,omitempty"` // and addresses
+	Issuers []string `json:"issuers,omitempty" since:"4"`
+	Names   []string `json:"names,omitempty" since:"4"` // and addresses
 	// Automatic says that the leader has made it for the host of a route or frontend, and may delete it when there is none any more.
-	Automatic bool `json:"automatic,omitempty"`
+	Automatic bool `json:"automatic,omitempty" since:"4"`
 	// Until is when an issuer's certificate expires.
-	Until time.Time `json:"until,omitzero"`
+	Until time.Time `json:"until,omitzero" since:"4"`
 }
 
 // Certificate is a stored certificate.

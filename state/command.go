@@ -27,28 +27,28 @@ type Command struct {
 	Confirm *Confirmation `json:"settle,omitempty"`
 	// TypeTxn: backends that are being removed stay if operations declare them again, see [Undeletes]. Older entries do not say
 	// so, and such backends went.
-	Undelete bool `json:"revive,omitempty"`
+	Undelete bool `json:"revive,omitempty" since:"3"`
 
 	// Made without a token, and refused once there is one. Only a node that does not know of tokens ignores it.
 	Open bool `json:"open,omitempty"`
 
-	ClusterID string        `json:"cluster_id,omitempty"` // TypeInit
-	Ops       []Op          `json:"ops,omitempty"`        // TypeTxn: in order, all or nothing
-	Scope     []string      `json:"scope,omitempty"`      // TypeTxn: pools outside of which nothing may be touched; none = everything may
-	Changes   []StateChange `json:"changes,omitempty"`    // TypeStates: each for itself
-	VIPs      []VIPChange   `json:"vips,omitempty"`       // TypeStates: likewise
-	Nodes     []NodeChange  `json:"nodes,omitempty"`      // TypeStates: likewise
+	ClusterID string        `json:"cluster_id,omitempty"`      // TypeInit
+	Ops       []Op          `json:"ops,omitempty"`             // TypeTxn: in order, all or nothing
+	Scope     []string      `json:"scope,omitempty"`           // TypeTxn: pools outside of which nothing may be touched; none = everything may
+	Changes   []StateChange `json:"changes,omitempty"`         // TypeStates: each for itself
+	VIPs      []VIPChange   `json:"vips,omitempty" since:"4"`  // TypeStates: likewise
+	Nodes     []NodeChange  `json:"nodes,omitempty" since:"4"` // TypeStates: likewise
 
-	Certificates []IssuanceChange `json:"certificates,omitempty"` // TypeStates: likewise
-	Accounts     []AccountChange  `json:"accounts,omitempty"`     // TypeStates: likewise
+	Certificates []IssuanceChange `json:"certificates,omitempty" since:"4"` // TypeStates: likewise
+	Accounts     []AccountChange  `json:"accounts,omitempty" since:"4"`     // TypeStates: likewise
 
-	Discoveries []DiscoveryChange `json:"discoveries,omitempty"` // TypeStates: likewise
+	Discoveries []DiscoveryChange `json:"discoveries,omitempty" since:"4"` // TypeStates: likewise
 
-	Restore *Restoration `json:"restore,omitempty"` // TypeRestore
-	BBB     []BBBOp      `json:"bbb,omitempty"`     // TypeBBB: in order, all or nothing
-	Reseal  []Reseal     `json:"reseal,omitempty"`  // TypeReseal: each for itself
-	Part    *Part        `json:"part,omitempty"`    // TypePart
-	Event   string       `json:"event,omitempty"`   // TypeEvent: what an operator has done to the cluster itself
+	Restore *Restoration `json:"restore,omitempty"`        // TypeRestore
+	BBB     []BBBOp      `json:"bbb,omitempty"`            // TypeBBB: in order, all or nothing
+	Reseal  []Reseal     `json:"reseal,omitempty"`         // TypeReseal: each for itself
+	Part    *Part        `json:"part,omitempty" since:"3"` // TypePart
+	Event   string       `json:"event,omitempty"`          // TypeEvent: what an operator has done to the cluster itself
 }
 
 // CommandType says what a command does. Values are part of the log format and are never reused.

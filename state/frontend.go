@@ -16,12 +16,12 @@ type FrontendSpec struct {
 	BBB          FrontendBBB `json:"bbb,omitzero"`
 
 	// What holds for all requests of its hosts. A route that has access or auth of its own goes by that.
-	Access      Access       `json:"access,omitzero"`
-	Auth        Auth         `json:"auth,omitzero"`
-	ErrorPages  ErrorPages   `json:"error_pages,omitzero"`
-	Maintenance *Maintenance `json:"maintenance,omitempty"` // nil = off
-	ClientAuth  ClientAuth   `json:"client_auth,omitzero"`
-	RateLimit   *RateLimit   `json:"rate_limit,omitempty"` // of all requests together, or for each client; nil = none
+	Access      Access       `json:"access,omitzero" since:"4"`
+	Auth        Auth         `json:"auth,omitzero" since:"4"`
+	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4"`
+	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil = off
+	ClientAuth  ClientAuth   `json:"client_auth,omitzero" since:"4"`
+	RateLimit   *RateLimit   `json:"rate_limit,omitempty" since:"4"` // of all requests together, or for each client; nil = none
 }
 
 func (s *FrontendSpec) actions() []namedAction {

@@ -30,23 +30,24 @@ const (
 type kindRow struct {
 	kind   Kind
 	rank   int           // an object names only objects of kinds with a lower rank; there is room for more between them
+	since  uint8         // the protocol that introduced the kind, or 0 for the first two protocols
 	spec   func() Spec   // an empty one; numbers that are not 0 by default are unset
 	object func() Object // an empty one, to read a snapshot into
 }
 
 // kinds is the table of all kinds. Snapshots and hashes go through it from top to bottom, so a new kind comes last.
 var kinds = []kindRow{
-	{KindBackend, 30, func() Spec { return &BackendSpec{Weight: unset, LoadFactor: unset} }, func() Object { return &Backend{} }},
-	{KindPool, 20, func() Spec { return &PoolSpec{} }, func() Object { return &Pool{} }},
-	{KindRoute, 40, func() Spec { return &RouteSpec{Retries: unset, Mirror: Mirror{Percent: unset}} }, func() Object { return &Route{} }},
-	{KindFrontend, 50, func() Spec { return &FrontendSpec{} }, func() Object { return &Frontend{} }},
-	{KindToken, 60, func() Spec { return &TokenSpec{} }, func() Object { return &Token{} }},
-	{KindCertificate, 10, func() Spec { return &CertificateSpec{} }, func() Object { return &Certificate{} }},
-	{KindSettings, 0, func() Spec { return &SettingsSpec{} }, func() Object { return &Settings{} }},
-	{KindNetwork, 5, func() Spec { return &NetworkSpec{} }, func() Object { return &Network{} }},
-	{KindVIP, 70, func() Spec { return &VIPSpec{} }, func() Object { return &VIP{} }},
-	{KindZone, 80, func() Spec { return &ZoneSpec{TTL: unset, Answers: unset} }, func() Object { return &Zone{} }},
-	{KindIssuer, 7, func() Spec { return &IssuerSpec{} }, func() Object { return &Issuer{} }},
+	{KindBackend, 30, 0, func() Spec { return &BackendSpec{Weight: unset, LoadFactor: unset} }, func() Object { return &Backend{} }},
+	{KindPool, 20, 0, func() Spec { return &PoolSpec{} }, func() Object { return &Pool{} }},
+	{KindRoute, 40, 0, func() Spec { return &RouteSpec{Retries: unset, Mirror: Mirror{Percent: unset}} }, func() Object { return &Route{} }},
+	{KindFrontend, 50, 0, func() Spec { return &FrontendSpec{} }, func() Object { return &Frontend{} }},
+	{KindToken, 60, 0, func() Spec { return &TokenSpec{} }, func() Object { return &Token{} }},
+	{KindCertificate, 10, 0, func() Spec { return &CertificateSpec{} }, func() Object { return &Certificate{} }},
+	{KindSettings, 0, 0, func() Spec { return &SettingsSpec{} }, func() Object { return &Settings{} }},
+	{KindNetwork, 5, 4, func() Spec { return &NetworkSpec{} }, func() Object { return &Network{} }},
+	{KindVIP, 70, 4, func() Spec { return &VIPSpec{} }, func() Object { return &VIP{} }},
+	{KindZone, 80, 4, func() Spec { return &ZoneSpec{TTL: unset, Answers: unset} }, func() Object { return &Zone{} }},
+	{KindIssuer, 7, 4, func() Spec { return &IssuerSpec{} }, func() Object { return &Issuer{} }},
 }
 
 // unset marks a number that the operator left out where zero means something else. Normalize replaces it.

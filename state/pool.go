@@ -135,15 +135,15 @@ type PoolSpec struct {
 	BBB            PoolBBB       `json:"bbb,omitzero"`
 
 	// Fallback is the pool that gets the requests while none of this one's backends is usable; "" = none.
-	Fallback string `json:"fallback,omitzero"`
+	Fallback string `json:"fallback,omitzero" since:"4"`
 
-	Answers       Answers       `json:"answers,omitzero"` // "" = lenient
-	KeepAlive     KeepAlive     `json:"keep_alive,omitzero"`
-	RequestBuffer RequestBuffer `json:"request_buffer,omitzero"`
+	Answers       Answers       `json:"answers,omitzero" since:"4"` // "" = lenient
+	KeepAlive     KeepAlive     `json:"keep_alive,omitzero" since:"4"`
+	RequestBuffer RequestBuffer `json:"request_buffer,omitzero" since:"4"`
 
-	Discover Discover `json:"discover,omitzero"`
+	Discover Discover `json:"discover,omitzero" since:"4"`
 
-	Type PoolType `json:"type,omitzero"` // see [PoolSpec.IsBBB]
+	Type PoolType `json:"type,omitzero" since:"4"` // see [PoolSpec.IsBBB]
 }
 
 // Pool is a stored pool.

@@ -4,15 +4,15 @@ import "strings"
 
 // Probe is what else there is to say of a health check by HTTP.
 type Probe struct {
-	Port int `json:"port,omitzero"` // also for tcp and grpc; 0 = the backend's own
+	Port int `json:"port,omitzero" since:"4"` // also for tcp and grpc; 0 = the backend's own
 	// Headers are fields of the request, by name. Authorization is its field Authorization, which no answer shows.
-	Headers       map[string]string `json:"headers,omitempty"`
-	Authorization string            `json:"authorization,omitzero"`
-	Body          string            `json:"body,omitzero"` // a text that must be in the first 16 KiB of the answer's body; "" = any body will do
+	Headers       map[string]string `json:"headers,omitempty" since:"4"`
+	Authorization string            `json:"authorization,omitzero" since:"4"`
+	Body          string            `json:"body,omitzero" since:"4"` // a text that must be in the first 16 KiB of the answer's body; "" = any body will do
 	// DrainStatuses and DrainHeader are how a backend says that it wants nothing new: by one of these statuses, as in Statuses, or by a
 	// field of its answer, "Name" or "Name: value". Such an answer passes, whatever else it says. "" = none does.
-	DrainStatuses string `json:"drain_statuses,omitzero"`
-	DrainHeader   string `json:"drain_header,omitzero"`
+	DrainStatuses string `json:"drain_statuses,omitzero" since:"4"`
+	DrainHeader   string `json:"drain_header,omitzero" since:"4"`
 }
 
 // Drains says that the backend can ask for nothing new.

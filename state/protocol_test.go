@@ -37,13 +37,6 @@ func paths(at string, t reflect.Type, out map[string]reflect.Type) {
 	}
 }
 
-func element(t reflect.Type) reflect.Type {
-	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
-		t = t.Elem()
-	}
-	return t
-}
-
 // says lists all that commands and objects can say: types of commands ("command=7"), kinds, fields and the values of enums.
 func says(t *testing.T) map[string]bool {
 	t.Helper()
@@ -172,13 +165,14 @@ func TestProtocol_everythingHasOne(t *testing.T) {
 	for _, thing := range slices.Sorted(maps.Keys(can)) {
 		old, released := known[thing]
 		kind, _, _ := strings.Cut(thing, ".")
-		switch got := max(since[thing], since[kind]); { // a new kind brings its fields with it
+		field, _, _ := strings.Cut(thing, "=")
+		switch got := max(since[thing], since[field], since[kind]); { // fields inherit from their kind, and values from their field
 		case released && got != old:
 			t.Errorf("newer[%q] = %d: this was released with protocol %d (0 = one of the first two), which stays", thing, got, old)
 		case thing == "command=8" || thing == "command.event": // older nodes skip such commands: see TypeEvent
 		case !released && got <= releasedProtocol:
 			t.Errorf("%q is new: nodes of the latest release, whose protocol is %d, would drop or refuse it and come to another state.\n"+
-				"Give it protocol %d in newer() in protocol.go, and see that CommandProtocol is that high.", thing, releasedProtocol, releasedProtocol+1)
+				"Give it protocol %d in its since tag, its row of kinds or newerValues, and raise CommandProtocol to match.", thing, releasedProtocol, releasedProtocol+1)
 		case !released && got > CommandProtocol:
 			t.Errorf("newer[%q] = %d, but CommandProtocol is %d: raise it", thing, got, CommandProtocol)
 		}

@@ -25,7 +25,7 @@ type Match struct {
 	Headers  map[string]string `json:"headers"` // exact value; "*" = present; "~re" = RE2, anchored
 	Query    map[string]string `json:"query"`   // as headers
 	// Scheme is "http" or "https": the scheme that the client used, or that a trusted proxy reports.
-	Scheme string `json:"scheme,omitempty"`
+	Scheme string `json:"scheme,omitempty" since:"5"`
 }
 
 // Timeouts bound the parts of one request. 0 = none.
@@ -37,8 +37,8 @@ type Timeouts struct {
 	Idle         Duration `json:"idle,omitzero"`          // without a byte in either direction; upgraded connections are exempt
 	UpgradedIdle Duration `json:"upgraded_idle,omitzero"` // the same for upgraded connections
 
-	Body  Duration `json:"body,omitzero"`  // for a client that sends nothing of a body; 0 = as the node has it
-	Write Duration `json:"write,omitzero"` // for a client that takes nothing of its answer; 0 = as the node has it
+	Body  Duration `json:"body,omitzero" since:"4"`  // for a client that sends nothing of a body; 0 = as the node has it
+	Write Duration `json:"write,omitzero" since:"4"` // for a client that takes nothing of its answer; 0 = as the node has it
 }
 
 // RouteSpec sends the requests that it matches to a pool.
@@ -60,12 +60,12 @@ type RouteSpec struct {
 	SplitBy         string    `json:"split_by,omitempty"` // "" or [SplitRandom], client_ip, header:NAME or cookie:NAME
 	Mirror          Mirror    `json:"mirror,omitzero"`
 	RateLimit       RateLimit `json:"rate_limit,omitzero"`
-	Access          Access    `json:"access,omitzero"`
-	Auth            Auth      `json:"auth,omitzero"`
+	Access          Access    `json:"access,omitzero" since:"4"`
+	Auth            Auth      `json:"auth,omitzero" since:"4"`
 
-	ErrorPages  ErrorPages   `json:"error_pages,omitzero"`
-	Maintenance *Maintenance `json:"maintenance,omitempty"` // nil = off
-	Compress    Compress     `json:"compress,omitzero"`
+	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4"`
+	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil = off
+	Compress    Compress     `json:"compress,omitzero" since:"4"`
 }
 
 // Route is a stored route.

@@ -24,16 +24,16 @@ type SettingsSpec struct {
 	// 0 = for ever.
 	FenceAfter Duration `json:"fence_after,omitzero"`
 	// Maintenance is for all requests to all routes; nil = off.
-	Maintenance *Maintenance `json:"maintenance,omitempty"`
+	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"`
 	// PublicURL is where tenants, browsers and BigBlueButton servers reach the cluster, without a path. "" = as they call it.
-	PublicURL string `json:"public_url,omitempty"`
+	PublicURL string `json:"public_url,omitempty" since:"4"`
 	// OldSecretsFor is how long secrets that tenants or BigBlueButton servers had are taken for recordings and callbacks of before.
 	// 0 = [DefaultOldSecretsFor].
-	OldSecretsFor Duration `json:"old_secrets_for,omitzero"`
+	OldSecretsFor Duration `json:"old_secrets_for,omitzero" since:"4"`
 	// PlaybackURL is the host that plays recordings whose files the cluster does not have. "" = the one in their metadata.
-	PlaybackURL string `json:"playback_url,omitempty"`
+	PlaybackURL string `json:"playback_url,omitempty" since:"4"`
 	// PlayerURL is BigBlueButton's player for uploaded recordings, whose id is appended. "" = the one beside their files.
-	PlayerURL string `json:"player_url,omitempty"`
+	PlayerURL string `json:"player_url,omitempty" since:"4"`
 }
 
 // DefaultOldSecretsFor is longer than servers need for recordings.
