@@ -43,6 +43,10 @@ func TestReleased(t *testing.T) {
 	}
 	var lines []string
 	for name, f := range families {
+		// Only the first node of a process exports the metrics of these libraries. Package e2e checks them.
+		if strings.HasPrefix(name, "lb_raft_") || strings.HasPrefix(name, "lb_memberlist_") {
+			continue
+		}
 		var labels []string
 		for _, l := range f.Metric[0].Label {
 			labels = append(labels, l.GetName())
