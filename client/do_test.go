@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"go.uber.org/goleak"
 )
 
@@ -78,12 +78,7 @@ func hang(w http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 // dead returns the URL of a node that does not listen.
 func dead(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	return "http://" + l.Addr().String()
+	return "http://" + testenv.Addr(t)
 }
 
 func newClient(t *testing.T, change func(*Config), urls ...string) *Client {
@@ -302,13 +297,14 @@ func TestDo_waitsForLeader(t *testing.T) {
 	}
 
 	n = newNode(t, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Retry-After", "90")
+		w.Header().Set("Retry-After", "5400")
 		none(w, r)
 	})
-	began := time.Now()
-	_, err := newClient(t, func(c *Config) { c.LeaderWait = time.Minute }, n.URL, dead(t)).Do(t.Context(), patch())
-	if !errors.Is(err, ErrNoLeader) || time.Since(began) > 30*time.Second {
-		t.Errorf("Do = %v after %s, want %v at once: Retry-After is past the wait", err, time.Since(began), ErrNoLeader)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := newClient(t, func(c *Config) { c.LeaderWait = time.Hour }, n.URL, dead(t)).Do(ctx, patch())
+	if !errors.Is(err, ErrNoLeader) || ctx.Err() != nil {
+		t.Errorf("Do = %v (context: %v), want %v at once: Retry-After is past the wait", err, ctx.Err(), ErrNoLeader)
 	}
 }
 

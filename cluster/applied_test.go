@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // caughtUp brings a member up to what index says, as a read does, and returns what it then shows.
@@ -122,6 +124,7 @@ func TestWaitApplied_givesUp(t *testing.T) {
 
 // A node that is alone knows no leader, and says so.
 func TestLeaderIndex_withoutLeader(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := three(t)
 	leader := leaderOf(t, all)

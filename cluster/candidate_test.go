@@ -1,9 +1,14 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
+)
 
 // The voters go from a b c to a c d while c is down. Then a dies, and c has to vote for a node that it has never heard of.
 func TestElection_voterMissedAPromotion(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := three(t)
 	a, b, c := all[0], all[1], all[2]

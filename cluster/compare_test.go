@@ -9,6 +9,7 @@ import (
 
 	"github.com/lbnode/lbnode/cluster/transport"
 	lbfsm "github.com/lbnode/lbnode/fsm"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -68,6 +69,7 @@ func (c *soakCluster) sameState() {
 
 // TestSoak_sameState: restarts, snapshots and elections under a load of writes make no two states that differ.
 func TestSoak_sameState(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	var faults []soakFault
 	for _, f := range soakFaults() {

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // crashConfig is a node that makes and is given snapshots all the time.
@@ -76,6 +78,7 @@ func TestSnapshot_killed(t *testing.T) {
 
 // TestDelay has every message between the nodes take 100 ms, 200 ms there and back: slow, but no reason for elections.
 func TestDelay(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	wires := newFaultNet()
 	wires.lag = 100 * time.Millisecond

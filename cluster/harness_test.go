@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/cluster/gossip"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // listFSM keeps every command, in order.
@@ -139,7 +140,7 @@ func (m *member) giveUpSoon() { m.timing.NoLeaderWait = DefaultTiming().NoLeader
 func testConfig(t testing.TB, id string) Config {
 	return Config{
 		frozenAddrs: slowdown > 1,
-		NodeID:      id, DataDir: filepath.Join(t.TempDir(), id), Addr: "127.0.0.1:0", Timing: testTiming(),
+		NodeID:      id, DataDir: filepath.Join(t.TempDir(), id), Addr: testenv.Addr(t), Timing: testTiming(),
 		Meta:        gossip.Meta{API: id + ":9080", Proxy: id + ":8080", Version: "1.0", Proto: [2]uint8{1, 1}},
 		InitCommand: func(clusterID string) []byte { return []byte("init " + clusterID) },
 	}

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // Raft stands still while nobody takes what it tells of leadership. A leader's own work may hang for long, and leadership
 // come and go meanwhile: Raft must not notice.
 func TestLeadership_workHangs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	cfg := testConfig(t, "a")
 	cfg.InitCommand = nil // so that b finds it missing whenever it leads

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net"
 	"runtime"
 	"slices"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/cluster/gossip"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func TestTransfer(t *testing.T) {
@@ -55,6 +57,7 @@ func TestTransfer_alone(t *testing.T) {
 }
 
 func TestTransfer_underLoad(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := three(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -123,7 +126,7 @@ func TestRemove_whileDown(t *testing.T) {
 	gone := rest[1]
 	gone.kill()
 	must(t, rest[0].Remove(t.Context(), gone.ID(), false))
-	gone = gone.again(func(c *Config) { c.Addr = "127.0.0.1:0" }) // where nobody tells it
+	gone = gone.again(func(c *Config) { c.Addr = testenv.Addr(t) }) // where nobody tells it
 	wantError(t, gone.failure(), ErrRemoved, "does not list node "+gone.ID())
 	rest[0].propose("undisturbed")
 }
@@ -176,14 +179,26 @@ func TestMembers_deadNodeDoesNotBlock(t *testing.T) {
 		i := slices.IndexFunc(members, func(m Member) bool { return m.ID == dead.ID() })
 		return members[i].Status != "alive" && members[i].API == dead.ID()+":9080" && !s.Healthy && s.LiveVoters == 2 && s.FailureTolerance == 0
 	})
-	const looks = 100
-	begun := time.Now()
+	// Members and Status do not call the dead node. Only Raft, gossip and the poll connect to its address.
+	l, err := net.Listen("tcp", dead.Addr().String())
+	must(t, err)
+	accepted := make(chan int)
+	go func() {
+		n := 0
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			n++
+			c.Close()
+		}
+		accepted <- n
+	}()
+	const looks = 2000
 	for range looks {
 		leader.Members()
 		leader.Status()
 	}
-	if took := time.Since(begun); took > looks/2*leader.timing.RPC { // as if each asked it
-		t.Errorf("%d looks at the members took %v", looks, took)
+	l.Close()
+	if n := <-accepted; n >= looks {
+		t.Errorf("%d calls of Members and Status made %d connections to the dead node", looks, n)
 	}
 	select {
 	case <-changes:
@@ -302,7 +317,7 @@ func TestRemove_whileJoining(t *testing.T) {
 	eventually(t, "b is added", func() bool { return len(a.servers()) == 2 })
 	b.kill()
 	must(t, a.Remove(t.Context(), "b", false))
-	b = b.again(func(cfg *Config) { cfg.Addr = "127.0.0.1:0" }) // where the leader's notice does not reach it
+	b = b.again(func(cfg *Config) { cfg.Addr = testenv.Addr(t) }) // where the leader's notice does not reach it
 	wantError(t, b.failure(), ErrRemoved, "joining")
 	if got := a.MemberIDs(); len(got) != 1 {
 		t.Errorf("members = %v, want only a", got)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func TestRestart_inPlace(t *testing.T) {
@@ -36,7 +38,7 @@ func TestRestart_newAddress(t *testing.T) {
 	old := all[1].Advertise()
 	all[1].kill()
 	all[0].propose("meanwhile")
-	all[1] = all[1].again(func(c *Config) { c.Addr = "127.0.0.1:0" })
+	all[1] = all[1].again(func(c *Config) { c.Addr = testenv.Addr(t) })
 	if all[1].Advertise() == old {
 		t.Fatal("the address has not changed")
 	}
@@ -54,6 +56,7 @@ func TestRestart_newAddress(t *testing.T) {
 }
 
 func TestRestart_allNewAddresses(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := three(t)
 	all[2].propose("before")
@@ -61,10 +64,10 @@ func TestRestart_allNewAddresses(t *testing.T) {
 		m.kill()
 	}
 	begun := time.Now()
-	all[0] = all[0].again(func(c *Config) { c.Addr, c.Join = "127.0.0.1:0", nil })
+	all[0] = all[0].again(func(c *Config) { c.Addr, c.Join = testenv.Addr(t), nil })
 	meet := []string{all[0].Advertise()}
 	for i := range all[1:] {
-		all[i+1] = all[i+1].again(func(c *Config) { c.Addr, c.Join = "127.0.0.1:0", meet })
+		all[i+1] = all[i+1].again(func(c *Config) { c.Addr, c.Join = testenv.Addr(t), meet })
 	}
 	all[2].propose("after")
 	t.Logf("writes again after %v", time.Since(begun))
@@ -166,6 +169,7 @@ func TestLeaderKill_noAcknowledgedWriteLost(t *testing.T) {
 }
 
 func TestNoQuorum(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := three(t)
 	a := all[0]

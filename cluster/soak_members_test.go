@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func (c *soakCluster) addrs() (addrs []string) {
@@ -119,6 +121,7 @@ func (w *changeWatch) StoreLogs(logs []*raft.Log) error {
 
 // TestReplace_twoAtOnce replaces two of three voters at once, twice, under the calls of clients.
 func TestReplace_twoAtOnce(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	soak(t, time.Second, 2, []soakFault{{"two voters are replaced at once", replaceTwo}})
 }

@@ -12,10 +12,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // TestSoak_memberships changes the members under faults that overlap, none mended before the end of a history.
 func TestSoak_memberships(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	length, seed := soakLength(t)
 	m := &nemesis{rng: rand.New(rand.NewPCG(seed, 99)), doomed: map[string]bool{}}

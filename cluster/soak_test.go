@@ -21,6 +21,7 @@ import (
 
 	lbfsm "github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/internal/linear"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -331,6 +332,7 @@ func failDisk(c *soakCluster, hold func()) {
 }
 
 func TestSoak(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	length, seed := soakLength(t)
 	soak(t, length, seed, soakFaults())

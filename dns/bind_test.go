@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // daemon runs a name server of Debian's packages until the test ends, and waits until it knows the zone: BIND answers
@@ -47,16 +49,6 @@ func daemon(t *testing.T, addr, zone, program string, args ...string) {
 	}
 }
 
-// installed skips a test where a program is not.
-func installed(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("%s is not installed: apt-get install bind9 unbound", p)
-		}
-	}
-}
-
 func write(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -69,15 +61,10 @@ func write(t *testing.T, dir, name, text string) string {
 // bind runs a name server whose zone example.com the key "lbnode" may change.
 func bind(t *testing.T) Update {
 	t.Helper()
-	installed(t, "named")
+	testenv.Program(t, "named")
 	const secret = "c2VjcmV0LW9mLXRoZS10ZXN0LXdpdGgtMzItYnl0ZXM="
-	p, l, err := listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := p.LocalAddr().(*net.UDPAddr).Port
-	p.Close()
-	l.Close()
+	addr := testenv.Addr(t)
+	port := netip.MustParseAddrPort(addr).Port()
 	dir := t.TempDir()
 	write(t, dir, "zone", "$TTL 60\n@ SOA ns1 hostmaster 1 3600 600 86400 5\n@ NS ns1\n@ NS ns2\nns1 A 127.0.0.1\nns2 A 127.0.0.2\ntaken A 192.0.2.9\n")
 	conf := write(t, dir, "named.conf", fmt.Sprintf(`
@@ -86,7 +73,6 @@ controls { };
 key lbnode { algorithm hmac-sha256; secret %q; };
 zone "example.com" { type primary; file "zone"; update-policy { grant lbnode subdomain lb.example.com. A AAAA TXT; grant lbnode subdomain taken.example.com. A AAAA TXT; }; };
 `, dir, port, secret))
-	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	daemon(t, addr, "example.com.", "named", "-g", "-c", conf)
 	return Update{
 		Updater: Updater{Server: addr, Key: "lbnode", Algorithm: "hmac-sha256", Secret: secret},

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // inNamespace runs a test once more, in a network namespace of its own, where all addresses of loopback and port 53 are free. It says whether this
@@ -26,7 +28,8 @@ func inNamespace(t *testing.T) bool {
 		}
 		return true
 	}
-	installed(t, "unshare", "ip")
+	testenv.Program(t, "unshare")
+	testenv.Program(t, "ip")
 	if os.Getuid() != 0 {
 		t.Skip("only root may make network namespaces")
 	}
@@ -41,8 +44,10 @@ func inNamespace(t *testing.T) bool {
 
 // Behind unbound and BIND a node that has died is no answer any more after the TTL and a second, and no lookup fails meanwhile.
 func TestResolvers(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
-	installed(t, "named", "unbound")
+	testenv.Program(t, "named")
+	testenv.Program(t, "unbound")
 	if !inNamespace(t) {
 		return
 	}
@@ -107,7 +112,7 @@ func watchDeath(t *testing.T, name, addr, dead string, died <-chan time.Time, tt
 		lookups++
 		longest = max(longest, time.Since(begun))
 		if slices.ContainsFunc(m.Answer, func(r dns.RR) bool { return addressOf(r).Unmap().String() == dead }) {
-			last = time.Now()
+			last = begun // the response may be read late
 		}
 	}
 	t.Logf("%s named the dead node for %s more; %d lookups, none failed, the longest took %s", name, last.Sub(death).Round(10*time.Millisecond), lookups, longest.Round(time.Millisecond))

@@ -70,6 +70,16 @@ func (c *callers) one(client *http.Client, address string) {
 	c.all = append(c.all, s)
 }
 
+// servedBy returns an error until a connection has been served by n.
+func (c *callers) servedBy(n *node) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.ContainsFunc(c.all, func(s seen) bool { return s.err == nil && s.node == n.name }) {
+		return fmt.Errorf("it served none of %d connections", len(c.all))
+	}
+	return nil
+}
+
 // end waits for every connection.
 func (c *callers) end() []seen {
 	c.stop()
@@ -96,7 +106,8 @@ func silence(all []seen) (longest time.Duration, failed int) {
 	return longest, failed
 }
 
-// Clients of a virtual address notice a dead holder for a second, and a planned move not at all.
+// Clients follow a virtual address to its next holder, and a planned move fails no connection. TestSoakAddresses
+// measures how long a move takes.
 func TestVIP_moves(t *testing.T) {
 	l := newLAN(t, 3)
 	key := keyFile(t)
@@ -136,13 +147,12 @@ func TestVIP_moves(t *testing.T) {
 		pause(t.Context(), 300*time.Millisecond)
 		tc.fault(holder, other, at)
 		next := c.holding(holder.name)
+		// Without an announcement, the clients would keep the old ARP entry for at least 15 seconds.
+		eventually(t, 10*time.Second, tc.name+": clients reach "+next.name, func() error { return clients.servedBy(next) })
 		pause(t.Context(), 1500*time.Millisecond) // for the second attempts of those who found nobody
 		all := clients.end()
 		longest, failed := silence(all)
 		t.Logf("%s: %s to %s, %d connections, %d failed, longest silence %s", tc.name, holder.name, next.name, len(all), failed, longest.Round(time.Millisecond))
-		if longest > 1500*time.Millisecond {
-			t.Errorf("%s: nobody answered for %s, want at most 1.5s", tc.name, longest)
-		}
 		if tc.planned && failed > 0 {
 			t.Errorf("%s: %d of %d connections failed, want none", tc.name, failed, len(all))
 		}

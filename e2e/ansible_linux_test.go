@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // plantFiles creates executable files below root.
@@ -55,9 +57,7 @@ type ansibleHost struct {
 // runPlay runs one play of the example, without the tasks that install the package. Each host is a directory below dir.
 func runPlay(t *testing.T, dir string, index int, hosts []ansibleHost, args ...string) (string, error) {
 	t.Helper()
-	if _, err := exec.LookPath("ansible-playbook"); err != nil {
-		t.Skip("needs ansible-playbook (ansible-core)")
-	}
+	testenv.Program(t, "ansible-playbook")
 	var plays []map[string]any
 	if err := yaml.Unmarshal([]byte(relocated(t, "../examples/ansible/site.yml")), &plays); err != nil {
 		t.Fatal(err)

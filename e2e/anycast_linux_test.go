@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // anycastAddr is in no network of the lab.
@@ -81,9 +82,7 @@ func (l *lan) routed(want ...string) {
 
 // With mode anycast routers spread clients over all usable nodes. One that drains or stops is out of their tables before it stops accepting.
 func TestVIP_anycast(t *testing.T) {
-	if _, err := exec.LookPath("bird"); err != nil {
-		t.Skip("BIRD is not installed: apt-get install bird2")
-	}
+	testenv.Program(t, "bird")
 	l := newLAN(t, 3)
 	key := keyFile(t)
 	c := &cluster{t: t}

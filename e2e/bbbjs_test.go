@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // clientJS is a BigBlueButton client that others have written.
@@ -19,9 +22,7 @@ const clientJS = "bigbluebutton-js@0.2.0"
 func npmInstall(t *testing.T, pkg string) string {
 	t.Helper()
 	for _, program := range []string{"node", "npm"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("NOT TESTED with %s: there is no %s here", pkg, program)
-		}
+		testenv.Program(t, program)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -38,7 +39,7 @@ func npmInstall(t *testing.T, pkg string) string {
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", pkg).CombinedOutput()
 	if err != nil {
-		t.Skipf("NOT TESTED with %s: npm cannot install it: %v\n%s", pkg, err, out)
+		testenv.Missing(t, fmt.Sprintf("npm cannot install %s: %v\n%s", pkg, err, out))
 	}
 	if err := os.WriteFile(filepath.Join(dir, "complete"), nil, 0o644); err != nil {
 		t.Fatal(err)

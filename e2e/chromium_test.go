@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 //go:embed testdata/tab.js
@@ -36,13 +38,7 @@ type tab struct {
 // needChromium finds the browser, or skips the test.
 func needChromium(t *testing.T) string {
 	t.Helper()
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	t.Skip("there is no Chromium here")
-	return ""
+	return testenv.Program(t, "chromium", "chromium-browser", "google-chrome")
 }
 
 // newTab opens the dashboard at an address.

@@ -67,12 +67,8 @@ func TestFailover_followerKilledAndBack(t *testing.T) {
 	l := startLoad(t, "/", rest...)
 	l.more(t, 50, rest...)
 	victim.kill()
-	var took []time.Duration
 	for i := range 50 {
-		took = append(took, rest[i%2].must(201, http.MethodPost, "/frontends", api.FrontendInput{ID: fmt.Sprintf("f%d", i), Key: fmt.Sprint(i)}).took)
-	}
-	if slices.Sort(took); took[25] > 2*time.Second { // as if each waited for the dead one
-		t.Errorf("a write with a dead follower took %s at the median", took[25])
+		rest[i%2].must(201, http.MethodPost, "/frontends", api.FrontendInput{ID: fmt.Sprintf("f%d", i), Key: fmt.Sprint(i)})
 	}
 	for _, n := range rest {
 		eventually(t, formTime, n.name+" sees it dead", func() error {

@@ -12,15 +12,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // The first week of an operator, from the package only: three hosts, the configuration of HAProxy taken over, an alert that fires, and
 // a new version under traffic.
 func TestFirstWeek(t *testing.T) {
 	s := install(t) // not in parallel: a process has one lab at a time
-	if _, err := exec.LookPath("prometheus"); err != nil {
-		t.Skip("needs prometheus")
-	}
+	testenv.Program(t, "prometheus")
 	step := func(what, out string) { t.Logf("%s\n%s", what, strings.TrimSpace(out)) }
 	step("lbctl show nodes", s.hosts[0].run("lbctl show nodes"))
 

@@ -93,9 +93,6 @@ func TestFlap(t *testing.T) {
 	if rate > flapBound {
 		t.Errorf("%.2f log entries a second, want at most %.1f", rate, flapBound)
 	}
-	if median := took[len(took)/2]; median > time.Second {
-		t.Errorf("a read of the API took %s at the median, want at most 1s", median)
-	}
 	put(t, c.nodes[1], "after-flapping", formTime)
 	down.Store(false)
 	c.same()

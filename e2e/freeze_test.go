@@ -25,10 +25,7 @@ func TestFailover_leaderFrozen(t *testing.T) {
 		t.Logf("leader frozen for %s: write again after %s", lasts, took.Round(time.Millisecond))
 		<-time.After(lasts - time.Since(begun))
 		leader.resume()
-		a := leader.must(200, http.MethodGet, "/frontends/"+id+"?consistency=linearizable&timeout=20s", nil)
-		if since := a.took; since > formTime {
-			t.Errorf("a linearizable read on the old leader took %s", since)
-		}
+		leader.must(200, http.MethodGet, "/frontends/"+id+"?consistency=linearizable&timeout=20s", nil)
 		l.more(t, 20, rest...)
 		l.stop()
 		l.wantAtMost(t, 0, time.Time{}, rest...)

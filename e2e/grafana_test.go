@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // prometheus is a real one that scrapes the nodes of a cluster.
@@ -22,10 +23,7 @@ type prometheus struct{ addr string }
 
 func newPrometheus(t *testing.T, nodes ...*node) prometheus {
 	t.Helper()
-	binary, err := exec.LookPath("prometheus")
-	if err != nil {
-		t.Skip("prometheus is not installed: apt-get install prometheus")
-	}
+	binary := testenv.Program(t, "prometheus")
 	var targets []string
 	for _, n := range nodes {
 		targets = append(targets, n.api)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // A node that has imported a configuration must reject every request that nginx or HAProxy rejects.
@@ -148,7 +148,7 @@ var notRun = regexp.MustCompile(`(?m)^.*# not run$`)
 
 // askOriginal verifies the recorded outcomes against the original program, if it is installed.
 func (l *guardLab) askOriginal(t *testing.T, c guardCase) {
-	if _, err := exec.LookPath(l.program); err != nil || strings.HasSuffix(c.name, "(not run)") {
+	if strings.HasSuffix(c.name, "(not run)") || !testenv.Has(t, l.program) {
 		return
 	}
 	p := newGuardPorts(t)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // The configurations in internal/importer/testdata send requests to the same places through a node that has imported them as through
@@ -123,8 +124,7 @@ func (m *takeover) at(ports map[string]string) string {
 // theirs asks the program that the configuration is for.
 func (m *takeover) theirs() {
 	m.t.Helper()
-	if _, err := exec.LookPath(m.program); err != nil {
-		m.t.Logf("%s is not installed: the node alone is asked", m.program)
+	if !testenv.Has(m.t, m.program) {
 		return
 	}
 	ports := map[string]string{}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // canInject says whether system calls of a running node can be made to fail here.
@@ -70,8 +72,9 @@ func (n *node) inject(fault string) (release func()) {
 // unknown, the others go on within seconds, and the node comes back with what it has.
 func TestDisk_faults(t *testing.T) {
 	t.Parallel()
+	testenv.Program(t, "strace")
 	if !canInject() {
-		t.Skip("needs root and strace to make system calls fail")
+		t.Skip("needs root to make system calls fail")
 	}
 	for _, tc := range []struct{ name, fault, says string }{
 		{"fsync error", "fdatasync:error=EIO", "input/output error"},

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // machine is a host that has booted a system of its own, with systemd.
@@ -104,9 +106,7 @@ func install(t *testing.T) *site {
 	if *debianFlag == "" {
 		t.Skip("needs -e2e.debian, a Debian with systemd")
 	}
-	if _, err := exec.LookPath("systemd-nspawn"); err != nil {
-		t.Skip("needs systemd-nspawn")
-	}
+	testenv.Program(t, "systemd-nspawn")
 	s := &site{t: t, deb: built(t, "lbnode_*_ARCH.deb")}
 	for _, page := range []string{"install.md", "upgrading.md"} {
 		b, err := os.ReadFile(filepath.Join("../docs", page))

@@ -130,7 +130,7 @@ func port(addr string) string { return addr[strings.LastIndex(addr, ":")+1:] }
 func asNobody(t *testing.T, n *node) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Log("only root can run lbctl as somebody else")
+		t.Run("other user", func(t *testing.T) { t.Skip("only root can run lbctl as another user") })
 		return
 	}
 	dir, err := os.MkdirTemp("", "lbctl-")

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // maxParallel bounds how many clusters run at once: each is three processes that must keep their election
@@ -29,6 +31,8 @@ var binDir string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	// make test runs these: form a cluster, write through a follower, kill the leader, drain, restart.
+	testenv.ShortOnly(TestForward_readYourWrites, TestFailover_leaderKilledUnderTraffic, TestDrain_lifecycle, TestRestart_rolling)
 	os.Exit(run(m))
 }
 

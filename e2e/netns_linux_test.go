@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // lan is a lab of hosts in network namespaces: see scripts/netlab.
@@ -30,9 +31,7 @@ func newLAN(t *testing.T, hosts int) *lan {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for network namespaces")
 	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("needs the ip command (iproute2) for network namespaces")
-	}
+	testenv.Program(t, "ip")
 	l := &lan{t: t, prefix: fmt.Sprintf("lbe%d", os.Getpid())}
 	probe := l.prefix + "-probe"
 	if out, err := exec.CommandContext(t.Context(), "ip", "netns", "add", probe).CombinedOutput(); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/bbbtest"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // The configuration of nginx in docs/bigbluebutton/b3scale-api.md, as it stands there but for addresses and files: b3scale's API and tenants'
@@ -77,10 +78,7 @@ const (
 // The client gets to it by any name.
 func startNginx(t *testing.T, pages []string, replace ...string) *http.Client {
 	t.Helper()
-	nginx, err := exec.LookPath("nginx")
-	if err != nil {
-		t.Skip("there is no nginx here")
-	}
+	nginx := testenv.Program(t, "nginx")
 	ca, dir, addr := certtest.New(t, "ca"), t.TempDir(), freeAddr(t)
 	replace = append(replace, "443", addr)
 	for _, name := range []string{publicName, playbackName} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // filter has a host's link to the other nodes obey rules of nftables, each "in RULE" or "out RULE"; none = no rules.
@@ -33,9 +34,7 @@ func (l *lan) filter(i int, rules ...string) {
 // part of the soak, as it takes minutes.
 func TestSoak_packetFilters(t *testing.T) {
 	soakOnly(t)
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs the nft command (nftables)")
-	}
+	testenv.Program(t, "nft")
 	l := newLAN(t, 3)
 	c, backends := l.form(3)
 	_, seed := soakLength(t)

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // unit is a node that a real systemd supervises with the settings of the shipped unit file. The manager runs in its own cgroup
@@ -31,9 +33,7 @@ func startUnit(n *node) unit {
 	t := n.t
 	t.Helper()
 	const manager = "/lib/systemd/systemd"
-	if _, err := os.Stat(manager); err != nil {
-		t.Skipf("needs systemd: %v", err)
-	}
+	testenv.Program(t, manager)
 	if out, err := exec.Command("unshare", "-Cm", "true").CombinedOutput(); err != nil {
 		t.Skipf("needs cgroup and mount namespaces: %v %s", err, out)
 	}

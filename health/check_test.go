@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -293,7 +294,7 @@ func TestHTTPCheck_oddServers(t *testing.T) {
 
 func TestCheck_refusedAndTCP(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", testenv.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -68,7 +69,10 @@ func (w *world) longDrain(id string, busy *node, limit time.Duration) {
 	w.within(limit, "deletion after the last request", func() bool { return w.backend(id) == nil })
 }
 
-func TestScale_hundredNodes(t *testing.T) { hundredNodes(t, 5, 200) }
+func TestScale_hundredNodes(t *testing.T) {
+	testenv.Long(t)
+	hundredNodes(t, 5, 200)
+}
 
 func TestSoak_hundredNodes(t *testing.T) {
 	if os.Getenv("SOAK_SECONDS") == "" {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -398,6 +399,7 @@ func TestLead_endsWithContextAndClose(t *testing.T) {
 
 // TestCluster_flappingBackendsCostFewEntries is the promise that verdicts never flood the log.
 func TestCluster_flappingBackendsCostFewEntries(t *testing.T) {
+	testenv.Long(t)
 	const backends, minutes = 1000, 2
 	simulate(t, 3, func(t *testing.T, w *world) {
 		defer w.lead(w.nodes[0])()
@@ -498,6 +500,7 @@ func TestCluster_shortageIsNoVerdict(t *testing.T) {
 
 // TestCluster_probesBeginTogether looks at how often a node with many backends wakes up for their probes.
 func TestCluster_probesBeginTogether(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, 1, func(t *testing.T, w *world) {
 		const backends = 3000
 		var mu sync.Mutex

@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/acmetest"
 	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -183,6 +184,7 @@ func (s *site) stop(i int) *Node {
 
 // The leader goes away in the middle of an order: the next one goes on with it. The node that is gone holds up neither that order nor the next.
 func TestACME_leaderGoes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	s := newSite(t, 2, 3, acmetest.Config{})
 	first := s.leader()
@@ -320,6 +322,7 @@ func TestACME_challenges(t *testing.T) {
 // A name leads to the nodes only after its certificate has failed. Its first client has it ordered at once, and waits for it. Names that nobody has configured
 // bring about nothing.
 func TestACME_firstClient(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for i, engine := range []string{config.EngineAuto, config.EnginePortable} {
 		t.Run(engine, func(t *testing.T) {
@@ -381,6 +384,7 @@ func TestACME_addresses(t *testing.T) {
 
 // A certificate, its key and the account outlive a change of the cluster key, and come back from a backup without an order.
 func TestACME_rotationAndBackup(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all, _ := keyed(t)
 	n, leader := all[1], all[0]

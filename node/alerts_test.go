@@ -2,11 +2,12 @@ package node
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // TestMetrics_alerts: what alerts go by follows health, operators and the last backend of a pool.
@@ -14,12 +15,7 @@ func TestMetrics_alerts(t *testing.T) {
 	t.Parallel()
 	good := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer good.Close()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed := l.Addr().String()
-	_ = l.Close()
+	closed := testenv.Addr(t)
 	n, _ := runNode(t, testConfig(t, "one"))
 	api := apiOf(n)
 	eventually(t, "readiness", func() bool { s, _ := call(t, "GET", api+"/readyz", ""); return s == http.StatusOK })

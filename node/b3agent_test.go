@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lbnode/lbnode/bbb/b3api/b3test"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -18,6 +19,7 @@ const b3Metadata = `<recording><id>INTERNAL</id><state>published</state><publish
 // What b3scaleagent calls, by the row, on a node that does not lead: it registers, beats, and tells of a meeting that the
 // leader has created. None of what it tells is in the log.
 func TestB3API_b3scaleagent(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	leader, others := b3Cluster(t)
 	server, url := bbbServer(t, "a")

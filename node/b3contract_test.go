@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/b3api/b3test"
 	"github.com/lbnode/lbnode/bbb/bbbtest"
 	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -237,6 +238,7 @@ func TestB3API_b3scalectlRefused(t *testing.T) {
 // The lines of b3scale's manual as they are printed there, in its order, but for the names of the hosts. The first needs a
 // server that has registered itself: b3scalectl makes none without its secret, which the manual leaves out.
 func TestB3API_manual(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	leader, others := b3Cluster(t)
 	admin := b3test.Token(b3Secret, "b3scalectl", "b3scale:admin")

@@ -5,10 +5,13 @@ import (
 	"testing"
 
 	bbbload "github.com/lbnode/lbnode/bbb/load"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // What an agent tells one node, all of them know.
 func TestBBBNews(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := threeNodes(t)
 	for path, body := range map[string]string{"/pools/bbb": `{"health":{"type":"bbb"}}`, "/backends/a": `{"address":"127.0.0.1:1","bbb":{"secrets":["s"]}}`} {

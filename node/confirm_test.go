@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -54,6 +55,7 @@ func reverts(n *Node, index uint64) (count int) {
 
 // What is confirmed in time stays, the rest is undone once, also by a leader that was none when it was made.
 func TestConfirm_acrossLeaders(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	nodes, stops := []*Node{}, map[*Node]func(){}
 	for i := range 3 {

@@ -13,10 +13,12 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/dnstest"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // TestDiscovery has three nodes find the servers of a service in the DNS, as Consul has it, while the leader leaves and the name server has problems.
 func TestDiscovery(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	dns := dnstest.StartScript(t)
 	const question = "_web._tcp.service.consul. SRV"

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -25,6 +26,7 @@ func lookup(t *testing.T, n *Node, name string) []string {
 
 // Both nodes answer alike. One that stops is out of the answers for longer than these live, before it refuses the first client.
 func TestNode_zones(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	cfg := testConfig(t, "a")
 	cfg.DNSAddrs, cfg.PublicAddrs = []string{"127.0.0.1:0"}, []string{"192.0.2.1", "2001:db8::1"}

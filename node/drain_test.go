@@ -13,6 +13,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // threeNodes runs a cluster of three and returns it once all vote.
@@ -100,6 +101,7 @@ func load(all []*Node, perNode int) (stop func() (failed int64)) {
 // Once wait=applied is answered 200, no node starts a request on the backend: the starts of all three nodes
 // under load are the same before and after many more requests. And wait=idle means that the backend sees none.
 func TestDrain_nothingStartsAfterApplied(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const drains = 200
 	all := threeNodes(t)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func explainOn(t *testing.T, n *Node, query string) (x api.Explanation) {
@@ -24,6 +25,7 @@ func explainOn(t *testing.T, n *Node, query string) (x api.Explanation) {
 // TestExplain_onAllNodes asks each of three nodes, by each of them, where a request would go, and then sends it to
 // that node; lets one of them find a backend dead by itself; and stops one.
 func TestExplain_onAllNodes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all, stops := startThree(t)
 	backends := map[string]*httptest.Server{}

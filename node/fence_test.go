@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // putAll makes objects by way of a node's API.
@@ -35,6 +36,7 @@ func serves(t *testing.T, n *Node) func() bool {
 // With fence_after, a node without a quorum stops beginning requests, says why, lets run what runs, and heals
 // once a leader confirms it again. Without, it goes on.
 func TestFence_withoutQuorum(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	arrived, release := make(chan struct{}, 1), make(chan struct{})
 	backend := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -19,13 +19,14 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func testConfig(t *testing.T, name string) config.Config {
 	t.Helper()
 	cfg := config.Default()
 	cfg.Name, cfg.DataDir = name, t.TempDir()
-	cfg.ProxyAddrs, cfg.APIAddr, cfg.ClusterAddr = []string{"127.0.0.1:0"}, "127.0.0.1:0", "127.0.0.1:0"
+	cfg.ProxyAddrs, cfg.APIAddr, cfg.ClusterAddr = []string{testenv.Addr(t)}, testenv.Addr(t), testenv.Addr(t)
 	cfg.DrainDelay, cfg.DrainTimeout, cfg.DiskReserve = 0, 5*time.Second, 1<<20
 	return cfg
 }
@@ -180,6 +181,7 @@ func TestNode_servesAndRestarts(t *testing.T) {
 
 // Who changes a route and asks the proxy of the same node next is served by the change.
 func TestNode_servesWhatWasWritten(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	n, _ := runNode(t, testConfig(t, "one"))
 	api := "http://" + n.APIAddr().String()
@@ -257,6 +259,7 @@ func TestNode_threeFormACluster(t *testing.T) {
 
 // A node that comes back is ready when it serves by what was changed while it was away.
 func TestNode_readyWhenCaughtUp(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first, _ := runNode(t, testConfig(t, "n1"))
 	cfg := testConfig(t, "n2")
@@ -330,7 +333,7 @@ func TestNew_leavesNothingOpenOnError(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "one")
 	cfg.ClusterKeyFile = cfg.DataDir + "/missing.key"
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", testenv.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

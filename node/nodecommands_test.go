@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func draining(t *testing.T, by *Node, id string) bool {
@@ -29,6 +30,7 @@ func draining(t *testing.T, by *Node, id string) bool {
 // A drained node says so everywhere, gives leadership away, serves what still comes and asks it to go elsewhere,
 // also after a restart; until it is brought back, by any node.
 func TestNodeDrain(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer backend.Close()
@@ -103,6 +105,7 @@ func TestNodeDrain(t *testing.T) {
 // A node that leaves ends without an error and is no member any more; the leader may go too. What would cost
 // the quorum is refused.
 func TestNodeLeave(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first, _ := runNode(t, testConfig(t, "n1"))
 	all := []*Node{first}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // fourNodes runs three voters and a non-voter.
@@ -38,6 +39,7 @@ func leaderOf(t *testing.T, all []*Node) (leader *Node) {
 // A linearizable read shows the write that was acknowledged just before, on every node, non-voters included, and
 // also while leadership moves. So does a read of level leader as long as it does not.
 func TestReads_linearizable(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := fourNodes(t)
 	read := func(n *Node, id, level string) {
@@ -89,6 +91,7 @@ func TestReads_minIndexCountsAllEntries(t *testing.T) {
 
 // Without its majority a node answers stale reads only, and says how long ago it heard of a leader.
 func TestReads_withoutQuorum(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first, _ := runNode(t, testConfig(t, "n1"))
 	cfg := testConfig(t, "n2")

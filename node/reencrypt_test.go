@@ -18,6 +18,7 @@ import (
 	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/internal/config"
 	"github.com/lbnode/lbnode/internal/seal"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -116,6 +117,7 @@ func stickyTo(t *testing.T, n *Node, cookie string) (body, set string) {
 // and after a restart; sticky sessions go on while both keys are installed; what cannot be used any more is not
 // removed by mistake.
 func TestRotation_leavesNothingBehind(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all, again := keyed(t)
 	asked := all[1]

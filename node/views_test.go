@@ -6,11 +6,13 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
 // A part that keeps an old view to compare new ones with keeps a whole configuration in memory.
 func TestNode_keepsNoOldView(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	cfg := testConfig(t, "one")
 	n, stop := runNode(t, cfg)

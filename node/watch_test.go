@@ -10,6 +10,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func watchClient(t *testing.T, nodes ...*Node) *client.Client {
@@ -28,6 +29,7 @@ func watchClient(t *testing.T, nodes ...*Node) *client.Client {
 
 // A watch whose node stops goes on with another one, under writes: every change comes once and in order.
 func TestWatch_goesOnWithAnotherNode(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const writes = 120
 	var nodes []*Node

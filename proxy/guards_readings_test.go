@@ -19,6 +19,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // This file models how common servers read a path. It shares no code with package route.
@@ -224,10 +226,10 @@ func TestReaders_matchNetHTTP(t *testing.T) {
 // startNginx runs an nginx that responds with the host and path it has read. It returns the path of nginx's Unix socket.
 func startNginx(t *testing.T) string {
 	t.Helper()
-	program, err := exec.LookPath("nginx")
-	if err != nil || runtime.GOOS == "windows" {
-		t.Skip("nginx is not installed")
+	if runtime.GOOS == "windows" {
+		t.Skip("nginx has no Unix sockets on Windows")
 	}
+	program := testenv.Program(t, "nginx")
 	dir := t.TempDir()
 	socket, conf := filepath.Join(dir, "s"), filepath.Join(dir, "nginx.conf")
 	var temp strings.Builder

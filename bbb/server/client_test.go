@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/bbbtest"
 	"github.com/lbnode/lbnode/bbb/sign"
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -137,12 +137,7 @@ func TestCall_secret(t *testing.T) {
 // Each failure says whether the server can have acted, and no error has a URL or a checksum in it.
 func TestCall_faults(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed := l.Addr().String()
-	l.Close()
+	closed := testenv.Addr(t)
 	for name, c := range map[string]struct {
 		fault bbbtest.Fault
 		api   string

@@ -229,9 +229,6 @@ func TestRestart_newAddress(t *testing.T) {
 				eventually(t, how, func() bool { return p.member("n3").Status == want })
 			}
 			again := start(t, "n3")
-			if again.addr == ps[2].addr {
-				t.Skip("the system gave the same port")
-			}
 			if _, err := again.Join(within(t, 10*time.Second), []string{ps[0].addr}); err != nil {
 				t.Fatal(err)
 			}

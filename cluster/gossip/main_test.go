@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lbnode/lbnode/cluster/transport"
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -76,7 +77,7 @@ func start(t *testing.T, id string, change ...func(*Config)) *peer {
 	p := &peer{logs: &logBuffer{}, set: newGset()}
 	cfg := fast()
 	cfg.NodeID = id
-	cfg.Addr = "127.0.0.1:0"
+	cfg.Addr = testenv.Addr(t)
 	cfg.Logger = slog.New(slog.NewTextHandler(p.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	for _, f := range change {
 		f(&cfg)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -56,7 +58,7 @@ func start(t *testing.T, id, cluster string, change ...func(*Config)) *node {
 	t.Helper()
 	n := &node{id: Identity{id, cluster}, logs: &logBuffer{}}
 	cfg := DefaultConfig()
-	cfg.Addr = "127.0.0.1:0"
+	cfg.Addr = testenv.Addr(t)
 	cfg.Keys = []Key{testKey(1)}
 	cfg.Identity = n.identity
 	cfg.Logger = slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))

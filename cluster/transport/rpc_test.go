@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func TestCall(t *testing.T) {
@@ -136,9 +138,9 @@ func TestCall_deadlineTravels(t *testing.T) {
 	a, b := start(t, "n1", "c1"), start(t, "n2", "c1")
 	b.Handle("left", func(ctx context.Context, _ Peer, _ []byte) ([]byte, error) {
 		d, ok := ctx.Deadline()
-		return fmt.Append(nil, ok && time.Until(d) < 7*time.Second && time.Until(d) > time.Second), nil
+		return fmt.Append(nil, ok && time.Until(d).Round(10*time.Minute) == time.Hour), nil
 	})
-	if got, err := a.Call(within(t, 7*time.Second), b.Advertise(), "left", nil); err != nil || string(got) != "true" {
+	if got, err := a.Call(within(t, time.Hour), b.Advertise(), "left", nil); err != nil || string(got) != "true" {
 		t.Errorf("Call = %q, %v, want the handler to see the deadline", got, err)
 	}
 }
@@ -194,12 +196,7 @@ func TestServe_unfinishedRequest(t *testing.T) {
 
 func TestCall_nobodyThere(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	_ = l.Close()
+	addr := testenv.Addr(t)
 	a := start(t, "n1", "c1")
 	if _, err := a.Call(within(t, 5*time.Second), addr, "x", nil); !errors.Is(err, ErrNotSent) {
 		t.Errorf("Call = %v, want %v", err, ErrNotSent)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 func TestModuleCommit(t *testing.T) {
@@ -26,9 +28,7 @@ func TestModuleCommit(t *testing.T) {
 // Sources without a repository, as a forge packs them, know their commit.
 func TestVersion_exportedSources(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("needs git")
-	}
+	testenv.Program(t, "git")
 	dir := t.TempDir()
 	run := func(name string, args ...string) string {
 		t.Helper()

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 const sample = `lbx does
@@ -81,11 +83,10 @@ func TestCompletion(t *testing.T) {
 		if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := exec.LookPath(s.name); err != nil {
-			continue
-		}
-		if out, err := exec.CommandContext(t.Context(), s.name, "-n", file).CombinedOutput(); err != nil {
-			t.Errorf("%s -n: %v\n%s\n%s", s.name, err, out, b.String())
-		}
+		t.Run(s.name, func(t *testing.T) {
+			if out, err := exec.CommandContext(t.Context(), testenv.Program(t, s.name), "-n", file).CombinedOutput(); err != nil {
+				t.Errorf("%s -n: %v\n%s\n%s", s.name, err, out, b.String())
+			}
+		})
 	}
 }

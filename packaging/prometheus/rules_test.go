@@ -4,15 +4,14 @@ package prometheus
 import (
 	"os/exec"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // The rules fire on series that need somebody, and not on others.
 func TestRules(t *testing.T) {
 	t.Parallel()
-	tool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed: apt-get install prometheus")
-	}
+	tool := testenv.Program(t, "promtool")
 	if out, err := exec.CommandContext(t.Context(), tool, "test", "rules", "lbnode.rules_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

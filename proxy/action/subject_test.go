@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/state"
 )
@@ -88,9 +89,7 @@ func TestCert_subject(t *testing.T) {
 
 func TestCert_subjectMatchesOpenSSL(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
+	testenv.Program(t, "openssl")
 	for _, tc := range opensslSubjects() {
 		cert := clientCert(t, tc.subject)
 		cmd := exec.CommandContext(t.Context(), "openssl", "x509", "-inform", "DER", "-noout", "-subject", "-nameopt", "RFC2253,-esc_msb")

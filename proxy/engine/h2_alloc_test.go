@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -111,16 +110,8 @@ func TestStream_allocatesNothing(t *testing.T) {
 		for range 300 {
 			b.round(tc.at, tc.block, tc.body)
 		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		for range rounds {
-			b.round(tc.at, tc.block, tc.body)
-		}
-		runtime.ReadMemStats(&after)
-		if per := float64(after.Mallocs-before.Mallocs) / float64(rounds*tc.at); per > 0.05 {
+		if per := allocsPerRequest(tc.at, func() { b.round(tc.at, tc.block, tc.body) }); per > maxAllocs {
 			t.Errorf("%s: %.3f allocations per request, want 0", tc.name, per)
-		} else {
-			t.Logf("%s: %d allocations in %d requests", tc.name, after.Mallocs-before.Mallocs, rounds*tc.at)
 		}
 		c.Close()
 	}

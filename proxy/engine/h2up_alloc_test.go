@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"io"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -110,16 +109,8 @@ func TestUpStream_allocatesNothing(t *testing.T) {
 		for range 300 {
 			b.round(tc.at, tc.block, tc.body)
 		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		for range rounds {
-			b.round(tc.at, tc.block, tc.body)
-		}
-		runtime.ReadMemStats(&after)
-		if per := float64(after.Mallocs-before.Mallocs) / float64(rounds*tc.at); per > 0.05 {
+		if per := allocsPerRequest(tc.at, func() { b.round(tc.at, tc.block, tc.body) }); per > maxAllocs {
 			t.Errorf("%s: %.3f allocations per request, want 0", tc.name, per)
-		} else {
-			t.Logf("%s: %d allocations in %d requests", tc.name, after.Mallocs-before.Mallocs, rounds*tc.at)
 		}
 		c.Close()
 	}
@@ -141,13 +132,7 @@ func TestUpStream_allocatesNothingBehindHTTP1(t *testing.T) {
 	for range 200 {
 		exchangeOnce(t, c, req, buf[:n])
 	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range rounds {
-		exchangeOnce(t, c, req, buf[:n])
-	}
-	runtime.ReadMemStats(&after)
-	if per := float64(after.Mallocs-before.Mallocs) / rounds; per > 0.05 {
+	if per := allocsPerRequest(1, func() { exchangeOnce(t, c, req, buf[:n]) }); per > maxAllocs {
 		t.Errorf("%.3f allocations per request, want 0", per)
 	}
 }

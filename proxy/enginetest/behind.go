@@ -15,6 +15,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
@@ -23,6 +24,7 @@ import (
 // RunBehind runs the suite with backends that speak HTTP/2: by TLS, or in clear text with prior knowledge. Each stands
 // behind a server of net/http, which asks it in HTTP/1.1.
 func RunBehind(t *testing.T, mk New, secure bool, deviations map[string]string) {
+	testenv.Long(t)
 	without := map[string]string{
 		"bytes_after_response": "is about HTTP/1.1 on the wire",
 		"bad_response":         "is about HTTP/1.1 on the wire",
@@ -68,6 +70,7 @@ func RunBehind(t *testing.T, mk New, secure bool, deviations map[string]string) 
 // RunBehindTLS runs the suite with backends that speak HTTP/1.1 over TLS and have a name for an address: each stands behind
 // something that ends TLS and passes bytes on.
 func RunBehindTLS(t *testing.T, mk New, deviations map[string]string) {
+	testenv.Long(t)
 	Run(t, func(t testing.TB, p *proxy.Proxy, s Settings) proxy.Engine {
 		b := &behind{Engine: mk(t, p, s), t: t, settings: map[string]any{"tls": map[string]any{"skip_verify": true}}, made: map[string]string{}}
 		b.gateway = func(addr string) string { return terminator(t, addr) }

@@ -17,11 +17,13 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy"
 )
 
 // RunH2 runs the suite with clients that speak HTTP/2: by TLS, or in clear text with prior knowledge.
 func RunH2(t *testing.T, mk New, secure bool, deviations map[string]string) {
+	testenv.Long(t)
 	without := map[string]string{
 		"http10":                 "is about HTTP/1.0",
 		"truncated_http10":       "is about HTTP/1.0",

@@ -1,7 +1,10 @@
 package enginetest
 
 import (
+	"errors"
+	"io"
 	"net/http"
+	"os"
 	"testing"
 	"time"
 
@@ -39,6 +42,11 @@ func testCutOff(t *testing.T, mk New) {
 		open = append(open, w.dial().send(get))
 		<-arrived
 	}
+	// Only a response whose head has reached the client has begun. An earlier cut-off would result in a 503.
+	partial, err := http.ReadResponse(open[1].r, nil)
+	if err != nil || partial.StatusCode != http.StatusOK {
+		t.Fatalf("response before the cut-off = %v, %v; want 200", partial, err)
+	}
 	w.views.Admin(state.AdminStopped, backendID(0), backendID(1))
 	if err := w.p.Update(w.views.View()); err != nil {
 		t.Fatal(err)
@@ -50,8 +58,8 @@ func testCutOff(t *testing.T, mk New) {
 	for i := range 2 {
 		eventually(t, backendID(i)+" is idle", func() bool { return w.p.Set().InFlight(backendID(i)) == 0 })
 	}
-	if _, err := open[1].rest(); err == nil {
-		t.Log("the answer that had begun ended without an error; its length tells")
+	if rest, err := io.ReadAll(partial.Body); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the response that had begun ended with %q, %v; want a truncated body", rest, err)
 	}
 	if n := w.p.Set().InFlight(backendID(2)); n != 1 {
 		t.Errorf("the other backend has %d requests in flight, want 1", n)
@@ -71,7 +79,7 @@ func testCutOffSocket(t *testing.T, mk New) {
 	c := w.dial().send(handshake)
 	c.want(http.StatusSwitchingProtocols, "")
 	w.e.CutOff("b0")
-	if _, err := c.r.ReadByte(); err == nil {
+	if _, err := c.r.ReadByte(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the WebSocket goes on")
 	}
 	eventually(t, "the backend is idle", func() bool { return w.p.Set().InFlight("b0") == 0 })

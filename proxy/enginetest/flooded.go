@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -34,6 +35,7 @@ const (
 // make requests: all are answered, soon, and memory stays bounded. It looks at the heap of the whole process, so
 // that nothing may run beside it.
 func Flooded(t *testing.T, mk New) {
+	testenv.Long(t)
 	set := defaultSettings()
 	set.Idle = time.Minute
 	small, large := []byte(hello), []byte("HTTP/1.1 200 OK\r\nContent-Length: 1048576\r\n\r\n"+strings.Repeat("x", 1<<20)) // one for all: it counts

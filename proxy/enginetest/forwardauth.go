@@ -209,13 +209,19 @@ func testForwardAuthFails(t *testing.T, mk New) {
 		}
 	})
 	defer close(hang)
-	w := newWorld(t, mk, `,"auth":{"forward":{"pool":"auth","timeout":"1s"}}`, heads(t).addr)
+	w := newWorld(t, mk, `,"auth":{"forward":{"pool":"auth","timeout":"1m"}}`, heads(t).addr)
+	setTimeout := func(d string) {
+		w.put(state.KindRoute, `{"id":"r","match":{"path":"/"},"backend_pool":"web","auth":{"forward":{"pool":"auth","timeout":"`+d+`"}}}`)
+	}
 	c := w.dial()
 	wantCode(t, c.send(get), 503, "auth_unavailable") // there is nobody to ask
 	w.decided(service)
 	w.update()
 	c.head200(get)
-	for _, path := range []string{"/hang", "/reset", "/500", "/large"} {
+	setTimeout("100ms") // only for the request that must time out
+	wantCode(t, c.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n"), 503, "auth_unavailable")
+	setTimeout("1m")
+	for _, path := range []string{"/reset", "/500", "/large"} {
 		wantCode(t, c.send("GET "+path+" HTTP/1.1\r\nHost: a\r\n\r\n"), 503, "auth_unavailable")
 	}
 	// One backend of two is gone, or has as many questions as it may have.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // invalidPreface is a case of h2spec that cannot pass in clear text: it is a bad HTTP/1.1 request on a port that speaks both.
@@ -17,6 +19,7 @@ const invalidPreface = "Sends invalid connection preface"
 // H2Spec runs h2spec against an engine: in clear text and by TLS. All of its cases must pass but for those named in failing,
 // which must not, and for invalidPreface in clear text.
 func H2Spec(t *testing.T, mk New, failing ...string) {
+	testenv.Long(t)
 	tool := h2spec(t)
 	set := defaultSettings()
 	set.TLSAddrs, set.Certificate = []string{"127.0.0.1:0"}, certificate(t)

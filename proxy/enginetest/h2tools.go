@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // H2Tools has the clients of HTTP/2 that people use ask an engine, in clear text with prior knowledge and over TLS.
@@ -21,10 +23,7 @@ func H2Tools(t *testing.T, mk New) {
 			args := strings.Fields(tc.command)
 			t.Run(args[0]+"/"+url[:strings.Index(url, ":")], func(t *testing.T) {
 				t.Parallel()
-				tool, err := exec.LookPath(args[0])
-				if err != nil {
-					t.Skipf("needs the command %s", args[0])
-				}
+				tool := testenv.Program(t, args[0])
 				out, err := exec.CommandContext(t.Context(), tool, append(args[1:], url+"/")...).CombinedOutput()
 				if err != nil || !strings.Contains(string(out), tc.want) {
 					t.Errorf("%s says %q, %v; want %q", args[0], out, err, tc.want)

@@ -7,15 +7,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // OpenSSL has openssl's client do what crypto/tls cannot be asked for: change its keys in the middle of a connection, which goes on
 // (TLS 1.3), and renegotiate, which ends it with an alert (TLS 1.2).
 func OpenSSL(t *testing.T, mk New) {
-	tool, err := exec.LookPath("openssl")
-	if err != nil {
-		t.Skip("needs the command openssl")
-	}
+	tool := testenv.Program(t, "openssl")
 	set := defaultSettings()
 	set.Idle = testTimeout
 	w := newWorldWith(t, overTLS(mk), set, "", rawBackend(t, fixed(hello)).addr)

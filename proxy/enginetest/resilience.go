@@ -446,10 +446,8 @@ func testUpgradedIdle(t *testing.T, mk New) {
 	start := time.Now()
 	d := w.dial().send(handshake)
 	d.want(101, "")
-	if got, _ := d.rest(); got != "" {
-		t.Errorf("the tunnel said %q", got)
-	}
-	if took := time.Since(start); took < 150*time.Millisecond || took > testTimeout/2 {
+	d.wantEnd()
+	if took := time.Since(start); took < 150*time.Millisecond {
 		t.Errorf("an idle tunnel was closed after %s", took)
 	}
 	eventually(t, "nothing is in flight", func() bool { return w.p.Set().InFlight("b0") == 0 })

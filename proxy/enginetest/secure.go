@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"testing"
 
+	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy"
 )
 
@@ -15,6 +16,7 @@ type secured struct {
 
 // RunTLS is Run with clients that speak HTTP/1.1 over TLS.
 func RunTLS(t *testing.T, mk New, deviations map[string]string) {
+	testenv.Long(t)
 	without := map[string]string{
 		"proxy_protocol":         "the header comes before the handshake: see proxy_protocol_tls",
 		"proxy_protocol_refused": "as above",

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -475,7 +474,7 @@ func TestRequest_ParseInDribs(t *testing.T) {
 	lim := Limits{Line: 1 << 20, Head: 16 << 20, Fields: 100, Trailer: 100, Ext: 10}
 	in := []byte("GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 4<<20) + "\r\n\r\n")
 	var r Request
-	start := time.Now()
+	// A parser that started again for each byte would read 8 TB and never finish.
 	for i := 1; i < len(in); i++ {
 		if _, why := r.Parse(in[:i], &lim); why != More {
 			t.Fatalf("after %d bytes: %s", i, why)
@@ -483,10 +482,6 @@ func TestRequest_ParseInDribs(t *testing.T) {
 	}
 	if n, why := r.Parse(in, &lim); n != len(in) || why != OK {
 		t.Errorf("Parse = %d, %s", n, why)
-	}
-	// Parsing again for each byte would look at 8 TB.
-	if d := time.Since(start); d > 20*time.Second {
-		t.Errorf("took %v", d)
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // lan is hosts on one Ethernet, each in a network namespace of its own. "client" is one of them.
@@ -34,9 +36,7 @@ func newLAN(t *testing.T) *lan {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for network namespaces")
 	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("needs the ip command (iproute2) for network namespaces")
-	}
+	testenv.Program(t, "ip")
 	l := &lan{t: t, prefix: fmt.Sprintf("lbg%d-%d-", os.Getpid(), lans.Add(1))}
 	if out, err := exec.CommandContext(t.Context(), "ip", "netns", "add", l.prefix+"sw").CombinedOutput(); err != nil {
 		t.Skipf("cannot make network namespaces here: %v: %s", err, out)
@@ -356,6 +356,17 @@ func echoes(c net.Conn, within time.Duration) error {
 	}
 	_, err := io.ReadFull(c, make([]byte, 12))
 	return err
+}
+
+// wantLifetime checks that the kernel will remove an address from a host within the given seconds, or has removed it.
+func (l *lan) wantLifetime(host, address string, seconds int) {
+	l.t.Helper()
+	out := l.ip(host, "addr show dev eth0 to "+address)
+	_, lifetime, present := strings.Cut(out, "valid_lft ")
+	left := 0
+	if _, err := fmt.Sscanf(lifetime, "%dsec", &left); present && (err != nil || left > seconds) {
+		l.t.Errorf("%s has a lifetime of more than %d s:\n%s", address, seconds, out)
+	}
 }
 
 // eventually waits until ok.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 var families = []string{"10.77.0.100", "fd77::100"}
@@ -27,17 +29,21 @@ func TestGate_answersUntilTheDeadline(t *testing.T) {
 		if ask.answered(ip, mac, 50*time.Millisecond) {
 			t.Errorf("%s is answered for before it is held", address)
 		}
-		p := full(500 * time.Millisecond)
-		a.set(address, p)
+		var p Permit
 		var last time.Duration
+		eventually(t, long, "address is answered for", func() bool {
+			p, last = full(500*time.Millisecond), Now()
+			a.set(address, p)
+			return ask.answered(ip, mac, 20*time.Millisecond)
+		})
 		for Now() < p.Use+100*time.Millisecond {
 			asked := Now()
 			if ask.answered(ip, mac, 2*time.Millisecond) {
 				last = asked
 			}
 		}
-		if last == 0 || last > p.Ask {
-			t.Errorf("the last question for %s that was answered came %s before the deadline, want shortly before", address, p.Ask-last)
+		if last > p.Ask {
+			t.Errorf("the last question for %s that was answered came %s after the deadline", address, last-p.Ask)
 		}
 		t.Logf("%s: last answer %s before the deadline", address, p.Ask-last)
 	}
@@ -107,6 +113,7 @@ func TestGate_noListener(t *testing.T) {
 
 // A planned move: the last holder keeps its connections, the new one gets the new ones.
 func TestGate_handsOldConnectionsOn(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	a, b := l.gate("a", Config{}), l.gate("b", Config{})
 	l.listen("a")
@@ -157,6 +164,7 @@ func TestGate_handsOldConnectionsOn(t *testing.T) {
 
 // What somebody removes by hand comes back by itself, at once.
 func TestGate_mendsWhatIsRemoved(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	a := l.gate("a", Config{})
 	for _, address := range families {
@@ -179,6 +187,7 @@ func TestGate_mendsWhatIsRemoved(t *testing.T) {
 
 // An interface that is down holds nothing and says so; once it is up, the address works again.
 func TestGate_interfaceDown(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	a, ask := l.gate("a", Config{}), l.asker()
 	address := netip.MustParseAddr(families[0])
@@ -220,6 +229,7 @@ func TestGate_close(t *testing.T) {
 
 // An address that another host has is found out before it is taken, and heard of when it is announced later.
 func TestGate_otherHosts(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	type conflict struct {
 		address netip.Addr
@@ -278,6 +288,7 @@ func TestMayHold(t *testing.T) {
 
 // Without CAP_BPF lifetimes of addresses end permits.
 func TestGate_withoutEBPF(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	a, ask := l.gate("a", Config{}, unix.CAP_BPF, unix.CAP_SYS_ADMIN), l.asker()
 	if a.Exact() || a.Inexact() == nil {
@@ -285,14 +296,13 @@ func TestGate_withoutEBPF(t *testing.T) {
 	}
 	for _, address := range families {
 		ip, mac := netip.MustParseAddr(address), a.find(address).MAC
-		p := full(700 * time.Millisecond)
-		a.set(address, p)
 		// The kernel joins the multicast group of an IPv6 address a moment later.
-		eventually(t, 600*time.Millisecond, "address is answered for", func() bool { return ask.answered(ip, mac, 20*time.Millisecond) })
-		eventually(t, 5*time.Second, "address is gone", func() bool { return !ask.answered(ip, mac, 20*time.Millisecond) })
-		if late := Now() - p.Use; late > 1300*time.Millisecond {
-			t.Errorf("%s is gone %s after the deadline", address, late)
-		}
+		eventually(t, long, "address is answered for", func() bool {
+			a.set(address, full(700*time.Millisecond))
+			return ask.answered(ip, mac, 20*time.Millisecond)
+		})
+		l.wantLifetime("a", address, 1)
+		eventually(t, long, "address is gone", func() bool { return !ask.answered(ip, mac, 20*time.Millisecond) })
 	}
 }
 

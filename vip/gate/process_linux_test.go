@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // holderEnv makes the test's binary a process that holds the addresses of families by leases.
@@ -89,6 +91,7 @@ func (h *holder) signal(s unix.Signal) { _ = h.cmd.Process.Signal(s) }
 
 // A process that is frozen, and one that is killed, stop holding their addresses as soon as their lease is over.
 func TestGate_endsWithoutItsProcess(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	ask := l.asker()
 	mac := l.eth0("a").MAC
@@ -96,9 +99,12 @@ func TestGate_endsWithoutItsProcess(t *testing.T) {
 		for _, address := range families {
 			ip := netip.MustParseAddr(address)
 			h := l.holder("a")
-			eventually(t, 10*time.Second, "address is answered for", func() bool { return ask.answered(ip, mac, 20*time.Millisecond) })
-			h.signal(s)
 			var last time.Duration
+			eventually(t, long, "address is answered for", func() bool {
+				last = Now()
+				return ask.answered(ip, mac, 20*time.Millisecond)
+			})
+			h.signal(s)
 			stopped := Now()
 			for Now() < stopped+lease+200*time.Millisecond {
 				asked := Now()
@@ -107,7 +113,7 @@ func TestGate_endsWithoutItsProcess(t *testing.T) {
 				}
 			}
 			held := last - time.Duration(h.asked.Load())
-			if last == 0 || held > lease {
+			if held > lease {
 				t.Errorf("%s after %v: answered until %s after the last renewal began, want at most %s", address, s, held, lease)
 			}
 			t.Logf("%s after %v: answered until %s after the last renewal began", address, s, held)
@@ -119,28 +125,26 @@ func TestGate_endsWithoutItsProcess(t *testing.T) {
 
 // What a killed process leaves goes by itself, and at once when another one starts.
 func TestGate_leftovers(t *testing.T) {
+	testenv.Long(t)
 	l := newLAN(t)
 	addresses := func() string { return l.ip("a", "addr show dev eth0") }
-	killed := func() time.Time {
+	killed := func() {
 		h := l.holder("a")
 		eventually(t, 10*time.Second, "both addresses are there", func() bool {
 			return strings.Contains(addresses(), families[0]) && strings.Contains(addresses(), families[1])
 		})
 		h.signal(unix.SIGKILL)
 		<-h.ended
-		return time.Now()
 	}
 	left := func() bool {
 		return strings.Contains(addresses(), families[0]) || strings.Contains(addresses(), families[1])
 	}
 
-	at := killed()
-	eventually(t, 10*time.Second, "addresses are gone", func() bool { return !left() })
-	if after := time.Since(at); after > 3*time.Second {
-		t.Errorf("addresses of a killed process are gone after %s, want 3 s", after)
-	} else {
-		t.Logf("addresses of a killed process are gone after %s", after)
+	killed()
+	for _, address := range families {
+		l.wantLifetime("a", address, 2)
 	}
+	eventually(t, long, "addresses are gone", func() bool { return !left() })
 
 	killed()
 	l.gate("a", Config{})

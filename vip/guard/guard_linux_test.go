@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/testenv"
 )
 
 // nodeEnv makes the test's binary a process that listens, computes without a pause, and has a guard.
@@ -122,6 +124,7 @@ func TestGuard_killsWhoIsStopped(t *testing.T) {
 
 // A node that computes more than the machine can is left alone.
 func TestGuard_sparesWhoIsBusy(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	cmd, _ := startNode(t)
 	for end := time.Now().Add(5 * After); time.Now().Before(end); time.Sleep(lookEvery) {

@@ -178,8 +178,11 @@ func TestProgram(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	begun := time.Now()
-	if err := program("/bin/sh")(ctx, "-c", "sleep 60 & wait"); err == nil || time.Since(begun) > 30*time.Second {
-		t.Errorf("a program that hangs: %v after %s, want its end", err, time.Since(begun))
+	finished := filepath.Join(dir, "finished")
+	if err := program("/bin/sh")(ctx, "-c", `(sleep 60; touch "$0") & wait`, finished); err == nil {
+		t.Error("a program that hangs returned no error")
+	}
+	if _, err := os.Stat(finished); err == nil {
+		t.Error("the call waited for the child of a program that hangs")
 	}
 }

@@ -1,0 +1,63 @@
+package testenv
+
+import (
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"strconv"
+	"testing"
+)
+
+// Addr reserves ports from firstPort on. A listener on port+portCount is the lock of a port: all processes see it, and
+// it ends with its owner. Both ranges lie below the ephemeral ports, which by default begin at 32768 or higher.
+const (
+	firstPort = 15000
+	portCount = 8500
+)
+
+// Addr reserves a loopback address for TCP and UDP until the test ends. Nothing listens on it.
+//
+// Use it for a server that restarts, for a child process, and for an address that must refuse connections. A port from
+// ":0" is wrong for these: once it is closed, the kernel can give it to any other listener or outgoing connection.
+func Addr(t testing.TB) string {
+	t.Helper()
+	var err error
+	for range 1000 {
+		port := firstPort + rand.IntN(portCount)
+		var lock io.Closer
+		if lock, err = reserve(port); err == nil {
+			t.Cleanup(func() { lock.Close() })
+			return loopback(port)
+		}
+	}
+	t.Fatalf("no free loopback port: %v", err)
+	return ""
+}
+
+// reserve locks a port and checks that no other program uses it.
+func reserve(port int) (io.Closer, error) {
+	lock, err := net.Listen("tcp", loopback(port+portCount))
+	if err != nil {
+		return nil, err
+	}
+	if err := tryBind(loopback(port)); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}
+
+func tryBind(addr string) error {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	p, err := net.ListenPacket("udp", addr)
+	if err != nil {
+		return err
+	}
+	return p.Close()
+}
+
+func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
