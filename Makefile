@@ -4,31 +4,58 @@
 LDFLAGS := -s -w -X github.com/lbnode/lbnode/internal/buildinfo.version=$(VERSION)
 GO      ?= go
 TOOL    := $(GO) tool -modfile=tools/go.mod
+GOTEST  ?= $(GO) test
+# make lint runs vet.
+TESTFLAGS := -count=1 -vet=off
 
-.PHONY: all build run quick test soak crowd lint fmt fuzz docs packages release bench clean
+# All targets compile with the same settings, so that they share the build cache. Only the race detector needs cgo.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+
+.PHONY: all build run cross soak crowd lint fmt fuzz docs packages release bench clean
+.PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
+.NOTPARALLEL:
 
 all: build
 
 build: ## the binaries, static, in bin/
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+	$(GO) build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+
+cross: ## check that the programs compile for macOS and Windows
+	GOOS=darwin GOARCH=arm64 $(GO) build ./cmd/...
+	GOOS=windows GOARCH=amd64 $(GO) build ./cmd/...
 
 run: build ## three nodes and three sample backends on loopback, with traffic and a live table
 	./bin/lbnode demo
 
-quick: ## vet, and the tests that need neither a cluster nor whole engines
-	$(GO) vet ./...
-	$(GO) test $$($(GO) list ./... | grep -vE '/(e2e|cluster|node|proxy/engine|proxy/enginetest)$$')
+# Each test target can also be run alone. Use make -k to see the failures of all of them.
+test: test-short test-smoke ## the short tests of every package, then a few clusters of real processes
+test-full: test-race test-race-serial test-e2e test-e2e-portable ## all tests, with the race detector
 
-# One package at a time: clusters under test keep their leader only as long as their nodes get the processor.
-test: build ## all tests: units and in-process clusters with the race detector, then real processes
-	$(GO) vet ./...
-	$(GO) build -race ./...
-	$(GO) test -race -p 1 -timeout 20m $$($(GO) list ./... | grep -v /e2e)
-	$(GO) test -timeout 20m -count=1 ./e2e/...
-	$(GO) test -timeout 10m -count=1 ./e2e/ -run '$(PORTABLE)' -e2e.engine portable
+# Tests of these packages run real timers and need a CPU when one fires, so only one of them runs under the race detector at a time.
+SERIAL := ./cluster/... ./node ./proxy/engine ./vip/gate ./vip/guard
+# except lists all packages but the given ones.
+except = $$($(GO) list ./... | grep -vxF "$$($(GO) list $(1))")
 
-# What is run with net/http's engine too, which is not the default on Linux. Its behaviour in detail is in proxy/enginetest.
+test-short:
+	$(GOTEST) $(TESTFLAGS) -short -p 3 -timeout 10m $(call except,./e2e)
+
+test-smoke: build
+	$(GOTEST) $(TESTFLAGS) -short -parallel 3 -timeout 10m ./e2e -e2e.bin '$(CURDIR)/bin'
+
+test-race:
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m $(call except,./e2e $(SERIAL))
+
+test-race-serial:
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 1 -timeout 20m $(SERIAL)
+
+test-e2e: build
+	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 25m ./e2e -e2e.bin '$(CURDIR)/bin'
+
+# These tests also run with --engine portable, which is not the default on Linux. proxy/enginetest covers its behavior in detail.
 PORTABLE := ^Test(BadInput|Balance_|Drain_lifecycle|Health_backendKilled|Restart_sigterm|Restart_drainTimeout|Fence_)
+test-e2e-portable: build
+	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 10m -run '$(PORTABLE)' ./e2e -e2e.bin '$(CURDIR)/bin' -e2e.engine portable
 
 SOAK_SECONDS ?= 600
 SOAK_SEED ?= $(shell date +%s)
@@ -40,7 +67,8 @@ soak: ## clients on a cluster whose network, disks, processes and members fail, 
 crowd: ## 100,000 simulated people on 300 simulated BigBlueButton servers; docs/bigbluebutton/setup.md has the figures
 	$(GO) test -count=1 -v -timeout 15m -run '^TestCrowd' ./e2e -e2e.crowd=100000
 
-lint: ## formatting and static analysis
+lint: ## formatting and static analysis, of tests too
+	$(GO) vet ./...
 	$(TOOL) golangci-lint run ./...
 
 fmt:
