@@ -1,30 +1,38 @@
 package api
 
-// HeaderOps change the fields of a message: first Remove, then Set, then Add. Values may hold {client_ip},
-// {host}, {path}, {request_id}, {route}, {backend} and {user}.
+// HeaderOps changes the headers of a message: first remove, then set, then add. Values may contain {client_ip}, {host},
+// {path}, {request_id}, {route}, {backend}, {user}, {tls_client_subject}, {tls_client_fingerprint}, {tls_client_serial}
+// and {tls_client_dns}. Write {{ for a literal brace.
 type HeaderOps struct {
-	Set    map[string]string `json:"set"`
-	Add    map[string]string `json:"add"`
-	Remove []string          `json:"remove"`
+	Set    map[string]string `json:"set"`    // Headers that replace existing headers of the same name.
+	Add    map[string]string `json:"add"`    // Headers that are sent in addition to existing headers.
+	Remove []string          `json:"remove"` // Names of the headers to remove.
 }
 
-// Rewrite changes the target and host of a request on its way to the backend.
+// Rewrite changes the path and host of a request before it is forwarded. At most one of strip_prefix, replace_prefix and
+// regex may be set.
 type Rewrite struct {
-	StripPrefix   string `json:"strip_prefix"`
-	ReplacePrefix string `json:"replace_prefix"`
-	Regex         string `json:"regex"`
-	Replacement   string `json:"replacement"`
-	Host          string `json:"host"` // preserve, backend, or a host with or without port
+	StripPrefix   string `json:"strip_prefix"`   // A prefix to remove from the path. It matches whole segments.
+	ReplacePrefix string `json:"replace_prefix"` // Replaces the part of the path that the route matched.
+	Regex         string `json:"regex"`          // An RE2 expression. Every match in the path is replaced.
+	Replacement   string `json:"replacement"`    // Replaces each match of regex. ${1} is the first group.
+	Host          string `json:"host"`           // The Host header to send: preserve, backend, or a host with an optional port.
 }
 
-// Redirect is an answer of the node's own. Status 0 = none.
+// Redirect makes the node respond with a redirect instead of forwarding the request.
 type Redirect struct {
-	Status     int    `json:"status"`
-	Scheme     string `json:"scheme"` // "" = the request's
-	Host       string `json:"host"`   // "" = the request's
-	Port       int    `json:"port"`   // 0 = that of Host, or the request's if the scheme stays
-	Path       string `json:"path"`   // "" = the request's, after the rewrite
-	StripQuery bool   `json:"strip_query"`
+	// 0 means no redirect.
+	Status int `json:"status" enum:"0,301,302,303,307,308"`
+	// Empty keeps the request's scheme.
+	Scheme string `json:"scheme" enum:",http,https"`
+	// May contain {host}, {host_without_www} or {subdomain}. Empty keeps the request's host.
+	Host string `json:"host"`
+	// Defaults to the port in host, or to the request's port if the scheme does not change.
+	Port int `json:"port"`
+	// May contain variables. Empty keeps the request's path, after any rewrite.
+	Path string `json:"path"`
+	// Whether to omit the query from the new URL.
+	StripQuery bool `json:"strip_query"`
 }
 
 // Share is one pool of a split.
@@ -33,36 +41,41 @@ type Share struct {
 	Weight int    `json:"weight"`
 }
 
-// Mirror sends copies of requests to a pool. Pool "" = none.
+// Mirror sends copies of requests to another pool.
 type Mirror struct {
-	Pool    string  `json:"pool"`
-	Percent float64 `json:"percent"`
+	Pool    string  `json:"pool"`                      // The pool that receives the copies. Empty disables mirroring.
+	Percent float64 `json:"percent" min:"0" max:"100"` // The percentage of requests to copy. The default is 100.
 }
 
-// RateLimit bounds the requests that are let through. RequestsPerSecond 0 = no limit.
+// RateLimit limits the rate of requests.
 type RateLimit struct {
-	RequestsPerSecond float64 `json:"requests_per_second"`
-	Burst             int     `json:"burst"`
-	Per               string  `json:"per"` // route, client_ip, header:NAME, user
-	Status            int     `json:"status"`
-	Scope             string  `json:"scope"` // "" = each node by itself, cluster = all together
+	// 0 means no limit.
+	RequestsPerSecond float64 `json:"requests_per_second" min:"0"`
+	// 0 means the value of requests_per_second, but at least 1.
+	Burst int `json:"burst" min:"0"`
+	// What each limit applies to: route, client_ip, header:NAME, or user (the authenticated user).
+	Per string `json:"per"`
+	// The status code for requests above the limit.
+	Status int `json:"status" min:"400" max:"599"`
+	// With cluster, all nodes share the limit on average. By default each node has its own limit.
+	Scope string `json:"scope" enum:",cluster"`
 }
 
-// Access says from where requests are taken, by the client's address. Entries are addresses, networks, and
-// "@" with the id of a [Network].
+// Access allows or denies requests by the client's IP address. An entry is an address, a network, or @ID for a stored
+// [Network].
 type Access struct {
-	Allow []string `json:"allow"` // empty = from everywhere
-	Deny  []string `json:"deny"`  // refused although Allow has them
+	Allow []string `json:"allow" max:"1000"` // Addresses, networks, or @ID for a stored network. Empty allows all clients.
+	Deny  []string `json:"deny" max:"1000"`  // Clients that are rejected even if allow matches them.
 }
 
-// HeaderOpsInput is what a client says about header changes. Empty fields are left out.
+// HeaderOpsInput is the writable form of [HeaderOps].
 type HeaderOpsInput struct {
 	Set    map[string]string `json:"set,omitempty"`
 	Add    map[string]string `json:"add,omitempty"`
 	Remove []string          `json:"remove,omitempty"`
 }
 
-// RewriteInput is what a client says about a rewrite. Empty fields are left out.
+// RewriteInput is the writable form of [Rewrite].
 type RewriteInput struct {
 	StripPrefix   string `json:"strip_prefix,omitempty"`
 	ReplacePrefix string `json:"replace_prefix,omitempty"`
@@ -71,44 +84,46 @@ type RewriteInput struct {
 	Host          string `json:"host,omitempty"`
 }
 
-// RedirectInput is what a client says about a redirect. Empty fields are left out.
+// RedirectInput is the writable form of [Redirect].
 type RedirectInput struct {
 	Status     int    `json:"status,omitempty"`
-	Scheme     string `json:"scheme,omitempty"`
+	Scheme     string `json:"scheme,omitempty" enum:"-"`
 	Host       string `json:"host,omitempty"`
-	Port       int    `json:"port,omitempty"`
+	Port       int    `json:"port,omitempty" min:"0" max:"65535"`
 	Path       string `json:"path,omitempty"`
 	StripQuery bool   `json:"strip_query,omitempty"`
 }
 
-// MirrorInput is what a client says about a mirror. A nil Percent is 100.
+// MirrorInput is the writable form of [Mirror].
 type MirrorInput struct {
 	Pool    string   `json:"pool,omitempty"`
 	Percent *float64 `json:"percent,omitempty"`
 }
 
-// RateLimitInput is what a client says about a rate limit. Empty fields are left out.
+// RateLimitInput is the writable form of [RateLimit].
 type RateLimitInput struct {
 	RequestsPerSecond float64 `json:"requests_per_second,omitempty"`
 	Burst             int     `json:"burst,omitempty"`
 	Per               string  `json:"per,omitempty"`
 	Status            int     `json:"status,omitempty"`
-	Scope             string  `json:"scope,omitempty"` // node or cluster
+	Scope             string  `json:"scope,omitempty" enum:",node,cluster"`
 }
 
-// Compress says which answers of backends clients get compressed, if they take that.
+// Compress selects the backend responses that are compressed with gzip for clients that accept it.
 type Compress struct {
-	Types   []string `json:"types"`    // such as application/json, or text/*; empty = none
-	MinSize int      `json:"min_size"` // bytes
+	// Content types, such as application/json or text/*. Empty disables compression.
+	Types []string `json:"types" max:"100"`
+	// The smallest size to compress, in bytes; 0 selects 1024. Responses of unknown length count as large.
+	MinSize int `json:"min_size" min:"0"`
 }
 
-// CompressInput is what a client says about compression. Empty fields are left out.
+// CompressInput is the writable form of [Compress].
 type CompressInput struct {
 	Types   []string `json:"types,omitempty"`
 	MinSize int      `json:"min_size,omitempty"`
 }
 
-// AccessInput is what a client says about access by address. Empty fields are left out.
+// AccessInput is the writable form of [Access].
 type AccessInput struct {
 	Allow []string `json:"allow,omitempty"`
 	Deny  []string `json:"deny,omitempty"`

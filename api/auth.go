@@ -1,62 +1,76 @@
 package api
 
-// Auth is how clients of a route say who they are. One of the ways is enough.
+// Auth specifies how clients authenticate. Any one method is enough. A method that is null is disabled.
 type Auth struct {
-	Basic     *BasicAuth   `json:"basic"`     // null = no passwords
-	Keys      *KeyAuth     `json:"keys"`      // null = no keys
-	JWT       *JWTAuth     `json:"jwt"`       // null = no tokens
-	Forward   *ForwardAuth `json:"forward"`   // null = no other service is asked
-	Preflight bool         `json:"preflight"` // CORS preflights pass without
+	Basic     *BasicAuth   `json:"basic" inline:"true"`
+	Keys      *KeyAuth     `json:"keys" inline:"true"`
+	JWT       *JWTAuth     `json:"jwt" inline:"true"`
+	Forward   *ForwardAuth `json:"forward" inline:"true"`
+	Preflight bool         `json:"preflight"` // Whether CORS preflight requests pass without authentication.
 }
 
-// JWTAuth is tokens that an issuer has signed.
+// JWTAuth accepts JSON Web Tokens that an issuer has signed.
 type JWTAuth struct {
-	JWKSURL      string            `json:"jwks_url"`
-	Issuer       string            `json:"issuer"`        // "" = any
-	Audience     []string          `json:"audience"`      // of which a token names one
-	Claims       map[string]string `json:"claims"`        // that it must have; "*" = any value
-	Header       string            `json:"header"`        // of Authorization what follows "Bearer"
-	ClaimHeaders map[string]string `json:"claim_headers"` // fields for backends, with the claims that they say
-	UserClaim    string            `json:"user_claim"`
+	// The URL of the issuer's public keys. Each node fetches them.
+	JWKSURL string `json:"jwks_url"`
+	// The required iss claim. Empty accepts any issuer.
+	Issuer string `json:"issuer"`
+	// The aud claim must contain one of these values. Empty accepts any audience.
+	Audience []string `json:"audience"`
+	// Required claims. A claim must equal or contain the value; * accepts any value. A name may be a path, such as
+	// realm_access.roles.
+	Claims map[string]string `json:"claims"`
+	// The header with the token. The default is Authorization, where the token follows "Bearer".
+	Header string `json:"header"`
+	// Maps headers that are sent to the backend to the claims that they carry.
+	ClaimHeaders map[string]string `json:"claim_headers"`
+	// The claim that identifies the user. The default is sub.
+	UserClaim string `json:"user_claim"`
 }
 
-// JWTAuthInput is what a client says about tokens.
+// JWTAuthInput is the writable form of [JWTAuth].
 type JWTAuthInput struct {
 	JWKSURL      string            `json:"jwks_url"`
 	Issuer       string            `json:"issuer,omitempty"`
-	Audience     []string          `json:"audience,omitempty"`
+	Audience     []string          `json:"audience,omitempty" max:"32"`
 	Claims       map[string]string `json:"claims,omitempty"`
-	Header       string            `json:"header,omitempty"` // "" = Authorization
+	Header       string            `json:"header,omitempty"`
 	ClaimHeaders map[string]string `json:"claim_headers,omitempty"`
-	UserClaim    string            `json:"user_claim,omitempty"` // "" = sub
+	UserClaim    string            `json:"user_claim,omitempty"`
 }
 
-// ForwardAuth has the service in a pool decide who comes in.
+// ForwardAuth asks another service to authorize requests that have no password, key or token.
 type ForwardAuth struct {
-	Pool        string   `json:"pool"`
-	Path        string   `json:"path"`         // that it is asked at, with a query if it wants one
-	CopyHeaders []string `json:"copy_headers"` // of its answer, for backends; the first one says who it is
-	Timeout     string   `json:"timeout"`
+	// The pool of the authorization service, such as Authelia.
+	Pool string `json:"pool"`
+	// The path to request, with an optional query. The default is /.
+	Path string `json:"path"`
+	// Headers of the service's response that are passed to the backend. Clients cannot send them. The first one identifies
+	// the user.
+	CopyHeaders []string `json:"copy_headers"`
+	// The time limit for all attempts together, from 10ms to 1m. The default is 10s.
+	Timeout string `json:"timeout"`
 }
 
-// BasicAuth is names and passwords.
+// BasicAuth accepts user names and passwords.
 type BasicAuth struct {
-	Realm string    `json:"realm"` // "" = the route's id
-	Users []Account `json:"users"`
+	Realm string    `json:"realm"` // The default is the route's ID.
+	Users []Account `json:"users"` // The users who may authenticate. Only password hashes are stored.
 }
 
-// KeyAuth is keys in a header field.
+// KeyAuth accepts API keys in a header.
 type KeyAuth struct {
-	Header string    `json:"header"`
-	Keys   []Account `json:"keys"`
+	Header string    `json:"header"` // The header with the key. The default is X-Api-Key.
+	Keys   []Account `json:"keys"`   // The accepted keys. Only their hashes are stored.
 }
 
-// Account is somebody who may come in. Answers have no hashes; written back without one, an account keeps its own.
+// Account is a user or an API key. Responses omit the hash. An account that is written back without a hash keeps the
+// stored one.
 type Account struct {
 	Name string `json:"name"`
 }
 
-// AuthInput is what a client says about who may come in. Empty fields are left out.
+// AuthInput is the writable form of [Auth].
 type AuthInput struct {
 	Basic     *BasicAuthInput   `json:"basic,omitempty"`
 	Keys      *KeyAuthInput     `json:"keys,omitempty"`
@@ -65,34 +79,35 @@ type AuthInput struct {
 	Preflight bool              `json:"preflight,omitempty"`
 }
 
-// ForwardAuthInput is what a client says about a service that decides who comes in.
+// ForwardAuthInput is the writable form of [ForwardAuth].
 type ForwardAuthInput struct {
 	Pool        string   `json:"pool"`
-	Path        string   `json:"path,omitempty"` // "" = "/"
-	CopyHeaders []string `json:"copy_headers,omitempty"`
-	Timeout     string   `json:"timeout,omitempty"` // "" = 10s
+	Path        string   `json:"path,omitempty"`
+	CopyHeaders []string `json:"copy_headers,omitempty" max:"32"`
+	Timeout     string   `json:"timeout,omitempty" ref:"Duration"`
 }
 
-// BasicAuthInput is what a client says about names and passwords.
+// BasicAuthInput is the writable form of [BasicAuth].
 type BasicAuthInput struct {
 	Realm string      `json:"realm,omitempty"`
-	Users []UserInput `json:"users"`
+	Users []UserInput `json:"users" inline:"true" min:"1" max:"1000" required:"false"`
 }
 
-// UserInput is somebody with a password. An empty hash is the one that is stored.
+// UserInput is a user with a password.
 type UserInput struct {
-	Name         string `json:"name"`
-	PasswordHash string `json:"password_hash,omitempty"` // bcrypt or argon2id
+	Name string `json:"name" max:"256"`
+	// A bcrypt or argon2id hash, such as htpasswd -B creates. If omitted, the stored hash is kept.
+	PasswordHash string `json:"password_hash,omitempty"`
 }
 
-// KeyAuthInput is what a client says about keys.
+// KeyAuthInput is the writable form of [KeyAuth].
 type KeyAuthInput struct {
-	Header string     `json:"header,omitempty"` // "" = X-Api-Key
-	Keys   []KeyInput `json:"keys"`
+	Header string     `json:"header,omitempty"`
+	Keys   []KeyInput `json:"keys" inline:"true" min:"1" max:"1000" required:"false"`
 }
 
-// KeyInput is a program with a key. An empty hash is the one that is stored.
+// KeyInput is a named API key.
 type KeyInput struct {
-	Name string `json:"name"`
-	Hash string `json:"hash,omitempty"` // sha256: and 64 hex digits
+	Name string `json:"name" max:"256"`
+	Hash string `json:"hash,omitempty"` // "sha256:" followed by 64 hex digits. If omitted, the stored hash is kept.
 }

@@ -2,59 +2,85 @@ package api
 
 import "time"
 
-// Backend is one destination server: what the operator said, what the cluster sees, and why it is or is
-// not routable.
+// Backend is a destination server, with its configuration, its health, and the reasons why it is or is not routable.
 type Backend struct {
-	ID         string   `json:"id"`
-	Address    string   `json:"address"`
-	Pool       string   `json:"pool"`
-	Weight     int      `json:"weight"`
-	Tags       []string `json:"tags"`
-	AdminState string   `json:"admin_state"` // init, ready, stopped, decommissioned
-	LoadFactor float64  `json:"load_factor"`
-	Drain      Drain    `json:"drain"`
+	ID string `json:"id" ref:"ObjectID"`
+	// host:port or http(s)://host[:port][/base]
+	Address string `json:"address" example:"10.0.1.15:8080"`
+	Pool    string `json:"pool" ref:"ObjectID"`
+	// The backend's share of the requests in its pool.
+	Weight int `json:"weight" min:"0" max:"1000"`
+	// Frontends can require backends with certain tags.
+	Tags []string `json:"tags"`
+	// Only a ready backend gets new requests. A decommissioned backend is drained and then removed.
+	AdminState string `json:"admin_state" ref:"AdminState"`
+	// Multiplies the load that the backend reports.
+	LoadFactor float64 `json:"load_factor"`
+	Drain      Drain   `json:"drain"`
 
-	MaxConnections int `json:"max_connections"` // requests on it at a time from each node; 0 = as the pool says
+	// The limit on concurrent requests from each node. 0 selects the pool's limit.
+	MaxConnections int `json:"max_connections" min:"0" max:"1000000"`
 
-	Backup bool `json:"backup"` // it gets new requests only while no other backend of its pool is usable
+	// A backup gets new requests only while no other backend of its pool is usable.
+	Backup bool `json:"backup"`
 
-	Source       string     `json:"source"`        // the name in the DNS that it was found by; "" = an operator named it
-	MissingSince *time.Time `json:"missing_since"` // the DNS does not have it any more; null = it has, or was not asked
+	// The DNS name through which the backend was discovered. Empty if an operator added it.
+	Source string `json:"source"`
+	// When the backend disappeared from DNS, or null.
+	MissingSince *time.Time `json:"missing_since"`
 
-	BBB        BackendBBB `json:"bbb"`
-	BBBSecrets int        `json:"bbb_secrets"` // how many are set
+	BBB BackendBBB `json:"bbb"`
+	// The number of secrets that are set. They are never shown.
+	BBBSecrets int `json:"bbb_secrets" min:"0"`
 
-	NodeState   string    `json:"node_state"` // init, ready, stopped, error, decommissioned
-	Draining    bool      `json:"draining"`   // taken out by the operator, requests may still run
-	Drained     bool      `json:"drained"`    // taken out, and no request runs on any node
-	Verdict     string    `json:"verdict"`    // unknown, up, down
+	// One of init, ready, stopped, error and decommissioned.
+	NodeState string `json:"node_state" ref:"NodeState"`
+	// Whether the backend is out of service but may still have requests.
+	Draining bool `json:"draining"`
+	// Whether the backend is out of service and has no requests on any node.
+	Drained bool `json:"drained"`
+	// One of unknown, up, down and drain. With drain, the backend is up but asks for no new requests.
+	Verdict     string    `json:"verdict" ref:"Verdict"`
 	VerdictText string    `json:"verdict_text"`
 	AdminSince  time.Time `json:"admin_since"`
 	StateSince  time.Time `json:"state_since"`
 
-	Routable  bool     `json:"routable"`   // the answering node sends it new requests
-	Reasons   []Reason `json:"reasons"`    // why it is or is not
-	LatencyMS float64  `json:"latency_ms"` // as the answering node measures it; 0 = not measured yet
-	InFlight  int64    `json:"in_flight"`  // requests running now, on every node as last heard
-	Meetings  int      `json:"meetings"`   // BigBlueButton; 0 for other servers
-	Attendees int      `json:"attendees"`  // BigBlueButton; 0 for other servers
+	// Whether the responding node sends new requests to the backend.
+	Routable bool `json:"routable"`
+	// Why the backend is or is not routable.
+	Reasons []Reason `json:"reasons"`
+	// As measured by the responding node. 0 means not measured yet.
+	LatencyMS float64 `json:"latency_ms"`
+	// The active requests, as last reported by all nodes.
+	InFlight int64 `json:"in_flight"`
+	// 0 unless the backend is a BigBlueButton server.
+	Meetings int `json:"meetings" format:"int64"`
+	// 0 unless the backend is a BigBlueButton server.
+	Attendees int `json:"attendees" format:"int64"`
 
-	BBBVersion    string `json:"bbb_version"`     // as the server tells the answering node; "" = not known, or it is set not to show it
-	BBBAPIVersion string `json:"bbb_api_version"` // of BigBlueButton's API, likewise
+	// The BigBlueButton version reported to the responding node. Empty if it is unknown or the server hides it.
+	BBBVersion string `json:"bbb_version" example:"3.0.4"`
+	// The BigBlueButton API version reported to the responding node. Empty if it is unknown.
+	BBBAPIVersion string `json:"bbb_api_version" example:"2.0"`
 
 	CreateIndex uint64 `json:"create_index"`
-	ModifyIndex uint64 `json:"modify_index"` // moves with operators' changes; the ETag
-	StateIndex  uint64 `json:"state_index"`  // moves with verdicts and finished drains
-	AdminIndex  uint64 `json:"admin_index"`  // moves with admin_state
-	Gen         uint64 `json:"gen"`          // moves with address and pool; older observations do not count
+	// Changes when an operator changes the backend. It is the ETag.
+	ModifyIndex uint64 `json:"modify_index"`
+	// Changes with the verdict and when a drain finishes.
+	StateIndex uint64 `json:"state_index"`
+	// Changes with admin_state.
+	AdminIndex uint64 `json:"admin_index"`
+	// Changes with address and pool. Observations of an older generation are ignored.
+	Gen uint64 `json:"gen"`
 }
 
 // Reason is one cause of a backend being routable or not.
 type Reason struct {
-	Source string     `json:"source"` // one of the Source constants
-	Text   string     `json:"text"`
-	Since  *time.Time `json:"since"` // null = unknown
-	// Against says that it keeps new requests away; for BigBlueButton servers, new meetings.
+	Source string `json:"source" enum:"admin,drain,quorum,local,fence,weight,pool,tags,outlier,limit,slow_start,last_error,dns,backup,meetings"`
+	Text   string `json:"text"`
+	// Null if unknown.
+	Since *time.Time `json:"since"`
+	// Whether this reason keeps new requests away, or new meetings for a BigBlueButton server.
 	Against bool `json:"against"`
 }
 
@@ -80,11 +106,11 @@ const (
 	SourceMeetings = "meetings" // what a BigBlueButton server has to do, and what keeps new meetings from it
 )
 
-// BackendInput is what a client says about a backend. Nil and empty fields are left out.
+// BackendInput is the writable form of [Backend].
 type BackendInput struct {
-	ID         string   `json:"id,omitempty"`
-	Address    string   `json:"address,omitempty"`
-	Pool       string   `json:"pool,omitempty"`
+	ID         string   `json:"id,omitempty"` // Generated if omitted.
+	Address    string   `json:"address,omitempty" required:"true"`
+	Pool       string   `json:"pool,omitempty"` // An existing pool, or the name of a new pool.
 	Weight     *int     `json:"weight,omitempty"`
 	Tags       []string `json:"tags,omitempty"`
 	AdminState string   `json:"admin_state,omitempty"`
@@ -110,26 +136,31 @@ type Health map[string]string
 // VerboseHealth is the answer of GET /backends/health?verbose, by backend id.
 type VerboseHealth map[string]BackendHealth
 
-// BackendHealth is the verdict on one backend with what each node says.
+// BackendHealth is the verdict on one backend, with each node's observation.
 type BackendHealth struct {
-	Health       string        `json:"health"`
-	Text         string        `json:"text"` // why, in words
-	Since        time.Time     `json:"since"`
-	Vetoed       bool          `json:"vetoed"` // the answering node sends it no new requests, whatever the verdict
-	VetoReason   string        `json:"veto_reason"`
-	VetoSince    *time.Time    `json:"veto_since"`    // null = not vetoed
-	OldAddresses string        `json:"old_addresses"` // why the answering node uses addresses that may be old; "" = it does not
-	Observations []Observation `json:"observations"`  // by node
+	Health string `json:"health" enum:"healthy,unhealthy,unknown"`
+	// The reason for the verdict.
+	Text  string    `json:"text"`
+	Since time.Time `json:"since"`
+	// Whether the responding node sends no new requests to the backend, regardless of the verdict.
+	Vetoed     bool   `json:"vetoed"`
+	VetoReason string `json:"veto_reason"`
+	// Null if the backend is not vetoed.
+	VetoSince *time.Time `json:"veto_since"`
+	// Why the responding node uses the last known addresses of the backend's name. Empty if it does not.
+	OldAddresses string `json:"old_addresses"`
+	// Sorted by node.
+	Observations []Observation `json:"observations"`
 }
 
-// Observation is one node's own opinion of one backend.
+// Observation is one node's view of one backend.
 type Observation struct {
 	Node      string     `json:"node"`
-	Status    string     `json:"status"` // unknown, up, down
-	Error     string     `json:"error"`  // what the last failure was, "" = none
+	Status    string     `json:"status" ref:"Verdict"` // One of unknown, up, down and drain.
+	Error     string     `json:"error"`                // The last failure, if any.
 	LatencyMS float64    `json:"latency_ms"`
 	InFlight  int64      `json:"in_flight"`
-	Since     *time.Time `json:"since"` // when status last changed; null = unknown
-	Age       string     `json:"age"`   // since the node was last heard to say so; "" = unknown
+	Since     *time.Time `json:"since"` // When the status last changed. Null if unknown.
+	Age       string     `json:"age"`   // The time since the node last reported this. Empty if unknown.
 	Seq       uint64     `json:"seq"`
 }

@@ -2,19 +2,26 @@ package api
 
 import "time"
 
-// Callback waits to be sent to a tenant, or was given up.
+// Callback is a call to a tenant that is queued or has failed.
 type Callback struct {
-	ID        string     `json:"id"`
-	Kind      string     `json:"kind"` // end, recording, analytics, hook
-	Frontend  string     `json:"frontend"`
-	MeetingID string     `json:"meeting_id"` // as the tenant calls it; "" = it is about no single one
-	Method    string     `json:"method"`
-	URL       string     `json:"url"`
-	State     string     `json:"state"`          // waiting or failed
-	Since     time.Time  `json:"since"`          // when it was put into the queue
-	Tries     int        `json:"tries"`          // by the node that leads, since it does
-	Next      *time.Time `json:"next,omitempty"` // when it is tried again; nil = at once, or never
-	Error     string     `json:"error"`          // of the last try
+	ID   string `json:"id"`
+	Kind string `json:"kind" enum:"end,recording,analytics,hook"`
+	// The tenant's ID.
+	Frontend string `json:"frontend"`
+	// The tenant's meeting ID. Empty if the callback is not about a single meeting.
+	MeetingID string `json:"meeting_id"`
+	Method    string `json:"method" enum:"GET,POST"`
+	URL       string `json:"url"`
+	// A failed callback is not sent again until an operator retries or drops it.
+	State string `json:"state" enum:"waiting,failed"`
+	// When the callback was queued.
+	Since time.Time `json:"since"`
+	// The attempts that the current leader has made.
+	Tries int `json:"tries"`
+	// The time of the next attempt. Omitted if the attempt is due now or will never be made.
+	Next *time.Time `json:"next,omitempty"`
+	// The error of the last attempt.
+	Error string `json:"error"`
 }
 
 // The states of a callback.

@@ -2,25 +2,38 @@ package api
 
 import "time"
 
-// Certificate is what the proxies show to clients, or to backends. Its private key is never shown.
+// Certificate is a certificate that the proxies present to clients or backends. Its private key is never shown.
 type Certificate struct {
-	ID          string     `json:"id"`
-	Certificate string     `json:"certificate"` // PEM, the leaf first and then the chain
-	Hosts       []string   `json:"hosts"`       // further names that it is shown for
-	Names       []string   `json:"names"`       // all names that it is shown for
-	Issuer      string     `json:"issuer"`
-	Serial      string     `json:"serial"` // in hex
-	NotBefore   *time.Time `json:"not_before"`
-	NotAfter    *time.Time `json:"not_after"`
-	Expired     bool       `json:"expired"` // by the clock of the answering node
+	ID string `json:"id" ref:"ObjectID"`
+	// PEM: the leaf, followed by the chain.
+	Certificate string `json:"certificate"`
+	// Additional names that the certificate is served for.
+	Hosts []string `json:"hosts"`
+	// All names that the certificate is served for.
+	Names  []string `json:"names"`
+	Issuer string   `json:"issuer"`
+	// In hexadecimal.
+	Serial    string     `json:"serial"`
+	NotBefore *time.Time `json:"not_before"`
+	NotAfter  *time.Time `json:"not_after"`
+	// According to the responding node's clock.
+	Expired bool `json:"expired"`
 
-	Issuers     []string   `json:"issuers"`      // ids of those that are asked for it, in order; none = operators bring it
-	Automatic   bool       `json:"automatic"`    // made for the host of a route or frontend, by an issuer with hosts
-	IssuedBy    string     `json:"issued_by"`    // id of the issuer that gave it; "" = none did
-	Status      string     `json:"status"`       // one of the Certificate constants
-	Progress    string     `json:"progress"`     // of the order that runs; "" = none does
-	NextRenewal *time.Time `json:"next_renewal"` // when issuers are asked again
-	LastError   string     `json:"last_error"`   // what the authority said to the last try, and the fix; "" = it went well
+	// The IDs of the issuers to ask, in order. Empty if an operator uploads the certificate.
+	Issuers []string `json:"issuers"`
+	// Whether an issuer with hosts created it for a route or frontend. It is deleted some time after that host is removed.
+	Automatic bool `json:"automatic"`
+	// The ID of the issuer that issued it, if any.
+	IssuedBy string `json:"issued_by"`
+	// Pending means that no certificate with these names was issued yet. Failing means that the last attempt failed; the
+	// current certificate stays in use.
+	Status string `json:"status" enum:"pending,valid,failing,expired"`
+	// The progress of the running order, if any.
+	Progress string `json:"progress"`
+	// When the issuers are asked again.
+	NextRenewal *time.Time `json:"next_renewal"`
+	// The CA's error for the last attempt, with the fix. Empty after a success.
+	LastError string `json:"last_error"`
 
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
@@ -34,15 +47,15 @@ const (
 	CertificateExpired = "expired" // and no issuer renews it
 )
 
-// CertificateInput is what a client says about a certificate. Empty fields are left out; a key that is left out of
-// a PUT stays as it is.
+// CertificateInput is the writable form of [Certificate]. It needs either certificate and private_key, or names and
+// issuers.
 type CertificateInput struct {
-	ID          string   `json:"id,omitempty"`
+	// A short name that other objects and commands use for the certificate.
+	ID          string   `json:"id,omitempty" ref:"-"`
 	Certificate string   `json:"certificate,omitempty"`
-	PrivateKey  string   `json:"private_key,omitempty"` // PEM
+	PrivateKey  string   `json:"private_key,omitempty"` // PEM, without a passphrase. A PUT that omits it keeps the stored key.
 	Hosts       []string `json:"hosts,omitempty"`
 
-	// In the place of a certificate and its key: the names that it is for, and who gives it.
-	Names   []string `json:"names,omitempty"`
+	Names   []string `json:"names,omitempty"` // The names to request from the issuers: DNS names, or *.domain with dns-01.
 	Issuers []string `json:"issuers,omitempty"`
 }

@@ -16,35 +16,39 @@ const (
 // MaxOps bounds the operations of one transaction.
 const MaxOps = 1000
 
-// TxnInput is the body of POST /txn: operations that happen in order, all or none.
+// TxnInput is the body of POST /txn. The operations are applied in order, and either all succeed or none does.
 type TxnInput struct {
-	Ops []TxnOp `json:"ops"`
+	Ops []TxnOp `json:"ops" min:"1" max:"1000"`
 }
 
-// TxnOp is one operation of a transaction. Empty fields are left out.
+// TxnOp is one operation of a transaction.
 type TxnOp struct {
-	Op      string          `json:"op"`   // one of the Op constants
-	Kind    string          `json:"kind"` // as in ApplyInput, in the singular
-	ID      string          `json:"id"`   // of a backend also its address, if it exists
-	Value   json.RawMessage `json:"value,omitempty"`
-	IfMatch uint64          `json:"if_match,omitempty"` // the modify_index that the object must have; 0 = any
-	Force   bool            `json:"force,omitempty"`    // of delete: without drain, and whatever still refers to the object
+	Op string `json:"op" enum:"create,put,patch,delete"`
+	// A section name of [ApplyInput], in the singular.
+	Kind string `json:"kind"`
+	// The object's ID. A backend can also be identified by its address if that is unique.
+	ID string `json:"id"`
+	// The object for create and put, or a merge patch (RFC 7396) for patch. Omitted for delete.
+	Value json.RawMessage `json:"value,omitempty"`
+	// The modify_index that the object must have. 0 matches any.
+	IfMatch uint64 `json:"if_match,omitempty"`
+	// For delete: skip the drain, and delete even if other objects refer to the object.
+	Force bool `json:"force,omitempty"`
 }
 
-// TxnResult is the answer of POST /txn.
+// TxnResult is the response of POST /txn.
 type TxnResult struct {
-	Index uint64     `json:"index"` // log index of the one entry
-	Ops   []OpResult `json:"ops"`   // as they were sent
-	// ConfirmBy is when the change is undone unless it is confirmed; null = it stays.
-	ConfirmBy *time.Time `json:"confirm_by"`
+	Index     uint64     `json:"index"`      // The log index of the transaction.
+	Ops       []OpResult `json:"ops"`        // In the order of the request.
+	ConfirmBy *time.Time `json:"confirm_by"` // When the change is undone unless it is confirmed. Null if it needs no confirmation.
 }
 
-// OpResult is what one operation did.
+// OpResult is the result of one operation.
 type OpResult struct {
-	Kind        string `json:"kind"`
-	ID          string `json:"id"`
-	Effect      string `json:"effect"`       // one of the Effect constants
-	ModifyIndex uint64 `json:"modify_index"` // of the object now; of a deleted one, the index at which it went
+	Kind        string `json:"kind" ref:"Kind"`
+	ID          string `json:"id" ref:"ObjectID"`
+	Effect      string `json:"effect" ref:"Effect"` // One of created, updated, unchanged and deleted.
+	ModifyIndex uint64 `json:"modify_index"`        // The object's current modify_index, or the index of its deletion.
 }
 
 // What an operation did to an object.
@@ -55,46 +59,54 @@ const (
 	EffectDeleted   = "deleted"
 )
 
-// Change is one entry of the history: what one log entry changed of the configuration.
+// Change is an entry of the history. It lists the changes that one log entry made to the configuration.
 type Change struct {
-	Index     uint64         `json:"index"`
-	Time      time.Time      `json:"time"` // of the node that took the request
-	Actor     string         `json:"actor"`
-	RequestID string         `json:"request_id"`
-	Summary   string         `json:"summary"`
-	Note      string         `json:"note"`      // why, as the operator said; "" = nothing
-	Truncated bool           `json:"truncated"` // it was too large to be kept: objects lack before and after, and some may be missing
+	Index uint64 `json:"index" min:"1"`
+	// According to the clock of the node that received the request.
+	Time      time.Time `json:"time"`
+	Actor     string    `json:"actor"`
+	RequestID string    `json:"request_id"`
+	Summary   string    `json:"summary"`
+	// The reason that the operator gave in X-Change-Note, if any.
+	Note string `json:"note"`
+	// Whether the change was too large to keep. If so, objects lack before and after, and some may be missing.
+	Truncated bool           `json:"truncated"`
 	Objects   []ObjectChange `json:"objects"`
 }
 
-// ObjectChange is what a change did to one object. Secrets are never in it: secret_set says whether there is
-// one, and Fields has /secret if it changed.
+// ObjectChange describes the change to one object. It never contains secrets: secret_set reports whether there is one, and
+// fields contains /secret if it changed.
 type ObjectChange struct {
-	Kind   string          `json:"kind"`
-	ID     string          `json:"id"`
-	Effect string          `json:"effect"` // one of the Effect constants
-	Fields []string        `json:"fields"` // pointers (RFC 6901) of what differs, of an updated object
-	Set    []string        `json:"set"`    // pointers of what is not the default, of a new or deleted one
-	Before json.RawMessage `json:"before"` // as GET shows it, less what no operator writes; null = the object was not there
-	After  json.RawMessage `json:"after"`  // null = the object is gone
+	Kind   string `json:"kind" ref:"Kind"`
+	ID     string `json:"id" ref:"ObjectID"`
+	Effect string `json:"effect" enum:"created,updated,deleted"`
+	// For an updated object, pointers (RFC 6901) to the fields that differ.
+	Fields []string `json:"fields"`
+	// For a created or deleted object, pointers to the fields that are not at their default.
+	Set []string `json:"set"`
+	// The object as GET returns it, with all defaults but without read-only fields. Null if it did not exist.
+	Before json.RawMessage `json:"before" nullable:"true"`
+	// The object after the change, in the same form. Null if it was deleted.
+	After json.RawMessage `json:"after" nullable:"true"`
 }
 
-// Diff is what changed between two log indexes, or what a document would change.
+// Diff lists the changes between two log indexes, or the changes that a document would make.
 type Diff struct {
-	From    uint64         `json:"from"` // what is compared is the configuration right after these entries
+	From    uint64         `json:"from"` // The configurations immediately after the entries from and to are compared.
 	To      uint64         `json:"to"`
 	Objects []ObjectChange `json:"objects"`
 }
 
-// RollbackResult is the answer of POST /history/{index}/rollback.
+// RollbackResult is the response of POST /history/{index}/rollback.
 type RollbackResult struct {
-	Index uint64     `json:"index"` // log index of the new change; 0 = there was nothing to undo
+	Index uint64     `json:"index"` // The log index of the new change. 0 if there was nothing to undo.
 	Ops   []OpResult `json:"ops"`
-	Kept  []string   `json:"kept"` // objects that stay because a draining backend still needs them, as kind/id
+	Kept  []string   `json:"kept"` // Objects that stay because a draining backend still needs them, as kind/id.
 }
 
-// ApplyInput is the body of POST /apply: every object that is wanted. A list that is nil is left out, which prune does not
-// touch; one that is empty says that there are to be none.
+// ApplyInput is the body of POST /apply. It lists the desired objects as in PUT, each with its ID. An omitted secret or
+// admin_state keeps its value, but a deleted backend that is still draining becomes ready again. Prune skips an omitted
+// (nil) list, and deletes all objects of an empty list's kind.
 type ApplyInput struct {
 	Backends  []json.RawMessage `json:"backends,omitzero"`
 	Pools     []json.RawMessage `json:"pools,omitzero"`
@@ -104,19 +116,23 @@ type ApplyInput struct {
 	VIPs      []json.RawMessage `json:"vips,omitzero"`
 	Zones     []json.RawMessage `json:"zones,omitzero"`
 	Issuers   []json.RawMessage `json:"issuers,omitzero"`
-	// Certificates are those that issuers give. The others come with keys, and stay as they are, also with prune.
+	// Only certificates from issuers. Uploaded certificates are kept, even with prune.
 	Certificates []json.RawMessage `json:"certificates,omitzero"`
-	// Settings are those of the cluster, as in PUT /settings; left out = they stay, also with prune.
+	// As in PUT /settings. If omitted, the settings are kept, even with prune.
 	Settings json.RawMessage `json:"settings,omitempty"`
 }
 
-// ApplyResult is the answer of POST /apply.
+// ApplyResult is the response of POST /apply.
 type ApplyResult struct {
-	DryRun  bool           `json:"dry_run"`
-	Applied bool           `json:"applied"` // something was changed
-	Index   uint64         `json:"index"`   // log index of the change, or what the diff was made from
-	Objects []ObjectChange `json:"objects"` // what changes, or would; without the unchanged ones
-	Kept    []string       `json:"kept"`    // pools not listed that stay because backends still drain in them, as kind/id
-	// ConfirmBy is when the change is undone unless it is confirmed; null = it stays.
+	DryRun bool `json:"dry_run"`
+	// Whether anything was changed.
+	Applied bool `json:"applied"`
+	// The log index of the change, or of the state that the document was compared with.
+	Index uint64 `json:"index"`
+	// The objects that changed or would change.
+	Objects []ObjectChange `json:"objects"`
+	// Unlisted pools that stay because they still contain unlisted or draining backends, as kind/id.
+	Kept []string `json:"kept"`
+	// When the change is undone unless it is confirmed. Null if it needs no confirmation.
 	ConfirmBy *time.Time `json:"confirm_by"`
 }

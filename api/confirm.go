@@ -8,19 +8,19 @@ const (
 	MaxConfirm = 24 * time.Hour
 )
 
-// Pending is a change that is undone unless somebody confirms it in time.
+// Pending is a change that is undone unless it is confirmed in time.
 type Pending struct {
-	Index     uint64         `json:"index"` // of the change; what POST /apply/confirm?index= takes
+	Index     uint64         `json:"index" min:"1"` // The log index of the change, for POST /apply/confirm?index=.
 	Time      time.Time      `json:"time"`
 	Actor     string         `json:"actor"`
 	Summary   string         `json:"summary"`
-	ConfirmBy time.Time      `json:"confirm_by"`
-	Remaining string         `json:"remaining"` // until then, by the clock of the answering node; 0s = due
+	ConfirmBy time.Time      `json:"confirm_by"` // When the change is undone.
+	Remaining string         `json:"remaining"`  // The time left, according to the responding node's clock. 0s means that the undo is due.
 	Objects   []ObjectChange `json:"objects"`
 }
 
-// ConfirmResult is the answer of POST /apply/confirm.
+// ConfirmResult is the response of POST /apply/confirm.
 type ConfirmResult struct {
-	Index     uint64 `json:"index"`     // log index of the confirmation
-	Confirmed uint64 `json:"confirmed"` // of the change that now stays
+	Index     uint64 `json:"index" min:"1"`     // The log index of the confirmation.
+	Confirmed uint64 `json:"confirmed" min:"1"` // The log index of the confirmed change.
 }

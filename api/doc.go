@@ -1,11 +1,27 @@
-// Package api holds the types of the admin API as they go over the wire: what package httpapi answers,
-// what package client sends, and the names of codes and headers that both know.
+// Package api holds the wire types of the admin API: the responses of package httpapi, the requests of package client,
+// and the codes and headers that both use.
 //
-// [Backend], [Pool], [Route], [Frontend], [Stats], [Cluster] and [Node] are answers: no field is ever left
-// out, lists and maps are never null, durations are strings in Go's notation ("1.5s"), times are RFC 3339 in
-// UTC. [BackendInput] and its siblings are what a client writes: what it leaves out gets its default.
-// [Problem] is every answer that is no success.
+// [Backend], [Pool], [Route], [Frontend], [Stats], [Cluster] and [Node] are responses. They never omit a field, lists and
+// maps are never null, durations are strings in Go's notation ("1.5s"), and times are RFC 3339 in UTC. [BackendInput] and
+// its siblings are requests. Their nil and empty fields are omitted, and an omitted field gets its default. [Problem] is
+// the body of every error response.
 //
-// The package imports nothing of lbnode and decides nothing. Field names are those of package state where
-// the same thing exists there.
+// The package imports nothing of lbnode and decides nothing. Field names match those of package state.
+//
+// # OpenAPI schemas
+//
+// "make docs" generates the OpenAPI schemas from these types. Comments become descriptions, and the dashboard shows them
+// as hints, so they use JSON names. These struct tags add constraints:
+//
+//	enum:"a,b"        the allowed values; a leading comma allows the empty string
+//	min:"0" max:"9"   the range of a number, the length of a list, or the longest string
+//	ref:"Duration"    a schema in httpapi/openapi.yaml that replaces the Go type
+//	format, example, default
+//	required:"true"   overrides the rule that a field is required unless JSON omits it when empty
+//	nullable:"true"   overrides the rule that response pointers and nested optional inputs are nullable
+//	secret:"true"     the field is write-only
+//	inline:"true"     the struct has no named schema here
+//
+// A field of XInput inherits the comment and the tags of the same field of X. The value "-" drops an inherited tag.
+// The schema XPatch is derived from XInput. Tags only document the API; package state validates.
 package api

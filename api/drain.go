@@ -2,14 +2,18 @@ package api
 
 import "time"
 
-// Drain is how a backend that was taken out is drained.
+// Drain controls how a backend is drained when it is taken out of service. It is reset when the backend becomes ready
+// again.
 type Drain struct {
-	Deadline   string `json:"deadline"`    // RFC 3339, by each node's own clock; "" = none
-	OnDeadline string `json:"on_deadline"` // keep or close what still runs then
-	Sticky     string `json:"sticky"`      // keep or release sticky sessions, on a stopped backend
+	// An RFC 3339 time, which each node compares with its own clock. Empty means no deadline.
+	Deadline string `json:"deadline" example:"2026-01-02T15:04:05Z"`
+	// Whether requests that still run at the deadline are kept or closed.
+	OnDeadline string `json:"on_deadline" enum:"keep,close"`
+	// Whether sticky sessions are kept on a stopped backend or released to other backends.
+	Sticky string `json:"sticky" enum:"keep,release"`
 }
 
-// DrainInput is what a client says about a drain. Empty fields are left out.
+// DrainInput is the writable form of [Drain].
 type DrainInput struct {
 	Deadline   string `json:"deadline,omitempty"`
 	OnDeadline string `json:"on_deadline,omitempty"`
@@ -26,23 +30,32 @@ const (
 // MaxDrainDeadline bounds ?deadline= as a duration.
 const MaxDrainDeadline = 30 * 24 * time.Hour
 
-// Settings are what holds for the whole cluster.
+// Settings are the settings of the whole cluster.
 type Settings struct {
-	ID         string `json:"id"`          // always "cluster"
-	FenceAfter string `json:"fence_after"` // how long a node goes on without word of a leader; "0s" = for ever
+	// Always "cluster".
+	ID string `json:"id" enum:"cluster"`
+	// How long a node keeps sending new requests to backends without contact with a leader: 1s to 24h, or 0s for no limit.
+	FenceAfter string `json:"fence_after" example:"5s"`
 
-	Maintenance Maintenance `json:"maintenance"` // of all requests to all routes
-	PublicURL   string      `json:"public_url"`  // where BigBlueButton servers and browsers reach the cluster; "" = as they call it
-	// OldSecretsFor is how long secrets that tenants or BigBlueButton servers had are taken for recordings and callbacks of before.
-	OldSecretsFor string `json:"old_secrets_for"`
-	PlaybackURL   string `json:"playback_url"` // the host that plays recordings whose files are elsewhere; "" = the one in their metadata
-	PlayerURL     string `json:"player_url"`   // BigBlueButton's player for uploaded recordings; "" = the one beside their files
+	// Responds to the requests of all routes with 503. A PUT that omits it leaves it unchanged.
+	Maintenance Maintenance `json:"maintenance"`
+	// The URL at which tenants, browsers and BigBlueButton servers reach the cluster. Empty selects the URL of their
+	// request.
+	PublicURL string `json:"public_url" example:"https://bbb.example.org"`
+	// How long former secrets of tenants and BigBlueButton servers stay valid for earlier recordings and callbacks.
+	OldSecretsFor string `json:"old_secrets_for" example:"720h0m0s"`
+	// The host that plays recordings whose files are not in the cluster. Empty selects the host in their metadata.
+	PlaybackURL string `json:"playback_url" example:"https://play.example.org"`
+	// The BigBlueButton player for uploaded recordings. The recording's ID is appended. Empty selects the player alongside
+	// the files.
+	PlayerURL string `json:"player_url" example:"https://play.example.org/playback/presentation/2.3"`
 
-	CreateIndex uint64 `json:"create_index"` // 0 = never written: all defaults hold
+	// 0 if the settings were never written, so all defaults apply.
+	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }
 
-// SettingsInput is what a client says about the settings. Empty fields are left out.
+// SettingsInput is the writable form of [Settings].
 type SettingsInput struct {
 	ID         string `json:"id,omitempty"`
 	FenceAfter string `json:"fence_after,omitempty"`

@@ -8,41 +8,51 @@ const (
 	ExplainAll   = "all"
 )
 
-// Explanation is the answer to GET /explain: what the nodes would do with a request now.
+// Explanation is the response of GET /explain. It shows what the nodes would do with a request now.
 type Explanation struct {
-	Request ExplainedRequest  `json:"request"`
-	Agree   bool              `json:"agree"`   // all nodes that answered would do the same, but for whose turn it is
-	Nodes   []NodeExplanation `json:"nodes"`   // by id
-	Missing []string          `json:"missing"` // nodes that did not answer
+	Request ExplainedRequest `json:"request" inline:"true"`
+	// Whether all responding nodes would do the same, apart from whose turn it is among the backends.
+	Agree bool `json:"agree"`
+	// Sorted by ID.
+	Nodes []NodeExplanation `json:"nodes"`
+	// Nodes that did not respond.
+	Missing []string `json:"missing"`
 }
 
-// ExplainedRequest is the request that was asked about.
+// ExplainedRequest is the request to explain.
 type ExplainedRequest struct {
 	Method   string   `json:"method"`
 	URL      string   `json:"url"`
-	Headers  []string `json:"headers"` // "Name: value"
+	Headers  []string `json:"headers"` // Each entry is "Name: value".
 	ClientIP string   `json:"client_ip"`
 }
 
 // NodeExplanation is what one node would do with the request.
 type NodeExplanation struct {
-	Node    string            `json:"node"`
-	Index   uint64            `json:"index"`   // of the state that its proxy has in force
-	Read    ReadRequest       `json:"read"`    // how its parser reads the request
-	Outcome string            `json:"outcome"` // one of the Outcome constants below
-	Refusal *ExplainedRefusal `json:"refusal"` // the node's own answer; null = it does not refuse
-	// Redirect is where the route sends the client; null = nowhere.
-	Redirect *ExplainedRedirect `json:"redirect"`
-	Route    *ExplainedRoute    `json:"route"` // null = none takes the request
-	// Actions are what the route does to requests.
-	Actions []ExplainedAction `json:"actions"`
-	Near    []NearRoute       `json:"near"` // routes that nearly took it, nearest first
-	// Frontend is the one whose host fits, and Pool where the route sends the request; null = none.
-	Frontend *ExplainedFrontend `json:"frontend"`
-	Pool     *ExplainedPool     `json:"pool"`
-	Pick     string             `json:"pick"` // id of the backend that it would go to; "" = none
-	Sent     *ExplainedSent     `json:"sent"` // what that one gets; null = there is none
-	Notes    []string           `json:"notes"`
+	Node string `json:"node"`
+	// The log index of the configuration that the node's proxy uses.
+	Index   uint64      `json:"index"`
+	Read    ReadRequest `json:"read" inline:"true"`
+	Outcome string      `json:"outcome" enum:"forwarded,queued,redirected,refused"`
+	// The node's own error response. Null if it accepts the request.
+	Refusal *ExplainedRefusal `json:"refusal" inline:"true"`
+	// Where the route redirects the client, or null.
+	Redirect *ExplainedRedirect `json:"redirect" inline:"true"`
+	// The matching route, or null.
+	Route *ExplainedRoute `json:"route" inline:"true"`
+	// What the route does to requests.
+	Actions []ExplainedAction `json:"actions" inline:"true"`
+	// Routes that almost matched, closest first.
+	Near []NearRoute `json:"near" inline:"true"`
+	// The frontend whose host matches, or null.
+	Frontend *ExplainedFrontend `json:"frontend" inline:"true"`
+	// The pool that the route selects, or null.
+	Pool *ExplainedPool `json:"pool" inline:"true"`
+	// The ID of the backend that would get the request, if any.
+	Pick string `json:"pick"`
+	// The request as the backend would get it, and the route's changes to the response. Null if no backend gets it.
+	Sent  *ExplainedSent `json:"sent" inline:"true"`
+	Notes []string       `json:"notes"`
 }
 
 // The values of NodeExplanation.Outcome.
@@ -53,7 +63,7 @@ const (
 	OutcomeRefused    = "refused"
 )
 
-// ReadRequest is a request as a node's parser reads it; empty when it refuses the request.
+// ReadRequest is the request as a node parses it. It is empty if the parser rejects the request.
 type ReadRequest struct {
 	Method string `json:"method"`
 	Host   string `json:"host"`
@@ -61,28 +71,27 @@ type ReadRequest struct {
 	Query  string `json:"query"`
 }
 
-// ExplainedRefusal is an answer of a node's own.
+// ExplainedRefusal is an error response that the node generates.
 type ExplainedRefusal struct {
 	Status int    `json:"status"`
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
 }
 
-// ExplainedRedirect is an answer that sends the client elsewhere.
+// ExplainedRedirect is a redirect that the node generates.
 type ExplainedRedirect struct {
 	Status   int    `json:"status"`
 	Location string `json:"location"`
 }
 
-// ExplainedAction is one thing that a route does to requests.
+// ExplainedAction describes one thing that a route does to requests.
 type ExplainedAction struct {
-	Name    string `json:"name"` // as the route's field
-	Text    string `json:"text"`
-	Answers bool   `json:"answers"` // this request, so that no backend gets it
+	Name    string `json:"name"`    // The name of the route's field, such as rate_limit.
+	Text    string `json:"text"`    // A description for people.
+	Answers bool   `json:"answers"` // Whether the action responds to this request, so that no backend gets it.
 }
 
-// ExplainedSent is the request as the backend gets it, and what becomes of its answer, as far as the route changes
-// them.
+// ExplainedSent is the request as the backend gets it, with the route's changes to the response.
 type ExplainedSent struct {
 	Host    string           `json:"host"`
 	Path    string           `json:"path"`
@@ -90,76 +99,76 @@ type ExplainedSent struct {
 	Answer  ExplainedHeaders `json:"answer_headers"`
 }
 
-// ExplainedHeaders are changes to a header. {request_id} stands for that of the request.
+// ExplainedHeaders are changes to the headers. {request_id} stands for the request's ID.
 type ExplainedHeaders struct {
-	Set     []string `json:"set"`     // "Name: value", in place of those that came
-	Added   []string `json:"added"`   // "Name: value"
-	Removed []string `json:"removed"` // names
+	Set     []string `json:"set"`     // "Name: value" entries that replace existing headers.
+	Added   []string `json:"added"`   // "Name: value" entries that are added.
+	Removed []string `json:"removed"` // The names of the removed headers.
 }
 
-// ExplainedRoute is the route that takes the request.
+// ExplainedRoute is the route that matches the request.
 type ExplainedRoute struct {
 	ID        string     `json:"id"`
-	Clauses   []Clause   `json:"clauses"` // its conditions, which all hold
+	Clauses   []Clause   `json:"clauses"` // The route's conditions, all of which hold.
 	Timeouts  Timeouts   `json:"timeouts"`
 	Retries   int        `json:"retries"`
-	Split     []Share    `json:"split"`      // the pools that share its requests; empty = there is one
-	Mirror    *Mirror    `json:"mirror"`     // where copies go; null = there are none
-	RateLimit *RateLimit `json:"rate_limit"` // null = none
+	Split     []Share    `json:"split" inline:"true"`      // The pools that share the route's requests. Empty if it has a single pool.
+	Mirror    *Mirror    `json:"mirror" inline:"true"`     // Where copies are sent, or null.
+	RateLimit *RateLimit `json:"rate_limit" inline:"true"` // Null means no limit.
 }
 
-// Clause is one condition of a route as the request meets it.
+// Clause is one condition of a route, compared with the request.
 type Clause struct {
-	Part  string `json:"part"` // host, path, method, header NAME, query NAME
+	Part  string `json:"part"` // For example host, path, method, header NAME or query NAME.
 	Want  string `json:"want"`
 	Got   string `json:"got"`
 	Holds bool   `json:"holds"`
 }
 
-// NearRoute is a route that did not take the request.
+// NearRoute is a route that was not chosen for the request.
 type NearRoute struct {
 	ID        string   `json:"id"`
 	Priority  int      `json:"priority"`
-	Outranked bool     `json:"outranked"` // it takes the request too, but comes later
+	Outranked bool     `json:"outranked"` // Whether the route matches too, but has a lower rank.
 	Clauses   []Clause `json:"clauses"`
 }
 
-// ExplainedFrontend is the frontend whose host fits the request.
+// ExplainedFrontend is the frontend whose host matches the request.
 type ExplainedFrontend struct {
 	ID           string   `json:"id"`
 	RequiredTags []string `json:"required_tags"`
 }
 
-// ExplainedPool is the pool that the request goes to.
+// ExplainedPool is the pool that gets the request.
 type ExplainedPool struct {
 	ID        string             `json:"id"`
-	Algorithm string             `json:"algorithm"` // "" for BigBlueButton servers: the load decides
-	Hash      string             `json:"hash"`      // what ties the request to a backend; "" = nothing
-	Panic     bool               `json:"panic"`     // failing health has left no backend, so health is ignored
-	Queue     ExplainedQueue     `json:"queue"`
-	Backends  []ExplainedBackend `json:"backends"`
-	Omitted   int                `json:"omitted"` // backends that are not listed
+	Algorithm string             `json:"algorithm"` // Empty for BigBlueButton servers, which are chosen by load.
+	Hash      string             `json:"hash"`      // What ties the request to a backend, if anything.
+	Panic     bool               `json:"panic"`     // Whether health is ignored because no backend is healthy.
+	Queue     ExplainedQueue     `json:"queue" inline:"true"`
+	Backends  []ExplainedBackend `json:"backends" inline:"true"`
+	Omitted   int                `json:"omitted"` // The number of backends that are not listed.
 }
 
-// ExplainedQueue is where requests wait on the node while every backend has max_connections.
+// ExplainedQueue is where requests wait on the node while every backend is at max_connections.
 type ExplainedQueue struct {
-	Size    int    `json:"size"`    // 0 = there is none
-	Waiting int    `json:"waiting"` // now
+	Size    int    `json:"size"`    // 0 means no queue.
+	Waiting int    `json:"waiting"` // The requests that are waiting now.
 	Timeout string `json:"timeout"`
 }
 
-// ExplainedBackend is a backend as the request sees it on one node.
+// ExplainedBackend is a backend as one node sees it for this request.
 type ExplainedBackend struct {
 	ID        string   `json:"id"`
 	Address   string   `json:"address"`
 	Eligible  bool     `json:"eligible"`
 	Picked    bool     `json:"picked"`
 	Weight    int      `json:"weight"`
-	InFlight  int64    `json:"in_flight"` // from this node
+	InFlight  int64    `json:"in_flight"` // The active requests from this node.
 	LatencyMS float64  `json:"latency_ms"`
-	Reasons   []Reason `json:"reasons"` // what speaks against it
+	Reasons   []Reason `json:"reasons"` // The reasons against the backend.
 
-	MaxConnections int64 `json:"max_connections"` // of in_flight; 0 = no bound
+	MaxConnections int64 `json:"max_connections"` // The limit on in_flight. 0 means no limit.
 }
 
 // MaxExplainHeaders bounds the headers of a question.

@@ -10,22 +10,28 @@ const (
 	LevelOK       = "ok"       // of [ServiceHealth]: nothing above a note
 )
 
-// ServiceHealth says whether clients are served as they should be, and what needs attention.
+// ServiceHealth reports whether clients are served properly, and what needs attention.
 type ServiceHealth struct {
-	Level    string    `json:"level"`
-	Text     string    `json:"text"` // in one line
-	Node     string    `json:"node"` // who answers
-	Findings []Finding `json:"findings"`
-	Missing  []string  `json:"missing"` // nodes whose traffic is not in it, as they did not answer
+	Level    string    `json:"level" enum:"ok,warning,critical"`
+	Text     string    `json:"text"`     // A summary in one line.
+	Node     string    `json:"node"`     // The responding node.
+	Findings []Finding `json:"findings"` // Worst first.
+	Missing  []string  `json:"missing"`  // Nodes that did not respond. Their traffic is not included.
 }
 
-// Finding is one thing that needs attention, or that is worth knowing.
+// Finding is a problem that needs attention, or a note.
 type Finding struct {
-	Level string     `json:"level"`
-	Code  string     `json:"code"` // for programs, such as pool_empty
-	Kind  string     `json:"kind"` // of the object or node that it is about; "" = the cluster
-	ID    string     `json:"id"`
-	Text  string     `json:"text"`
-	Fix   string     `json:"fix"`   // what to do; "" = the text says it
-	Since *time.Time `json:"since"` // null = unknown
+	// Critical means that clients get errors or changes are impossible. Warning means that the next failure may cause
+	// that.
+	Level string `json:"level" enum:"critical,warning,note"`
+	// A code for programs, such as pool_empty.
+	Code string `json:"code"`
+	// The kind of the affected object or node. Empty for the cluster.
+	Kind string `json:"kind"`
+	ID   string `json:"id"`
+	Text string `json:"text"`
+	// What to do. Empty if the text already explains it.
+	Fix string `json:"fix"`
+	// Null if unknown.
+	Since *time.Time `json:"since"`
 }

@@ -1,59 +1,73 @@
 package api
 
-// Issuer is an authority that gives certificates by ACME (RFC 8555). Its secrets are never shown.
+// Issuer is a CA that issues certificates through ACME (RFC 8555). Its secrets are never shown.
 type Issuer struct {
-	ID        string    `json:"id"`
-	Directory string    `json:"directory"` // https URL, or the name of a known one
-	Email     string    `json:"email"`
-	CA        string    `json:"ca"`        // PEM: who vouches for the directory's server; "" = the system's authorities
-	Profile   string    `json:"profile"`   // of certificates; "" = the authority's default
-	Challenge string    `json:"challenge"` // http-01, tls-alpn-01 or dns-01
+	ID string `json:"id" ref:"ObjectID"`
+	// The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google.
+	Directory string `json:"directory" example:"letsencrypt"`
+	// An optional contact address for the CA.
+	Email string `json:"email"`
+	// The CAs that verify the directory's server, as PEM. Empty selects the system's roots.
+	CA string `json:"ca"`
+	// The CA's name for a certificate profile. Empty selects its default.
+	Profile string `json:"profile"`
+	// How control of the names is proven. The default is dns-01 if dns is set, and otherwise http-01.
+	Challenge string    `json:"challenge" enum:"http-01,tls-alpn-01,dns-01"`
 	EAB       IssuerEAB `json:"eab"`
 	DNS       IssuerDNS `json:"dns"`
-	Hosts     bool      `json:"hosts"` // also gives certificates for hosts of routes and frontends that have none
+	// Whether to also issue certificates for the hosts of routes and frontends that have none.
+	Hosts bool `json:"hosts"`
 
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }
 
-// IssuerEAB binds the account to one that the authority knows already.
+// IssuerEAB binds the ACME account to an existing account at the CA.
 type IssuerEAB struct {
-	KeyID string `json:"kid"` // "" = it needs none
+	KeyID string `json:"kid"` // The ID of the key, if the CA requires one.
 }
 
-// IssuerDNS says who puts records for dns-01 into the DNS: a name server by signed updates (RFC 2136), or a webhook.
+// IssuerDNS specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.
 type IssuerDNS struct {
-	Server    string `json:"server"`    // host:port
-	Key       string `json:"key"`       // its name
-	Algorithm string `json:"algorithm"` // of the key
-	Webhook   string `json:"webhook"`   // URL
+	// The name server that accepts the updates, as host:port.
+	Server string `json:"server" example:"ns1.example.com:53"`
+	// The name of the signing key, as the server knows it.
+	Key string `json:"key"`
+	// The algorithm of the signing key.
+	Algorithm string `json:"algorithm" example:"hmac-sha256"`
+	// The webhook's URL. A user name and password in it are shown as xxxxx; writing that back keeps them.
+	Webhook string `json:"webhook"`
 }
 
-// IssuerInput is what a client says about an issuer. Empty fields are left out.
+// IssuerInput is the writable form of [Issuer]. A PUT that omits a secret keeps the stored one.
 type IssuerInput struct {
-	ID         string          `json:"id,omitempty"`
-	Directory  string          `json:"directory,omitempty"`
-	Email      string          `json:"email,omitempty"`
-	CA         string          `json:"ca,omitempty"`
-	Profile    string          `json:"profile,omitempty"`
-	Challenge  string          `json:"challenge,omitempty"`
-	EAB        *IssuerEABInput `json:"eab,omitempty"`
-	DNS        *IssuerDNSInput `json:"dns,omitempty"`
-	Hosts      bool            `json:"hosts,omitempty"`
-	AccountKey string          `json:"account_key,omitempty"` // PEM; without one the cluster makes its own
+	// A short name that other objects and commands use for the issuer.
+	ID        string          `json:"id,omitempty" nullable:"true" ref:"-"`
+	Directory string          `json:"directory,omitempty" nullable:"true"`
+	Email     string          `json:"email,omitempty" nullable:"true"`
+	CA        string          `json:"ca,omitempty" nullable:"true"`
+	Profile   string          `json:"profile,omitempty" nullable:"true"`
+	Challenge string          `json:"challenge,omitempty" nullable:"true" enum:"-"`
+	EAB       *IssuerEABInput `json:"eab,omitempty" inline:"true" nullable:"true"`
+	DNS       *IssuerDNSInput `json:"dns,omitempty" inline:"true" nullable:"true"`
+	Hosts     bool            `json:"hosts,omitempty" nullable:"true"`
+	// The private key of an existing account, as PEM. If omitted, the cluster generates a key.
+	AccountKey string `json:"account_key,omitempty" secret:"true" nullable:"true"`
 }
 
-// IssuerEABInput is a key that the authority has given. One that is left out stays as it is.
+// IssuerEABInput is the writable form of [IssuerEAB].
 type IssuerEABInput struct {
 	KeyID   string `json:"kid,omitempty"`
-	HMACKey string `json:"hmac_key,omitempty"` // base64url
+	HMACKey string `json:"hmac_key,omitempty" secret:"true"` // The key, in base64url. If omitted, the stored key is kept.
 }
 
-// IssuerDNSInput names who makes DNS records. Secrets that are left out stay as they are.
+// IssuerDNSInput is the writable form of [IssuerDNS].
 type IssuerDNSInput struct {
 	Server    string `json:"server,omitempty"`
 	Key       string `json:"key,omitempty"`
 	Algorithm string `json:"algorithm,omitempty"`
 	Webhook   string `json:"webhook,omitempty"`
-	Secret    string `json:"secret,omitempty"` // of the key, in base64; or the webhook's bearer token
+	// The key's secret in base64, or the webhook's bearer token. If omitted, the stored secret is kept, but a new webhook
+	// requires it again.
+	Secret string `json:"secret,omitempty" secret:"true"`
 }

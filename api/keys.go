@@ -1,29 +1,28 @@
 package api
 
-// ClusterKeys is which keys the members of the cluster hold. The keys themselves never leave the nodes.
+// ClusterKeys lists the keys that the members hold. The keys themselves never leave the nodes.
 type ClusterKeys struct {
-	Generation uint64       `json:"generation"` // rises with every change; 0 = the keys are those of the key files
-	Keys       []ClusterKey `json:"keys"`       // the one in use first
-	Silent     []string     `json:"silent"`     // members that do not answer, of whom nothing is known
+	Generation uint64       `json:"generation"` // Increases with every change. 0 means that the keys come from the key files.
+	Keys       []ClusterKey `json:"keys"`       // The active key is first.
+	Silent     []string     `json:"silent"`     // Members that did not respond.
 }
 
 // ClusterKey is one key.
 type ClusterKey struct {
-	ID     string   `json:"id"`      // a fingerprint: 8 hex digits
-	InUse  bool     `json:"in_use"`  // on the node that answers
-	Nodes  []string `json:"nodes"`   // members that accept it
-	UsedBy []string `json:"used_by"` // members that use it for what they send
+	ID     string   `json:"id"`      // A fingerprint of 8 hex digits.
+	InUse  bool     `json:"in_use"`  // Whether the responding node uses the key.
+	Nodes  []string `json:"nodes"`   // Members that accept the key.
+	UsedBy []string `json:"used_by"` // Members that send with the key.
 }
 
 // InstallKeyInput is the optional body of POST /cluster/keys.
 type InstallKeyInput struct {
-	Key string `json:"key,omitempty"` // as `lbnode keygen` prints it; "" = the cluster makes one
+	Key string `json:"key,omitempty" secret:"true"` // A key from `lbnode keygen`. If omitted, the cluster generates one.
 }
 
-// KeyChange is the answer to a change of the keys: who has it. A member that has not confirmed takes the change
-// over as soon as it talks to the others again.
+// KeyChange reports which members have a change of the keys. An unconfirmed member adopts the change when it reconnects.
 type KeyChange struct {
-	ID          string   `json:"id"` // of the key
+	ID          string   `json:"id"` // The key's ID.
 	Confirmed   []string `json:"confirmed"`
 	Unconfirmed []string `json:"unconfirmed"`
 }

@@ -2,29 +2,31 @@ package api
 
 import "time"
 
-// Maintenance answers requests with 503.
+// Maintenance responds to requests with 503. A PUT that omits it leaves it unchanged.
 type Maintenance struct {
-	On    bool       `json:"on"`
-	Until *time.Time `json:"until,omitempty"` // it ends by itself; nil = it does not
-	Allow []string   `json:"allow"`           // who comes in all the same; entries as those of [Access]
+	On    bool       `json:"on"`              // Whether new requests get 503.
+	Until *time.Time `json:"until,omitempty"` // When maintenance ends by itself. If omitted, it does not.
+	Allow []string   `json:"allow"`           // Clients that are still served: addresses, networks, or @ID for a stored network.
 }
 
-// MaintenanceInput switches maintenance on or off. A PUT that leaves it out leaves it as it is.
+// MaintenanceInput switches maintenance on or off. A PUT that omits it leaves it unchanged.
 type MaintenanceInput struct {
-	On    bool       `json:"on"`
-	For   string     `json:"for,omitempty"` // makes Until
+	On    bool       `json:"on" required:"false"`
+	For   string     `json:"for,omitempty" ref:"Duration"` // A duration from now, which sets until.
 	Until *time.Time `json:"until,omitempty"`
-	Allow []string   `json:"allow,omitempty"`
+	Allow []string   `json:"allow,omitempty" max:"1000"`
 }
 
-// ErrorPages are what people see in the place of errors.
+// ErrorPages are HTML pages that replace error responses. Clients that ask for JSON still get JSON.
 type ErrorPages struct {
-	Pages         map[string]string `json:"pages"`          // HTML, by status (503, 4xx, 5xx) or "maintenance"
-	BackendErrors bool              `json:"backend_errors"` // also in the place of backends' own answers from status 500 on
+	// HTML by status (503, 4xx, 5xx) or "maintenance". It may contain {status}, {reason} and {request_id}.
+	Pages map[string]string `json:"pages"`
+	// Whether to also replace backend responses with status 500 or higher.
+	BackendErrors bool `json:"backend_errors"`
 }
 
-// ErrorPagesInput is what a client says about error pages. Empty fields are left out.
+// ErrorPagesInput is the writable form of [ErrorPages].
 type ErrorPagesInput struct {
-	Pages         map[string]string `json:"pages,omitempty"`
+	Pages         map[string]string `json:"pages,omitempty" max:"65536"`
 	BackendErrors bool              `json:"backend_errors,omitempty"`
 }

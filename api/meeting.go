@@ -2,21 +2,20 @@ package api
 
 import "time"
 
-// Meeting is one of a tenant of BigBlueButton servers.
+// Meeting is a BigBlueButton meeting of a tenant.
 type Meeting struct {
-	ID         string `json:"id"`          // as the tenant calls it
-	Frontend   string `json:"frontend"`    // id of the tenant
-	Name       string `json:"name"`        // "" = the server has not listed it yet
-	Backend    string `json:"backend"`     // id of the server that has it
-	ServerID   string `json:"server_id"`   // as the server calls it
-	InternalID string `json:"internal_id"` // that the server gave it; "" = not yet
-	// State is reserved until the server has created it.
-	State      string    `json:"state"`
-	Created    time.Time `json:"created"`
-	Recording  bool      `json:"recording"`  // it may be recorded
-	Running    bool      `json:"running"`    // somebody has joined
-	Attendees  int       `json:"attendees"`  // moderators included
-	Moderators int       `json:"moderators"` // of those
+	ID         string    `json:"id"`                            // The tenant's meeting ID.
+	Frontend   string    `json:"frontend"`                      // The tenant's ID.
+	Name       string    `json:"name"`                          // Empty until the server has listed the meeting.
+	Backend    string    `json:"backend"`                       // The ID of the server that hosts the meeting.
+	ServerID   string    `json:"server_id"`                     // The meeting ID on the server.
+	InternalID string    `json:"internal_id"`                   // The ID that the server assigned. Empty until it is known.
+	State      string    `json:"state" enum:"reserved,created"` // A meeting is reserved until the server confirms that it was created.
+	Created    time.Time `json:"created"`                       // When the meeting was first reserved.
+	Recording  bool      `json:"recording"`                     // Whether the meeting may be recorded.
+	Running    bool      `json:"running"`                       // Whether a user has joined.
+	Attendees  int       `json:"attendees" min:"0"`             // As last listed by the server, including moderators.
+	Moderators int       `json:"moderators" min:"0"`
 }
 
 // The states of a meeting.
@@ -25,10 +24,12 @@ const (
 	MeetingCreated  = "created"
 )
 
-// MeetingsEnded says what became of meetings that were to end.
+// MeetingsEnded is the result of ending meetings.
 type MeetingsEnded struct {
-	Ended int `json:"ended"` // their servers have ended them, or had before
-	// Later are forgotten, while their servers did not answer: what is left there is ended as soon as they do.
-	Later int    `json:"later"`
-	Error string `json:"error"` // of the first server that did not answer
+	// Meetings that their servers have ended, now or earlier.
+	Ended int `json:"ended" min:"0"`
+	// Meetings that were forgotten while their servers did not respond. They are ended when the servers respond again.
+	Later int `json:"later" min:"0"`
+	// The error of the first server that did not respond.
+	Error string `json:"error"`
 }

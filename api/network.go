@@ -2,19 +2,24 @@ package api
 
 // Network is a named list of addresses.
 type Network struct {
-	ID          string   `json:"id"`
-	Addresses   []string `json:"addresses"` // 192.0.2.7 or 10.0.0.0/8, each once and in order
-	Description string   `json:"description"`
-	CreateIndex uint64   `json:"create_index"`
-	ModifyIndex uint64   `json:"modify_index"`
+	ID string `json:"id" ref:"ObjectID"`
+	// Addresses and networks. Responses list them sorted and without duplicates.
+	Addresses []string `json:"addresses" max:"50000" example:"192.0.2.7,10.0.0.0/8"`
+	// What the network is for.
+	Description string `json:"description" max:"256"`
+	CreateIndex uint64 `json:"create_index"`
+	ModifyIndex uint64 `json:"modify_index"`
 }
 
-// NetworkInput is what a client says about a network. Empty fields are left out. In a patch Add and Remove change the list that is
-// there.
+// NetworkInput is the writable form of [Network].
 type NetworkInput struct {
-	ID          string   `json:"id,omitempty"`
+	// A short name that other objects and commands use for the network.
+	ID string `json:"id,omitempty"`
+	// Addresses and networks. They replace the stored list.
 	Addresses   []string `json:"addresses,omitempty"`
 	Description string   `json:"description,omitempty"`
-	Add         []string `json:"add,omitempty"`
-	Remove      []string `json:"remove,omitempty"`
+	// In a patch, entries to add to the list. Concurrent changes are not lost.
+	Add []string `json:"add,omitempty" max:"50000"`
+	// In a patch, entries to remove from the list. Entries that are not in it are ignored.
+	Remove []string `json:"remove,omitempty" max:"50000"`
 }

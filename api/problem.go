@@ -2,17 +2,17 @@ package api
 
 import "fmt"
 
-// Problem is every answer that is no success (RFC 9457), as application/problem+json.
+// Problem is the body of every error response (RFC 9457), as application/problem+json.
 type Problem struct {
-	Type      string       `json:"type"`  // always about:blank: Code is what programs look at
-	Title     string       `json:"title"` // the status in words
-	Status    int          `json:"status"`
-	Detail    string       `json:"detail"` // what is wrong and what would help, for people
-	Code      string       `json:"code"`   // one of the Code constants
-	Errors    []FieldError `json:"errors"` // what is wrong with the body, the parameters or the headers
-	Refs      []string     `json:"refs"`   // objects that stand in the way, as kind/id
+	Type      string       `json:"type"`  // Always about:blank. Programs should use code.
+	Title     string       `json:"title"` // The text of the status code.
+	Status    int          `json:"status" min:"400" max:"599"`
+	Detail    string       `json:"detail"`          // The problem and its fix, for people.
+	Code      string       `json:"code" ref:"Code"` // Identifies the problem for programs.
+	Errors    []FieldError `json:"errors"`          // Errors in the body, the parameters or the headers.
+	Refs      []string     `json:"refs"`            // The objects that prevent the change, as kind/id.
 	RequestID string       `json:"request_id"`
-	Outcome   string       `json:"outcome"` // one of the Outcome constants
+	Outcome   string       `json:"outcome" enum:"not_applied,unknown"`
 }
 
 // Error implements error.
@@ -27,10 +27,10 @@ func (p *Problem) Error() string {
 	return s
 }
 
-// FieldError is one thing wrong with what a client sent.
+// FieldError is one error in a request.
 type FieldError struct {
-	Pointer string `json:"pointer"` // RFC 6901, into the body; "" for the whole, a parameter or a header
-	Message string `json:"message"` // what is wrong and what would be right
+	Pointer string `json:"pointer"` // A pointer (RFC 6901) into the body. Empty for the whole body, a parameter or a header.
+	Message string `json:"message"` // The error and its fix.
 }
 
 // String is the pointer and the message, for people.

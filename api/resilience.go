@@ -1,80 +1,89 @@
 package api
 
-// Queue is where requests wait while every backend of a pool has its max_connections, on each node by itself.
+// Queue is where requests wait while every backend of the pool is at max_connections. Each node has its own queue.
 type Queue struct {
-	Size    int    `json:"size"`    // requests that may wait; 0 = none does
-	Timeout string `json:"timeout"` // how long one waits
+	Size    int    `json:"size" min:"0" max:"100000"` // How many requests may wait. With 0, they get 503 immediately.
+	Timeout string `json:"timeout" ref:"Duration"`    // How long a request may wait.
 }
 
-// Retry says when a request that failed on one backend is sent to another.
+// Retry specifies when a failed request is sent to another backend.
 type Retry struct {
-	On            []string `json:"on"` // connect_failure, reset, timeout, 502, 503, 504
-	NonIdempotent bool     `json:"non_idempotent"`
-	BudgetPercent int      `json:"budget_percent"` // retries of requests that were sent, in percent of the requests of the last 10 s
-	BudgetMin     int      `json:"budget_min"`     // how many of them a second are always allowed
+	// The failures that cause a retry.
+	On []string `json:"on" enum:"connect_failure,reset,timeout,502,503,504"`
+	// Whether to also retry non-idempotent requests, such as POST, after they were sent.
+	NonIdempotent bool `json:"non_idempotent"`
+	// The limit on retries of sent requests, as a percentage of the requests in the last 10 seconds.
+	BudgetPercent int `json:"budget_percent" min:"1" max:"100"`
+	// The retries per second that are always allowed.
+	BudgetMin int `json:"budget_min" min:"1" max:"10000"`
 }
 
-// Outlier says when a node stops sending requests to a backend that keeps failing them.
+// Outlier specifies when a node ejects a backend that keeps failing requests.
 type Outlier struct {
-	ConsecutiveErrors int    `json:"consecutive_errors"` // 0 = never
-	BaseEjection      string `json:"base_ejection"`
-	MaxEjection       string `json:"max_ejection"`
-	MaxPercent        int    `json:"max_percent"` // of the pool that may be out at a time
+	// The consecutive failures that eject a backend. 0 disables ejection.
+	ConsecutiveErrors int `json:"consecutive_errors" min:"0" max:"10000"`
+	// The length of the first ejection. The second is twice as long, the third three times, and so on.
+	BaseEjection string `json:"base_ejection" ref:"Duration"`
+	// The longest ejection.
+	MaxEjection string `json:"max_ejection" ref:"Duration"`
+	// The percentage of the pool that may be ejected at once. One backend can always be ejected.
+	MaxPercent int `json:"max_percent" min:"1" max:"100"`
 }
 
-// Sticky keeps a client on the backend that served it first, by a cookie.
+// Sticky uses a cookie to keep a client on the backend that served it first.
 type Sticky struct {
-	Cookie   string `json:"cookie"` // its name; "" = not sticky
-	TTL      string `json:"ttl"`    // "0s" = as long as the browser runs
-	Secure   bool   `json:"secure"`
-	SameSite string `json:"same_site"` // lax, strict, none
-	Path     string `json:"path"`
+	Cookie   string `json:"cookie"`                           // The cookie's name. Empty disables sticky sessions.
+	TTL      string `json:"ttl" ref:"Duration"`               // How long browsers keep the cookie. 0s means until the browser is closed.
+	Secure   bool   `json:"secure"`                           // Whether browsers send the cookie only over TLS.
+	SameSite string `json:"same_site" enum:"lax,strict,none"` // The cookie's SameSite attribute.
+	Path     string `json:"path"`                             // The cookie's Path attribute.
 }
 
-// QueueInput is what a client says about a queue. Empty fields are left out.
+// QueueInput is the writable form of [Queue].
 type QueueInput struct {
 	Size    int    `json:"size,omitempty"`
 	Timeout string `json:"timeout,omitempty"`
 }
 
-// RetryInput is what a client says about retries. Empty fields are left out.
+// RetryInput is the writable form of [Retry].
 type RetryInput struct {
 	On            []string `json:"on,omitempty"`
 	NonIdempotent bool     `json:"non_idempotent,omitempty"`
-	BudgetPercent int      `json:"budget_percent,omitempty"`
-	BudgetMin     int      `json:"budget_min,omitempty"`
+	BudgetPercent int      `json:"budget_percent,omitempty" min:"0"`
+	BudgetMin     int      `json:"budget_min,omitempty" min:"0"`
 }
 
-// OutlierInput is what a client says about outlier ejection. Empty fields are left out.
+// OutlierInput is the writable form of [Outlier].
 type OutlierInput struct {
 	ConsecutiveErrors int    `json:"consecutive_errors,omitempty"`
 	BaseEjection      string `json:"base_ejection,omitempty"`
 	MaxEjection       string `json:"max_ejection,omitempty"`
-	MaxPercent        int    `json:"max_percent,omitempty"`
+	MaxPercent        int    `json:"max_percent,omitempty" min:"0"`
 }
 
-// StickyInput is what a client says about sticky sessions. Empty fields are left out.
+// StickyInput is the writable form of [Sticky].
 type StickyInput struct {
 	Cookie   string `json:"cookie,omitempty"`
 	TTL      string `json:"ttl,omitempty"`
 	Secure   bool   `json:"secure,omitempty"`
-	SameSite string `json:"same_site,omitempty"`
+	SameSite string `json:"same_site,omitempty" enum:"-"`
 	Path     string `json:"path,omitempty"`
 }
 
-// KeepAlive bounds how long HTTP/1.1 connections to a pool's backends are used. "0s" = no bound but what nodes learn.
+// KeepAlive limits how long HTTP/1.1 connections to backends are reused, in addition to the limits that nodes learn. 0s
+// sets no further limit.
 type KeepAlive struct {
-	IdleTimeout string `json:"idle_timeout"` // without a request
-	MaxLifetime string `json:"max_lifetime"` // since it was made
+	IdleTimeout string `json:"idle_timeout" ref:"Duration"` // The longest time without a request.
+	MaxLifetime string `json:"max_lifetime" ref:"Duration"` // The longest time since the connection was opened.
 }
 
-// KeepAliveInput is what a client says about [KeepAlive].
+// KeepAliveInput is the writable form of [KeepAlive].
 type KeepAliveInput struct {
 	IdleTimeout string `json:"idle_timeout,omitempty"`
 	MaxLifetime string `json:"max_lifetime,omitempty"`
 }
 
-// RequestBuffer says how much of a request's body a node takes before it chooses a backend.
+// RequestBuffer specifies how much of a request's body a node reads before it chooses a backend.
 type RequestBuffer struct {
-	Size int `json:"size"` // KiB; 0 = nothing
+	Size int `json:"size" min:"0" max:"128"` // In KiB. 0 disables buffering.
 }

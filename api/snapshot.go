@@ -14,36 +14,36 @@ func RestoreTime(size int) time.Duration {
 	return 30*time.Second + time.Duration(size)*time.Second/(64<<10)
 }
 
-// BackupInfo is what a backup file says of itself.
+// BackupInfo is the metadata of a backup file.
 type BackupInfo struct {
 	ClusterID string    `json:"cluster_id"`
-	Index     uint64    `json:"index"` // the last log entry that it has the effect of
+	Index     uint64    `json:"index"` // The last log entry that the backup includes.
 	Time      time.Time `json:"time"`
-	Node      string    `json:"node"` // that wrote it
-	Version   string    `json:"version"`
-	Objects   int       `json:"objects"`
-	Size      int64     `json:"size"` // bytes
+	Node      string    `json:"node"`    // The node that wrote the backup.
+	Version   string    `json:"version"` // The lbnode version that wrote the backup.
+	Objects   int       `json:"objects" min:"0"`
+	Size      int64     `json:"size" min:"0"` // In bytes.
 	SHA256    string    `json:"sha256"`
 }
 
-// RestoreResult is the answer of PUT /snapshot.
+// RestoreResult is the response of PUT /snapshot.
 type RestoreResult struct {
 	DryRun  bool           `json:"dry_run"`
-	Applied bool           `json:"applied"` // something was changed
-	Index   uint64         `json:"index"`   // log index of the change, or of what the difference was made from
+	Applied bool           `json:"applied"` // Whether anything was changed.
+	Index   uint64         `json:"index"`   // The log index of the change, or of the state that the backup was compared with.
 	Backup  BackupInfo     `json:"backup"`
-	Objects []ObjectChange `json:"objects"` // what changes, or would; without the unchanged ones
+	Objects []ObjectChange `json:"objects"` // The objects that changed or would change.
 }
 
-// BackupStatus is the answer of GET /snapshot/schedule: how the answering node's scheduled backups are doing.
+// BackupStatus is the response of GET /snapshot/schedule. It describes the responding node's scheduled backups.
 type BackupStatus struct {
 	Enabled     bool       `json:"enabled"`
 	Dir         string     `json:"dir"`
 	Interval    string     `json:"interval"`
-	Keep        int        `json:"keep"`         // so many files of this node
-	LastSuccess *time.Time `json:"last_success"` // when the newest file was found to be up to date; null = not yet
-	LastFile    string     `json:"last_file"`    // the newest one, "" = none yet
-	LastIndex   uint64     `json:"last_index"`   // what it has the effect of
-	LastError   string     `json:"last_error"`   // why the last attempt failed, "" = it did not
+	Keep        int        `json:"keep" min:"0"` // How many files this node keeps.
+	LastSuccess *time.Time `json:"last_success"` // When the newest file was last found to be current. Null if it never was.
+	LastFile    string     `json:"last_file"`    // The newest file, if any.
+	LastIndex   uint64     `json:"last_index"`   // The last log entry that the newest file includes.
+	LastError   string     `json:"last_error"`   // Why the last attempt failed. Empty after a success.
 	LastErrorAt *time.Time `json:"last_error_at"`
 }

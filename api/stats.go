@@ -6,27 +6,27 @@ const (
 	ScopeNode    = "node"
 )
 
-// Stats is what the proxies count. Percentiles of the cluster are taken from merged histograms.
+// Stats holds the proxies' counters. Percentiles for the cluster come from merged histograms.
 type Stats struct {
-	Scope             string   `json:"scope"`              // cluster or node
-	Nodes             []string `json:"nodes"`              // whose counters these are
-	Missing           []string `json:"missing"`            // nodes that did not answer
-	ActiveConnections int64    `json:"active_connections"` // of clients
-	Connections       uint64   `json:"connections"`        // of clients, since the nodes started
+	Scope             string   `json:"scope" enum:"cluster,node"`
+	Nodes             []string `json:"nodes"`              // The nodes whose counters are included.
+	Missing           []string `json:"missing"`            // Nodes that did not respond.
+	ActiveConnections int64    `json:"active_connections"` // Open client connections.
+	Connections       uint64   `json:"connections"`        // Client connections since the nodes started.
 	Summary
-	Backends map[string]Summary `json:"backends"` // by backend id
-	Pools    map[string]Summary `json:"pools"`    // by pool id: what its current backends have counted
-	Routes   map[string]Summary `json:"routes"`   // by route id
+	Backends map[string]Summary `json:"backends"` // By backend ID.
+	Pools    map[string]Summary `json:"pools"`    // By pool ID: the sum over the pool's current backends.
+	Routes   map[string]Summary `json:"routes"`   // By route ID.
 }
 
 // Summary is one set of counters.
 type Summary struct {
 	Requests       uint64            `json:"requests"`
-	RPS            float64           `json:"rps"`        // over the last 10 seconds
-	FailedRPS      float64           `json:"failed_rps"` // answered with 5xx, or not at all although their clients waited; over the last 10 seconds
+	RPS            float64           `json:"rps"`        // Requests per second over the last 10 seconds.
+	FailedRPS      float64           `json:"failed_rps"` // Like rps, for requests that got 5xx, or no response although the client waited.
 	ActiveRequests int64             `json:"active_requests"`
-	Responses      map[string]uint64 `json:"responses"` // "1xx" … "5xx", "none"
-	Errors         map[string]uint64 `json:"errors"`    // by kind
+	Responses      map[string]uint64 `json:"responses"` // By status class: "1xx" to "5xx", or "none".
+	Errors         map[string]uint64 `json:"errors"`    // By kind of error.
 	BytesIn        uint64            `json:"bytes_in"`
 	BytesOut       uint64            `json:"bytes_out"`
 	MeanLatencyMS  float64           `json:"mean_latency_ms"`

@@ -2,37 +2,43 @@ package api
 
 import "time"
 
-// Token lets whoever bears its text use the API. Neither the text nor its hash is ever shown again.
+// Token grants access to the API. Its secret is shown only once, and its hash never.
 type Token struct {
-	ID          string     `json:"id"`
-	Role        string     `json:"role"` // viewer, operator, admin
-	Description string     `json:"description"`
-	Pools       []string   `json:"pools"`      // its writes are bound to backends and routes of these pools; empty = not bound
-	ExpiresAt   *time.Time `json:"expires_at"` // null = never
-	Expired     bool       `json:"expired"`    // by the clock of the answering node
-	CreateIndex uint64     `json:"create_index"`
-	ModifyIndex uint64     `json:"modify_index"`
+	ID string `json:"id" ref:"ObjectID"`
+	// A viewer can read, an operator can change how traffic is handled, and an admin can do everything.
+	Role string `json:"role" ref:"Role"`
+	// Who or what the token is for.
+	Description string `json:"description"`
+	// Restricts writes to the backends and routes of these pools. Empty means no restriction.
+	Pools []string `json:"pools" ref:"ObjectID"`
+	// When the token expires. Without a value, it never does.
+	ExpiresAt *time.Time `json:"expires_at"`
+	// According to the responding node's clock.
+	Expired     bool   `json:"expired"`
+	CreateIndex uint64 `json:"create_index"`
+	ModifyIndex uint64 `json:"modify_index"`
 }
 
-// TokenSecret is a token with its text, as only the answer that made it has it.
+// TokenSecret is a token with its secret. Only the response that creates the token has this form.
 type TokenSecret struct {
 	Token
-	Text string `json:"token"` // to be sent as Authorization: Bearer
+	Text string `json:"token"` // The secret to send as Authorization: Bearer. It is not stored.
 }
 
-// TokenInput is what a client says about a token. Nil and empty fields are left out.
+// TokenInput is the writable form of [Token].
 type TokenInput struct {
-	ID          string     `json:"id,omitempty"`
-	Role        string     `json:"role,omitempty"`
-	Description string     `json:"description,omitempty"`
-	Pools       []string   `json:"pools,omitempty"`
+	// A short name that commands use for the token.
+	ID          string     `json:"id,omitempty" ref:"-"`
+	Role        string     `json:"role,omitempty" enum:"viewer,operator,admin" default:"viewer" ref:"-"`
+	Description string     `json:"description,omitempty" max:"256"`
+	Pools       []string   `json:"pools,omitempty" ref:"-"`
 	ExpiresAt   *time.Time `json:"expires_at,omitempty"`
 }
 
-// Identity is the answer of GET /whoami: who asks, as the history would have it, and what they may do.
+// Identity is the response of GET /whoami. It describes the caller and the caller's permissions.
 type Identity struct {
-	Actor string   `json:"actor"`
-	Role  string   `json:"role"`  // viewer, operator, admin
-	Pools []string `json:"pools"` // writes are bound to backends and routes of these pools; empty = not bound
-	Open  bool     `json:"open"`  // everybody may do everything, since there is no token yet
+	Actor string   `json:"actor"`                // The caller's name, as it appears in the history.
+	Role  string   `json:"role" ref:"Role"`      // One of viewer, operator and admin.
+	Pools []string `json:"pools" ref:"ObjectID"` // Writes are restricted to the backends and routes of these pools. Empty means no restriction.
+	Open  bool     `json:"open"`                 // Whether every caller has full access because no token exists yet.
 }

@@ -15,15 +15,23 @@ const (
 	MaxWait     = 10 * time.Minute
 )
 
-// WaitResult is how far a change of a backend has come. Status 200 goes with Reached, 202 with the contrary.
+// WaitResult is the progress of a change to a backend. The status code is 200 if reached is true, and otherwise 202.
 type WaitResult struct {
-	Wait        string   `json:"wait"` // one of the Wait constants
-	Reached     bool     `json:"reached"`
-	Index       uint64   `json:"index"`             // what nodes must have applied
-	Confirmed   []string `json:"confirmed"`         // nodes that have reached it
-	Unconfirmed []string `json:"unconfirmed"`       // live nodes that have not, or did not answer
-	Dead        []string `json:"dead"`              // members that are not alive, for which it does not wait; without fence_after
-	Fenced      []string `json:"fenced"`            // members that do not answer, and have certainly begun nothing since: their fence_after has passed
-	InFlight    int64    `json:"in_flight"`         // requests on the backend, on all nodes that answered
-	Backend     *Backend `json:"backend,omitempty"` // as it is now; left out = removed
+	Wait string `json:"wait" enum:"committed,applied,idle"`
+	// Whether the wait succeeded. It is also false if the change was undone.
+	Reached bool `json:"reached"`
+	// The log index that nodes must have applied.
+	Index uint64 `json:"index"`
+	// Nodes that have reached the condition.
+	Confirmed []string `json:"confirmed"`
+	// Live nodes that have not reached it or did not respond. With fence_after, dead nodes are included.
+	Unconfirmed []string `json:"unconfirmed"`
+	// Dead members, which are not waited for. Used only without fence_after.
+	Dead []string `json:"dead"`
+	// Unresponsive members whose fence_after has passed. They start no new requests, and are not waited for.
+	Fenced []string `json:"fenced"`
+	// The active requests to the backend, on all nodes that responded.
+	InFlight int64 `json:"in_flight" min:"0"`
+	// The backend's current state. Omitted if it was removed.
+	Backend *Backend `json:"backend,omitempty"`
 }

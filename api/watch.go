@@ -29,13 +29,13 @@ const (
 
 // WatchStart is the first event of a watch.
 type WatchStart struct {
-	Node string `json:"node"` // who answers
-	From uint64 `json:"from"` // events are those after this log index
+	Node string `json:"node"` // The responding node.
+	From uint64 `json:"from"` // The events that follow are newer than this log index.
 }
 
-// BackendState is what the cluster sees of a backend.
+// BackendState is the cluster's view of a backend.
 type BackendState struct {
-	Index       uint64    `json:"index"` // log index at which it became so
+	Index       uint64    `json:"index"` // The log index at which this state began.
 	ID          string    `json:"id"`
 	Pool        string    `json:"pool"`
 	Address     string    `json:"address"`
@@ -45,17 +45,17 @@ type BackendState struct {
 	Drained     bool      `json:"drained"`
 	Verdict     string    `json:"verdict"`
 	VerdictText string    `json:"verdict_text"`
-	Since       time.Time `json:"since"` // when verdict, drained or admin_state last changed
+	Since       time.Time `json:"since"` // When verdict, drained or admin_state last changed.
 }
 
-// VIPState is who holds a virtual address since its last move.
+// VIPState is the last move of a virtual address.
 type VIPState struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	VIPMove
 }
 
-// WatchEnd is why a watch ends.
+// WatchEnd reports why a watch ends.
 type WatchEnd struct {
 	Reason string `json:"reason"`
 }

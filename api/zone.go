@@ -1,15 +1,15 @@
 package api
 
-// Zone is a name that clients use for the cluster, with all names below it. The nodes answer for it by DNS.
+// Zone is a DNS name for the cluster, including all names below it. The nodes answer DNS queries for it.
 type Zone struct {
-	ID      string     `json:"id"`      // the name, such as lb.example.com
-	TTL     string     `json:"ttl"`     // how long resolvers keep the addresses
-	Point   string     `json:"point"`   // nodes or vips
-	Answers int        `json:"answers"` // addresses in one answer, at most
+	ID      string     `json:"id" ref:"ObjectID"`        // The DNS name, such as lb.example.com.
+	TTL     string     `json:"ttl" example:"5s"`         // How long resolvers cache the addresses, in whole seconds from 1s to 1h.
+	Point   string     `json:"point" enum:"nodes,vips"`  // Whether the name points to the usable nodes or to the virtual addresses.
+	Answers int        `json:"answers" min:"1" max:"50"` // The most addresses in one DNS response.
 	Update  ZoneUpdate `json:"update"`
 
-	Addresses  []string `json:"addresses"`  // that clients get now
-	Delegation []string `json:"delegation"` // records for the zone above, so that resolvers find the nodes
+	Addresses  []string `json:"addresses"`  // The addresses that clients currently get.
+	Delegation []string `json:"delegation"` // The records to add to the parent zone, so that resolvers find the nodes.
 
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
@@ -17,12 +17,12 @@ type Zone struct {
 
 // ZoneUpdate is another name server that gets the addresses by signed updates (RFC 2136). The key's secret is never shown.
 type ZoneUpdate struct {
-	Server    string `json:"server"` // host:port; "" = none
-	Key       string `json:"key"`    // its name
-	Algorithm string `json:"algorithm"`
+	Server    string `json:"server" example:"ns1.example.com:53"` // The primary server of the parent zone, as host:port. Empty disables updates.
+	Key       string `json:"key"`                                 // The name of the signing key, as the server knows it.
+	Algorithm string `json:"algorithm" example:"hmac-sha256"`     // The algorithm of the signing key. The default is hmac-sha256.
 }
 
-// ZoneInput is what a client says about a zone. Empty fields are left out.
+// ZoneInput is the writable form of [Zone].
 type ZoneInput struct {
 	ID      string           `json:"id,omitempty"`
 	TTL     string           `json:"ttl,omitempty"`
@@ -31,10 +31,10 @@ type ZoneInput struct {
 	Update  *ZoneUpdateInput `json:"update,omitempty"`
 }
 
-// ZoneUpdateInput names another name server. A secret that is left out stays as it is.
+// ZoneUpdateInput is the writable form of [ZoneUpdate].
 type ZoneUpdateInput struct {
 	Server    string `json:"server,omitempty"`
 	Key       string `json:"key,omitempty"`
 	Algorithm string `json:"algorithm,omitempty"`
-	Secret    string `json:"secret,omitempty"` // in base64
+	Secret    string `json:"secret,omitempty" secret:"true"` // The key's secret, in base64. A PUT that omits it keeps the stored secret.
 }

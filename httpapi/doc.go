@@ -6,8 +6,8 @@
 // which returns once this node has applied the result.
 //
 // A handler decodes strictly, calls one method, and returns an answer or an error; one function writes
-// answers, and one function maps every error to a problem (RFC 9457). The document at /openapi.json is kept
-// by hand in openapi.yaml; the tests hold every request and answer they make against it.
+// answers, and one function maps every error to a problem (RFC 9457). The paths in /openapi.json are kept
+// by hand in openapi.yaml, and its schemas are generated from package api. The tests check every request and response against it.
 //
 // The package starts no goroutine, keeps no state of its own, and knows neither Raft nor gossip.
 package httpapi

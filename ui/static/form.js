@@ -5,7 +5,7 @@ import { propose, reveal, trial } from './dialog.js';
 import { h } from './dom.js';
 import { field, withHashes } from './fields.js';
 import { capital, label } from './format.js';
-import { hintOf, sectionsOf } from './hints.js';
+import { sectionsOf } from './hints.js';
 import { kinds, noun } from './kinds.js';
 import { attempt } from './notices.js';
 import { badge, button } from './parts.js';
@@ -103,7 +103,7 @@ function editor(form, { changed, draw, failure, plan, submitted }) {
       h('summary', {}, title, h('span', { class: 'sub' }, purpose), set > 0 && badge('accent', `${set} set`), fields.some((f) => errorsOf(f).length > 0) && badge('bad', 'not valid')),
       h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about)), controls(fields, names.length <= 2 && names[0]), set > 0 && button('Reset', reset, { about: title })));
   };
-  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${hintOf(form.kind, f) ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
+  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${f.description ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
   return [
     controls(first),
     rest.length > 8 && h('input', { type: 'search', 'data-key': 'search', 'aria-label': 'Find a setting', placeholder: 'Find a further setting', oninput: (e) => ((form.search = e.target.value.trim().toLowerCase()), draw()), onkeydown: (e) => e.key !== 'Enter' }),
