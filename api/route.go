@@ -1,0 +1,264 @@
+package api
+
+// Route sends the requests that it matches to a pool.
+type Route struct {
+	ID string `json:"id" ref:"ObjectID"`
+	// If several routes match, the higher priority wins, and then the more specific route.
+	Priority int   `json:"priority" min:"-1000000" max:"1000000"`
+	Match    Match `json:"match"`
+	// The pool that gets the requests. Required unless the route has a split or a redirect.
+	BackendPool string `json:"backend_pool"`
+	// Empty selects the pool's algorithm.
+	Algorithm string   `json:"algorithm" ref:"RouteAlgorithm"`
+	Hash      HashKey  `json:"hash"`
+	Timeouts  Timeouts `json:"timeouts"`
+	// How many more backends to try after a failure that the pool's retry.on lists.
+	Retries int `json:"retries" min:"0" max:"10"`
+
+	RequestHeaders  HeaderOps `json:"request_headers"`
+	ResponseHeaders HeaderOps `json:"response_headers"`
+	Rewrite         Rewrite   `json:"rewrite"`
+	Redirect        Redirect  `json:"redirect"`
+	// Pools that share the requests by weight. Use it instead of backend_pool.
+	Split []Share `json:"split" ref:"Split"`
+	// One of random, client_ip, header:NAME and cookie:NAME.
+	SplitBy   string    `json:"split_by" ref:"SplitBy"`
+	Mirror    Mirror    `json:"mirror"`
+	RateLimit RateLimit `json:"rate_limit"`
+	Access    Access    `json:"access"`
+	Auth      Auth      `json:"auth"`
+
+	ErrorPages  ErrorPages  `json:"error_pages"`
+	Maintenance Maintenance `json:"maintenance"`
+	Compress    Compress    `json:"compress"`
+
+	CreateIndex uint64 `json:"create_index"`
+	ModifyIndex uint64 `json:"modify_index"`
+
+	// A read-only description of what the route does to requests.
+	Actions []RouteAction `json:"actions"`
+}
+
+// RouteAction describes one thing that a route does to requests.
+type RouteAction struct {
+	Name string `json:"name"` // The name of the route's field.
+	Text string `json:"text"`
+}
+
+// Match selects the requests of a route. An empty field matches everything.
+type Match struct {
+	// A host such as www.example.org or *.example.org. Empty matches any host.
+	Host string `json:"host"`
+	// Matches this path and everything below it, unless the path type is exact or regex.
+	Path string `json:"path"`
+	// A prefix matches whole segments.
+	PathType string `json:"path_type" enum:"prefix,exact,regex"`
+	// One method, or several separated by commas. Empty matches any method.
+	Method string `json:"method"`
+	// A request must have all of these. An empty value matches any value, and a leading ~ starts a regular expression.
+	Headers map[string]string `json:"headers"`
+	// Query parameters, in the same notation as headers.
+	Query map[string]string `json:"query"`
+	// The scheme that the client used, or that a trusted proxy reports. Empty matches both.
+	Scheme string `json:"scheme" enum:",http,https"`
+}
+
+// Timeouts limit the phases of a request.
+type Timeouts struct {
+	// The time to connect to the backend.
+	Connect string `json:"connect" ref:"Duration"`
+	// The time until the response begins. 0s means no limit.
+	FirstByte string `json:"first_byte" ref:"Duration"`
+	// The time for the whole exchange. 0s means no limit.
+	Total string `json:"total" ref:"Duration"`
+
+	// The time without data in either direction. 0s means no limit.
+	Idle string `json:"idle" ref:"Duration"`
+	// The idle limit for WebSockets and other upgraded connections. 0s means no limit.
+	UpgradedIdle string `json:"upgraded_idle" ref:"Duration"`
+
+	// How long a client may pause while it sends a body. 0s selects each node's --body-timeout.
+	Body string `json:"body" ref:"Duration"`
+	// How long a client may pause while it reads the response. 0s selects each node's --write-timeout.
+	Write string `json:"write" ref:"Duration"`
+}
+
+// RouteInput is the writable form of [Route].
+type RouteInput struct {
+	ID          string         `json:"id,omitempty"` // Generated if omitted.
+	Priority    int            `json:"priority,omitempty"`
+	Match       MatchInput     `json:"match" required:"false"`
+	BackendPool string         `json:"backend_pool,omitempty"`
+	Algorithm   string         `json:"algorithm,omitempty"`
+	Hash        *HashKey       `json:"hash,omitempty"`
+	Timeouts    *TimeoutsInput `json:"timeouts,omitempty"`
+	Retries     *int           `json:"retries,omitempty"`
+
+	RequestHeaders  *HeaderOpsInput `json:"request_headers,omitempty"`
+	ResponseHeaders *HeaderOpsInput `json:"response_headers,omitempty"`
+	Rewrite         *RewriteInput   `json:"rewrite,omitempty"`
+	Redirect        *RedirectInput  `json:"redirect,omitempty"`
+	Split           []Share         `json:"split,omitempty"`
+	SplitBy         string          `json:"split_by,omitempty"`
+	Mirror          *MirrorInput    `json:"mirror,omitempty"`
+	RateLimit       *RateLimitInput `json:"rate_limit,omitempty"`
+	Access          *AccessInput    `json:"access,omitempty"`
+	Auth            *AuthInput      `json:"auth,omitempty"`
+
+	ErrorPages  *ErrorPagesInput  `json:"error_pages,omitempty"`
+	Maintenance *MaintenanceInput `json:"maintenance,omitempty"`
+	Compress    *CompressInput    `json:"compress,omitempty"`
+}
+
+// MatchInput is the writable form of [Match].
+type MatchInput struct {
+	Host     string            `json:"host,omitempty"`
+	Path     string            `json:"path,omitempty"`
+	PathType string            `json:"path_type,omitempty" enum:"-"`
+	Method   string            `json:"method,omitempty"`
+	Headers  map[string]string `json:"headers,omitempty"`
+	Query    map[string]string `json:"query,omitempty"`
+	Scheme   string            `json:"scheme,omitempty" enum:"-"`
+}
+
+// TimeoutsInput is the writable form of [Timeouts].
+type TimeoutsInput struct {
+	Connect   string `json:"connect,omitempty"`
+	FirstByte string `json:"first_byte,omitempty"`
+	Total     string `json:"total,omitempty"`
+
+	Idle         string `json:"idle,omitempty"`
+	UpgradedIdle string `json:"upgraded_idle,omitempty"`
+
+	Body  string `json:"body,omitempty"`
+	Write string `json:"write,omitempty"`
+}
+
+// HeaderOps changes the headers of a message: first remove, then set, then add. Values may contain {client_ip}, {host},
+// {path}, {request_id}, {route}, {backend}, {user}, {tls_client_subject}, {tls_client_fingerprint}, {tls_client_serial}
+// and {tls_client_dns}. Write {{ for a literal brace.
+type HeaderOps struct {
+	Set    map[string]string `json:"set"`    // Headers that replace existing headers of the same name.
+	Add    map[string]string `json:"add"`    // Headers that are sent in addition to existing headers.
+	Remove []string          `json:"remove"` // Names of the headers to remove.
+}
+
+// Rewrite changes the path and host of a request before it is forwarded. At most one of strip_prefix, replace_prefix and
+// regex may be set.
+type Rewrite struct {
+	StripPrefix   string `json:"strip_prefix"`   // A prefix to remove from the path. It matches whole segments.
+	ReplacePrefix string `json:"replace_prefix"` // Replaces the part of the path that the route matched.
+	Regex         string `json:"regex"`          // An RE2 expression. Every match in the path is replaced.
+	Replacement   string `json:"replacement"`    // Replaces each match of regex. ${1} is the first group.
+	Host          string `json:"host"`           // The Host header to send: preserve, backend, or a host with an optional port.
+}
+
+// Redirect makes the node respond with a redirect instead of forwarding the request.
+type Redirect struct {
+	// 0 means no redirect.
+	Status int `json:"status" enum:"0,301,302,303,307,308"`
+	// Empty keeps the request's scheme.
+	Scheme string `json:"scheme" enum:",http,https"`
+	// May contain {host}, {host_without_www} or {subdomain}. Empty keeps the request's host.
+	Host string `json:"host"`
+	// Defaults to the port in host, or to the request's port if the scheme does not change.
+	Port int `json:"port"`
+	// May contain variables. Empty keeps the request's path, after any rewrite.
+	Path string `json:"path"`
+	// Whether to omit the query from the new URL.
+	StripQuery bool `json:"strip_query"`
+}
+
+// Share is one pool of a split.
+type Share struct {
+	Pool   string `json:"pool"`
+	Weight int    `json:"weight"`
+}
+
+// Mirror sends copies of requests to another pool.
+type Mirror struct {
+	Pool    string  `json:"pool"`                      // The pool that receives the copies. Empty disables mirroring.
+	Percent float64 `json:"percent" min:"0" max:"100"` // The percentage of requests to copy. The default is 100.
+}
+
+// RateLimit limits the rate of requests.
+type RateLimit struct {
+	// 0 means no limit.
+	RequestsPerSecond float64 `json:"requests_per_second" min:"0"`
+	// 0 means the value of requests_per_second, but at least 1.
+	Burst int `json:"burst" min:"0"`
+	// What each limit applies to: route, client_ip, header:NAME, or user (the authenticated user).
+	Per string `json:"per"`
+	// The status code for requests above the limit.
+	Status int `json:"status" min:"400" max:"599"`
+	// With cluster, all nodes share the limit on average. By default each node has its own limit.
+	Scope string `json:"scope" enum:",cluster"`
+}
+
+// Access allows or denies requests by the client's IP address. An entry is an address, a network, or @ID for a stored
+// [Network].
+type Access struct {
+	Allow []string `json:"allow" max:"1000"` // Addresses, networks, or @ID for a stored network. Empty allows all clients.
+	Deny  []string `json:"deny" max:"1000"`  // Clients that are rejected even if allow matches them.
+}
+
+// HeaderOpsInput is the writable form of [HeaderOps].
+type HeaderOpsInput struct {
+	Set    map[string]string `json:"set,omitempty"`
+	Add    map[string]string `json:"add,omitempty"`
+	Remove []string          `json:"remove,omitempty"`
+}
+
+// RewriteInput is the writable form of [Rewrite].
+type RewriteInput struct {
+	StripPrefix   string `json:"strip_prefix,omitempty"`
+	ReplacePrefix string `json:"replace_prefix,omitempty"`
+	Regex         string `json:"regex,omitempty"`
+	Replacement   string `json:"replacement,omitempty"`
+	Host          string `json:"host,omitempty"`
+}
+
+// RedirectInput is the writable form of [Redirect].
+type RedirectInput struct {
+	Status     int    `json:"status,omitempty"`
+	Scheme     string `json:"scheme,omitempty" enum:"-"`
+	Host       string `json:"host,omitempty"`
+	Port       int    `json:"port,omitempty" min:"0" max:"65535"`
+	Path       string `json:"path,omitempty"`
+	StripQuery bool   `json:"strip_query,omitempty"`
+}
+
+// MirrorInput is the writable form of [Mirror].
+type MirrorInput struct {
+	Pool    string   `json:"pool,omitempty"`
+	Percent *float64 `json:"percent,omitempty"`
+}
+
+// RateLimitInput is the writable form of [RateLimit].
+type RateLimitInput struct {
+	RequestsPerSecond float64 `json:"requests_per_second,omitempty"`
+	Burst             int     `json:"burst,omitempty"`
+	Per               string  `json:"per,omitempty"`
+	Status            int     `json:"status,omitempty"`
+	Scope             string  `json:"scope,omitempty" enum:",node,cluster"`
+}
+
+// Compress selects the backend responses that are compressed with gzip for clients that accept it.
+type Compress struct {
+	// Content types, such as application/json or text/*. Empty disables compression.
+	Types []string `json:"types" max:"100"`
+	// The smallest size to compress, in bytes; 0 selects 1024. Responses of unknown length count as large.
+	MinSize int `json:"min_size" min:"0"`
+}
+
+// CompressInput is the writable form of [Compress].
+type CompressInput struct {
+	Types   []string `json:"types,omitempty"`
+	MinSize int      `json:"min_size,omitempty"`
+}
+
+// AccessInput is the writable form of [Access].
+type AccessInput struct {
+	Allow []string `json:"allow,omitempty"`
+	Deny  []string `json:"deny,omitempty"`
+}
