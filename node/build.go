@@ -21,7 +21,7 @@ import (
 	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/proxy"
-	"github.com/lbnode/lbnode/proxy/portable"
+	"github.com/lbnode/lbnode/proxy/engine"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/ui"
@@ -68,7 +68,7 @@ func (n *Node) buildProxy() (err error) {
 	n.cluster.Handle(debitsMethod, n.serveDebits)
 	n.loads = newLoads(n)
 	n.cluster.Handle(loadMethod, n.loads.serve)
-	ecfg := portable.Config{
+	ecfg := engine.Config{
 		Proxy: n.proxy, Addrs: n.cfg.ProxyAddrs, TLSAddrs: n.cfg.ProxyTLSAddrs, Limits: limitsOf(n.cfg.Limits, openFiles()), Logger: n.log,
 		ProxyFrom: n.cfg.ProxyProtocol, Virtual: n.virtual, Given: n.opts.Given,
 	}

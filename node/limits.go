@@ -3,12 +3,12 @@ package node
 import (
 	"github.com/lbnode/lbnode/internal/config"
 	"github.com/lbnode/lbnode/internal/fdlimit"
-	"github.com/lbnode/lbnode/proxy/portable"
+	"github.com/lbnode/lbnode/proxy/engine"
 )
 
-// limitsOf is what an operator says about clients, and the limit of open files allows, in the words of the engines.
-func limitsOf(c config.Limits, files fdlimit.Limit) portable.Limits {
-	l := portable.DefaultLimits()
+// limitsOf is what an operator says about clients, and the limit of open files allows, in the words of the engine.
+func limitsOf(c config.Limits, files fdlimit.Limit) engine.Limits {
+	l := engine.DefaultLimits()
 	l.Conns, l.Head.Head, l.Head.Line, l.Head.Fields = files.Clients(c.Connections), c.HeaderBytes, c.RequestLine, c.HeaderFields
 	l.HeadTimeout, l.StallTimeout, l.IdleTimeout, l.HandshakeTimeout = c.Header, c.Write, c.Idle, c.Handshake
 	l.ClientConns = c.ClientConns

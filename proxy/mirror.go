@@ -1,11 +1,20 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/lbnode/lbnode/proxy/action"
+	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -16,6 +25,10 @@ const (
 	MaxMirrorBody = 64 << 10
 	// MaxMirrors is how many copies a node may have under way. Further ones are not sent.
 	MaxMirrors = 256
+
+	mirrorTimeout = 10 * time.Second
+	// maxMirrorResponse is how much of a response is read, so that its connection can be reused.
+	maxMirrorResponse = 1 << 20
 )
 
 // Mirrored decides whether a copy of the request is due.
@@ -26,6 +39,91 @@ func (x *Exchange) Mirrored() bool {
 
 // Unmirrored counts a copy that was due and cannot be sent, as the body was too large or never complete.
 func (x *Exchange) Unmirrored() { x.Target.Count(stats.MirrorSkipped) }
+
+// Mirror sends a copy of a request to the route's mirror pool in the background. r is the request as the client sent it, with its
+// request id, and body is the whole body without framing. Mirror modifies r, and retains neither r nor body.
+func (p *Proxy) Mirror(x *Exchange, c *Client, r *http1.Request, body []byte) {
+	key := x.Target.Mirror.Target.Key(&route.Request{
+		Method: text(r.Method), Host: text(r.Host), Path: text(r.Path), Query: text(r.Query), Header: wireFields{&r.Head}, Client: c.Addr,
+	})
+	u, mode := x.MirrorGroup().Pick(key, nil)
+	if u == nil {
+		x.Unmirrored()
+		return
+	}
+	a, ok := u.Begin(mode)
+	if !ok {
+		x.Unmirrored()
+		return
+	}
+	if a.Endpoint == nil {
+		a.End(upstream.Outcome{Kind: upstream.ConnectFailed, Err: ErrNoEndpoint})
+		x.Unmirrored()
+		return
+	}
+	if r.Login() != http1.NoLogin { // copies share connections, and such a login authenticates the connection
+		r.Drop(http1.Authorization)
+	}
+	x.StripCookie(r, x.Forward(c, r, a, nil))
+	out := mirrorRequest(r, a.Endpoint, body)
+	out.Header[HeaderMirror] = []string{x.Target.RouteID}
+	if !p.Beside(func(ctx context.Context) { sendMirror(ctx, a, out) }) {
+		a.Abandon()
+		x.Unmirrored()
+		return
+	}
+	x.Target.Count(stats.Mirrored)
+}
+
+// mirrorRequest converts a forwarded request for package net/http. Header names keep their spelling.
+func mirrorRequest(r *http1.Request, ep *upstream.Endpoint, body []byte) *http.Request {
+	path := string(r.Path)
+	u := &url.URL{Scheme: ep.Scheme, Host: ep.HostPort, Opaque: path, RawQuery: string(r.Query), ForceQuery: r.HasQuery}
+	if strings.HasPrefix(path, "//") { // Opaque would be read as an authority
+		u.Opaque, u.RawPath, u.Path = "", path, path
+		if unescaped, err := url.PathUnescape(path); err == nil {
+			u.Path = unescaped
+		}
+	}
+	h := http.Header{"User-Agent": nil} // keeps net/http from adding its own
+	for _, f := range r.Fields() {
+		name, id := string(f.Name()), f.ID()
+		switch {
+		case f.Hop(), id == http1.Host, id == http1.ContentLength, id == http1.TransferEncoding, id == http1.Trailer:
+		case strings.EqualFold(name, HeaderMirror):
+		default:
+			h[name] = append(h[name], string(f.Value()))
+		}
+	}
+	if r.WantsTrailers() {
+		h["Te"] = []string{"trailers"}
+	}
+	out := &http.Request{Method: string(r.Method), URL: u, Host: string(r.Host), Header: h, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
+	if len(body) > 0 {
+		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(bytes.Clone(body))), int64(len(body))
+	}
+	return out
+}
+
+// sendMirror sends a copy and discards the response.
+func sendMirror(ctx context.Context, a upstream.Attempt, out *http.Request) {
+	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
+	defer cancel()
+	o := upstream.Outcome{BytesIn: uint64(out.ContentLength)}
+	defer func() { a.End(o) }()
+	resp, err := a.Endpoint.RoundTrip(out.WithContext(ctx))
+	if err != nil {
+		o.Kind, o.Err = upstream.Reset, err
+		if ctx.Err() != nil {
+			o.Kind = upstream.TotalTimeout
+		}
+		return
+	}
+	defer resp.Body.Close()
+	o.Status, o.FirstByte = resp.StatusCode, a.Elapsed()
+	n, _ := io.CopyN(io.Discard, resp.Body, maxMirrorResponse) // only the status counts
+	o.BytesOut = uint64(n)
+}
 
 // Beside runs something beside the requests, such as the copy of one, until Close ends it; false if too much runs already.
 func (p *Proxy) Beside(f func(context.Context)) bool { return p.mirrors.start(f) }

@@ -192,7 +192,7 @@ func (p *Proxy) Handle(kind string, h http.Handler) {
 	p.mounted.Store(&next)
 }
 
-// Handler is the one that is mounted for a kind, nil if there is none.
+// Handler returns the handler that is mounted for a kind, or nil.
 func (p *Proxy) Handler(kind string) http.Handler { return (*p.mounted.Load())[kind] }
 
 // TakeDebits gives what the other nodes have to hear of rate limits that the cluster shares, and Charge takes what they say.

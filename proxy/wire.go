@@ -260,3 +260,23 @@ func (c *Client) appendForwarded(dst, peer []byte) []byte {
 	}
 	return append(dst, ";proto=http"...)
 }
+
+// ForwardMounted prepares a request for a mounted handler: it removes the forwarding headers of untrusted peers, and sets
+// X-Forwarded-Proto to the scheme that the client used. m is r as it was routed.
+func (x *Exchange) ForwardMounted(c *Client, r *http1.Request, m *route.Request, t *TraceContext) {
+	if x.actions != nil {
+		x.actions.q.RequestID, _ = t.RequestOf(r)
+	}
+	r.DropFunc(func(f *http1.Field) bool {
+		name := text(f.Name())
+		return forwarding(name, f.ID()) && (!c.Trusted || strings.IndexByte(name, '_') >= 0 || f.ID() == http1.XForwardedProto)
+	})
+	if m.HTTPS {
+		r.AddLine(&protoHTTPS)
+	} else {
+		r.AddLine(&protoHTTP)
+	}
+	if len(r.Host) == 0 { // HTTP/1.1 requires one
+		r.Host = []byte("localhost")
+	}
+}

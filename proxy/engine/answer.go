@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -41,7 +39,7 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 		l.setInput(&u.sock, b)
 		return 0, false
 	}
-	if l.instead(e, r.Status) || r.Status >= 500 && l.errorPage(e, r.Status) {
+	if e.handler == nil && (l.instead(e, r.Status) || r.Status >= 500 && l.errorPage(e, r.Status)) {
 		return 0, false
 	}
 	if e.keeps && !e.mirrors {
@@ -54,15 +52,10 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 		l.refuse(e, proxy.RefuseNoSocket())
 		return 0, false
 	}
-	e.first = e.at.ElapsedAt(l.moment)
 	u.timer.deadline = 0
 	e.status, e.rbody, e.rleft = r.Status, r.Body, r.Length
-	e.reusable = r.KeepAlive() && e.fault == http1.OK && e.done && len(u.pend) == 0 // one that came early may be followed by the end
-	if d, ok := r.KeptFor(); ok {
-		u.ep.Told(d)
-	}
-	if e.pin != nil || r.Status == http.StatusUnauthorized {
-		l.loginAnswered(e, r)
+	if e.handler == nil {
+		l.noteResponse(e, r)
 	}
 	e.close = !e.keep || !e.done || l.e.draining.Load() && !(e.turn && e.pin.LoggingIn())
 	e.coding = codingSame
@@ -70,7 +63,7 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 	case r.Body == http1.UntilClose && e.minor == 1:
 		e.coding = codingWrap
 		r.Body = http1.ByChunks
-	case r.Body == http1.ByChunks && e.minor == 1 && r.BareLines():
+	case r.Body == http1.ByChunks && e.minor == 1 && (r.BareLines() || e.handler != nil): // a handler's bytes are counted without framing
 		e.coding = codingWrap
 	case r.Body == http1.UntilClose:
 		e.close = true
@@ -88,10 +81,14 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 	if e.c.st != nil {
 		r.Body = e.rbody
 	}
-	e.x.Answer(r, e.at.Upstream.ID())
-	l.tie(e, r)
-	if e.x.Compress(r) {
-		l.compress(e, r)
+	if e.handler != nil {
+		e.x.Answer(r, "")
+	} else {
+		e.x.Answer(r, e.at.Upstream.ID())
+		l.tie(e, r)
+		if e.x.Compress(r) {
+			l.compress(e, r)
+		}
 	}
 	if e.c.st != nil {
 		l.answerStream(e, r)
@@ -112,6 +109,19 @@ func (l *loop) answerHead(e *exchange, b []byte) (int, bool) {
 	l.bodyAt = cap(l.buf[headroom:]) - cap(b) + n
 	e.begun = true
 	return -n, true
+}
+
+// noteResponse records what a final response reveals about the backend and its connection.
+func (l *loop) noteResponse(e *exchange, r *http1.Response) {
+	u := e.u
+	e.first = e.at.ElapsedAt(l.moment)
+	e.reusable = r.KeepAlive() && e.fault == http1.OK && e.done && len(u.pend) == 0 // one that came early may be followed by the end
+	if d, ok := r.KeptFor(); ok {
+		u.ep.Told(d)
+	}
+	if e.pin != nil || r.Status == http.StatusUnauthorized {
+		l.loginAnswered(e, r)
+	}
 }
 
 // errorPage answers with an operator's page in the place of a backend's error, if there is one for this client. It uses l.req.

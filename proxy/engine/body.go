@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -149,7 +147,7 @@ func (e *exchange) clientAhead(l *loop) bool {
 		return !e.expect
 	}
 	var b [1]byte
-	if n, _ := recv(e.c.fd, b[:], msgPeek); n <= 0 || e.c.tls != nil {
+	if n, _ := e.c.peek(b[:]); n <= 0 || e.c.tls != nil {
 		return false
 	}
 	e.expect = false
@@ -173,7 +171,7 @@ func (l *loop) readServer(u *server) {
 		return
 	}
 	e := u.e
-	if e != nil && !e.begun && u.ahead == 0 {
+	if e != nil && e.running && !e.begun && u.ahead == 0 {
 		e.at.Prefetch(l.shard, l.moment)
 	}
 	if e != nil && e.held && (e.done || u.hup) {

@@ -133,7 +133,7 @@ func heard(t *testing.T, messages ...string) (l *loop, socks []*sock, evs []sysc
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(l.closeFDs)
+	t.Cleanup(l.closeEpoll)
 	for _, m := range messages {
 		near, far := pair(t)
 		c := &client{sock: sock{fd: near}, state: stIdle}

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -22,7 +20,8 @@ import (
 
 const maxDrain = 256 << 10 // thrown away after the last answer
 
-func (l *loop) newClient(fd int32) *client {
+// newClient starts serving a connection. It closes h and returns nil on failure.
+func (l *loop) newClient(h handle) *client {
 	var c *client
 	if n := len(l.freeCl); n > 0 {
 		c = l.freeCl[n-1]
@@ -31,13 +30,11 @@ func (l *loop) newClient(fd int32) *client {
 		c = &client{}
 		c.timer.fire = func() { l.clientTimeout(c) }
 	}
-	idx, ok := l.addSlot(fd, slot{c: c}, interest)
-	if !ok {
-		closeFD(fd)
+	if err := l.attach(&c.sock, h, slot{c: c}); err != nil {
+		l.e.complain(err)
 		l.freeCl = append(l.freeCl, c)
 		return nil
 	}
-	c.fd, c.idx = fd, idx
 	l.clients[c] = struct{}{}
 	l.arm(&c.timer, l.lim.HeadTimeout)
 	c.state = stHead
@@ -67,7 +64,7 @@ func (l *loop) closeClient(c *client) {
 	l.forget(c)
 }
 
-// forget drops a client whose descriptor is closed or given away.
+// forget drops a client whose descriptor is closed.
 func (l *loop) forget(c *client) {
 	delete(l.clients, c)
 	if c.pins != nil {
@@ -81,23 +78,23 @@ func (l *loop) forget(c *client) {
 }
 
 func (l *loop) clientEvent(c *client, ev uint32) {
-	if ev&(syscall.EPOLLERR|syscall.EPOLLHUP) != 0 && ev&epollRDHUP == 0 || ev&syscall.EPOLLERR != 0 {
+	if ev&(evErr|evHup) != 0 && ev&evPeerClosed == 0 || ev&evErr != 0 {
 		l.abort(c, upstream.ClientGone)
 		return
 	}
 	gen := l.slots[c.idx].gen
-	if ev&epollRDHUP != 0 {
+	if ev&evPeerClosed != 0 {
 		c.hup = true
 	}
-	if ev&(syscall.EPOLLIN|epollRDHUP) != 0 {
+	if ev&(evIn|evPeerClosed) != 0 {
 		c.readable = true // first: what follows may return, and the event does not come again
 	}
-	if ev&syscall.EPOLLOUT != 0 && len(c.pend) > 0 {
+	if ev&evOut != 0 && len(c.pend) > 0 {
 		if !l.clientWritable(c) {
 			return
 		}
 	}
-	if ev&(syscall.EPOLLIN|epollRDHUP) != 0 && l.slots[c.idx].gen == gen && c.fd >= 0 {
+	if ev&(evIn|evPeerClosed) != 0 && l.slots[c.idx].gen == gen && c.fd >= 0 {
 		l.readClient(c)
 	}
 }
@@ -189,7 +186,7 @@ func (l *loop) readClient(c *client) {
 		case stClosing:
 			return
 		case stLinger:
-			n, e := recv(c.fd, l.buf[headroom:], 0)
+			n, e := c.recv(l.buf[headroom:])
 			if e == syscall.EAGAIN {
 				c.readable = false
 				return
@@ -329,22 +326,6 @@ func (l *loop) begin(c *client, head, rest []byte) []byte {
 			h.write = max(h.write, d)
 		}
 	}
-	if l.needsHandler(e) {
-		if c.st != nil && e.upgrade { // a handler of net/http could not tell it from a GET
-			return l.refuseAtOnce(e, proxy.RefuseProtocol(), rest)
-		}
-		e.x.Abandon()
-		l.total.Abandon(l.shard)
-		whole := head[: len(head)+len(rest) : len(head)+len(rest)] // rest follows head
-		l.freeExchange(e)
-		c.e = nil
-		if c.st != nil {
-			l.startHandler(c.st, whole[:len(head)], whole[len(head):])
-			return nil
-		}
-		l.handOff(c, whole, l.match.Random)
-		return nil
-	}
 	f := l.p.Admit(&e.x, &l.match, &e.who)
 	if f == proxy.Undecided {
 		if f = l.decide(e); f == nil {
@@ -370,6 +351,9 @@ func (l *loop) ask(e *exchange) {
 
 // admitted sends a request on its way to a backend. Parameters and result are those of try.
 func (l *loop) admitted(e *exchange, rest []byte, parsed bool) []byte {
+	if e.handler = l.p.Handler(e.x.Target.Kind); e.handler != nil {
+		return l.mount(e, rest, parsed)
+	}
 	e.mirrors = !e.upgrade && e.x.Mirrored()
 	e.keeps = !e.done && (e.mirrors || e.x.Keeps())
 	if e.mirrors && e.done {
@@ -451,7 +435,7 @@ func (l *loop) lingeringClose(c *client) {
 		return
 	}
 	l.setInput(&c.sock, nil)
-	shutdownWrite(c.fd)
+	c.closeWrite()
 	c.state = stLinger
 	l.arm(&c.timer, l.lim.LingerTime)
 	if c.readable {
@@ -487,7 +471,7 @@ func (l *loop) clientTimeout(c *client) {
 	case c.stalled():
 		c.e.kind = stats.ClientTimeout
 		if c.st == nil {
-			resetOnClose(c.fd) // or the kernel would go on trying to deliver what it holds
+			c.resetOnClose() // or the kernel would go on trying to deliver what it holds
 		}
 		l.fail(c.e, upstream.ClientGone, nil)
 	case c.e.queued:

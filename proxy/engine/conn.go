@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -7,15 +5,17 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lbnode/lbnode/proxy/netpoll"
 	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 // sock is a connection as the loop sees it. What it holds beyond this struct it holds only while a message is
 // incomplete or the other end does not take what it is sent.
 type sock struct {
-	fd, idx   int32 // fd is -1 once it is closed
-	readable  bool  // the kernel may hold input
-	hup       bool  // the peer has sent FIN: read on after a short read, or the end is missed
+	fd, idx   int32         // fd is -1 once it is closed
+	conn      *netpoll.Conn // nil if epoll watches fd
+	readable  bool          // the kernel may hold input
+	hup       bool          // the peer has sent FIN: read on after a short read, or the end is missed
 	in        []byte
 	pend      []byte // unsent part of pbuf
 	pbuf      []byte
@@ -69,7 +69,7 @@ func (c *client) link() *client {
 // ends are the addresses of the connection: who the client is, as far as that is known, and where it connected to.
 func (c *client) ends() (peer, local netip.AddrPort) {
 	c = c.link()
-	peer, local = endsOf(c.fd)
+	peer, local = c.addrs()
 	if c.named {
 		peer = netip.AddrPortFrom(c.peer, c.port)
 	}
@@ -127,15 +127,6 @@ func (l *loop) takeSlot(s slot) int32 {
 	return idx
 }
 
-func (l *loop) addSlot(fd int32, s slot, events uint32) (int32, bool) {
-	idx := l.takeSlot(s)
-	if e := epollAdd(l.ep, fd, idx, l.slots[idx].gen, events); e != 0 {
-		l.freeSlot(idx)
-		return 0, false
-	}
-	return idx, true
-}
-
 func (l *loop) freeSlot(idx int32) {
 	l.slots[idx] = slot{gen: l.slots[idx].gen + 1}
 	l.freeSlots = append(l.freeSlots, idx)
@@ -147,8 +138,7 @@ func (l *loop) closeSock(s *sock) {
 		return
 	}
 	l.dropPendingWrite(s)
-	closeFD(s.fd)
-	s.fd = -1
+	s.close()
 	l.freeSlot(s.idx)
 	l.wheel.drop(&s.timer)
 	l.release(s)
@@ -259,7 +249,7 @@ func (l *loop) writeRaw(s *sock, b []byte) bool {
 		return false
 	}
 	if len(s.pend) == 0 {
-		n, e := send(s.fd, b)
+		n, e := s.send(b)
 		if e != 0 && e != syscall.EAGAIN {
 			return false
 		}
@@ -290,7 +280,7 @@ func (l *loop) keepPending(s *sock, b []byte) {
 // flush sends what is kept. done says that nothing is left.
 func (l *loop) flush(s *sock) (done, ok bool) {
 	for len(s.pend) > 0 {
-		n, e := send(s.fd, s.pend)
+		n, e := s.send(s.pend)
 		if e == syscall.EAGAIN {
 			return false, true
 		}

@@ -1,10 +1,9 @@
-//go:build linux
-
 package engine
 
 import (
 	"context"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/upstream"
@@ -12,10 +11,13 @@ import (
 )
 
 // This file is about connections to backends that goroutines make, as a loop must not wait: to names, which may have several
-// addresses, and over TLS, whose handshake takes milliseconds. Exchanges wait for them in the same queue as for streams.
+// addresses, and over TLS, whose handshake takes milliseconds. The portable back end makes all its
+// connections this way. Exchanges wait for them in the same queue as for streams.
 
-// far says that connections to an endpoint are made by goroutines.
-func far(ep *upstream.Endpoint) bool { return ep.Scheme == "https" || !ep.IP.IsValid() }
+// dialsAsync reports whether goroutines make the connections to ep.
+func (l *loop) dialsAsync(ep *upstream.Endpoint) bool {
+	return l.e.cfg.Portable || ep.Scheme == "https" || !ep.IP.IsValid()
+}
 
 // upKey is what connections of an upPool have in common.
 type upKey struct {
@@ -50,7 +52,7 @@ func (p *upPool) single() bool {
 
 // made is a connection that a goroutine has made.
 type made struct {
-	fd  int32
+	handle
 	tls *tlsConn // nil = in clear text
 	h2  bool
 }
@@ -71,7 +73,7 @@ func (l *loop) dialFar(p *upPool, us *upStream, timeout time.Duration) {
 		defer cancel()
 		m, err := l.e.dialOut(ctx, p.key, hello)
 		if !l.post(func() { l.dialled(p, whose, m, err) }) && err == nil {
-			closeFD(m.fd)
+			m.close()
 		}
 	})
 }
@@ -82,28 +84,34 @@ func (e *Engine) dialOut(ctx context.Context, k upKey, hello []byte) (made, erro
 	if err != nil {
 		return made{}, err
 	}
-	defer raw.Close() // what stays is a duplicate
+	m, err := greet(ctx, raw, k, hello)
+	if err != nil {
+		raw.Close()
+		return made{}, err
+	}
+	if m.handle, err = e.detach(raw); err != nil {
+		return made{}, fmt.Errorf("pass the connection to a loop: %w", err)
+	}
+	return m, nil
+}
+
+// greet sends hello on a new connection, and runs the TLS handshake if the backend needs one.
+func greet(ctx context.Context, raw net.Conn, k upKey, hello []byte) (made, error) {
 	if len(hello) > 0 {
 		if _, err := raw.Write(hello); err != nil {
 			return made{}, fmt.Errorf("send the PROXY header: %w", err)
 		}
 	}
-	m := made{h2: k.ep.Multiplexed()}
-	if k.ep.Scheme == "https" {
-		mem := &memConn{Conn: raw}
-		conn, h2, err := k.ep.Secure(ctx, mem, k.purpose)
-		if err != nil {
-			return made{}, err
-		}
-		m.h2, m.tls = h2, &tlsConn{conn: conn, mem: mem}
+	if k.ep.Scheme != "https" {
+		return made{h2: k.ep.Multiplexed()}, nil
 	}
-	if m.fd, err = dup(raw); err != nil {
-		return made{}, fmt.Errorf("duplicate descriptor: %w", err)
+	mem := &memConn{Conn: raw}
+	conn, h2, err := k.ep.Secure(ctx, mem, k.purpose)
+	if err != nil {
+		return made{}, err
 	}
-	if m.tls != nil {
-		m.tls.mem.Conn, m.tls.mem.on = nil, true
-	}
-	return m, nil
+	mem.Conn, mem.on = nil, true
+	return made{h2: h2, tls: &tlsConn{conn: conn, mem: mem}}, nil
 }
 
 // dialled takes a connection that a goroutine has made, or the news that there is none.
@@ -116,13 +124,13 @@ func (l *loop) dialled(p *upPool, whose slotRef, m made, err error) {
 		if s := l.slots[whose.idx]; s.gen == whose.gen {
 			us = s.u.us
 		} else if err == nil { // whom it speaks for is gone
-			closeFD(m.fd)
+			m.close()
 			return
 		}
 	}
 	var u *server
 	if err == nil {
-		u, err = l.serverOn(p.key.ep, m.fd)
+		u, err = l.serverOn(p.key.ep, m.handle)
 	}
 	switch {
 	case err == nil:

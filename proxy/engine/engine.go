@@ -1,9 +1,8 @@
-//go:build linux
-
 package engine
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -20,7 +19,6 @@ import (
 	"github.com/lbnode/lbnode/proxy/connlimit"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/http2"
-	"github.com/lbnode/lbnode/proxy/portable"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -44,16 +42,15 @@ var (
 type Engine struct {
 	cfg         Config
 	answer      http1.Limits // of response heads
-	plain       bool         // backends are dialled by the system, so loops may
 	maxIdle     int
 	files       fdlimit.Limit
 	connect     func(ctx context.Context, network, address string) (net.Conn, error)
 	newRing     func() (*ring, error)
 	idleTimeout time.Duration
 	growth      *http2.Growth
-	portable    *portable.Engine
+	handlers    *handlerServer
 	loops       []*loop
-	door        *connlimit.Limiter // counts client connections, those of portable too
+	door        *connlimit.Limiter // counts client connections
 	handshakes  *handshake.Limiter
 	seekers     atomic.Int32  // new clients that wait for a place
 	asked       atomic.Uint32 // which loop was asked for one first
@@ -63,13 +60,14 @@ type Engine struct {
 	log         proxy.AccessLog // nil = none
 	ctx         context.Context
 	cancel      context.CancelFunc
-	wg          sync.WaitGroup // TLS listeners, handshakes, hand-overs
+	wg          sync.WaitGroup // listeners, handshakes, dials
 	stopOnce    sync.Once
 	result      error
 
 	mu      sync.Mutex // guards the rest
 	started bool
 	plains  []net.Addr
+	clears  []*listen.Listener // the sockets of plains, with the portable back end
 	secures []*listen.Listener
 }
 
@@ -83,17 +81,18 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.Loops == 0 {
 		cfg.Loops = max(runtime.GOMAXPROCS(0)-1, 1)
 	}
-	d := connlimit.New(cfg.Limits.Conns, cfg.Limits.ClientConns)
-	p, err := portable.New(portable.Config{
-		Door: d, Proxy: cfg.Proxy, Certificate: cfg.Certificate, TLS: cfg.TLS, ProxyFrom: cfg.ProxyFrom, Limits: cfg.Limits.Limits, Logger: cfg.Logger,
-	})
-	if err != nil {
-		return nil, err
+	cfg.Portable = cfg.Portable || !hasEpoll
+	if cfg.TLS == nil {
+		cfg.TLS = &tls.Config{
+			MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
+			GetCertificate: cfg.Certificate, DynamicRecordSizingDisabled: true,
+		}
 	}
 	up := cfg.Proxy.Upstream()
 	e := &Engine{
-		cfg: cfg, portable: p, door: d, answer: http1.AnswerLimits(min(int(up.MaxHeaderBytes), readSize/2)), plain: up.Dial == nil,
-		total: cfg.Proxy.Stats().Total(), log: cfg.Proxy.AccessLog(), maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
+		cfg: cfg, door: connlimit.New(cfg.Limits.Conns, cfg.Limits.ClientConns), handlers: newHandlerServer(cfg),
+		answer: http1.AnswerLimits(min(int(up.MaxHeaderBytes), readSize/2)),
+		total:  cfg.Proxy.Stats().Total(), log: cfg.Proxy.AccessLog(), maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
 		connect: up.Names.Dialer(&net.Dialer{}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
 	}
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
@@ -119,8 +118,11 @@ func (e *Engine) Start() error {
 	for _, l := range e.loops {
 		go l.run() // waited for by stop
 	}
+	for _, ln := range e.clears {
+		e.wg.Go(func() { e.acceptLoop(ln, e.serveClear) })
+	}
 	for _, ln := range e.secures {
-		e.wg.Go(func() { e.acceptTLS(ln) })
+		e.wg.Go(func() { e.acceptLoop(ln, e.serveTLS) })
 	}
 	return nil
 }
@@ -130,6 +132,10 @@ var errPlainCalls = errors.New("not wanted")
 
 // introduce says what the engine uses of the kernel.
 func (e *Engine) introduce() {
+	if e.cfg.Portable {
+		e.cfg.Logger.Info("event loops serve HTTP, with portable sockets", "loops", len(e.loops))
+		return
+	}
 	rings, reason := 0, error(nil)
 	for _, l := range e.loops {
 		if l.noRing == nil {
@@ -147,14 +153,18 @@ func (e *Engine) introduce() {
 
 // bind makes loops and listeners, or nothing.
 func (e *Engine) bind() (err error) {
-	var undo []func()
 	defer func() {
-		if err != nil {
-			for _, f := range undo {
-				f()
-			}
-			e.loops, e.plains, e.secures = nil, nil, nil
+		if err == nil {
+			return
 		}
+		for _, l := range e.loops {
+			l.closeListeners()
+			l.cleanup()
+		}
+		for _, ln := range e.listeners() {
+			ln.Close()
+		}
+		e.loops, e.plains, e.clears, e.secures = nil, nil, nil, nil
 	}()
 	for i := range e.cfg.Loops {
 		l, err := newLoop(e, i)
@@ -162,27 +172,29 @@ func (e *Engine) bind() (err error) {
 			return fmt.Errorf("engine: make event loop: %w", err)
 		}
 		e.loops = append(e.loops, l)
-		undo = append(undo, l.closeListeners, l.cleanup)
 	}
-	for _, a := range e.cfg.Addrs {
-		bound, err := e.listen(a)
+	if err := e.bindClear(); err != nil {
+		return err
+	}
+	e.secures, err = e.listenAll(e.cfg.TLSAddrs)
+	return err
+}
+
+// bindClear makes the clear-text listeners.
+func (e *Engine) bindClear() (err error) {
+	if e.cfg.Portable {
+		e.clears, err = e.listenAll(e.cfg.Addrs)
+		e.plains = addrsOf(e.clears)
+		return err
+	}
+	for _, addr := range e.cfg.Addrs {
+		bound, err := e.listen(addr)
 		if err != nil {
 			return err
 		}
 		e.plains = append(e.plains, bound)
 	}
-	lc := e.listenConfig()
-	for _, a := range e.cfg.TLSAddrs {
-		sockets, err := lc.Listen(a)
-		if err != nil {
-			return fmt.Errorf("engine: listen on %s: %w", a, err)
-		}
-		for _, ln := range sockets {
-			e.secures = append(e.secures, ln)
-			undo = append(undo, func() { ln.Close() })
-		}
-	}
-	return e.portable.Start()
+	return nil
 }
 
 // Addrs implements proxy.Engine.
@@ -196,19 +208,12 @@ func (e *Engine) Addrs() []net.Addr {
 func (e *Engine) TLSAddrs() []net.Addr {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var out []net.Addr
-	for _, ln := range e.secures {
-		if len(out) == 0 || out[len(out)-1].String() != ln.Addr().String() { // several sockets may have one address
-			out = append(out, ln.Addr())
-		}
-	}
-	return out
+	return addrsOf(e.secures)
 }
 
 // Drain implements proxy.Engine: every answer from now on closes its connection.
 func (e *Engine) Drain() {
 	e.draining.Store(true)
-	e.portable.Drain()
 	e.mu.Lock()
 	loops := e.loops
 	e.mu.Unlock()
@@ -220,7 +225,6 @@ func (e *Engine) Drain() {
 // Undrain implements proxy.Engine.
 func (e *Engine) Undrain() {
 	e.draining.Store(false)
-	e.portable.Undrain()
 }
 
 // CutOff implements proxy.Engine.
@@ -231,14 +235,13 @@ func (e *Engine) CutOff(backendID string) {
 	for _, l := range loops {
 		l.post(func() { l.cutOff(backendID) })
 	}
-	e.portable.CutOff(backendID)
 }
 
 // cutOff ends the exchanges that are with a backend.
 func (l *loop) cutOff(backendID string) {
 	var all []*exchange
 	add := func(e *exchange) {
-		if e != nil && e.at.Upstream.ID() == backendID {
+		if e != nil && e.handler == nil && e.at.Upstream.ID() == backendID {
 			all = append(all, e)
 		}
 	}
@@ -290,13 +293,13 @@ func (e *Engine) stop(ctx context.Context) error {
 	e.mu.Lock()
 	running := e.started
 	e.started = true
-	loops, secures := e.loops, e.secures
+	loops, listeners := e.loops, e.listeners()
 	e.mu.Unlock()
 	if !running {
 		e.cancel()
-		return e.portable.Shutdown(ctx)
+		return nil
 	}
-	for _, ln := range secures {
+	for _, ln := range listeners {
 		graceful.StopAccepting(ln)
 	}
 	each := func(f func(*loop)) {
@@ -311,28 +314,30 @@ func (e *Engine) stop(ctx context.Context) error {
 	case <-quiet.C:
 	case <-ctx.Done():
 	}
-	for _, ln := range secures {
+	for _, ln := range listeners {
 		ln.Close()
 	}
 	each((*loop).quieten)
-	cut := 0
+	var cut error
 	for _, l := range loops {
 		select {
 		case <-l.done:
 		case <-ctx.Done():
-			cut++
+			cut = ctx.Err()
 			l.post(func() { l.stage = stageEnd })
 			<-l.done
 		}
 	}
 	e.cancel()
-	err := e.portable.Shutdown(ctx)
+	for _, l := range loops {
+		if err := l.net.Wait(ctx); err != nil {
+			cut = err
+		}
+	}
+	e.handlers.wait()
 	e.wg.Wait()
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w: %w", ErrCutOff, err)
-	case cut > 0:
-		return fmt.Errorf("%w: %w", ErrCutOff, ctx.Err())
+	if cut != nil {
+		return fmt.Errorf("%w: %w", ErrCutOff, cut)
 	}
 	return nil
 }

@@ -14,24 +14,34 @@ func TestMain(m *testing.M) { enginetest.Main(m) }
 
 func newTestEngine(t testing.TB, p *proxy.Proxy, s enginetest.Settings) proxy.Engine {
 	t.Helper()
-	return makeEngine(t, p, s, false)
+	return makeEngine(t, p, s, func(*Config) {})
 }
 
 // newPlainEngine makes one that does not use io_uring.
 func newPlainEngine(t testing.TB, p *proxy.Proxy, s enginetest.Settings) proxy.Engine {
 	t.Helper()
-	return makeEngine(t, p, s, true)
+	return makeEngine(t, p, s, func(c *Config) { c.PlainCalls = true })
 }
 
-func makeEngine(t testing.TB, p *proxy.Proxy, s enginetest.Settings, plainCalls bool) proxy.Engine {
+// newPortableEngine makes one with the socket back end on package net.
+func newPortableEngine(t testing.TB, p *proxy.Proxy, s enginetest.Settings) proxy.Engine {
+	t.Helper()
+	return makeEngine(t, p, s, portable)
+}
+
+func portable(c *Config) { c.Portable = true }
+
+func makeEngine(t testing.TB, p *proxy.Proxy, s enginetest.Settings, change func(*Config)) proxy.Engine {
 	t.Helper()
 	lim := DefaultLimits()
 	lim.HeadTimeout, lim.IdleTimeout, lim.StallTimeout, lim.QuietTime = s.Head, s.Idle, s.Stall, s.Quiet
 	lim.Conns, lim.ClientConns = s.Conns, s.Client
-	e, err := New(Config{
+	cfg := Config{
 		Proxy: p, Addrs: []string{s.Addr}, Given: s.Given, TLSAddrs: s.TLSAddrs, Certificate: s.Certificate, TLS: s.TLS, ProxyFrom: s.ProxyFrom, Limits: lim, Loops: 2,
-		Logger: slog.New(slog.DiscardHandler), PlainCalls: plainCalls,
-	})
+		Logger: slog.New(slog.DiscardHandler),
+	}
+	change(&cfg)
+	e, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,3 +111,17 @@ func TestEngine_behavesBeforeH2C(t *testing.T) {
 	t.Parallel()
 	enginetest.RunBehind(t, newPlainEngine, false, nil)
 }
+
+// The HTTP code is the same on both socket back ends, so two passes cover the portable one.
+
+func TestPortable_behaves(t *testing.T) {
+	t.Parallel()
+	enginetest.Run(t, newPortableEngine, nil)
+}
+
+func TestPortable_behavesByH2(t *testing.T) {
+	t.Parallel()
+	enginetest.RunH2(t, newPortableEngine, true, nil)
+}
+
+func TestPortable_leavesNothing(t *testing.T) { enginetest.Leaks(t, newPortableEngine) } // not parallel: it counts the process's

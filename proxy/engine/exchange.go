@@ -1,10 +1,9 @@
-//go:build linux
-
 package engine
 
 import (
 	"bytes"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
@@ -31,8 +30,9 @@ type requestState struct {
 	x       proxy.Exchange
 	who     proxy.Client
 	at      upstream.Attempt
-	running bool // at is begun and not ended
-	routed  bool // x.Finish is due
+	handler http.Handler // the mounted handler that responds instead of a backend, or nil
+	running bool         // at is begun and not ended
+	routed  bool         // x.Finish is due
 	start   int64
 	trail   proxy.TraceContext
 	raw     []byte // the head as it came, to make another one of for another backend
@@ -157,9 +157,6 @@ func (l *loop) freeExchange(e *exchange) {
 	l.freeEx = append(l.freeEx, e)
 }
 
-// needsHandler says that a request needs what a loop does not do.
-func (l *loop) needsHandler(e *exchange) bool { return !l.e.plain || l.p.Mounted(e.x.Target.Kind) }
-
 // try begins attempts until one is on its way or none is left. rest is the input behind the head; what is
 // left of it comes back, nil if the connection no longer wants it. parsed says that l.req is this request.
 func (l *loop) try(e *exchange, rest []byte, parsed bool) []byte {
@@ -260,8 +257,13 @@ func (l *loop) sendRequest(e *exchange, rest []byte, parsed bool) ([]byte, bool)
 		}
 		return l.requestUp(e, rest, opts), true
 	}
+	return l.writeRequest(e, rest, opts)
+}
+
+// writeRequest sends l.req in HTTP/1.1, with as much of the body as has arrived. It reports false if the connection is dead.
+func (l *loop) writeRequest(e *exchange, rest []byte, opts http1.Conn) ([]byte, bool) {
 	var why http1.Reason
-	if l.out, why = r.Append(l.out[:0], opts); why != http1.OK {
+	if l.out, why = l.req.Append(l.out[:0], opts); why != http1.OK {
 		return rest, false
 	}
 	if e.expect && len(rest) > 0 {
@@ -325,7 +327,7 @@ func (l *loop) requestSent(e *exchange) {
 		}
 	case e.done:
 		u.timer.deadline = 0
-		if d := e.x.Target.FirstByte; d > 0 && !e.begun {
+		if d := e.x.Target.FirstByte; d > 0 && !e.begun && e.handler == nil {
 			l.arm(&u.timer, d)
 		}
 	case e.expect:
@@ -427,7 +429,7 @@ func (l *loop) fail(e *exchange, k upstream.Kind, err error) {
 			return
 		}
 		if e.begun && k != upstream.ClientGone && (e.coding == codingUnwrap || e.rbody == http1.UntilClose) {
-			resetOnClose(c.fd)
+			c.resetOnClose()
 		}
 		l.account(e)
 		l.closeClient(c)

@@ -78,7 +78,7 @@ func TestBatch_oneWrite(t *testing.T) {
 	theirs, client := packets(t)
 	on(l, func() {
 		l.e.admit(netip.Addr{})
-		l.newClient(theirs)
+		l.newClient(handle{fd: theirs})
 	})
 	get := func(ids ...uint32) (b []byte) {
 		for _, id := range ids {
@@ -101,7 +101,7 @@ func TestBatch_oneWrite(t *testing.T) {
 				t.Error(err)
 			}
 			closeFD(theirs)
-			epollAdd(l.ep, u.fd, u.idx, l.slots[u.idx].gen, interest)
+			epollAdd(l.ep.fd, u.fd, u.idx, l.slots[u.idx].gen, interest)
 		}
 	})
 	var ids []uint32

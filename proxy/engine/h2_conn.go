@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -331,7 +329,7 @@ func (l *loop) h2Timeout(c *client) {
 	switch phase {
 	case phaseStall:
 		l.total.Count(stats.ClientTimeout)
-		resetOnClose(c.fd)
+		c.resetOnClose()
 		l.closeClient(c)
 	case phaseHead:
 		l.total.Count(stats.ClientTimeout)

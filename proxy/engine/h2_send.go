@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -257,10 +255,6 @@ func (l *loop) resumeStream(st *stream) {
 		return
 	}
 	c.timer.deadline = 0
-	if st.handler != nil {
-		l.handlerFlushed(st)
-		return
-	}
 	if e := c.e; e != nil {
 		l.clientWait(e)
 		if e.u != nil {

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -11,9 +9,6 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
-
-// streamFD stands for the descriptor that a stream does not have.
-const streamFD = 1<<31 - 1
 
 // stream is a request of an HTTP/2 connection. To its exchange it is a client of its own, whose requests come in
 // HTTP/1.1: what is different hides behind fill, write and the functions of this file.
@@ -46,8 +41,6 @@ type stream struct {
 
 	last bool   // what is pending is the end of the answer
 	tail []byte // its trailer section, in lines
-
-	handler *handlerStream // the portable engine serves it
 }
 
 func (h *h2conn) bucket(id uint32) **stream { return &h.tab[id>>1%buckets] }
@@ -87,7 +80,7 @@ func (l *loop) freshStream(conn *client, id uint32, end http2.Stream, length int
 		st.c.timer.fire = func() { l.clientTimeout(st.c) }
 	}
 	h, c := conn.h2, st.c
-	c.fd, c.idx, c.st, c.state, c.peer, c.used = streamFD, l.takeSlot(slot{c: c}), st, stHead, conn.peer, true
+	c.fd, c.idx, c.st, c.state, c.peer, c.used = noFD, l.takeSlot(slot{c: c}), st, stHead, conn.peer, true
 	*st = stream{} // and filled in place: a literal would be built aside and copied
 	st.c, st.conn, st.id, st.left, st.end, st.fresh, st.urgency = c, conn, id, length, end == http2.Ended, true, http2.Unsaid
 	st.sendWin, st.recvWin, st.win = h.peerInit, windowStream, http2.NewWindow(windowStream, l.now)
@@ -190,7 +183,7 @@ func (l *loop) startStream(st *stream) {
 	}
 	id := st.id
 	rest := l.begin(c, b[:n], b[n:])
-	if st.id != id || c.fd < 0 || st.handler != nil || st.deaf {
+	if st.id != id || c.fd < 0 || st.deaf {
 		return
 	}
 	l.setInput(&c.sock, rest)
@@ -231,10 +224,6 @@ func (l *loop) keepInput(st *stream, p []byte) {
 	if len(p) == 0 {
 		return
 	}
-	if st.handler != nil {
-		st.handler.feed(p, st.end)
-		return
-	}
 	s := &st.c.sock
 	if len(st.more) > 0 || len(s.in)+len(p) > maxInput {
 		l.keepMore(st, p)
@@ -272,10 +261,6 @@ func (st *stream) whole() bool { return st.end && len(st.more) == 0 }
 
 // streamInput lets an exchange have what has come.
 func (l *loop) streamInput(st *stream) {
-	if st.handler != nil {
-		st.handler.feed(nil, st.end)
-		return
-	}
 	if st.c.state == stBusy {
 		st.c.readable = true
 		l.readClient(st.c)
@@ -398,7 +383,6 @@ func (l *loop) cancelStream(st *stream, k upstream.Kind) {
 		e.kind = k.Stats()
 		l.breakOff(e, k)
 	}
-	l.endHandler(st)
 	l.freeStream(st, endedByPeer)
 }
 
@@ -443,7 +427,6 @@ func (l *loop) pingedLately(e *exchange) bool {
 
 // resetStream ends a stream by RST_STREAM. Its exchange has ended.
 func (l *loop) resetStream(st *stream, code http2.ErrCode, how uint32) {
-	l.endHandler(st)
 	l.appendReset(st.conn, st.id, code)
 	l.freeStream(st, how)
 }

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -171,7 +169,7 @@ func connectTimeout(e *exchange) time.Duration {
 func (l *loop) dialMore(p *upPool) error {
 	for !p.key.own() && p.promised() < p.waiting {
 		wait := connectTimeout(p.first.u.e)
-		if far(p.key.ep) {
+		if l.dialsAsync(p.key.ep) {
 			l.dialFar(p, nil, wait)
 			continue
 		}
@@ -225,7 +223,7 @@ func (l *loop) roomUp(h *upConn, n int) {
 func (l *loop) eventUp(u *server, ev uint32) {
 	h := u.h2
 	if u.connecting {
-		if ev&(syscall.EPOLLOUT|syscall.EPOLLERR|syscall.EPOLLHUP) == 0 {
+		if ev&(evOut|evErr|evHup) == 0 {
 			return
 		}
 		if errno := socketError(u.fd); errno != 0 {
@@ -234,7 +232,7 @@ func (l *loop) eventUp(u *server, ev uint32) {
 		}
 		u.connecting, h.trip.sent = false, l.now
 		l.soilUp(u)
-	} else if ev&syscall.EPOLLOUT != 0 && len(u.pend) > 0 {
+	} else if ev&evOut != 0 && len(u.pend) > 0 {
 		done, ok := l.flush(&u.sock)
 		if !ok {
 			l.loseUp(u, upstream.Reset, syscall.EPIPE)
@@ -247,10 +245,10 @@ func (l *loop) eventUp(u *server, ev uint32) {
 			l.clockUp(u)
 		}
 	}
-	if ev&(epollRDHUP|syscall.EPOLLHUP|syscall.EPOLLERR) != 0 {
+	if ev&(evPeerClosed|evHup|evErr) != 0 {
 		u.hup = true
 	}
-	if ev&(syscall.EPOLLIN|epollRDHUP|syscall.EPOLLHUP|syscall.EPOLLERR) != 0 {
+	if ev&(evIn|evPeerClosed|evHup|evErr) != 0 {
 		u.readable = true
 		l.readUp(u)
 	}

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -59,7 +57,7 @@ func (l *loop) newUpStream(e *exchange) *upStream {
 		us.u.timer.fire = func() { l.serverTimeout(us.u) }
 	}
 	u := us.u
-	u.us, u.fd, u.idx, u.ep = us, streamFD, l.takeSlot(slot{u: u}), e.at.Endpoint
+	u.us, u.fd, u.idx, u.ep = us, noFD, l.takeSlot(slot{u: u}), e.at.Endpoint
 	us.left = -1
 	u.e, e.u = e, u
 	return us

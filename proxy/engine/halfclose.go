@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -30,14 +28,14 @@ func (l *loop) checkHalfClose(c *client) {
 	e.half = &halfClose{}
 	e.half.timer.fire = func() { l.probe(e) }
 	l.arm(&e.half.timer, http1.ProbeAfter(0))
-	probePeer(c.fd) // for an answer that has begun and stands still
+	c.watchPeer() // for an answer that has begun and stands still
 }
 
 // sendingEnded looks for the end behind what a client has sent. A connection that is broken ends its exchange.
 func (l *loop) sendingEnded(c *client) bool {
 	if c.tls == nil {
 		var b [1]byte
-		n, errno := recv(c.fd, b[:], msgPeek)
+		n, errno := c.peek(b[:])
 		if errno != 0 && errno != syscall.EAGAIN {
 			l.fail(c.e, upstream.ClientGone, nil)
 		}

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -10,10 +8,8 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/graceful"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy/connlimit"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
@@ -27,74 +23,76 @@ type listener struct {
 	retry   timer
 }
 
-// listen gives each loop a listening socket for an address, of those that the process was given or else a new one. ":0" takes
-// a port that all of them then share.
-func (e *Engine) listen(addr string) (bound net.Addr, err error) {
-	lc := e.listenConfig()
-	sockets, err := lc.Given.Take(addr)
-	defer func() {
-		for _, ln := range sockets {
-			ln.Close()
-		}
-	}()
-	if len(sockets) == 0 && err == nil {
-		sockets, err = e.bindAll(lc, addr)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("engine: listen on %s: %w", addr, err)
-	}
-	for i := range max(len(sockets), len(e.loops)) {
-		ln := sockets[i%len(sockets)]
-		fd, err := dup(ln)
-		if err != nil {
-			return nil, err
-		}
-		e.loops[i%len(e.loops)].serve(fd, ln.Shared())
-	}
-	return sockets[0].Addr(), nil
-}
-
-// bindAll binds one socket for each loop.
-func (e *Engine) bindAll(lc listen.Config, addr string) (sockets []*listen.Listener, err error) {
-	for i := range e.loops {
-		var prepare func(fd uintptr) error
-		if i > 0 {
-			addr, lc.Logger, prepare = sockets[0].Addr().String(), nil, share // the first socket has said what there is to say
-		}
-		ln, err := lc.Bind(addr, prepare)
-		if err != nil {
-			return sockets, err
-		}
-		sockets = append(sockets, ln)
-		if i > 0 {
-			continue
-		}
-		// Only now: two processes of one user would else share the address without a word.
-		rc, err := ln.SyscallConn()
-		if err != nil {
-			return sockets, err
-		}
-		if cerr := rc.Control(func(fd uintptr) { err = share(fd) }); cerr != nil || err != nil {
-			return sockets, errors.Join(cerr, err)
-		}
-	}
-	return sockets, nil
-}
-
-// share lets a socket have its address together with others of this user that ask for the same.
-func share(fd uintptr) error {
-	return os.NewSyscallError("setsockopt", syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, soReusePort, 1))
-}
-
 func (e *Engine) listenConfig() listen.Config {
 	return listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given, Logger: e.cfg.Logger}
+}
+
+// listeners returns the sockets that goroutines accept from. The caller holds e.mu.
+func (e *Engine) listeners() []*listen.Listener { return slices.Concat(e.clears, e.secures) }
+
+// listenAll returns the sockets for addrs, for goroutines to accept from. On error the caller must close those returned.
+func (e *Engine) listenAll(addrs []string) (all []*listen.Listener, err error) {
+	for _, addr := range addrs {
+		sockets, err := e.listenConfig().Listen(addr)
+		if err != nil {
+			return all, fmt.Errorf("engine: listen on %s: %w", addr, err)
+		}
+		all = append(all, sockets...)
+	}
+	return all, nil
+}
+
+// addrsOf returns the addresses of sockets. An address with several sockets is listed once.
+func addrsOf(sockets []*listen.Listener) (addrs []net.Addr) {
+	for _, ln := range sockets {
+		addrs = append(addrs, ln.Addr())
+	}
+	return slices.CompactFunc(addrs, func(a, b net.Addr) bool { return a.String() == b.String() })
+}
+
+// acceptLoop accepts connections until ln is closed, and calls serve for each admitted one, with the loops in turn.
+func (e *Engine) acceptLoop(ln net.Listener, serve func(net.Conn, *loop)) {
+	for next := 0; ; next = (next + 1) % len(e.loops) {
+		raw, err := ln.Accept()
+		switch {
+		case err != nil:
+			if e.ctx.Err() != nil || !e.pause(ln, err) {
+				return
+			}
+		case e.admit(e.clientOfPeer(peerOf(raw.RemoteAddr()))):
+			serve(raw, e.loops[next])
+		default:
+			raw.Close()
+		}
+	}
+}
+
+// serveClear passes an admitted clear-text connection to l.
+func (e *Engine) serveClear(raw net.Conn, l *loop) {
+	peer := peerOf(raw.RemoteAddr())
+	client := e.clientOfPeer(peer)
+	e.passTo(l, raw, client, func(h handle) { l.take(h, peer, client) })
+}
+
+// passTo calls take on l with the handle of an admitted connection. If it cannot, it closes the connection and counts client out.
+func (e *Engine) passTo(l *loop, raw net.Conn, client netip.Addr, take func(handle)) {
+	h, err := e.detach(raw)
+	if err != nil {
+		e.cfg.Logger.Error("cannot pass a connection to an event loop", "error", err)
+		e.leave(client)
+		return
+	}
+	if !l.post(func() { take(h) }) {
+		h.close()
+		e.leave(client)
+	}
 }
 
 // Sockets implements proxy.Engine.
 func (e *Engine) Sockets() ([]*os.File, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	files, err := listen.Files(e.secures)
+	files, err := listen.Files(e.listeners())
 	if err != nil {
 		return nil, err
 	}
@@ -110,21 +108,10 @@ func (e *Engine) Sockets() ([]*os.File, error) {
 	return files, nil
 }
 
-// sockets duplicates the loop's listening sockets.
-func (l *loop) sockets() (files []*os.File) {
-	for _, ln := range l.listeners {
-		fd, _, errno := syscall.RawSyscall(syscall.SYS_FCNTL, uintptr(ln.fd), syscall.F_DUPFD_CLOEXEC, 0)
-		if errno == 0 { // else another socket takes its clients
-			files = append(files, os.NewFile(fd, "listener"))
-		}
-	}
-	return files
-}
-
 // HandOver implements proxy.Engine.
 func (e *Engine) HandOver(ctx context.Context) error {
 	e.mu.Lock()
-	for _, ln := range e.secures {
+	for _, ln := range e.listeners() {
 		ln.Share()
 	}
 	loops := e.loops
@@ -139,91 +126,17 @@ func (e *Engine) HandOver(ctx context.Context) error {
 	return e.Shutdown(ctx)
 }
 
-// dup gives a descriptor of our own for what a connection or listener of package net stands on.
-func dup(c any) (int32, error) {
-	sc, ok := c.(syscall.Conn)
-	if !ok {
-		return -1, fmt.Errorf("%T has no descriptor", c)
-	}
-	rc, err := sc.SyscallConn()
-	if err != nil {
-		return -1, err
-	}
-	fd, errno := uintptr(0), syscall.Errno(0)
-	if err := rc.Control(func(x uintptr) {
-		fd, _, errno = syscall.RawSyscall(syscall.SYS_FCNTL, x, syscall.F_DUPFD_CLOEXEC, 0)
-	}); err != nil {
-		return -1, err
-	}
-	if errno != 0 {
-		return -1, errno
-	}
-	return int32(fd), nil
-}
-
-func peerOf(a net.Addr) netip.Addr {
-	if t, ok := a.(*net.TCPAddr); ok {
-		return t.AddrPort().Addr().Unmap().WithZone("")
-	}
-	return netip.Addr{}
-}
-
-// serve takes a listening socket into the loop.
-func (l *loop) serve(fd int32, shared bool) {
-	ln := &listener{fd: fd, shared: shared}
-	ln.retry.fire = func() { l.accept(ln) }
-	idx, ok := l.addSlot(fd, slot{ln: ln}, syscall.EPOLLIN|epollET)
-	if !ok {
-		closeFD(fd)
-		return
-	}
-	ln.idx = idx
-	l.listeners = append(l.listeners, ln)
-	l.accept(ln) // what came before it was registered
-}
-
 // acceptRetry is how long to wait when the process is out of descriptors.
 const acceptRetry = 100 * time.Millisecond
 
-func (l *loop) accept(ln *listener) {
-	var sa syscall.RawSockaddrAny
-	for ln.fd >= 0 {
-		fd, e := accept(ln.fd, &sa)
-		switch {
-		case e == syscall.EAGAIN:
-			return
-		case e == syscall.EINTR || e == syscall.ECONNABORTED:
-			continue
-		case e != 0:
-			l.e.complain(e)
-			l.arm(&ln.retry, acceptRetry)
-			return
-		}
-		peer := addrPort(&sa).Addr()
-		client := l.e.clientOfPeer(peer)
-		v := l.e.door.Acquire(client)
-		if v == connlimit.Full && l.closeIdlest() {
-			v = l.e.door.Acquire(client)
-		}
-		switch {
-		case v == connlimit.Full && l.seekPlace(fd, peer, client):
-		case !l.e.count(v):
-			closeFD(fd)
-		default:
-			l.take(fd, peer, client)
-		}
-	}
-}
-
 // take serves a new connection that has its place.
-func (l *loop) take(fd int32, peer, client netip.Addr) {
+func (l *loop) take(h handle, peer, client netip.Addr) {
 	if l.stage == stageEnd {
-		closeFD(fd)
+		h.close()
 		l.e.leave(client)
 		return
 	}
-	noDelay(fd)
-	c := l.newClient(fd)
+	c := l.newClient(h)
 	if c == nil {
 		l.e.leave(client)
 		return
@@ -301,37 +214,7 @@ func (l *loop) proxyHeader(c *client, b []byte) []byte {
 	return b[n:]
 }
 
-// lastCall lets nobody in but those who are connecting already.
-func (l *loop) lastCall() {
-	l.listeners = slices.DeleteFunc(l.listeners, func(ln *listener) bool {
-		if !ln.shared && graceful.StopAcceptingFD(int(ln.fd)) == nil {
-			return false
-		}
-		l.closeListener(ln)
-		return true
-	})
-}
-
-func (l *loop) closeListeners() {
-	for _, ln := range l.listeners {
-		l.closeListener(ln)
-	}
-	l.listeners = nil
-}
-
-// closeListener takes whom the kernel has let in, unless another process can, and closes the socket.
-func (l *loop) closeListener(ln *listener) {
-	if !ln.shared {
-		l.accept(ln)
-	}
-	l.wheel.drop(&ln.retry)
-	epollDel(l.ep, ln.fd) // which closing does not do as long as another process has the socket
-	closeFD(ln.fd)
-	ln.fd = -1
-	l.freeSlot(ln.idx)
-}
-
-// pause waits after a failed accept of a TLS listener. false: the listener is closed.
+// pause waits after a failed accept on a goroutine. false: the listener is closed.
 func (e *Engine) pause(ln net.Listener, err error) bool {
 	if errors.Is(err, net.ErrClosed) {
 		return false

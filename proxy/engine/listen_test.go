@@ -110,3 +110,46 @@ func TestStart_addressInUse(t *testing.T) {
 		t.Errorf("Start() on %s twice = %v, want it refused as in use", addr, err)
 	}
 }
+
+// A failed Start leaves nothing bound, and an engine starts only once.
+func TestStart_failure(t *testing.T) {
+	t.Parallel()
+	p := proxyOf(t, viewtest.New(t))
+	for _, portable := range []bool{false, true} {
+		first := startOn(t, p, func(c *Config) { c.Portable = portable })
+		if err := first.Start(); !errors.Is(err, ErrStarted) {
+			t.Errorf("second Start() = %v, want ErrStarted", err)
+		}
+		cfg := first.cfg
+		cfg.Addrs = []string{"127.0.0.1:0", first.Addrs()[0].String()}
+		second, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := second.Start(); !errors.Is(err, syscall.EADDRINUSE) || len(second.Addrs()) > 0 {
+			t.Errorf("Start() = %v with the addresses %v, want EADDRINUSE and none", err, second.Addrs())
+		}
+		if err := second.Shutdown(t.Context()); err != nil {
+			t.Errorf("Shutdown() after a failed Start = %v", err)
+		}
+	}
+}
+
+func TestConfig_Validate(t *testing.T) {
+	t.Parallel()
+	good := startOn(t, proxyOf(t, viewtest.New(t))).cfg
+	for field, change := range map[string]func(*Config){
+		"Proxy":       func(c *Config) { c.Proxy = nil },
+		"Logger":      func(c *Config) { c.Logger = nil },
+		"Certificate": func(c *Config) { c.TLSAddrs, c.TLS = []string{":0"}, nil },
+		"IdleTimeout": func(c *Config) { c.Limits.IdleTimeout = 0 },
+		"Streams":     func(c *Config) { c.Limits.Streams = 0 },
+		"Head":        func(c *Config) { c.Limits.Head.Head = 1 },
+	} {
+		c := good
+		change(&c)
+		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), field) {
+			t.Errorf("Validate() with a bad %s = %v", field, err)
+		}
+	}
+}

@@ -1,13 +1,8 @@
-//go:build linux
-
 package engine
 
 import (
-	"errors"
 	"hash/maphash"
-	"runtime"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
@@ -15,31 +10,30 @@ import (
 	"github.com/lbnode/lbnode/proxy/gzip"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/http2"
+	"github.com/lbnode/lbnode/proxy/netpoll"
 	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
 
-const (
-	maxEvents = 512
-	// budget is how many reads one connection gets before the others have their turn.
-	budget = 8
-	// standBack is how often a loop that waits stands back for the scheduler. It must be less than the 10 ms after which
-	// that takes a goroutine for one that computes.
-	standBack = int64(5 * time.Millisecond)
-)
+// budget is how many reads one connection gets before the others have their turn.
+const budget = 8
 
 // loop is one event loop. Everything in it belongs to its goroutine but for the inbox.
 type loop struct {
 	e      *Engine
 	shard  int // 1 + number
-	ep     int32
-	evs    []syscall.EpollEvent
-	stood  int64 // when the loop last stood back for the scheduler
 	start  time.Time
 	now    int64     // since start, as of the last batch
 	at     int64     // the same, as of the last read from a backend or the end of an exchange, if that was later
 	moment time.Time // at, on the clock of everybody else
+
+	ep        *epoll          // nil with the portable back end
+	signal    chan struct{}   // wakes a loop without epoll
+	sleep     *time.Timer     // wakes it when its wheel is due
+	net       *netpoll.Poller // mounted handlers, and all connections of the portable back end
+	netReady  []netpoll.Event
+	netEvents []event
 
 	slots     []slot
 	freeSlots []int32
@@ -53,7 +47,6 @@ type loop struct {
 	freeEx    []*exchange
 	freeSt    []*stream
 	wheel     wheel
-	alarm     alarm
 	bufs      bufPool
 	again     []slotRef // connections that used up their budget
 
@@ -106,7 +99,6 @@ type loop struct {
 	total *stats.Handle
 	stage int // of shutting down
 
-	wakeFD int32
 	mu     sync.Mutex // guards inbox and closed
 	inbox  []func()
 	closed bool
@@ -119,76 +111,53 @@ type slotRef struct {
 }
 
 func newLoop(e *Engine, n int) (*loop, error) {
-	ep, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
-	if err != nil {
-		return nil, err
-	}
 	l := &loop{
-		e: e, shard: n + 1, ep: int32(ep), evs: make([]syscall.EpollEvent, maxEvents), start: time.Now(), buf: make([]byte, headroom+readSize+tailroom),
-		clients: map[*client]struct{}{}, servers: map[*server]struct{}{},
-		ups:  map[upKey]*upPool{},
+		e: e, shard: n + 1, start: time.Now(), now: 1, buf: make([]byte, headroom+readSize+tailroom),
+		clients: map[*client]struct{}{}, servers: map[*server]struct{}{}, ups: map[upKey]*upPool{},
 		seed: maphash.MakeSeed(), lim: &e.cfg.Limits, p: e.cfg.Proxy, total: e.total, done: make(chan struct{}),
 	}
-	l.writeBuffer = make([]byte, 0, maxWriteBuffer)
-	l.early = make([]byte, maxPendingWrites*maxAhead)
-	l.kept = map[*sock]batchedRead{}
-	l.now = 1
 	l.wheel.init(l.now)
-	wake, _, errno := syscall.RawSyscall(syscall.SYS_EVENTFD2, 0, syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
-	if errno != 0 {
-		closeFD(l.ep)
-		return nil, errno
+	l.net = netpoll.New(func() { l.post(nil) }, l.lim.StallTimeout)
+	if e.cfg.Portable {
+		l.signal, l.sleep = make(chan struct{}, 1), time.NewTimer(0)
+		return l, nil
 	}
-	l.wakeFD = int32(wake)
-	if l.alarm, err = newAlarm(); err != nil {
-		l.closeFDs()
-		return nil, err
-	}
-	for _, fd := range []int32{l.wakeFD, l.alarm.fd} { // either makes the loop look at its inbox, and then at its wheel
-		if _, ok := l.addSlot(fd, slot{}, syscall.EPOLLIN|epollET); !ok {
-			l.closeFDs()
-			return nil, errors.New("epoll_ctl failed")
-		}
-	}
-	l.calls.ring, l.noRing = e.newRing()
-	return l, nil
+	return l, l.openEpoll()
 }
 
-// post runs f on the loop; false: the loop has ended, and f is not run.
+// post wakes the loop and has it run f, unless f is nil. It reports false if the loop has ended; f is not run then.
 func (l *loop) post(f func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return false
 	}
-	l.inbox = append(l.inbox, f)
-	one := [8]byte{1}
-	_, _ = syscall.Write(int(l.wakeFD), one[:]) // full means that a wake-up is due anyway
+	if f != nil {
+		l.inbox = append(l.inbox, f)
+	}
+	if l.ep != nil {
+		l.ep.wake()
+		return true
+	}
+	select {
+	case l.signal <- struct{}{}:
+	default: // a wake-up is due anyway
+	}
 	return true
 }
 
 // run serves until the last stage of shutting down is reached.
 func (l *loop) run() {
 	defer close(l.done)
-	giveWay()
-	for n := 0; l.stage != stageEnd; {
-		through := len(l.again) == 0 && len(l.dirty) == 0
-		// Looking before waiting is cheaper under load, and a call in vain without.
-		if n > 1 || !through {
-			n = epollPoll(l.ep, l.evs)
+	if l.ep != nil {
+		giveWay()
+	}
+	for l.stage != stageEnd {
+		mayBlock := len(l.again) == 0 && len(l.dirty) == 0
+		if l.ep != nil {
+			l.turnEpoll(mayBlock)
 		} else {
-			n = 0
-		}
-		if n == 0 && through {
-			n = l.wait()
-		}
-		l.readClock()
-		l.now = l.at
-		l.unsolicited(l.evs[:n])
-		for evs := l.evs[:n]; len(evs) > 0; {
-			k := min(len(evs), maxPendingWrites)
-			l.batch(evs[:k])
-			evs = evs[k:]
+			l.turnPortable(mayBlock)
 		}
 		l.rerun()
 		l.sendPendingWrites()
@@ -199,19 +168,27 @@ func (l *loop) run() {
 	l.cleanup()
 }
 
-// batch serves events in three steps: all is read that is small, then dealt with, then small answers and requests are sent.
-func (l *loop) batch(evs []syscall.EpollEvent) {
-	l.readBatch(evs)
-	for i := range evs {
-		l.event(&evs[i])
+// turnPortable waits for a wake-up or the next timer, and handles the events.
+func (l *loop) turnPortable(mayBlock bool) {
+	if mayBlock {
+		var due <-chan time.Time
+		if l.wheel.count > 0 {
+			l.sleep.Reset(time.Duration(l.wheel.next*tick) - time.Since(l.start))
+			due = l.sleep.C
+		}
+		select {
+		case <-l.signal:
+		case <-due:
+		}
 	}
-	l.keepBatchedReads()
-	l.sendPendingWrites()
+	l.readClock()
+	l.now = l.at
+	l.mail()
 }
 
 // unsolicited looks at unused connections to backends first. What came there would otherwise be taken for the answer to a request
 // that is sent on them meanwhile.
-func (l *loop) unsolicited(evs []syscall.EpollEvent) {
+func (l *loop) unsolicited(evs []event) {
 	for i := range evs {
 		ev := &evs[i]
 		if s := &l.slots[ev.Fd]; s.u != nil && s.u.e == nil && s.u.h2 == nil && s.gen == uint32(ev.Pad) {
@@ -228,19 +205,7 @@ func (l *loop) readClock() {
 	l.at, l.moment = int64(since), l.start.Add(since)
 }
 
-// wait blocks until there are events or a timer is due.
-func (l *loop) wait() int {
-	if l.now-l.stood > standBack {
-		l.stood = l.now
-		runtime.Gosched()
-	}
-	if l.wheel.count > 0 {
-		l.alarm.wakeBy(l.wheel.next*tick, l.now)
-	}
-	return epollWait(l.ep, l.evs)
-}
-
-func (l *loop) event(ev *syscall.EpollEvent) {
+func (l *loop) dispatch(ev *event) {
 	s := l.slots[ev.Fd]
 	if s.gen != uint32(ev.Pad) {
 		return
@@ -253,14 +218,14 @@ func (l *loop) event(ev *syscall.EpollEvent) {
 	case s.ln != nil:
 		l.accept(s.ln)
 	default:
+		l.ep.resetWake()
 		l.mail()
 	}
 }
 
+// mail runs the posted functions, and handles the events of netpoll connections.
 func (l *loop) mail() {
-	var b [8]byte
-	_, _ = syscall.Read(int(l.wakeFD), b[:]) // resets the counter
-	l.sendPendingWrites()                    // what is posted may close connections
+	l.sendPendingWrites() // what is posted may close connections
 	l.mu.Lock()
 	list := l.inbox
 	l.inbox = nil
@@ -268,6 +233,7 @@ func (l *loop) mail() {
 	for _, f := range list {
 		f()
 	}
+	l.pollNet()
 }
 
 // rerun gives connections that used up their budget another turn.
@@ -320,14 +286,7 @@ func (l *loop) cleanup() {
 	for u := range l.servers {
 		l.closeServer(u)
 	}
-	l.closeFDs()
-}
-
-func (l *loop) closeFDs() {
-	if l.calls.ring != nil {
-		l.calls.ring.close()
+	if l.ep != nil {
+		l.closeEpoll()
 	}
-	closeFD(l.alarm.fd)
-	closeFD(l.wakeFD)
-	closeFD(l.ep)
 }

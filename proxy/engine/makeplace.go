@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -12,9 +10,6 @@ import (
 
 // This file is about new clients for whom there is no place: the one that has been idle for longest leaves it. A loop looks among its
 // own clients first, as it must not wait for others.
-
-// maxSeekers bounds the new clients that wait for a place.
-const maxSeekers = 64
 
 // idleSince is for connlimit.Idlest. All idle clients have the same time, so that the end of it tells when it began.
 func (l *loop) idleSince(c *client) (int64, bool) {
@@ -45,7 +40,7 @@ func (l *loop) closeIdlest() bool {
 	return true
 }
 
-// closeIdlest has a client of any loop or of the portable engine leave. It waits for the loops, and asks another one first each time.
+// closeIdlest has a client of any loop leave. It waits for the loops, and asks another one first each time.
 func (e *Engine) closeIdlest() bool {
 	first := int(e.asked.Add(1))
 	for i := range e.loops {
@@ -54,28 +49,7 @@ func (e *Engine) closeIdlest() bool {
 			return true
 		}
 	}
-	return e.portable.CloseIdlest()
-}
-
-// seekPlace has a new client wait until one that is idle elsewhere has left; false: too many wait.
-func (l *loop) seekPlace(fd int32, peer, client netip.Addr) bool {
-	e := l.e
-	if e.seekers.Add(1) > maxSeekers {
-		e.seekers.Add(-1)
-		return false
-	}
-	e.wg.Go(func() {
-		defer e.seekers.Add(-1)
-		if !e.admit(client) {
-			closeFD(fd)
-			return
-		}
-		if !l.post(func() { l.take(fd, peer, client) }) {
-			closeFD(fd)
-			e.leave(client)
-		}
-	})
-	return true
+	return false
 }
 
 // admit counts a new connection, and makes place for it if there is none; false: it is one too many. One leave must follow true. Not for loops, as

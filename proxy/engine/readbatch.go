@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import "syscall"
@@ -17,7 +15,7 @@ type batchedRead struct {
 }
 
 // readBatch reads from the connections of a batch that are likely to have a small message, all at once. recv gives it out.
-func (l *loop) readBatch(evs []syscall.EpollEvent) {
+func (l *loop) readBatch(evs []event) {
 	for i := range evs {
 		if s := l.expected(&evs[i]); s != nil && len(evs) > 1 {
 			at := len(l.ahead) * maxAhead
@@ -48,9 +46,9 @@ func (l *loop) readBatch(evs []syscall.EpollEvent) {
 }
 
 // expected gives the connection of an event if a message is due there, and the last one was not large.
-func (l *loop) expected(ev *syscall.EpollEvent) *sock {
+func (l *loop) expected(ev *event) *sock {
 	at := &l.slots[ev.Fd]
-	if ev.Events&^syscall.EPOLLOUT != syscall.EPOLLIN || at.gen != uint32(ev.Pad) {
+	if ev.Events&^evOut != evIn || at.gen != uint32(ev.Pad) {
 		return nil
 	}
 	var s *sock
@@ -90,7 +88,7 @@ func (l *loop) recv(s *sock, b []byte) (int, syscall.Errno) {
 	if s.ahead != 0 {
 		return l.recvBatched(s, b)
 	}
-	n, e := recv(s.fd, b, 0)
+	n, e := s.recv(b)
 	if e == 0 {
 		s.readable = n == len(b) || s.hup // a short read has emptied the socket, unless the end stands behind it
 		s.large = n > maxAhead

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -208,8 +206,13 @@ func (l *loop) mirror(e *exchange) {
 		body, _, _ = unframed(&ch, append(l.bufs.get(len(body)), body...)) // was accepted before
 		defer l.bufs.put(body)
 	}
-	e.trail.ID() // the copy has the same
-	l.e.portable.Mirror(&e.x, e.who, e.trail, e.raw, body)
+	var r http1.Request                                         // l.req may be in use
+	if _, why := r.Parse(e.raw, &l.lim.Head); why != http1.OK { // it was parsed before
+		e.x.Unmirrored()
+		return
+	}
+	e.trail.Mark(&r)
+	l.p.Mirror(&e.x, &e.who, &r, body)
 }
 
 // moved says that a byte came on one of the connections of an exchange.
@@ -218,7 +221,7 @@ func (l *loop) moved(e *exchange) {
 	if e.tunnel {
 		d = e.x.Target.Upgraded
 	}
-	if d > 0 {
+	if d > 0 && e.handler == nil {
 		l.arm(&e.idle, d)
 	}
 }
@@ -245,7 +248,7 @@ func (l *loop) tie(e *exchange, r *http1.Response) {
 // announce begins a connection with the header of the PROXY protocol, unless whoever made it has done so. false: it is
 // dead.
 func (l *loop) announce(e *exchange) bool {
-	if ep := e.at.Endpoint; ep.Proxy == "" || far(ep) {
+	if ep := e.at.Endpoint; ep.Proxy == "" || l.dialsAsync(ep) {
 		return true
 	}
 	l.scratch = l.announcement(e, l.scratch[:0])

@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -101,7 +99,7 @@ func (l *loop) closeUnsolicited(u *server) {
 
 func (l *loop) countUnsolicited(u *server) {
 	var b [1]byte
-	if n, _ := recv(u.fd, b[:], msgPeek); n > 0 {
+	if n, _ := u.peek(b[:]); n > 0 {
 		l.total.Count(stats.UnaskedAnswer)
 	}
 }
@@ -163,6 +161,8 @@ func (l *loop) closeServer(u *server) {
 		return
 	case u.h2 != nil:
 		l.dropUp(u)
+	case u.ep == inProcess:
+		u.conn.Abort()
 	}
 	if u.stored {
 		l.unstore(u)
@@ -235,7 +235,7 @@ func (l *loop) closeOldest() {
 // dial begins a connection for an exchange, or has it wait for one that others share or a goroutine makes.
 func (l *loop) dial(e *exchange) error {
 	ep := e.at.Endpoint
-	if ep.Multiplexed() || far(ep) {
+	if ep.Multiplexed() || l.dialsAsync(ep) {
 		return l.awaitRoom(e)
 	}
 	u, err := l.newServer(ep)
@@ -251,22 +251,11 @@ func (l *loop) dial(e *exchange) error {
 
 // newServer begins a connection to a numeric address.
 func (l *loop) newServer(ep *upstream.Endpoint) (*server, error) {
-	addr := netip.AddrPortFrom(ep.IP, ep.Port)
-	family := syscall.AF_INET
-	if addr.Addr().Is6() {
-		family = syscall.AF_INET6
+	fd, err := dialFD(netip.AddrPortFrom(ep.IP, ep.Port))
+	if err != nil {
+		return nil, err
 	}
-	fd, _, errno := syscall.RawSyscall(syscall.SYS_SOCKET, uintptr(family), syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
-	if errno != 0 {
-		return nil, fmt.Errorf("socket: %w", errno)
-	}
-	noDelay(int32(fd))
-	errno = connect(int32(fd), addr)
-	if errno != 0 && errno != syscall.EINPROGRESS {
-		closeFD(int32(fd))
-		return nil, fmt.Errorf("connect: %w", errno)
-	}
-	u, err := l.serverOn(ep, int32(fd))
+	u, err := l.serverOn(ep, handle{fd: fd})
 	if err != nil {
 		return nil, err
 	}
@@ -274,11 +263,11 @@ func (l *loop) newServer(ep *upstream.Endpoint) (*server, error) {
 	return u, nil
 }
 
-// serverOn makes a server of a descriptor, which it closes if that fails.
-func (l *loop) serverOn(ep *upstream.Endpoint, fd int32) (*server, error) {
-	if l.e.files.Scarce(int(fd)) {
-		if err := l.reclaimFD(fd); err != nil {
-			closeFD(fd)
+// serverOn makes a server of a connection. It closes h on error.
+func (l *loop) serverOn(ep *upstream.Endpoint, h handle) (*server, error) {
+	if h.fd != noFD && l.e.files.Scarce(int(h.fd)) {
+		if err := l.reclaimFD(h.fd); err != nil {
+			h.close()
 			return nil, err
 		}
 	}
@@ -290,28 +279,14 @@ func (l *loop) serverOn(ep *upstream.Endpoint, fd int32) (*server, error) {
 		u = &server{}
 		u.timer.fire = func() { l.serverTimeout(u) }
 	}
-	idx, ok := l.addSlot(fd, slot{u: u}, interest)
-	if !ok {
-		closeFD(fd)
+	if err := l.attach(&u.sock, h, slot{u: u}); err != nil {
 		u.fd = -1
 		l.freeSv = append(l.freeSv, u)
-		return nil, errors.New("epoll_ctl failed")
+		return nil, err
 	}
-	u.fd, u.idx, u.ep, u.made = fd, idx, ep, l.now
+	u.ep, u.made = ep, l.now
 	l.servers[u] = struct{}{}
 	return u, nil
-}
-
-func connect(fd int32, addr netip.AddrPort) syscall.Errno {
-	port := addr.Port()<<8 | addr.Port()>>8
-	if addr.Addr().Is4() {
-		sa := syscall.RawSockaddrInet4{Family: syscall.AF_INET, Port: port, Addr: addr.Addr().As4()}
-		_, _, e := syscall.RawSyscall(syscall.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&sa)), unsafe.Sizeof(sa))
-		return e
-	}
-	sa := syscall.RawSockaddrInet6{Family: syscall.AF_INET6, Port: port, Addr: addr.Addr().As16()}
-	_, _, e := syscall.RawSyscall(syscall.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&sa)), unsafe.Sizeof(sa))
-	return e
 }
 
 func (l *loop) serverEvent(u *server, ev uint32) {
@@ -320,13 +295,13 @@ func (l *loop) serverEvent(u *server, ev uint32) {
 		return
 	}
 	if u.e == nil { // unused: whatever comes, nobody asked for it
-		if u.tls != nil && ev&^(syscall.EPOLLIN|syscall.EPOLLOUT) == 0 {
+		if u.tls != nil && ev&^(evIn|evOut) == 0 {
 			u.readable = true
 			if _, r := l.fill(&u.sock); r == readAgain {
 				return // it was TLS's own: tickets, say
 			}
 		}
-		if ev&(syscall.EPOLLIN|syscall.EPOLLERR|syscall.EPOLLHUP|epollRDHUP) != 0 {
+		if ev&(evIn|evErr|evHup|evPeerClosed) != 0 {
 			l.closeUnsolicited(u)
 		}
 		return
@@ -334,7 +309,7 @@ func (l *loop) serverEvent(u *server, ev uint32) {
 	gen, idx := l.slots[u.idx].gen, u.idx
 	e := u.e
 	if u.connecting {
-		if ev&(syscall.EPOLLOUT|syscall.EPOLLERR|syscall.EPOLLHUP) == 0 {
+		if ev&(evOut|evErr|evHup) == 0 {
 			return
 		}
 		if errno := socketError(u.fd); errno != 0 {
@@ -345,16 +320,16 @@ func (l *loop) serverEvent(u *server, ev uint32) {
 		if !l.connected(e) {
 			return
 		}
-	} else if ev&syscall.EPOLLOUT != 0 && len(u.pend) > 0 {
+	} else if ev&evOut != 0 && len(u.pend) > 0 {
 		l.serverWritable(u)
 	}
 	if l.slots[idx].gen != gen || u.fd < 0 {
 		return
 	}
-	if ev&(epollRDHUP|syscall.EPOLLHUP|syscall.EPOLLERR) != 0 {
+	if ev&(evPeerClosed|evHup|evErr) != 0 {
 		u.hup = true
 	}
-	if ev&(syscall.EPOLLIN|epollRDHUP|syscall.EPOLLHUP|syscall.EPOLLERR) != 0 {
+	if ev&(evIn|evPeerClosed|evHup|evErr) != 0 {
 		u.readable = true
 		l.readServer(u)
 	}
@@ -402,8 +377,10 @@ func (l *loop) serverWritable(u *server) {
 	e := u.e
 	done, ok := l.flush(&u.sock)
 	switch {
-	case !ok:
+	case !ok && e.tunnel:
 		l.serverGone(u, syscall.EPIPE)
+	case !ok:
+		l.bodyRefused(e)
 	case !done:
 		l.arm(&u.timer, l.lim.StallTimeout)
 	case e.tunnel:
@@ -449,6 +426,7 @@ func (l *loop) serverTimeout(u *server) {
 		l.idleExpired(u)
 	case u.connecting:
 		l.connectFailed(e, upstream.ConnectTimeout, errors.New("connect timeout"))
+	case len(u.pend) > 0 && e.handler != nil: // a handler may read at its own pace
 	case len(u.pend) > 0:
 		l.fail(e, upstream.Reset, errStalled)
 	case e.expect && !e.done:

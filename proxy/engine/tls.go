@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -8,11 +6,9 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"syscall"
 	"time"
 
-	"github.com/lbnode/lbnode/proxy/portable"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 )
 
@@ -156,34 +152,12 @@ func (t *tlsConn) closeNotify(l *loop, s *sock) {
 	}
 }
 
-// acceptTLS accepts connections and shakes hands, each on a goroutine, and gives them to the loops in turn.
-func (e *Engine) acceptTLS(ln net.Listener) {
-	cfg := &tls.Config{
-		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
-		GetCertificate: e.cfg.Certificate, DynamicRecordSizingDisabled: true,
-	}
-	if e.cfg.TLS != nil {
-		cfg = e.cfg.TLS
-	}
-	var next atomic.Uint32
-	for {
-		raw, err := ln.Accept()
-		if err != nil {
-			if e.ctx.Err() != nil || !e.pause(ln, err) {
-				return
-			}
-			continue
-		}
-		if !e.admit(e.clientOfPeer(peerOf(raw.RemoteAddr()))) {
-			raw.Close()
-			continue
-		}
-		l := e.loops[int(next.Add(1))%len(e.loops)]
-		e.wg.Go(func() { e.handshake(raw, cfg, l) })
-	}
+// serveTLS runs the handshake of an admitted connection on a goroutine, and then passes the connection to l.
+func (e *Engine) serveTLS(raw net.Conn, l *loop) {
+	e.wg.Go(func() { e.handshake(raw, l) })
 }
 
-func (e *Engine) handshake(raw net.Conn, cfg *tls.Config, l *loop) {
+func (e *Engine) handshake(raw net.Conn, l *loop) {
 	peer := netip.AddrPortFrom(peerOf(raw.RemoteAddr()), 0)
 	client := e.clientOfPeer(peer.Addr())
 	behind, name, err := e.behindProxy(raw)
@@ -197,28 +171,18 @@ func (e *Engine) handshake(raw net.Conn, cfg *tls.Config, l *loop) {
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
 	defer cancel()
-	opening := portable.Opening(behind)
-	limited := e.handshakes.Wrap(opening)
+	first := &opening{Conn: behind}
+	limited := e.handshakes.Wrap(first)
 	mem := &memConn{Conn: limited}
-	conn := tls.Server(mem, cfg)
+	conn := tls.Server(mem, e.cfg.TLS)
 	if err := limited.Handshake(ctx, conn); err != nil {
-		e.portable.HandshakeFailed(opening, peer.Addr(), err)
+		e.handshakeFailed(first, peer.Addr(), err)
 		e.leave(client)
 		mem.Close()
 		return
 	}
-	fd, err := dup(raw)
-	mem.Close()
-	if err != nil {
-		e.cfg.Logger.Error("duplicate descriptor", "error", err)
-		e.leave(client)
-		return
-	}
 	mem.Conn, mem.on = nil, true
-	if !l.post(func() { l.adopt(fd, peer, name.IsValid(), &tlsConn{conn: conn, mem: mem}) }) {
-		closeFD(fd)
-		e.leave(client)
-	}
+	e.passTo(l, raw, client, func(h handle) { l.adopt(h, peer, name.IsValid(), &tlsConn{conn: conn, mem: mem}) })
 }
 
 // behindProxy reads the PROXY header of a peer that sends one, and gives the client that it names, if any.
@@ -235,18 +199,17 @@ func (e *Engine) behindProxy(raw net.Conn) (net.Conn, netip.AddrPort, error) {
 }
 
 // adopt takes a connection whose handshake is done; named says that peer is what a PROXY header says.
-func (l *loop) adopt(fd int32, peer netip.AddrPort, named bool, t *tlsConn) {
+func (l *loop) adopt(h handle, peer netip.AddrPort, named bool, t *tlsConn) {
 	client := peer.Addr()
 	if !named {
 		client = l.e.clientOfPeer(client)
 	}
 	if l.stage != stageServe {
-		closeFD(fd)
+		h.close()
 		l.e.leave(client)
 		return
 	}
-	noDelay(fd)
-	c := l.newClient(fd)
+	c := l.newClient(h)
 	if c == nil {
 		l.e.leave(client)
 		return

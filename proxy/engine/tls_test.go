@@ -120,7 +120,7 @@ func TestTLS_http1AndHTTP2(t *testing.T) {
 	}
 }
 
-func TestTLSBackend_isReachedThroughThePortableEngine(t *testing.T) {
+func TestTLSBackend_pipelined(t *testing.T) {
 	t.Parallel()
 	e := tlsBed(t, true)
 	c, err := net.Dial("tcp", e.Addrs()[0].String())

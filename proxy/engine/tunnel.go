@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -147,7 +145,7 @@ func (l *loop) endWrites(s *sock) {
 		s.tls.closeNotify(l, s)
 		return
 	}
-	shutdownWrite(s.fd)
+	s.closeWrite()
 }
 
 // tunnelFlushed goes on after one of the two sockets has taken everything.

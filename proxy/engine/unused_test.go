@@ -27,12 +27,13 @@ import (
 // those that were used last stay. It is not parallel: it needs the numbers of new descriptors to be high.
 func TestLoop_scarceDescriptors(t *testing.T) {
 	t.Run("http1", func(t *testing.T) { testScarce(t, "http1", replying(smallAnswer)) })
+	t.Run("portable", func(t *testing.T) { testScarce(t, "http1", replying(smallAnswer), portable) })
 	t.Run("h2c", func(t *testing.T) {
 		testScarce(t, "h2c", origin(literal(":status", "200", "content-length", "5"), []byte("hello")))
 	})
 }
 
-func testScarce(t *testing.T, protocol string, serve func(net.Conn)) {
+func testScarce(t *testing.T, protocol string, serve func(net.Conn), change ...func(*Config)) {
 	const backends = 12
 	v := viewtest.New(t).Put(state.KindPool, `{"id":"web","algorithm":"round_robin","health":{"type":"none"},"protocol":"`+protocol+`"}`).
 		Put(state.KindRoute, `{"id":"r","match":{"path":"/"},"backend_pool":"web"}`)
@@ -46,7 +47,7 @@ func testScarce(t *testing.T, protocol string, serve func(net.Conn)) {
 	for i := range backends {
 		v.Put(state.KindBackend, fmt.Sprintf(`{"id":"b%d","address":%q,"pool":"web"}`, i, enginetest.Accepting(t, counted).Addr().String()))
 	}
-	e := startOn(t, proxyOf(t, v))
+	e := startOn(t, proxyOf(t, v), change...)
 	client, err := net.Dial("tcp", e.Addrs()[0].String())
 	if err != nil {
 		t.Fatal(err)

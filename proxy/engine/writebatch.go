@@ -1,5 +1,3 @@
-//go:build linux
-
 package engine
 
 import (
@@ -34,7 +32,7 @@ func (l *loop) queueWrite(s *sock, b []byte) bool {
 		}
 	}
 	at := len(l.writeBuffer)
-	if s.pendingAt != 0 || len(s.pend) > 0 || len(b) > maxPendingWrite || at+len(b) > cap(l.writeBuffer) {
+	if s.conn != nil || s.pendingAt != 0 || len(s.pend) > 0 || len(b) > maxPendingWrite || at+len(b) > cap(l.writeBuffer) {
 		return l.writeRaw(s, b)
 	}
 	l.writeBuffer = append(l.writeBuffer, b...)
@@ -54,7 +52,7 @@ func (l *loop) sendPendingWrite(s *sock) bool {
 	b := l.writeBuffer[p.at : p.at+p.n]
 	n, e := p.took, p.errno
 	if !p.done {
-		n, e = send(s.fd, b)
+		n, e = s.send(b)
 	}
 	if e != 0 && e != syscall.EAGAIN {
 		return false

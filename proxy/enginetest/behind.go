@@ -31,6 +31,7 @@ func RunBehind(t *testing.T, mk New, secure bool, deviations map[string]string) 
 		"answers":              "is about HTTP/1.1 on the wire",
 		"answers_lenient":      "is about HTTP/1.1 on the wire",
 		"repaired_answer":      "is about HTTP/1.1 on the wire",
+		"response_hops":        "is about HTTP/1.1 on the wire",
 		"trailer_names":        "the gateway does not take them",
 		"keep_alive_race":      "is about connections",
 		"keep_alive_short":     "is about connections",

@@ -42,19 +42,7 @@ func testShutdown(t *testing.T, mk New) {
 	}))
 	c := w.dial().send(get)
 	<-arrived
-	done := make(chan error, 1)
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
-		defer cancel()
-		done <- w.e.Shutdown(ctx)
-	}()
-	eventually(t, "the listener is closed", func() bool {
-		x, err := net.Dial("tcp", w.addr)
-		if err == nil {
-			x.Close()
-		}
-		return err != nil
-	})
+	done := w.beginShutdown(context.Background())
 	close(release)
 	c.want(200, "hello")
 	if err := <-done; err != nil {
@@ -157,4 +145,75 @@ func (w *world) connecting() *sync.WaitGroup {
 	}
 	<-served
 	return clients
+}
+
+// beginShutdown starts Shutdown and returns when new connections are refused. The channel receives Shutdown's result.
+func (w *world) beginShutdown(ctx context.Context) <-chan error {
+	w.t.Helper()
+	done := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, testTimeout)
+		defer cancel()
+		done <- w.e.Shutdown(ctx)
+	}()
+	eventually(w.t, "the listener is closed", func() bool {
+		x, err := net.Dial("tcp", w.addr)
+		if err == nil {
+			x.Close()
+		}
+		return err != nil
+	})
+	return done
+}
+
+// testShutdownCutsOff checks that Shutdown lets a tunnel go on, and ends it and a running request when its context ends.
+func testShutdownCutsOff(t *testing.T, mk New) {
+	arrived := make(chan struct{}, 2)
+	w := newWorld(t, mk, "", rawBackend(t, func(c *conn, _ int) {
+		if head := c.head(); strings.HasPrefix(head, "GET /socket") {
+			c.send(upgraded(head, ""))
+		}
+		arrived <- struct{}{}
+		_, _ = io.Copy(c.Conn, c.r)
+	}).addr)
+	if !w.direct() {
+		t.Skip("a bridge or gateway has connections of its own")
+	}
+	request := w.dial().send(get)
+	tunnel := w.dial().send("GET /socket HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
+	<-arrived
+	<-arrived
+	tunnel.head()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := w.beginShutdown(ctx)
+	if got := tunnel.send("still open\n").line(); got != "still open" {
+		t.Errorf("the tunnel echoed %q during Shutdown", got)
+	}
+	cancel()
+	if err := <-done; !errors.Is(err, context.Canceled) {
+		t.Errorf("Shutdown() = %v, want the context's error", err)
+	}
+	request.wantEnd()
+	tunnel.wantEnd()
+}
+
+// testShutdownQuiet checks that a request on an idle connection still gets a response shortly after Shutdown has begun.
+func testShutdownQuiet(t *testing.T, mk New) {
+	set := defaultSettings()
+	set.Quiet = testTimeout
+	w := newWorldWith(t, mk, set, "", rawBackend(t, fixed(hello)).addr)
+	if !w.direct() {
+		t.Skip("a bridge or gateway has connections of its own")
+	}
+	c := w.dial()
+	c.send(get).want(200, "hello")
+	ctx, cancel := context.WithCancel(context.Background())
+	done := w.beginShutdown(ctx)
+	if resp := c.send(get).want(200, "hello"); !resp.Close {
+		t.Error("the response does not close its connection")
+	}
+	cancel()
+	<-done
 }

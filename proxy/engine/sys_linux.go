@@ -1,8 +1,8 @@
-//go:build linux
-
 package engine
 
 import (
+	"fmt"
+	"net"
 	"net/netip"
 	"syscall"
 	"unsafe"
@@ -12,8 +12,7 @@ import (
 
 const (
 	epollET     = 1 << 31
-	epollRDHUP  = syscall.EPOLLRDHUP
-	interest    = syscall.EPOLLIN | syscall.EPOLLOUT | epollRDHUP | epollET
+	interest    = syscall.EPOLLIN | syscall.EPOLLOUT | syscall.EPOLLRDHUP | epollET
 	msgPeek     = syscall.MSG_PEEK
 	soReusePort = 15
 )
@@ -137,4 +136,61 @@ func addrPort(sa *syscall.RawSockaddrAny) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom16(s.Addr).Unmap(), swap(s.Port))
 	}
 	return netip.AddrPort{}
+}
+
+// dialFD starts a non-blocking connect.
+func dialFD(addr netip.AddrPort) (int32, error) {
+	family := syscall.AF_INET
+	if addr.Addr().Is6() {
+		family = syscall.AF_INET6
+	}
+	r, _, errno := syscall.RawSyscall(syscall.SYS_SOCKET, uintptr(family), syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
+	if errno != 0 {
+		return -1, fmt.Errorf("socket: %w", errno)
+	}
+	fd := int32(r)
+	noDelay(fd)
+	if errno = connect(fd, addr); errno != 0 && errno != syscall.EINPROGRESS {
+		closeFD(fd)
+		return -1, fmt.Errorf("connect: %w", errno)
+	}
+	return fd, nil
+}
+
+func connect(fd int32, addr netip.AddrPort) syscall.Errno {
+	port := addr.Port()<<8 | addr.Port()>>8
+	if addr.Addr().Is4() {
+		sa := syscall.RawSockaddrInet4{Family: syscall.AF_INET, Port: port, Addr: addr.Addr().As4()}
+		_, _, e := syscall.RawSyscall(syscall.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&sa)), unsafe.Sizeof(sa))
+		return e
+	}
+	sa := syscall.RawSockaddrInet6{Family: syscall.AF_INET6, Port: port, Addr: addr.Addr().As16()}
+	_, _, e := syscall.RawSyscall(syscall.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&sa)), unsafe.Sizeof(sa))
+	return e
+}
+
+// dup duplicates the descriptor of a connection.
+func dup(c net.Conn) (int32, error) {
+	sc, ok := c.(syscall.Conn)
+	if !ok {
+		return -1, fmt.Errorf("%T has no descriptor", c)
+	}
+	return dupSocket(sc)
+}
+
+func dupSocket(sc syscall.Conn) (int32, error) {
+	rc, err := sc.SyscallConn()
+	if err != nil {
+		return -1, err
+	}
+	fd, errno := uintptr(0), syscall.Errno(0)
+	if err := rc.Control(func(x uintptr) {
+		fd, _, errno = syscall.RawSyscall(syscall.SYS_FCNTL, x, syscall.F_DUPFD_CLOEXEC, 0)
+	}); err != nil {
+		return -1, err
+	}
+	if errno != 0 {
+		return -1, errno
+	}
+	return int32(fd), nil
 }

@@ -1,0 +1,18 @@
+package node
+
+import (
+	"errors"
+	"runtime"
+
+	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/proxy/engine"
+)
+
+// newEngine returns an engine with the socket back end that --engine names.
+func newEngine(name string, cfg engine.Config) (*engine.Engine, error) {
+	if name == config.EngineEpoll && runtime.GOOS != "linux" {
+		return nil, errors.New("--engine epoll needs Linux; use auto or portable")
+	}
+	cfg.Portable, cfg.PlainCalls = name == config.EnginePortable, name == config.EngineEpoll
+	return engine.New(cfg)
+}

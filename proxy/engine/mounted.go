@@ -1,0 +1,153 @@
+package engine
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/proxy/upstream"
+)
+
+// A mounted handler is a backend in this process. Each request gets an in-memory HTTP/1.1 connection to an [http.Server], and the
+// exchange relays both bodies as for any other backend. No backend is picked, so the exchange has no attempt.
+
+// handlerWait is how long Shutdown waits for handlers whose requests were canceled.
+const handlerWait = 5 * time.Second
+
+// inProcess is the endpoint of all mounted handlers. It is read only.
+var inProcess = &upstream.Endpoint{}
+
+// mount sends an admitted request to its handler. Parameters and result are those of try.
+func (l *loop) mount(e *exchange, rest []byte, parsed bool) []byte {
+	if e.c.st != nil && e.c.st.socket { // the handler could not tell it from a GET
+		return l.refuseAtOnce(e, proxy.RefuseProtocol(), rest)
+	}
+	r := &l.req
+	if !parsed {
+		r.Reset()
+		if _, why := r.Parse(e.raw, &l.lim.Head); why != http1.OK { // it was parsed before
+			return l.refuseAtOnce(e, proxy.RefuseReason(why), rest)
+		}
+	}
+	e.upgrade, e.to, e.replay, e.at.Endpoint = false, nil, false, inProcess
+	e.total.deadline, e.c.timer.deadline, e.c.state = 0, 0, stBusy // handlers set their own time limits
+
+	peer, local := e.c.ends()
+	conn := &handlerConn{handler: e.handler, host: string(r.Host), peer: net.TCPAddrFromAddrPort(peer), local: net.TCPAddrFromAddrPort(local)}
+	if t := e.c.link().tls; t != nil {
+		conn.tls = new(t.conn.ConnectionState())
+	}
+	u, err := l.serverOn(inProcess, handle{fd: noFD, conn: l.e.handlers.dial(conn)})
+	if err != nil {
+		return l.refuseAtOnce(e, proxy.RefusalOf(upstream.NoSocket), rest)
+	}
+	u.e, e.u = e, u
+	e.x.ForwardMounted(&e.who, r, &l.match, &e.trail)
+	left, ok := l.writeRequest(e, rest, 0)
+	if !ok {
+		l.dropServer(e)
+		return l.refuseAtOnce(e, proxy.RefusalOf(upstream.Reset), left)
+	}
+	return left
+}
+
+// handlerServer runs mounted handlers.
+type handlerServer struct {
+	server http.Server
+	logger *slog.Logger
+	open   sync.WaitGroup // connections
+}
+
+type handlerConnKey struct{}
+
+func newHandlerServer(cfg Config) *handlerServer {
+	s := &handlerServer{logger: cfg.Logger}
+	s.server = http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			c := r.Context().Value(handlerConnKey{}).(*handlerConn)
+			r.Host, r.TLS = c.host, c.tls
+			c.handler.ServeHTTP(w, r)
+		}),
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			c := conn.(*handlerConn)
+			ctx, c.cancel = context.WithCancel(ctx)
+			return context.WithValue(ctx, handlerConnKey{}, c)
+		},
+		ConnState: func(_ net.Conn, state http.ConnState) {
+			if state == http.StateClosed || state == http.StateHijacked {
+				s.open.Done()
+			}
+		},
+		ErrorLog:                     slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelError),
+		DisableGeneralOptionsHandler: true,
+	}
+	return s
+}
+
+// dial starts serving c and returns the loop's end of it. It does not block.
+func (s *handlerServer) dial(c *handlerConn) net.Conn {
+	var ours net.Conn
+	ours, c.Conn = net.Pipe()
+	s.open.Add(1)
+	_ = s.server.Serve(&singleListener{c}) // returns the error of the second Accept
+	return cancelingConn{ours, c.cancel}
+}
+
+// wait waits for the handlers to return, after the loops have ended.
+func (s *handlerServer) wait() {
+	done := make(chan struct{})
+	go func() {
+		s.open.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(handlerWait):
+		s.logger.Error("handlers did not return after their requests were canceled")
+	}
+}
+
+// handlerConn is the server's end of the connection for one request. It describes the client's connection.
+type handlerConn struct {
+	net.Conn
+	handler     http.Handler
+	host        string // empty if an HTTP/1.0 client sent none
+	peer, local net.Addr
+	tls         *tls.ConnectionState // nil in clear text
+	cancel      context.CancelFunc   // of the request's context
+}
+
+func (c *handlerConn) RemoteAddr() net.Addr { return c.peer }
+func (c *handlerConn) LocalAddr() net.Addr  { return c.local }
+
+// cancelingConn cancels the request when it is closed. Package http notices a closed connection only after the body was read.
+type cancelingConn struct {
+	net.Conn
+	cancel context.CancelFunc
+}
+
+func (c cancelingConn) Close() error {
+	c.cancel()
+	return c.Conn.Close()
+}
+
+// singleListener accepts one connection.
+type singleListener struct{ conn net.Conn }
+
+func (l *singleListener) Accept() (net.Conn, error) {
+	conn := l.conn
+	if l.conn = nil; conn == nil {
+		return nil, io.EOF
+	}
+	return conn, nil
+}
+
+func (*singleListener) Close() error   { return nil }
+func (*singleListener) Addr() net.Addr { return &net.TCPAddr{} }

@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/http1"
+)
+
+// opening is a connection to a listener for TLS. It keeps what came if that is no TLS: crypto/tls takes the bytes away with it.
+type opening struct {
+	net.Conn
+	secure bool // it has begun with a record of TLS
+	first  []byte
+}
+
+// handshakeRecord is how TLS begins (RFC 8446 §5.1).
+const handshakeRecord = 22
+
+func (o *opening) Read(p []byte) (int, error) {
+	n, err := o.Conn.Read(p)
+	if n > 0 && !o.secure {
+		if o.secure = len(o.first) == 0 && p[0] == handshakeRecord; !o.secure {
+			o.first = append(o.first, p[:n]...)
+		}
+	}
+	return n, err
+}
+
+// handshakeFailed reports a failed handshake, or responds to a client that speaks HTTP in clear text. The caller closes o.
+func (e *Engine) handshakeFailed(o *opening, peer netip.Addr, err error) {
+	if r, ok := errors.AsType[tls.RecordHeaderError](err); ok && r.Conn != nil && e.answerPlain(o, peer) {
+		return
+	}
+	e.cfg.Logger.Debug("TLS handshake failed", "client", peer.String(), "error", err)
+	e.cfg.Proxy.HandshakeFailed(peer, err)
+	o.linger(e.cfg.Limits.LingerTime) // the client may have sent a request already, and must see the alert
+}
+
+// answerPlain answers a request in clear text; false: it is none.
+func (e *Engine) answerPlain(o *opening, peer netip.Addr) bool {
+	start := time.Now()
+	if o.SetDeadline(start.Add(e.cfg.Limits.HandshakeTimeout)) != nil {
+		return false
+	}
+	var r http1.Request
+	for {
+		_, why := r.Parse(o.first, &e.cfg.Limits.Head)
+		if why == http1.OK {
+			break
+		}
+		if why != http1.More {
+			return false
+		}
+		if _, err := o.Read(make([]byte, 4<<10)); err != nil {
+			return false
+		}
+	}
+	f, p := e.cfg.Proxy.RefusePlain(&r), e.cfg.Proxy
+	out := f.Append(nil, p.NodeID(), r.Verb, http1.Close)
+	body := uint64(len(f.AppendBody(nil, p.NodeID())))
+	e.total.Begin(0)
+	e.total.Record(proxy.Outcome(f.Status, f.Kind, time.Since(start), 0, body, 0))
+	if log := p.AccessLog(); log != nil && log.Wants(f.Status) {
+		log.Log(proxy.Entry{Start: start, Client: peer, Proto: "HTTP/1.1", Status: f.Status, Result: f.Kind, Reason: f.Code, BytesOut: body})
+	}
+	if _, err := o.Write(out); err != nil {
+		return true
+	}
+	o.linger(e.cfg.Limits.LingerTime)
+	return true
+}
+
+// linger discards input for at most d. Closing with unread input would reset the connection, and the client would lose the last message.
+func (o *opening) linger(d time.Duration) {
+	if half, ok := o.Conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil && o.SetReadDeadline(time.Now().Add(d)) == nil {
+		_, _ = io.CopyN(io.Discard, o.Conn, maxDrain) // whatever ends it, the connection is done
+	}
+}

@@ -1,0 +1,163 @@
+package engine
+
+import (
+	"net"
+	"net/netip"
+	"syscall"
+
+	"github.com/lbnode/lbnode/proxy/netpoll"
+)
+
+// This file is the seam between HTTP and the two kinds of socket: a descriptor that epoll watches, and a [netpoll.Conn].
+
+// noFD is the descriptor of an open sock that has none of its own: a stream, or a netpoll.Conn.
+const noFD = 1<<31 - 1
+
+// The bits of an event, in both epoll and package netpoll.
+const (
+	evIn         = netpoll.Readable
+	evOut        = netpoll.Writable
+	evErr        = netpoll.Failed
+	evPeerClosed = netpoll.PeerClosed
+	evHup        = 0x10 // both directions are closed; only epoll reports it
+)
+
+// handle is an open connection that no loop watches yet.
+type handle struct {
+	fd   int32    // noFD for a connection in memory
+	conn net.Conn // owns fd; nil if the connection is for epoll
+}
+
+func (h handle) close() {
+	if h.conn != nil {
+		h.conn.Close()
+		return
+	}
+	closeFD(h.fd)
+}
+
+// detach converts conn into a handle for the engine's loops. The caller must not use conn afterwards, even on error.
+func (e *Engine) detach(conn net.Conn) (handle, error) {
+	if !e.cfg.Portable {
+		defer conn.Close()
+		fd, err := dup(conn)
+		return handle{fd: fd}, err
+	}
+	h := handle{fd: noFD, conn: conn}
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		raw, err := tcp.SyscallConn()
+		if err == nil {
+			err = raw.Control(func(fd uintptr) { h.fd = int32(fd) }) // for fdlimit
+		}
+		if err != nil {
+			conn.Close()
+			return handle{}, err
+		}
+	}
+	return h, nil
+}
+
+// attach makes h the connection of s, and reports its events to owner. It closes h on error.
+func (l *loop) attach(s *sock, h handle, owner slot) error {
+	if h.conn != nil {
+		s.fd, s.idx = noFD, l.takeSlot(owner)
+		s.conn = l.net.Add(h.conn, uint64(l.slots[s.idx].gen)<<32|uint64(s.idx))
+		return nil
+	}
+	idx, err := l.addSlot(h.fd, owner, interest)
+	if err != nil {
+		h.close()
+		return err
+	}
+	s.fd, s.idx = h.fd, idx
+	return nil
+}
+
+// pollNet handles the events of the loop's netpoll connections.
+func (l *loop) pollNet() {
+	l.netReady = l.net.Poll(l.netReady[:0])
+	l.netEvents = l.netEvents[:0]
+	for _, ev := range l.netReady {
+		l.netEvents = append(l.netEvents, event{Events: ev.Ready, Fd: int32(ev.Token), Pad: int32(ev.Token >> 32)})
+	}
+	l.unsolicited(l.netEvents)
+	for i := range l.netEvents {
+		l.dispatch(&l.netEvents[i])
+	}
+}
+
+func (s *sock) recv(b []byte) (int, syscall.Errno) {
+	if s.conn != nil {
+		return s.conn.Recv(b)
+	}
+	return recv(s.fd, b, 0)
+}
+
+func (s *sock) peek(b []byte) (int, syscall.Errno) {
+	if s.conn != nil {
+		return s.conn.Peek(b)
+	}
+	return recv(s.fd, b, msgPeek)
+}
+
+func (s *sock) send(b []byte) (int, syscall.Errno) {
+	if s.conn != nil {
+		return s.conn.Send(b)
+	}
+	return send(s.fd, b)
+}
+
+func (s *sock) closeWrite() {
+	if s.conn != nil {
+		s.conn.CloseWrite()
+		return
+	}
+	shutdownWrite(s.fd)
+}
+
+// resetOnClose makes close send RST instead of FIN.
+func (s *sock) resetOnClose() {
+	if s.conn != nil {
+		s.conn.ResetOnClose()
+		return
+	}
+	resetOnClose(s.fd)
+}
+
+// watchPeer arranges for an event when a half-closed peer is gone.
+func (s *sock) watchPeer() {
+	if s.conn != nil {
+		s.conn.WatchPeer()
+		return
+	}
+	probePeer(s.fd)
+}
+
+func (s *sock) close() {
+	if s.conn != nil {
+		s.conn.Close()
+	} else {
+		closeFD(s.fd)
+	}
+	s.fd, s.conn = -1, nil
+}
+
+// addrs returns the addresses of both ends. An unknown address is the zero value.
+func (s *sock) addrs() (peer, local netip.AddrPort) {
+	if s.conn != nil {
+		conn := s.conn.NetConn()
+		return addrPortOf(conn.RemoteAddr()), addrPortOf(conn.LocalAddr())
+	}
+	return endsOf(s.fd)
+}
+
+func addrPortOf(a net.Addr) netip.AddrPort {
+	tcp, ok := a.(*net.TCPAddr)
+	if !ok {
+		return netip.AddrPort{}
+	}
+	at := tcp.AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port())
+}
+
+func peerOf(a net.Addr) netip.Addr { return addrPortOf(a).Addr() }

@@ -1,0 +1,58 @@
+//go:build !linux
+
+package engine
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+)
+
+// Without epoll every engine is portable, so no sock has a descriptor and no loop has a listener. The functions here have no work to do.
+
+const (
+	hasEpoll = false
+	interest = 0
+	msgPeek  = 0
+)
+
+// event reports the state of the connection in slot Fd, whose generation is Pad.
+type event struct {
+	Events  uint32
+	Fd, Pad int32
+}
+
+type epoll struct{}
+
+func (*epoll) wake()      {}
+func (*epoll) resetWake() {}
+
+type ring struct{}
+
+func newRing(ringOps) (*ring, error) { return nil, errors.ErrUnsupported }
+func (*ring) run([]call) int         { return 0 }
+
+func (*Engine) listen(string) (net.Addr, error) { return nil, errors.ErrUnsupported }
+
+func (*loop) openEpoll() error                           { return errors.ErrUnsupported }
+func (*loop) addSlot(int32, slot, uint32) (int32, error) { return 0, errors.ErrUnsupported }
+func (*loop) sockets() []*os.File                        { return nil }
+func (*loop) turnEpoll(bool)                             {}
+func (*loop) closeEpoll()                                {}
+func (*loop) accept(*listener)                           {}
+func (*loop) lastCall()                                  {}
+func (*loop) closeListeners()                            {}
+
+func dup(net.Conn) (int32, error)                      { return -1, errors.ErrUnsupported }
+func dialFD(netip.AddrPort) (int32, error)             { return -1, errors.ErrUnsupported }
+func recv(int32, []byte, uintptr) (int, syscall.Errno) { return 0, syscall.EBADF }
+func send(int32, []byte) (int, syscall.Errno)          { return 0, syscall.EBADF }
+func socketError(int32) syscall.Errno                  { return syscall.EBADF }
+func endsOf(int32) (peer, local netip.AddrPort)        { return }
+func closeFD(int32)                                    {}
+func shutdownWrite(int32)                              {}
+func resetOnClose(int32)                               {}
+func probePeer(int32)                                  {}
+func giveWay()                                         {}
