@@ -52,8 +52,8 @@ test-race-serial:
 test-e2e: build
 	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 25m ./e2e -e2e.bin '$(CURDIR)/bin'
 
-# These tests also run with --engine portable, which is not the default on Linux. proxy/enginetest covers its behavior in detail.
-PORTABLE := ^Test(BadInput|Balance_|Drain_lifecycle|Health_backendKilled|Restart_sigterm|Restart_drainTimeout|Fence_)
+# These tests also run with --engine portable, which is not the default on Linux. TestPortable in proxy/engine covers its behavior in detail.
+PORTABLE := ^Test(BadInput|BBB_playback|Balance_|Drain_lifecycle|Health_backendKilled|Restart_sigterm|Restart_drainTimeout|Fence_)
 test-e2e-portable: build
 	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 10m -run '$(PORTABLE)' ./e2e -e2e.bin '$(CURDIR)/bin' -e2e.engine portable
 

@@ -76,15 +76,15 @@ func (n *Node) buildProxy() (err error) {
 		n.log.Info("the limit of open files bounds client connections", "max_connections", ecfg.Limits.Conns, "open_files", int(openFiles()))
 	}
 	ecfg.TLS = n.certs.Server()
-	engine, err := newEngine(n.cfg.Engine, ecfg)
+	eng, err := newEngine(n.cfg.Engine, ecfg)
 	if err != nil {
 		return err
 	}
-	n.engine = engine
+	n.engine = eng
 	n.path.push(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		if err := engine.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if err := eng.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
 		return nil // requests were cut off; drain has said so, and that is how an operator bounded it

@@ -1,10 +1,7 @@
 package proxy
 
 import (
-	"maps"
-	"net/http"
 	"net/netip"
-	"net/textproto"
 	"strings"
 	"time"
 
@@ -27,8 +24,8 @@ type actionRun struct {
 	replaced *upstream.Upstream // the backend whose error an operator's page replaces; nil = none
 }
 
-// Admit does what a route does to a request before a backend is chosen: its actions may answer it. It is called once after Route, by
-// the engine that serves the request. If that gives Undecided, Decide follows.
+// Admit does what a route does to a request before a backend is chosen: its actions may answer it. It is called once after Route.
+// If that gives Undecided, Decide follows.
 func (p *Proxy) Admit(x *Exchange, r *route.Request, c *Client) *Refusal {
 	if x.Target.Actions == nil && x.Site == nil {
 		return nil
@@ -118,13 +115,6 @@ func (c *Client) Scheme(r *route.Request) string {
 	return "http"
 }
 
-// Name tells the id of a request whose fields are those of package net/http.
-func (x *Exchange) Name(id string) {
-	if x.actions != nil {
-		x.actions.q.RequestID = id
-	}
-}
-
 // User is who has come in by the route's auth, "" if it has none.
 func (x *Exchange) User() string {
 	if x.actions == nil {
@@ -133,27 +123,11 @@ func (x *Exchange) User() string {
 	return x.actions.q.User
 }
 
-// on gives the variables of an attempt. A copy: that of a mirrored request is made by another goroutine.
+// on returns the template variables of an attempt on a backend.
 func (s *actionRun) on(backend string) *action.Vars {
 	v := s.q.Vars
 	v.Backend = backend
 	return &v
-}
-
-// SentPath is the path for backends of a request that came with another one.
-func (x *Exchange) SentPath(path string) string {
-	if x.actions != nil {
-		return x.actions.q.To
-	}
-	return path
-}
-
-// HostFor is the Host for a backend, "" for the request's own.
-func (x *Exchange) HostFor(ep *upstream.Endpoint) string {
-	if x.actions != nil {
-		return x.actions.hostFor(ep)
-	}
-	return ""
 }
 
 // hostFor is the Host for a backend, "" for the request's own.
@@ -167,27 +141,6 @@ func (s *actionRun) hostFor(ep *upstream.Endpoint) string {
 		return h
 	}
 	return host
-}
-
-// headerFields are those of package net/http.
-type headerFields http.Header
-
-// Remove implements action.Fields.
-func (h headerFields) Remove(name string) { delete(h, textproto.CanonicalMIMEHeaderKey(name)) }
-
-// Purge implements action.Fields.
-func (h headerFields) Purge(name string) {
-	maps.DeleteFunc(h, func(other string, _ []string) bool { return alike(other, name) })
-}
-
-// Values implements action.Values.
-func (h headerFields) Values(name string) []string { return http.Header(h).Values(name) }
-
-// Add implements action.Fields.
-func (h headerFields) Add(name, value string) {
-	name = textproto.CanonicalMIMEHeaderKey(name)
-	// A new slice: values may be shared with another message.
-	h[name] = append(h[name][:len(h[name]):len(h[name])], value)
 }
 
 // wireFields are those of package http1.
@@ -278,35 +231,4 @@ func (s *actionRun) compress(r *http1.Response) bool {
 		length = 0
 	}
 	return s.Compression.Compress(&action.AnswerHead{Status: r.Status, Length: length, Asked: s.zips, Fields: wireFields{&r.Head}})
-}
-
-// CompressHeader is Compress for fields of package net/http. length is -1 if it is unknown.
-func (x *Exchange) CompressHeader(status int, length int64, out http.Header) bool {
-	s := x.actions
-	if s == nil || s.Compression == nil {
-		return false
-	}
-	return s.Compression.Compress(&action.AnswerHead{Status: status, Length: length, Asked: s.zips, Fields: headerFields(out)})
-}
-
-// ForwardHeader is Forward for fields of package net/http; in is not changed.
-func (x *Exchange) ForwardHeader(in http.Header, backend string) http.Header {
-	s := x.actions
-	if s == nil || s.Request == nil && s.q.Owned == nil && (s.site == nil || s.site.Clients == nil) {
-		return in
-	}
-	out := make(http.Header, len(in)+4)
-	for name, values := range in {
-		out[name] = values
-	}
-	s.Request.PurgeLookalikes(headerFields(out))
-	s.certify(headerFields(out))
-	s.q.Tell(headerFields(out))
-	if s.Request != nil {
-		s.Request.Apply(headerFields(out), s.on(backend))
-	}
-	if _, ok := out["User-Agent"]; !ok {
-		out["User-Agent"] = []string{""} // keeps net/http from sending its own
-	}
-	return out
 }

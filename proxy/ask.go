@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -97,15 +98,18 @@ func (x *Exchange) nextIn(ctx context.Context) (upstream.Attempt, *Refusal) {
 
 // questionHeader makes the header of a question: what the client sent, but for what it says of others, and what the service has to know.
 func questionHeader(q *action.Question) http.Header {
-	h := RequestHeader(q.Header, "", Client{})
+	h := endToEnd(q.Header)
 	for name := range h {
 		if unaskable(name) || describesRequest(name) || forwarding(name, http1.Identify(name)) {
 			delete(h, name)
 		}
 	}
+	if _, ok := h["User-Agent"]; !ok {
+		h["User-Agent"] = nil // keeps net/http from adding its own
+	}
 	for _, name := range q.Owned {
 		if id := http1.Identify(name); id != http1.Authorization && id != http1.Cookie { // by which the service knows the client
-			headerFields(h).Purge(name)
+			maps.DeleteFunc(h, func(other string, _ []string) bool { return alike(other, name) })
 		}
 	}
 	for _, f := range q.Told() {
@@ -113,6 +117,22 @@ func questionHeader(q *action.Question) http.Header {
 	}
 	h["X-Real-Ip"] = h["X-Forwarded-For"]
 	return h
+}
+
+// endToEnd returns a shallow copy of h without the headers that end at this hop (RFC 9110 §7.6.1).
+func endToEnd(h http.Header) http.Header {
+	out := make(http.Header, len(h)+8)
+	for name, values := range h {
+		if id := http1.Identify(name); !id.IsHop() && id != http1.TransferEncoding && id != http1.Trailer {
+			out[name] = values
+		}
+	}
+	for _, line := range h["Connection"] {
+		for name := range strings.SplitSeq(line, ",") {
+			out.Del(strings.TrimSpace(name))
+		}
+	}
+	return out
 }
 
 // describesRequest reports whether an auth service may read the original URL, method or client from a header. Services often prefer these
@@ -134,7 +154,7 @@ func describesRequest(name string) bool {
 // unaskable are fields that would make something else than a verdict of the answer, or speak of a body, which is not sent.
 func unaskable(name string) bool {
 	switch name {
-	case "Range", "Expect", "Te", "Max-Forwards":
+	case "Host", "Range", "Expect", "Te", "Max-Forwards":
 		return true
 	}
 	return strings.HasPrefix(name, "If-") || strings.HasPrefix(name, "Content-") || strings.HasPrefix(name, "Sec-Websocket-")
@@ -164,8 +184,7 @@ func askAt(ctx context.Context, a upstream.Attempt, target string, h http.Header
 	}
 	defer resp.Body.Close()
 	o := upstream.Outcome{Status: resp.StatusCode, FirstByte: a.Elapsed()}
-	v := &action.Verdict{Status: resp.StatusCode, Header: http.Header{}}
-	ResponseHeader(v.Header, resp.Header)
+	v := &action.Verdict{Status: resp.StatusCode, Header: endToEnd(resp.Header)}
 	for _, name := range []string{"Content-Length", "Date", reply.HeaderNode} { // the answer gets its own
 		delete(v.Header, name)
 	}

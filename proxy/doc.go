@@ -1,9 +1,9 @@
 // Package proxy forwards HTTP requests to backends.
 //
-// What a request meets is decided here once, for every engine: [Proxy.Route] finds its target, an
+// What a request meets is decided here: [Proxy.Route] finds its target, an
 // [Exchange] picks backends for it, says whether a failure may be retried elsewhere and counts the result,
-// [RequestHeader] and [ResponseHeader] say which fields go on, and a [Refusal] is a locally generated answer.
-// [Engine] is what all engines look like: proxy/engine and proxy/portable read requests and write answers.
+// [Exchange.Forward] and [Exchange.Answer] edit the headers, and a [Refusal] is a locally generated response.
+// An [Engine] reads the requests and writes the responses; package engine implements it.
 //
 // # Locally generated answers
 //

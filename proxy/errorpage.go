@@ -32,11 +32,6 @@ func (x *Exchange) Reader(f *Refusal, r *http1.Request, t *TraceContext) reply.R
 	return x.reader(f, AcceptOf(r), func() string { id, _ := t.RequestOf(r); return id })
 }
 
-// ReaderOfHeader is Reader for fields of package net/http.
-func (x *Exchange) ReaderOfHeader(f *Refusal, h http.Header, id func() string) reply.Reader {
-	return x.reader(f, strings.Join(h["Accept"], ","), id)
-}
-
 func (x *Exchange) reader(f *Refusal, accept string, id func() string) reply.Reader {
 	to := reply.Reader{Form: reply.FormOf(accept), Page: x.page(f)}
 	if to.Wants() != reply.JSON {

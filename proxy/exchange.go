@@ -98,15 +98,3 @@ func (x *Exchange) Finish(o stats.Outcome) {
 	}
 	x.Target.Stats().Record(o)
 }
-
-// Copy is an exchange for a copy of the request, which is counted and tried by itself.
-func (x *Exchange) Copy() Exchange {
-	out := Exchange{Match: x.Match, actions: x.actions}
-	out.cookie = x.cookie
-	return out
-}
-
-// outcome is what is counted of a request in the end.
-func outcome(status int, k stats.Kind, d time.Duration, in, out uint64) stats.Outcome {
-	return stats.Outcome{Status: status, Kind: k, Duration: d, BytesIn: in, BytesOut: out}
-}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
-	"github.com/lbnode/lbnode/proxy/portable"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 )
@@ -26,11 +25,12 @@ type asked struct {
 	t     *testing.T
 	p     *proxy.Proxy
 	views *viewtest.Builder
+	front string // address of the engine, once a request was sent
 }
 
 func newAsked(t *testing.T, backends int) *asked {
 	t.Helper()
-	a := &asked{t, newProxy(t), viewtest.New(t)}
+	a := &asked{t: t, p: newProxy(t), views: viewtest.New(t)}
 	a.views.Put(state.KindPool, `{"id":"web","health":{"type":"none"}}`)
 	for i := range backends {
 		id := fmt.Sprintf("b%d", i)
@@ -51,8 +51,7 @@ func (a *asked) update() {
 func (a *asked) request(path, client string) (int, string) {
 	r := httptest.NewRequestWithContext(a.t.Context(), "GET", path, nil)
 	r.RequestURI, r.Host, r.RemoteAddr = path, "localhost", client+":1"
-	w := httptest.NewRecorder()
-	portable.NewHandler(a.p).ServeHTTP(w, r)
+	w := a.serve(r)
 	return w.Code, w.Body.String()
 }
 
@@ -243,8 +242,7 @@ func TestExplain_sticky(t *testing.T) {
 	a.views.Put(state.KindRoute, `{"id":"r","backend_pool":"web"}`)
 	a.update()
 	r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
-	w := httptest.NewRecorder()
-	portable.NewHandler(a.p).ServeHTTP(w, r)
+	w := a.serve(r)
 	home := w.Body.String()
 	value, _, _ := strings.Cut(w.Header().Get("Set-Cookie"), ";")
 	if home == "" || value == "" {
@@ -288,8 +286,7 @@ func TestExplain_shape(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", path, nil)
 		r.RequestURI, r.Host, r.RemoteAddr = path, "localhost", "10.0.0.1:1"
 		r.Header.Set("X-Bad", "1")
-		w := httptest.NewRecorder()
-		portable.NewHandler(a.p).ServeHTTP(w, r)
+		w := a.serve(r)
 		return e, w
 	}
 

@@ -17,6 +17,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -61,8 +62,12 @@ func send(p *proxy.Proxy, target, host string) outcome {
 		return outcome{}
 	}
 	defer x.Finish(stats.Outcome{})
-	refusal := p.Admit(&x, r, &proxy.Client{Peer: client, Addr: client})
-	return outcome{route: x.Target.RouteID, frontend: x.Frontend, refusal: refusal, path: x.SentPath(r.Path)}
+	who := &proxy.Client{Peer: client, Addr: client}
+	refusal := p.Admit(&x, r, who)
+	if refusal == nil {
+		x.Forward(who, &m, upstream.Attempt{Upstream: &upstream.Upstream{}, Endpoint: &upstream.Endpoint{}}, nil)
+	}
+	return outcome{route: x.Target.RouteID, frontend: x.Frontend, refusal: refusal, path: string(m.Path)}
 }
 
 // modelRoute is a generated route.

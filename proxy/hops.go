@@ -22,19 +22,7 @@ func LastHop(r *http1.Request) *Refusal {
 	if r.Verb != http1.OPTIONS {
 		return nil
 	}
-	return lastHopOf(text(r.Get(http1.MaxForwards)))
-}
-
-// LastHopOfHeader is LastHop for package net/http.
-func LastHopOfHeader(method string, h http.Header) *Refusal {
-	if method != http.MethodOptions {
-		return nil
-	}
-	return lastHopOf(h.Get("Max-Forwards"))
-}
-
-func lastHopOf(maxForwards string) *Refusal {
-	if n, ok := hops(maxForwards); ok && n == 0 {
+	if n, ok := hops(text(r.Get(http1.MaxForwards))); ok && n == 0 {
 		return lastHop
 	}
 	return nil
@@ -57,13 +45,6 @@ func countHop(r *http1.Request, scratch []byte) []byte {
 	r.Drop(http1.MaxForwards)
 	r.AddNamed(nameMaxForwards, scratch[s:len(scratch):len(scratch)]) // digits are valid
 	return scratch
-}
-
-// CountHopInHeader takes one off Max-Forwards for package net/http. h is changed, its values are not.
-func CountHopInHeader(method string, h http.Header) {
-	if n, ok := hops(h.Get("Max-Forwards")); method == http.MethodOptions && ok && n > 0 {
-		h["Max-Forwards"] = []string{strconv.FormatUint(n-1, 10)}
-	}
 }
 
 // forwardedProto is the scheme that the first proxy noted in Forwarded, "" if there is none. Each hop appends its own.

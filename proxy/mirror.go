@@ -21,8 +21,6 @@ import (
 const (
 	// HeaderMirror marks a copy of a request; its value is the route's id.
 	HeaderMirror = "X-Lbnode-Shadow"
-	// MaxMirrorBody is the largest body that is copied, in bytes. A request with a larger one is not mirrored.
-	MaxMirrorBody = 64 << 10
 	// MaxMirrors is how many copies a node may have under way. Further ones are not sent.
 	MaxMirrors = 256
 
@@ -41,7 +39,8 @@ func (x *Exchange) Mirrored() bool {
 func (x *Exchange) Unmirrored() { x.Target.Count(stats.MirrorSkipped) }
 
 // Mirror sends a copy of a request to the route's mirror pool in the background. r is the request as the client sent it, with its
-// request id, and body is the whole body without framing. Mirror modifies r, and retains neither r nor body.
+// request id, and body is the whole body without framing, at most [MaxReplay] bytes.
+// Mirror modifies r, and retains neither r nor body.
 func (p *Proxy) Mirror(x *Exchange, c *Client, r *http1.Request, body []byte) {
 	key := x.Target.Mirror.Target.Key(&route.Request{
 		Method: text(r.Method), Host: text(r.Host), Path: text(r.Path), Query: text(r.Query), Header: wireFields{&r.Head}, Client: c.Addr,
@@ -68,7 +67,7 @@ func (p *Proxy) Mirror(x *Exchange, c *Client, r *http1.Request, body []byte) {
 	out := mirrorRequest(r, a.Endpoint, body)
 	out.Header[HeaderMirror] = []string{x.Target.RouteID}
 	if !p.Beside(func(ctx context.Context) { sendMirror(ctx, a, out) }) {
-		a.Abandon()
+		a.End(upstream.Outcome{Kind: upstream.ClientGone})
 		x.Unmirrored()
 		return
 	}

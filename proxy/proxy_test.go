@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
-	"github.com/lbnode/lbnode/proxy/portable"
 	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
@@ -68,8 +68,7 @@ func TestUpdate_underTraffic(t *testing.T) {
 	}
 	b.Verdict(state.VerdictUp).Put(state.KindRoute, `{"id":"r","backend_pool":"p"}`)
 	update(t, p, b.View())
-	front := httptest.NewServer(portable.NewHandler(p))
-	t.Cleanup(front.Close)
+	front, client := "http://"+startFront(t, p), &http.Client{Transport: &http.Transport{}}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	var served atomic.Int64
@@ -81,7 +80,7 @@ func TestUpdate_underTraffic(t *testing.T) {
 					return
 				default:
 				}
-				resp, err := front.Client().Post(front.URL+"/x", "text/plain", strings.NewReader("data"))
+				resp, err := client.Post(front+"/x", "text/plain", strings.NewReader("data"))
 				if err != nil {
 					t.Error(err)
 					return
@@ -121,7 +120,7 @@ func TestUpdate_underTraffic(t *testing.T) {
 	if n := late.Load(); n > 0 {
 		t.Errorf("%d requests reached a stopped and idle backend", n)
 	}
-	front.Client().CloseIdleConnections()
+	client.CloseIdleConnections()
 }
 
 func TestUpdate_recompilesOnlyForConfig(t *testing.T) {
@@ -243,54 +242,37 @@ func TestConfig_Validate(t *testing.T) {
 	}
 }
 
-// FuzzRequestHeader: whatever fields come, none that ends here goes on, and the forwarding fields are ours.
-func FuzzRequestHeader(f *testing.F) {
+// FuzzForward checks that no hop-by-hop header is forwarded, and that an untrusted client cannot set a forwarding header.
+func FuzzForward(f *testing.F) {
 	f.Add("Connection", "X-Forwarded-For, close", "X-Forwarded-For", "1.2.3.4")
 	f.Add("Te", "trailers", "x_forwarded_for", "1.2.3.4")
-	f.Add("Connection", "\t,,X-A ,", "X-A", "")
-	f.Add("Content_length", "5", "TRANSFER_ENCODING", "chunked")
+	f.Add("Connection", "X-A", "X-Real-IP", "1.2.3.4")
 	c := proxy.Client{Peer: netip.MustParseAddr("192.0.2.1"), Addr: netip.MustParseAddr("192.0.2.1")}
+	lim := http1.DefaultLimits()
 	f.Fuzz(func(t *testing.T, n1, v1, n2, v2 string) {
-		in := http.Header{}
-		in.Add(n1, v1)
-		in.Add(n2, v2)
-		out := proxy.RequestHeader(in, "h", c)
-		for name, values := range out {
-			key := strings.ToLower(strings.ReplaceAll(name, "_", "-"))
-			switch key {
-			case "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "content-length", "host", "forwarded", "x-forwarded-port":
-				t.Fatalf("%q: %q went on from %q", name, values, in)
-			case "te":
-				if len(values) != 1 || values[0] != "trailers" {
-					t.Fatalf("TE: %q", values)
-				}
-			case "x-forwarded-for", "x-real-ip":
-				if len(values) != 1 || values[0] != "192.0.2.1" {
-					t.Fatalf("%s: %q from %q", name, values, in)
-				}
+		in := "GET / HTTP/1.1\r\nHost: h\r\n" + n1 + ": " + v1 + "\r\n" + n2 + ": " + v2 + "\r\n\r\n"
+		var r http1.Request
+		if _, why := r.Parse([]byte(in), &lim); why != http1.OK {
+			return
+		}
+		c.Forward(&r, &upstream.Endpoint{}, nil)
+		out, why := r.Append(nil, 0)
+		if why != http1.OK {
+			t.Fatalf("%q cannot be forwarded: %s", in, why)
+		}
+		got := map[string][]string{}
+		for line := range strings.Lines(strings.ToLower(string(out))) {
+			name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
+			name = strings.ReplaceAll(name, "_", "-")
+			got[name] = append(got[name], value)
+		}
+		for name, want := range map[string]string{
+			"x-forwarded-for": "192.0.2.1", "x-real-ip": "192.0.2.1", "x-forwarded-proto": "http", "x-forwarded-host": "h",
+			"connection": "", "keep-alive": "", "proxy-connection": "", "te": "", "upgrade": "", "forwarded": "", "x-forwarded-port": "",
+		} {
+			if strings.Join(got[name], ",") != want {
+				t.Fatalf("%q is forwarded with %s: %q, want %q", in, name, got[name], want)
 			}
 		}
-		if out.Get("X-Forwarded-For") == "" || out.Get("X-Forwarded-Proto") != "http" || out.Get("X-Forwarded-Host") != "h" {
-			t.Fatalf("forwarding fields are missing: %q", out)
-		}
 	})
-}
-
-func BenchmarkServeHTTP(b *testing.B) {
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, "hello") }))
-	b.Cleanup(s.Close)
-	p := newProxy(b)
-	update(b, p, viewtest.New(b).Put(state.KindBackend, fmt.Sprintf(`{"id":"a","address":%q,"pool":"p"}`, s.URL)).Verdict(state.VerdictUp).
-		Put(state.KindRoute, `{"id":"r","backend_pool":"p"}`).View())
-	front := httptest.NewServer(portable.NewHandler(p))
-	b.Cleanup(front.Close)
-	b.ReportAllocs()
-	for b.Loop() {
-		resp, err := front.Client().Get(front.URL)
-		if err != nil {
-			b.Fatal(err)
-		}
-		io.Copy(io.Discard, resp.Body)
-		resp.Body.Close()
-	}
 }

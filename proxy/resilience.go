@@ -1,8 +1,6 @@
 package proxy
 
 import (
-	"net/http"
-
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
@@ -268,21 +266,6 @@ func (x *Exchange) StripCookie(r *http1.Request, scratch []byte) []byte {
 		r.Add(nameCookie, left) // cannot be refused: it is part of what was accepted
 	}
 	return scratch
-}
-
-// StripCookieHeader is StripCookie for the header of a request that net/http sends.
-func (x *Exchange) StripCookieHeader(h http.Header) {
-	if x.cookie == nil {
-		return
-	}
-	var left []byte
-	for _, line := range h["Cookie"] {
-		left = x.cookie.Strip(left, 0, line)
-	}
-	delete(h, "Cookie")
-	if len(left) > 0 {
-		h["Cookie"] = []string{string(left)}
-	}
 }
 
 var nameCookie = []byte("Cookie") // read only

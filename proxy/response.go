@@ -11,8 +11,8 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
-// Every final response to a routed request gets the headers that the route's actions promise from [actionRun.finish]. Engines reach it
-// through Answer or AnswerHeader for the response of a backend or a mounted handler, and through Complete for a Refusal.
+// Every final response to a routed request gets the headers that the route's actions promise from [actionRun.finish]. The engine reaches it
+// through Answer for the response of a backend or a mounted handler, and through Complete for a Refusal.
 
 // finish applies response_headers, except to the headers for which fixed reports true. It then adds the cookies of the auth service, which
 // response_headers must not remove: a client that misses a renewed session cookie is logged out. fixed may be nil.
@@ -35,17 +35,6 @@ func (x *Exchange) Answer(r *http1.Response, backend string) {
 	if x.actions != nil { // the rest is a separate function, so that this one is inlined
 		x.actions.answer(wireFields{&r.Head}, r.Status, backend)
 	}
-}
-
-// AnswerHeader is Answer for package net/http. It also adds the sticky cookie. u is nil for the response of a mounted handler.
-func (x *Exchange) AnswerHeader(status int, out http.Header, u *upstream.Upstream) {
-	if s := x.actions; s != nil {
-		s.answer(headerFields(out), status, idOf(u))
-		if _, ok := out["Date"]; !ok && s.Response.Removes("Date") {
-			out["Date"] = nil // keeps net/http from adding one
-		}
-	}
-	x.addStickyCookie(headerFields(out), u)
 }
 
 func (s *actionRun) answer(f action.Fields, status int, backend string) {

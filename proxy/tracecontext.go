@@ -3,7 +3,6 @@ package proxy
 import (
 	"encoding/binary"
 	"math/rand/v2"
-	"net/http"
 	"strings"
 
 	"github.com/lbnode/lbnode/proxy/http1"
@@ -107,22 +106,6 @@ func (t *TraceContext) Mark(r *http1.Request) {
 	if parent == nil && any {
 		r.DropFunc(func(f *http1.Field) bool { return f.ID() == http1.Traceparent || f.ID() == http1.Tracestate })
 	}
-}
-
-// MarkHeader is Mark for the fields of net/http. It gives the request's id and trace ("" = none).
-func (t *TraceContext) MarkHeader(h http.Header) (id, trace string) {
-	if v := h[HeaderRequestID]; len(v) == 1 && validRequestID(v[0]) {
-		id = v[0]
-	} else {
-		id = string(t.ID())
-		h[HeaderRequestID] = []string{id}
-	}
-	if v := h["Traceparent"]; len(v) == 1 && validTraceparent(v[0]) {
-		return id, traceID(v[0])
-	}
-	delete(h, "Traceparent")
-	delete(h, "Tracestate")
-	return id, ""
 }
 
 // validRequestID accepts visible ASCII of a length that a log can hold.

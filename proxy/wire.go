@@ -13,8 +13,7 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// This file is for engines that do not stand on net/http: the same decisions on the messages of package
-// http1, without an allocation.
+// This file applies the forwarding rules to the messages of package http1, without an allocation.
 
 // NodeID is the id shown in locally generated answers.
 func (p *Proxy) NodeID() string { return p.cfg.NodeID }
@@ -39,14 +38,9 @@ func (p *Proxy) Mounted(kind string) bool {
 	return len(m) > 0 && m[kind] != nil
 }
 
-// Abandon takes a request back that Route has counted, because another engine is going to route it again.
-func (x *Exchange) Abandon() { x.Target.Stats().Abandon(x.Shard) }
-
 // Outcome is what is counted of a request in the end. Shard is 1 + the number of the event loop.
 func Outcome(status int, k stats.Kind, d time.Duration, in, out uint64, shard int) stats.Outcome {
-	o := outcome(status, k, d, in, out)
-	o.Shard = shard
-	return o
+	return stats.Outcome{Status: status, Kind: k, Duration: d, BytesIn: in, BytesOut: out, Shard: shard}
 }
 
 // RefuseReason is the answer to a request that breaks HTTP/1.1.
@@ -147,7 +141,7 @@ var (
 )
 
 // Forward makes of a parsed request what goes to a backend, but for what the codec's Append does: forwarding
-// fields that tell the truth (see RequestHeader), the base path of the backend's address, and a Host for
+// fields that tell the truth, the base path of the backend's address, and a Host for
 // clients that sent none. New values are appended to scratch, which must live as long as r is used.
 func (c *Client) Forward(r *http1.Request, ep *upstream.Endpoint, scratch []byte) []byte {
 	peer, scratch := appendAddr(scratch, c.Peer)

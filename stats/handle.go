@@ -112,11 +112,8 @@ func (h *Handle) pick(n int) int {
 	return n & (len(h.shards) - 1)
 }
 
-// Begin says that a request is in flight now. Exactly one Record or Abandon must follow. shard is that of the Outcome to come.
+// Begin says that a request is in flight now. Exactly one Record must follow. shard is that of the Outcome to come.
 func (h *Handle) Begin(shard int) { h.shards[h.pick(shard)].active.Add(1) }
-
-// Abandon takes back a Begin without counting a request.
-func (h *Handle) Abandon(shard int) { h.shards[h.pick(shard)].active.Add(-1) }
 
 // CountedBy says where the requests in flight are counted already, for whoever calls Add and not Begin and Record.
 func (h *Handle) CountedBy(active *atomic.Int64) { h.active.Store(active) }

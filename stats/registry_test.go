@@ -80,8 +80,6 @@ func TestHandle_counts(t *testing.T) {
 		h.ConnOpened()
 		h.ConnClosed()
 		h.Begin(0)
-		h.Begin(0)
-		h.Abandon(0)
 		got := h.Snapshot()
 		if n := got.Latency.Count(); n != 8 {
 			t.Errorf("latencies recorded = %d, want 8: the tunnel must stay out", n)

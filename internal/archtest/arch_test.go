@@ -52,12 +52,11 @@ var rules = map[string]rule{
 	"proxy/proxyproto":        {},
 	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
 	"proxy/action":            {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "internal/password", "internal/jwks"}, others: []string{"github.com/cespare/xxhash/v2"}},
-	"proxy/internal/h2wrap":   {},
-	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "proxy/internal/h2wrap", "internal/prefetch", "internal/resolve", "internal/fdlimit"}},
+	"proxy/netpoll":           {},
+	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "internal/prefetch", "internal/resolve", "internal/fdlimit"}},
 	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
 	"httpapi":                 {ours: []string{"api", "bbb/move", "internal/outcome", "state", "stats", "internal/auth", "tlsstore", "internal/backup", "internal/seal", "internal/strictjson", "internal/diagnose", "internal/b3import", "internal/importer", "internal/manifest", "internal/timeline", "internal/password", "dns", "proxy/exposure"}, others: []string{"github.com/gorilla/mux", "go.yaml.in/yaml/v3", "golang.org/x/net"}},
 	"proxy/route":             {ours: []string{"state", "stats", "proxy/upstream", "proxy/balance", "proxy/action", "internal/btree", "internal/jwks", "internal/prefetch"}, others: []string{"github.com/cespare/xxhash/v2"}},
-	"proxy/portable":          {ours: []string{"proxy/route", "proxy/action", "proxy/upstream", "proxy", "proxy/connlimit", "proxy/gzip", "proxy/http1", "proxy/http2", "proxy/internal/h2wrap", "proxy/proxyproto", "stats", "internal/graceful", "internal/listen", "internal/handshake"}},
 	"httpapi/apitest":         {ours: []string{"api", "httpapi", "state", "stats", "internal/timeline", "internal/certtest", "internal/seal"}},
 	"client":                  {ours: []string{"api"}},
 	"node":                    {ours: []string{anyOurs}, others: []string{"github.com/prometheus/client_golang"}},
@@ -111,8 +110,8 @@ var rules = map[string]rule{
 	"cmd/lbnode":              {ours: []string{"cluster", "state", "cluster/transport", "internal/buildinfo", "internal/config", "internal/demo", "internal/handover", "internal/listen", "internal/telemetry", "node", "vip/guard"}},
 	"e2e":                     {},
 	"proxy/internal/viewtest": {ours: []string{"state"}},
-	"proxy/engine":            {ours: []string{"state", "stats", "proxy", "proxy/connlimit", "proxy/gzip", "proxy/http1", "proxy/http2", "proxy/portable", "proxy/proxyproto", "proxy/route", "proxy/upstream", "internal/graceful", "internal/listen", "internal/prefetch", "internal/fdlimit", "internal/handshake"}, others: []string{"golang.org/x/sys"}},
-	"proxy/enginetest":        {ours: []string{"state", "tlsstore", "stats", "proxy", "proxy/http1", "proxy/proxyproto", "proxy/reply", "proxy/action", "proxy/route", "proxy/internal/viewtest", "internal/certtest", "internal/testenv", "internal/listen", "internal/resolve"}, others: []string{"github.com/coder/websocket", "github.com/go-jose/go-jose/v4", "github.com/google/go-cmp", "golang.org/x/net", "google.golang.org/grpc", "google.golang.org/protobuf"}},
+	"proxy/engine":            {ours: []string{"state", "stats", "proxy", "proxy/connlimit", "proxy/gzip", "proxy/http1", "proxy/http2", "proxy/netpoll", "proxy/proxyproto", "proxy/route", "proxy/upstream", "internal/graceful", "internal/listen", "internal/prefetch", "internal/fdlimit", "internal/handshake"}, others: []string{"golang.org/x/sys"}},
+	"proxy/enginetest":        {ours: []string{"state", "tlsstore", "stats", "proxy", "proxy/http1", "proxy/proxyproto", "proxy/reply", "proxy/action", "proxy/route", "proxy/upstream", "proxy/internal/viewtest", "internal/certtest", "internal/testenv", "internal/listen", "internal/resolve"}, others: []string{"github.com/coder/websocket", "github.com/go-jose/go-jose/v4", "github.com/google/go-cmp", "golang.org/x/net", "google.golang.org/grpc", "google.golang.org/protobuf"}},
 	"bbb/ids":                 {},
 	"bbb/place":               {ours: []string{"state"}},
 	"bbb/load":                {ours: []string{"state", "bbb/ids", "bbb/place", "bbb/sign", "bbb/xml"}},
@@ -133,7 +132,7 @@ var rules = map[string]rule{
 }
 
 // noConsensus lists what must never reach Raft or gossip, not even through another package.
-var noConsensus = []string{"state", "stats", "health", "proxy", "proxy/http1", "proxy/http2", "proxy/upstream", "proxy/balance", "proxy/route", "proxy/portable", "proxy/accesslog", "proxy/engine", "httpapi", "api", "client", "bbb/b3api", "bbb/callback", "bbb/recording", "vip", "vip/gate", "dns", "acme", "discover"}
+var noConsensus = []string{"state", "stats", "health", "proxy", "proxy/http1", "proxy/http2", "proxy/upstream", "proxy/balance", "proxy/route", "proxy/netpoll", "proxy/accesslog", "proxy/engine", "httpapi", "api", "client", "bbb/b3api", "bbb/callback", "bbb/recording", "vip", "vip/gate", "dns", "acme", "discover"}
 
 type pkg struct {
 	ImportPath, Dir, Doc string

@@ -55,7 +55,7 @@ func (c *Config) options() []option {
 		number("max-objects", "backends, routes and other objects together; further ones are refused; 0 = 500,000, or as many as the memory holds", &c.MaxObjects),
 		byteSize("disk-reserve", "room held back in the data dir for when its disk is full; 0 = none", &c.DiskReserve),
 		text("cluster-key-file", "the secret that all nodes share; made by `lbnode keygen`", "FILE", &c.ClusterKeyFile),
-		text("engine", "HTTP engine: auto (event loops on Linux, with io_uring if the system allows it; portable elsewhere), epoll (event loops without io_uring), or portable (net/http)", "NAME", &c.Engine),
+		text("engine", "socket back end of the proxy: auto (epoll on Linux, with io_uring if the system allows it; portable elsewhere), epoll (without io_uring), or portable (Go's net package)", "NAME", &c.Engine),
 		prefixes("trusted-proxies", "networks whose X-Forwarded-* headers are kept, separated by commas", &c.TrustedProxies),
 		prefixes("proxy-protocol-from", "load balancers in front, each of whose connections must begin with a PROXY header", &c.ProxyProtocol),
 		number("max-connections", "client connections at a time; further ones take the place of idle ones, or are closed at once", &c.Limits.Connections),

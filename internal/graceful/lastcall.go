@@ -1,5 +1,5 @@
 // Package graceful ends listening sockets without a reset for anybody. The kernel resets all those whom it has let in, and nobody has accepted,
-// when a listener is closed. So both engines call [StopAccepting], go on accepting for a while, and close the listener then.
+// when a listener is closed. So the engine calls [StopAccepting], keeps accepting for a while, and then closes the listener.
 package graceful
 
 import (

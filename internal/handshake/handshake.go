@@ -91,9 +91,6 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return n, c.acquire() // crypto/tls may have buffered the client's next message, and then computes without a Read
 }
 
-// NetConn returns the wrapped connection.
-func (c *Conn) NetConn() net.Conn { return c.Conn }
-
 func (c *Conn) acquire() error {
 	if !c.responded {
 		select {

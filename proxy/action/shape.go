@@ -4,7 +4,7 @@
 // [Compile] makes a [Plan] of a route, nil if it does nothing. Its [Action]s let a request pass or answer it, before a backend is
 // chosen. All decisions are pure functions of a message's parts. Only rate limits and checked passwords are remembered, beyond the
 // life of a table and in bounded memory for all routes together: see [Clients] and [Logins].
-// Package route compiles shapes into its targets, package proxy applies them for both engines. Nothing here
+// Package route compiles shapes into its targets, package proxy applies them. Nothing here
 // reads or writes a message.
 package action
 
@@ -187,17 +187,4 @@ func (d *field) put(f Fields, v *Vars) {
 	if value := d.value.expand(v); http1.ValidValue(value) && (value != "" || len(d.value) == 0) {
 		f.Add(d.name, value)
 	}
-}
-
-// Removes says whether a field is gone or replaced whatever came in.
-func (h *Headers) Removes(name string) bool {
-	if h == nil {
-		return false
-	}
-	for _, n := range h.remove {
-		if strings.EqualFold(n, name) {
-			return true
-		}
-	}
-	return false
 }

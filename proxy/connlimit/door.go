@@ -1,6 +1,6 @@
 // Package connlimit counts the client connections of a node, and says which are too many: of all together, and of one
-// client. A [Limiter] is shared by all listeners of a node, whichever engine serves them, so that a connection that goes
-// from one engine to another keeps its place. The engines call it; it closes nothing and knows no sockets.
+// client. A [Limiter] is shared by all listeners of a node. The engine calls it;
+// it closes nothing and knows no sockets.
 package connlimit
 
 import (

@@ -3,27 +3,75 @@
 package engine
 
 import (
+	"bufio"
 	"crypto/tls"
+	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"runtime"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/lbnode/lbnode/proxy/enginetest"
+	"github.com/lbnode/lbnode/proxy/internal/viewtest"
+	"github.com/lbnode/lbnode/state"
 )
+
+// memory returns the bytes in use on the heap and in goroutine stacks.
+func memory() (heap, stacks int64) {
+	runtime.GC()
+	runtime.GC() // what pools hold goes with the second one
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc), int64(m.StackInuse)
+}
+
+// TestPortable_idleMemory checks that a connection gives its large buffers back. It is not parallel: it measures the whole process.
+func TestPortable_idleMemory(t *testing.T) {
+	const conns, most = 200, 32 << 10
+	body := strings.Repeat("x", 300<<10)
+	p := proxyOf(t, viewtest.New(t).Put(state.KindPool, `{"id":"web","health":{"type":"none"}}`).Put(state.KindRoute, `{"id":"r","backend_pool":"web"}`))
+	p.Handle("none", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_, _ = io.WriteString(w, body)
+	}))
+	e := startOn(t, p, portable)
+	request := fmt.Appendf(nil, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	open := func(n int) {
+		for range n {
+			c, err := net.Dial("tcp", e.Addrs()[0].String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { c.Close() })
+			_ = c.SetDeadline(time.Now().Add(enginetest.TestTimeout))
+			_, _ = c.Write(request) // a failure shows below
+			resp, err := http.ReadResponse(bufio.NewReader(c), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, resp.Body)
+			resp.Body.Close()
+		}
+	}
+	open(8) // buffers that do not grow with connections
+	heapBefore, stacksBefore := memory()
+	open(conns)
+	heap, stacks := memory()
+	per := (heap - heapBefore + stacks - stacksBefore) / conns
+	t.Logf("an idle connection and its client hold %d bytes", per)
+	if per > most {
+		t.Errorf("want at most %d", most)
+	}
+}
 
 // TestIdle_memory is not parallel: it measures the heap of the whole process. What an idle HTTP/2 connection over TLS holds is
 // measured with its client, which holds more; the benchmark says what the engine's part is.
 func TestIdle_memory(t *testing.T) {
 	const conns, most = 100, 50 << 10
 	e := tlsBed(t, false)
-	heap := func() int64 {
-		runtime.GC()
-		runtime.GC() // what pools hold goes with the second one
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	open := func(n int) {
 		for range n {
 			tr := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, Protocols: new(http.Protocols)}
@@ -38,9 +86,10 @@ func TestIdle_memory(t *testing.T) {
 		}
 	}
 	open(8) // buffers that do not grow with connections
-	before := heap()
+	before, _ := memory()
 	open(conns)
-	if per := (heap() - before) / conns; per > most {
+	after, _ := memory()
+	if per := (after - before) / conns; per > most {
 		t.Errorf("an idle connection and its client hold %d bytes, want at most %d", per, most)
 	}
 }

@@ -71,7 +71,7 @@ func testKeepAliveRace(t *testing.T, mk New) {
 	})
 	w = newWorld(t, mk, "", p.addr)
 	d := w.dial()
-	for range 2 { // the portable engine has connections of their own for requests that cannot be repeated
+	for range 2 {
 		d.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
 		if resp, body := d.answer("POST"); resp.StatusCode == 502 && !strings.Contains(body, "keepalive_race") {
 			t.Errorf("the answer to a lost request is %s", body)

@@ -24,6 +24,8 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
+func TestMain(m *testing.M) { Main(m) }
+
 var update = flag.Bool("update", false, "run the suite on net/http's ReverseProxy and write down how it does")
 
 const (
@@ -189,8 +191,7 @@ func record(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("<!-- Made by: go test ./proxy/enginetest -run ReverseProxy_recorded -update -->\n" +
 		"# Compared with net/http's ReverseProxy\n\n" +
-		"The behaviour suite of the engines, run on a bare `httputil.ReverseProxy` of " + goVersion(t) + ". Both engines pass every case, with one exception in the portable\n" +
-		"engine: it sends its 100 although the backend has refused the body.\n\n| case | ReverseProxy |\n|---|---|\n")
+		"The behaviour suite of the engine, run on a bare `httputil.ReverseProxy` of " + goVersion(t) + ". lbnode passes every case.\n\n| case | ReverseProxy |\n|---|---|\n")
 	for _, c := range comparable {
 		verdict := "the same"
 		if failed[c[0]] {

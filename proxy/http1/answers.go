@@ -22,7 +22,6 @@ import (
 type AnswerReader struct {
 	src   io.Reader
 	lim   Limits
-	keeps bool          // see KeepLogins
 	loose bool          // see Lenient
 	asked atomic.Uint32 // 1 + verb of the request that is being answered; 0 = none
 	state answerState
@@ -37,10 +36,8 @@ type AnswerReader struct {
 	clean []byte // backing of a head that was written again, see Response.ParseLenient
 	err   error  // once out is empty, for ever
 
-	names atomic.Pointer[[]string]    // see Spellings
-	fault atomic.Uint32               // see Fault
-	whole atomic.Pointer[atomic.Bool] // see Sending
-	until time.Time                   // see CloseAfter
+	fault atomic.Uint32 // see Fault
+	until time.Time     // see CloseAfter
 }
 
 type answerState uint8
@@ -66,50 +63,21 @@ func AnswerLimits(head int) Limits {
 	return l
 }
 
-// KeepLogins says that the connection has one client only. Others are closed behind an answer that wants them logged in.
-func (r *AnswerReader) KeepLogins() { r.keeps = true }
-
 // Lenient has the reader take answers that break the rules and can be read in one way only, and end the connection behind them.
 func (r *AnswerReader) Lenient() { r.loose = true }
 
 // Fault is the first thing for which an answer could have been refused, and was not; OK = there is none.
 func (r *AnswerReader) Fault() Reason { return Reason(r.fault.Load()) }
 
-// Spellings is [Head.Spellings] of the last answer.
-func (r *AnswerReader) Spellings() []string {
-	if names := r.names.Load(); names != nil {
-		return *names
-	}
-	return nil
-}
-
-func (r *AnswerReader) noteNames() {
-	if names := r.resp.Spellings(nil); len(names) > 0 {
-		r.names.Store(&names)
-	} else if r.names.Load() != nil {
-		r.names.Store(nil)
-	}
-}
-
 func (r *AnswerReader) forgive(why Reason) { r.fault.CompareAndSwap(uint32(OK), uint32(why)) }
 
 // CloseAfter has the connection end behind the first answer that begins at t or later.
 func (r *AnswerReader) CloseAfter(t time.Time) { r.until = t }
 
-// Sending says that a new request goes out, whose body has been read to its end once whole is true; nil = it has none.
-func (r *AnswerReader) Sending(whole *atomic.Bool) { r.whole.Store(whole) }
-
-// ends says that the connection has to end behind the answer whose head was read: for what it says, for its faults or its age, or because it
-// came before the request was complete. Who logs in sends the body with each step, which the backend may not want.
+// ends reports whether the connection must end after the current response: because the response says so or was repaired, because
+// it starts a login that would authenticate the shared connection, or because of the connection's age.
 func (r *AnswerReader) ends() bool {
-	if !r.resp.KeepAlive() || r.Fault() != OK {
-		return true
-	}
-	if r.keeps {
-		return false
-	}
-	whole := r.whole.Load()
-	return whole != nil && !whole.Load() || r.resp.Challenge() != NoChallenge || !r.until.IsZero() && !time.Now().Before(r.until)
+	return !r.resp.KeepAlive() || r.Fault() != OK || r.resp.Challenge() != NoChallenge || !r.until.IsZero() && !time.Now().Before(r.until)
 }
 
 // Sent tells of bytes that are written to the backend. Those of a new request must begin with its method.
@@ -276,7 +244,6 @@ func (r *AnswerReader) head() {
 		r.refuse(why)
 		return
 	}
-	r.noteNames()
 	r.in = r.in[n-held:]
 	r.hold = nil
 	switch r.resp.Body {

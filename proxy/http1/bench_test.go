@@ -77,17 +77,3 @@ func BenchmarkChunked_NextFramed(b *testing.B) {
 		}
 	}
 }
-
-func BenchmarkScanner_Feed(b *testing.B) {
-	s, err := NewScanner(ScanConfig{Limits: DefaultLimits()})
-	if err != nil {
-		b.Fatal(err)
-	}
-	in := []byte(browserHead)
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, why := s.Feed(in[:0], in); why != OK {
-			b.Fatal(why)
-		}
-	}
-}

@@ -77,9 +77,6 @@ func TestLimits_Validate(t *testing.T) {
 		if err := l.Validate(); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("bad %s: Validate = %v", name, err)
 		}
-		if _, err := NewReader(nil, ScanConfig{Limits: l}); err == nil {
-			t.Errorf("bad %s: NewReader gave no error", name)
-		}
 	}
 }
 
@@ -518,7 +515,6 @@ func TestCodec_allocatesNothing(t *testing.T) {
 	var p Response
 	var c Chunked
 	var accept [28]byte
-	s := newScanner(t, lim)
 	work := func() {
 		r.Parse(v6, &lim)
 		r.Parse(req[:50], &lim)
@@ -537,8 +533,6 @@ func TestCodec_allocatesNothing(t *testing.T) {
 		AppendLastChunk(out, c.Trailers())
 		AppendRefusal(out, BadHost)
 		AcceptKey(&accept, name)
-		s.Feed(out, req)
-		s.Feed(out, body)
 	}
 	work()
 	if n := testing.AllocsPerRun(100, work); n != 0 {

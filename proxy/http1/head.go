@@ -299,21 +299,6 @@ func (h *Head) noteField(f *Field) Reason {
 	return OK
 }
 
-// CheckLength judges all Content-Length fields of a head that another parser has read, by the rule of this one: at most
-// one, of digits alone (RFC 9112 §6.3).
-func CheckLength(values []string) Reason {
-	if len(values) == 0 {
-		return OK
-	}
-	if len(values) > 1 {
-		return DuplicateLength
-	}
-	if _, ok := parseLength(bytesOf(values[0])); !ok {
-		return BadContentLength
-	}
-	return OK
-}
-
 // parseLength takes 1 to 18 digits, which always fit; RFC 9110 §8.6.
 func parseLength(v []byte) (int64, bool) {
 	if len(v) == 0 || len(v) > 18 {

@@ -11,7 +11,6 @@
 //     accepted or refused alike however it comes.
 //   - Encoder is the HPACK encoder of one connection.
 //   - Window decides how a window of flow control grows, and Growth bounds that for all of them.
-//   - Scanner and Splicer follow the frames of net/http, whose windows are made to grow that way.
 //
 // A table entry of the decoder is kept as the HTTP/1.1 line that it stands for, with the verdict on it. A field
 // that was sent before so costs one copy. The encoder knows the lines that a backend has sent before, so that
@@ -19,5 +18,5 @@
 //
 // The package does no I/O, keeps no clock and no goroutine, and allocates only to grow slices that are then
 // reused, and the tables of a connection with their first entries. All tables are bounded: 4 KiB of entries each.
-// It is used by the engines, and knows nothing of routes, streams or policy.
+// It is used by the engine, and knows nothing of routes, streams or policy.
 package http2

@@ -151,18 +151,6 @@ func AppendSettings(dst []byte, list ...Setting) []byte {
 	return dst
 }
 
-// AppendWithWindow appends a SETTINGS frame with another SETTINGS_INITIAL_WINDOW_SIZE, and returns the one that it had; 0 = none.
-func AppendWithWindow(dst, frame []byte, window uint32) (out []byte, old int) {
-	out = append(dst, frame...)
-	for s := out[len(dst)+HeaderSize:]; len(s) >= settingSize; s = s[settingSize:] {
-		if ID(binary.BigEndian.Uint16(s)) == InitialWindowSize {
-			old = int(binary.BigEndian.Uint32(s[2:]))
-			binary.BigEndian.PutUint32(s[2:], window)
-		}
-	}
-	return out, old
-}
-
 // AppendSettingsAck appends the acknowledgement of a SETTINGS frame.
 func AppendSettingsAck(dst []byte) []byte {
 	return AppendFrameHeader(dst, FrameHeader{Type: Settings, Flags: FlagAck})

@@ -66,11 +66,6 @@ func Accept(ctx context.Context, c net.Conn, timeout time.Duration) (*Conn, erro
 	}
 }
 
-// Known gives a connection whose header was read elsewhere the address that it said.
-func Known(c net.Conn, client netip.AddrPort) *Conn {
-	return &Conn{Conn: c, remote: net.TCPAddrFromAddrPort(client), named: true}
-}
-
 // Read gives what came with the header first.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(c.ahead) > 0 {
@@ -90,9 +85,6 @@ func (c *Conn) Client() netip.AddrPort {
 	}
 	return netip.AddrPort{}
 }
-
-// NetConn is what the connection stands on.
-func (c *Conn) NetConn() net.Conn { return c.Conn }
 
 // RemoteAddr is the client, as the header says.
 func (c *Conn) RemoteAddr() net.Addr { return c.remote }

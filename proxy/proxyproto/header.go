@@ -2,7 +2,7 @@
 // which a load balancer in front tells whom a connection comes from.
 //
 // [Parse] is pure and strict; [Accept] reads a header from a connection and gives a [Conn] whose RemoteAddr is
-// the client's. The engines call it for peers in a [Trust] list, and only for those: whoever may send a header
+// the client's. The engine calls it for peers in a [Trust] list, and only for those: whoever may send a header
 // may claim any address. What follows the addresses in version 2 (TLVs) is skipped.
 package proxyproto
 

@@ -56,12 +56,3 @@ func (f *Refusal) AppendGRPC(dst []byte, node string, c http1.Conn) []byte {
 	dst = append(append(dst, "\r\nGrpc-Message: "...), f.grpcMessage()...)
 	return append(f.appendFields(append(dst, "\r\nContent-Length: 0"...), node, c), "\r\n"...)
 }
-
-// writeGRPC is AppendGRPC for net/http.
-func (f *Refusal) writeGRPC(w http.ResponseWriter) {
-	h := w.Header()
-	h["Content-Type"] = []string{typeGRPC}
-	h["Grpc-Status"] = []string{strconv.Itoa(grpcStatus(f.Status))}
-	h["Grpc-Message"] = []string{f.grpcMessage()}
-	w.WriteHeader(http.StatusOK)
-}

@@ -1,6 +1,6 @@
 // Package reply is answers of the node's own: refusals, and redirects that a route makes. A [Refusal] is the same for
-// both engines and every protocol; [Refusal.Append] writes it in HTTP/1.1, of which the event loops make HTTP/2,
-// [Refusal.AppendGRPC] for calls of gRPC, and [Refusal.Write] through package net/http. Programs get JSON, browsers HTML, which may be
+// every protocol; [Refusal.Append] writes it in HTTP/1.1, of which the event loops make HTTP/2,
+// and [Refusal.AppendGRPC] for calls of gRPC. Programs get JSON, browsers HTML, which may be
 // an operator's own: see [Reader] and [Pages].
 package reply
 
@@ -114,32 +114,4 @@ func (f *Refusal) appendFields(dst []byte, node string, c http1.Conn) []byte {
 		dst = append(dst, "\r\nConnection: keep-alive"...)
 	}
 	return append(dst, "\r\n"...)
-}
-
-// Write answers a request of package net/http and returns the number of body bytes sent.
-func (f *Refusal) Write(w http.ResponseWriter, r *http.Request, node string, to *Reader) uint64 {
-	h := w.Header()
-	h[HeaderNode] = []string{node}
-	for _, field := range f.Header {
-		h[field.Name] = append(h[field.Name], field.Value)
-	}
-	if f.Close {
-		h["Connection"] = []string{"close"}
-	}
-	if r.Method == http.MethodPost && !f.Redirects() && IsGRPC(r.Header.Get("Content-Type")) {
-		f.writeGRPC(w)
-		return 0
-	}
-	body := f.appendBody(make([]byte, 0, 256), node, to)
-	if !f.bare() {
-		h["Content-Type"] = []string{contentTypes[to.Wants()]}
-		h["Cache-Control"] = []string{"no-store"}
-	}
-	h["Content-Length"] = []string{strconv.Itoa(len(body))}
-	w.WriteHeader(f.Status)
-	if r.Method == http.MethodHead {
-		return 0
-	}
-	n, _ := w.Write(body) // a client that is gone needs no answer
-	return uint64(n)
 }

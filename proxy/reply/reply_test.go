@@ -4,17 +4,15 @@ import (
 	"bufio"
 	"bytes"
 	"net/http"
-	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/stats"
 )
 
-// TestRefusal_encodings holds the encoders of both engines to the same answers.
+// TestRefusal_encodings checks that every kind of refusal is a valid response with all its headers.
 func TestRefusal_encodings(t *testing.T) {
 	t.Parallel()
 	want := New(401, "unauthorized", "50 %", stats.BadRequest, Field{"Www-Authenticate", `Basic realm="a"`}, Field{"Www-Authenticate", `Basic realm="b"`})
@@ -27,27 +25,23 @@ func TestRefusal_encodings(t *testing.T) {
 			if f.Own != nil && IsGRPC(contentType) { // calls do not get answers of others
 				continue
 			}
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
-			r.Header.Set("Content-Type", contentType)
-			w := httptest.NewRecorder()
-			f.Write(w, r, "n1", &Reader{})
 			var wire []byte
+			status := f.Status
 			if IsGRPC(contentType) && !f.Redirects() {
-				wire = f.AppendGRPC(nil, "n1", 0)
+				wire, status = f.AppendGRPC(nil, "n1", 0), http.StatusOK
 			} else {
 				wire = f.Append(nil, "n1", http1.POST, 0)
 			}
-			got, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(wire)), r)
+			got, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(wire)), nil)
 			if err != nil {
 				t.Fatalf("%s is no answer: %v", wire, err)
 			}
-			got.Header.Del("Content-Length") // of gRPC's answers, package net/http makes it
-			w.Header().Del("Content-Length")
-			if diff := cmp.Diff(w.Header(), got.Header); diff != "" || got.StatusCode != w.Code {
-				t.Errorf("%s to %s: status %d and %d, header (-Write +Append):\n%s", f.Code, contentType, w.Code, got.StatusCode, diff)
+			got.Body.Close()
+			if got.StatusCode != status || got.Header.Get(HeaderNode) != "n1" {
+				t.Errorf("%s to %s: status %d from node %q, want %d from n1", f.Code, contentType, got.StatusCode, got.Header.Get(HeaderNode), status)
 			}
 			for _, field := range f.Header {
-				if len(got.Header[field.Name]) == 0 {
+				if !slices.Contains(got.Header[field.Name], field.Value) {
 					t.Errorf("%s to %s lacks %s", f.Code, contentType, field.Name)
 				}
 			}

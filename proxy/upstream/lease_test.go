@@ -1,8 +1,6 @@
 package upstream
 
 import (
-	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -72,30 +70,4 @@ func TestExpire(t *testing.T) {
 	if !u.Available(New) || !u.Available(Sticky) {
 		t.Error("once enabled the backend takes nothing")
 	}
-}
-
-func TestCutOff(t *testing.T) {
-	t.Parallel()
-	s := newSet(t, nil)
-	s.Update(viewtest.New(t).Put(state.KindBackend, `{"id":"a","address":"10.0.0.1:80"}`, `{"id":"b","address":"10.0.0.1:81"}`).Verdict(state.VerdictUp).View())
-	var ctxs [4]context.Context
-	var runs [4]Running
-	for i, id := range []string{"a", "a", "a", "b"} {
-		var cancel context.CancelCauseFunc
-		ctxs[i], cancel = context.WithCancelCause(t.Context())
-		defer cancel(nil)
-		s.Get(id).Track(&runs[i], cancel)
-	}
-	s.Get("a").Untrack(&runs[1])
-	s.CutOff("a")
-	s.CutOff("nobody")
-	for i, want := range []error{ErrDrained, nil, ErrDrained, nil} {
-		if got := context.Cause(ctxs[i]); !errors.Is(got, want) {
-			t.Errorf("request %d ended by %v, want %v", i, got, want)
-		}
-	}
-	for _, i := range []int{2, 0} {
-		s.Get("a").Untrack(&runs[i])
-	}
-	s.CutOff("a")
 }

@@ -74,27 +74,17 @@ func appendUint(out []byte, n uint16) []byte {
 	return append(out, byte('0'+n%10))
 }
 
-type clientKey struct{}
-
-type clientAddrs struct{ src, dst netip.AddrPort }
-
-// WithClient notes who a request is made for, for endpoints with the PROXY protocol: see [AppendProxyHeader].
-func WithClient(ctx context.Context, src, dst netip.AddrPort) context.Context {
-	return context.WithValue(ctx, clientKey{}, clientAddrs{src, dst})
-}
-
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// announcing sends the PROXY protocol's header ahead on each connection that dial makes.
+// announcing starts each connection that dial makes with a PROXY header that names no client.
 func announcing(dial dialer, v state.ProxyProtocol) dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
-		who, _ := ctx.Value(clientKey{}).(clientAddrs) // none is an unknown client
 		_ = c.SetWriteDeadline(time.Now().Add(dialTimeout))
-		if _, err := c.Write(AppendProxyHeader(nil, v, who.src, who.dst)); err != nil {
+		if _, err := c.Write(AppendProxyHeader(nil, v, netip.AddrPort{}, netip.AddrPort{})); err != nil {
 			c.Close()
 			return nil, err
 		}

@@ -1,12 +1,10 @@
 package upstream
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"iter"
 	"log/slog"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -26,8 +24,6 @@ type Config struct {
 	// Observe hears of each failed attempt (Outcome.Failed), and of the first success after one. It is
 	// called on the request path by many goroutines, must not block, and may be nil.
 	Observe func(backendID string, o Outcome)
-	// Dial makes TCP connections; nil = the system's. For tests.
-	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Names knows the addresses of backends that are given by name; nil = each connection looks them up.
 	Names *resolve.Resolver
 	// IdleTimeout is how long an unused backend connection is kept at least. Below what backends keep theirs, or a
@@ -117,6 +113,9 @@ func NewSet(cfg Config) (*Set, error) {
 	s.SetLease(time.Time{})
 	return s, nil
 }
+
+// Growth returns the account of how much the HTTP/2 windows of this node have grown.
+func (s *Set) Growth() *http2.Growth { return &s.growth }
 
 // clock is monotonic time since the set was made.
 func (s *Set) clock() time.Duration { return time.Since(s.start) }

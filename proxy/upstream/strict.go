@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/http1"
@@ -21,10 +19,7 @@ type strictConn struct {
 	net.Conn
 	answers *http1.AnswerReader
 	stats   *stats.Handle
-	told    bool   // an answer that nobody asked for is counted
-	unpin   func() // called when it is closed; nil = it is not pinned
-	once    sync.Once
-	closed  chan struct{}
+	told    bool // an answer that nobody asked for is counted
 }
 
 // Read reads what is cleared.
@@ -43,79 +38,19 @@ func (c *strictConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Close closes the connection.
-func (c *strictConn) Close() error {
-	err := c.Conn.Close()
-	c.once.Do(func() {
-		close(c.closed)
-		if c.unpin != nil {
-			c.unpin()
-		}
-	})
-	return err
-}
-
-// Closed gives what is closed after a connection to a backend, as soon as the transport gives that up. It is nil for those that carry
-// HTTP/2, which outlast the end of a request.
-func Closed(c net.Conn) <-chan struct{} {
-	if s, ok := c.(*strictConn); ok {
-		return s.closed
-	}
-	return nil
-}
-
-// Sending says that a request goes out on a connection to a backend, whose body has been read to its end once whole is true; nil = it has
-// none. An answer that comes before makes the connection unfit for another request.
-func Sending(c net.Conn, whole *atomic.Bool) {
-	if s, ok := c.(*strictConn); ok {
-		s.answers.Sending(whole)
-	}
-}
-
-// Fault is what was wrong with an answer that came on a connection and was taken all the same, or nil.
-func Fault(c net.Conn) error {
-	if s, ok := c.(*strictConn); ok {
-		return s.answers.Fault().Err()
-	}
-	return nil
-}
-
-// Spellings are the names of fields that the last answer on a connection came with, as far as net/http spells them in another way.
-func Spellings(c net.Conn) []string {
-	if s, ok := c.(*strictConn); ok {
-		return s.answers.Spellings()
-	}
-	return nil
-}
-
-// CloseWrite ends our side of a tunnel.
-func (c *strictConn) CloseWrite() error {
-	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return w.CloseWrite()
-	}
-	return errors.New("the connection cannot be closed by halves")
-}
-
 // guard makes a connection strict.
-func (s *Set) guard(ctx context.Context, c net.Conn, key transferKey) net.Conn {
-	out := &strictConn{
-		Conn: c, answers: http1.NewAnswerReader(c, http1.AnswerLimits(int(s.cfg.MaxHeaderBytes))), stats: s.cfg.Stats.Total(),
-		closed: make(chan struct{}),
-	}
+func (s *Set) guard(c net.Conn, key transferKey) net.Conn {
+	out := &strictConn{Conn: c, answers: http1.NewAnswerReader(c, http1.AnswerLimits(int(s.cfg.MaxHeaderBytes))), stats: s.cfg.Stats.Total()}
 	if !key.Strict {
 		out.answers.Lenient()
 	}
-	if p, ok := ctx.Value(privateKey{}).(*Private); ok {
-		p.Conn, out.unpin = out, s.Unpin
-		out.answers.KeepLogins()
-		s.Pin()
-	} else if d := time.Duration(key.Keep.MaxLifetime); d > 0 {
+	if d := time.Duration(key.Keep.MaxLifetime); d > 0 {
 		out.answers.CloseAfter(time.Now().Add(d))
 	}
 	return out
 }
 
-type guard = func(context.Context, net.Conn) net.Conn
+type guard = func(net.Conn) net.Conn
 
 // strict guards the connections of a dialer that carry HTTP/1.1.
 func strict(dial dialer, g guard) dialer {
@@ -124,7 +59,7 @@ func strict(dial dialer, g guard) dialer {
 		if err != nil {
 			return nil, err
 		}
-		return g(ctx, c), nil
+		return g(c), nil
 	}
 }
 
@@ -149,7 +84,6 @@ func secure(dial dialer, cfg *tls.Config, next []string, g guard) dialer {
 		if err != nil {
 			return nil, err
 		}
-		purpose, _ := ctx.Value(purposeKey{}).(Purpose)
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
 			raw.Close()
@@ -157,15 +91,15 @@ func secure(dial dialer, cfg *tls.Config, next []string, g guard) dialer {
 		}
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
-		c, err := shakeHands(ctx, raw, cfg, purpose.among(next), host)
+		c, err := shakeHands(ctx, raw, cfg, next, host)
 		if err != nil {
 			raw.Close()
 			return nil, err
 		}
 		if c.ConnectionState().NegotiatedProtocol == next2 {
-			return c, nil // see h2wrap
+			return c, nil // net/http needs the *tls.Conn to speak HTTP/2
 		}
-		return g(ctx, c), nil
+		return g(c), nil
 	}
 }
 
@@ -205,13 +139,6 @@ func (p Purpose) among(next []string) []string {
 		return next[1:]
 	}
 	return next
-}
-
-type purposeKey struct{}
-
-// WithPurpose notes what a request's connection is made for, if one has to be made.
-func WithPurpose(ctx context.Context, p Purpose) context.Context {
-	return context.WithValue(ctx, purposeKey{}, p)
 }
 
 // Secure makes a TLS connection with the backend over raw, which it leaves open when that fails, by the rules of its

@@ -1,14 +1,12 @@
 package upstream
 
 import (
-	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/http2"
-	"github.com/lbnode/lbnode/proxy/internal/h2wrap"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -31,12 +29,12 @@ type transportKey struct {
 	transferKey
 }
 
-// transport is what backends with the same key have in common.
+// transport is what backends with the same key have in common. Only mirrors and forward auth send requests through it;
+// the engine has its own connections.
 type transport struct {
 	*http.Transport
-	private *http.Transport // makes connections for single clients, and keeps none
-	once    *http.Transport // for requests that cannot be repeated: its connections do not wait for long
-	secure  *tls.Config
+	once   *http.Transport // for requests that cannot be repeated: its connections do not wait for long
+	secure *tls.Config
 }
 
 // CloseIdleConnections closes the unused connections.
@@ -64,18 +62,15 @@ func (s *Set) transport(key transportKey) *transport {
 }
 
 func (s *Set) newTransport(key transportKey) *transport {
-	dial := s.cfg.Dial
-	if dial == nil {
-		dial = s.cfg.Names.Dialer(&net.Dialer{Timeout: dialTimeout, Control: s.cfg.Files.Control(s.spare)})
-	}
+	dial := s.cfg.Names.Dialer(&net.Dialer{Timeout: dialTimeout, Control: s.cfg.Files.Control(s.spare)})
 	if key.proxy != "" {
 		dial = announcing(dial, key.proxy)
 	}
-	g := func(ctx context.Context, c net.Conn) net.Conn { return s.guard(ctx, c, key.transferKey) }
+	g := func(c net.Conn) net.Conn { return s.guard(c, key.transferKey) }
 	cfg := key.tls.Config(s.cfg.ClientCertificate)
 	clear, encrypted := strict(dial, g), secure(dial, cfg.Clone(), alpn(key), g)
 	if !protocols(key).HTTP1() {
-		clear, encrypted = s.onlyHTTP2(dial), s.onlyHTTP2(encrypted)
+		clear = dial
 	}
 	idle := s.cfg.IdleTimeout
 	if d := time.Duration(key.Keep.IdleTimeout); d > 0 {
@@ -94,21 +89,13 @@ func (s *Set) newTransport(key transportKey) *transport {
 		MaxResponseHeaderBytes: 2 * s.cfg.MaxHeaderBytes, // it counts otherwise; strict is what bounds HTTP/1.1
 		ExpectContinueTimeout:  expectWait,
 		Protocols:              protocols(key),
-		HTTP2:                  &http.HTTP2Config{SendPingTimeout: h2Idle, PingTimeout: h2Ping, MaxReceiveBufferPerStream: http2.MaxGrown},
+		HTTP2:                  &http.HTTP2Config{SendPingTimeout: h2Idle, PingTimeout: h2Ping, MaxReceiveBufferPerStream: http2.AnswerWindow},
 	}
 	own := cfg.Clone() // net/http changes what it is given
 	own.DynamicRecordSizingDisabled = true
-	private := t
-	if t.DisableKeepAlives { // a connection that one client has to itself can carry all its requests
-		private = t.Clone()
-		private.DisableKeepAlives = false
-	}
 	once := t.Clone()
 	once.IdleConnTimeout = min(idle, youngAge)
-	for _, t := range []*http.Transport{t, once} {
-		h2wrap.Transport(t, func(c *tls.Conn) net.Conn { return s.newH2Conn(c) })
-	}
-	return &transport{t, private, once, own}
+	return &transport{t, once, own}
 }
 
 // safe says of a method that net/http sends requests with it again, when they meet the end of a connection.

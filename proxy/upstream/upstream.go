@@ -58,8 +58,7 @@ type Upstream struct {
 	veto    veto
 	expired bool // see Set.Expire
 
-	running running
-	slot    *stats.Slot
+	slot *stats.Slot
 }
 
 // veto is this node's own opinion that a backend is dead.
