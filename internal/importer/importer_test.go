@@ -234,3 +234,8 @@ func sound(t *testing.T, plan *Plan, err error) {
 		}
 	}
 }
+
+// Whole reports whether the plan leaves nothing out.
+func (p *Plan) Whole() bool {
+	return !slices.ContainsFunc(p.Remarks, func(r Remark) bool { return r.Kind <= LeftOut })
+}

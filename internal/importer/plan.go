@@ -74,11 +74,6 @@ type Plan struct {
 	Remarks      []Remark
 }
 
-// Whole says that nothing was left out.
-func (p *Plan) Whole() bool {
-	return !slices.ContainsFunc(p.Remarks, func(r Remark) bool { return r.Kind <= LeftOut })
-}
-
 // Document is the plan as POST /apply takes it.
 func (p *Plan) Document() ([]byte, error) {
 	return json.Marshal(struct {
