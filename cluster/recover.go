@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/internal/atomicfile"
 )
 
 // ErrQuorum says that enough members answer to go on without a recovery.
@@ -134,7 +136,7 @@ func (d *dataDir) copyTo(dir string) error {
 			return err
 		}
 	}
-	return syncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 // stays says which files are the directory's, not the node's life in it.
@@ -164,7 +166,7 @@ func copyTree(from, to string) error {
 			return err
 		}
 	}
-	return syncDir(to)
+	return atomicfile.SyncDir(to)
 }
 
 func copyFile(from, to string) (err error) {

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/atomicfile"
 )
 
 // asidePrefix begins the names of directories with what Rejoin moved away.
@@ -136,7 +138,7 @@ func (d *dataDir) moveTo(dir string) error {
 			}
 		}
 	}
-	return errors.Join(syncDir(dir), syncDir(d.path))
+	return errors.Join(atomicfile.SyncDir(dir), atomicfile.SyncDir(d.path))
 }
 
 // makeRoom takes the member out that a node was before its directory was damaged.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 	"weak"
 
+	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -38,24 +38,8 @@ func (f ViewFile) Load() (*state.View, error) {
 }
 
 // Save replaces the file in one step: a crash leaves the old or the new one whole.
-func (f ViewFile) Save(v *state.View) (err error) {
-	w, err := os.CreateTemp(filepath.Dir(f.Path), filepath.Base(f.Path)+".*.tmp")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(w.Name()))
-		}
-	}()
-	err = state.WriteSnapshot(w, v)
-	if err == nil {
-		err = w.Sync()
-	}
-	if err = errors.Join(err, w.Close()); err != nil {
-		return err
-	}
-	return os.Rename(w.Name(), f.Path)
+func (f ViewFile) Save(v *state.View) error {
+	return atomicfile.Write(f.Path, atomicfile.Options{}, func(w *os.File) error { return state.WriteSnapshot(w, v) })
 }
 
 // Saving costs as much as the view is large, so a view that keeps changing is saved less often.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/lbnode/lbnode/cluster/fence"
+	"github.com/lbnode/lbnode/internal/atomicfile"
 )
 
 // local is what a node must remember about itself across a restart, beyond its state and its place in the
@@ -47,40 +47,8 @@ func (f localStateFile) save(m localState) error {
 	if err != nil {
 		return err
 	}
-	if err := f.write(append(b, '\n')); err != nil {
+	if err := atomicfile.WriteFile(f.path, append(b, '\n'), atomicfile.Options{SyncDir: true}); err != nil {
 		return fmt.Errorf("keep %s: %w", f.path, err)
 	}
 	return nil
-}
-
-func (f localStateFile) write(b []byte) (err error) {
-	dir := filepath.Dir(f.path)
-	w, err := os.CreateTemp(dir, ".marks-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			w.Close()
-			_ = os.Remove(w.Name())
-		}
-	}()
-	if _, err = w.Write(b); err != nil {
-		return err
-	}
-	if err = w.Sync(); err != nil {
-		return err
-	}
-	if err = w.Close(); err != nil {
-		return err
-	}
-	if err = os.Rename(w.Name(), f.path); err != nil {
-		return err
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -23,13 +24,13 @@ func TestMarksFile(t *testing.T) {
 	if m, err := f.load(); err != nil || m != want {
 		t.Errorf("load = %+v, %v, want %+v", m, err, want)
 	}
-	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(f.path), ".marks-*")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(f.path), ".*.tmp")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
 	if err := (localStateFile{filepath.Join(t.TempDir(), "no", "marks.json")}).save(want); err == nil {
 		t.Error("a file in a directory that is not there was saved")
 	}
-	if err := f.write([]byte("{")); err != nil {
+	if err := os.WriteFile(f.path, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.load(); err == nil || !strings.Contains(err.Error(), "marks.json") {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -41,14 +42,10 @@ func (s *Secrets) Save(file string, v *state.View, now time.Time) error {
 	if !changed {
 		return nil
 	}
-	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(json.NewEncoder(f).Encode(out), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return os.Rename(f.Name(), file)
+	// A fixed temporary name keeps a crash from leaving copies of the secrets behind for good.
+	return atomicfile.Write(file, atomicfile.Options{TempPath: file + ".new"}, func(f *os.File) error {
+		return json.NewEncoder(f).Encode(out)
+	})
 }
 
 func (s *Secrets) settle(v *state.View, now time.Time) (_ saved, changed bool) {

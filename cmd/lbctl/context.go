@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/state"
 )
@@ -76,17 +77,11 @@ func (c *contexts) save(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".config-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(f.Name()) }()
-	e := yaml.NewEncoder(f)
-	e.SetIndent(2)
-	if err := errors.Join(e.Encode(c), e.Close(), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Write(path, atomicfile.Options{}, func(f *os.File) error {
+		e := yaml.NewEncoder(f)
+		e.SetIndent(2)
+		return errors.Join(e.Encode(c), e.Close())
+	})
 }
 
 func (c *contexts) find(name string) (clusterContext, error) {

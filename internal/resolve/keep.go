@@ -7,8 +7,9 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/atomicfile"
 )
 
 // keepEvery bounds how often the file is written.
@@ -78,27 +79,13 @@ func (r *Resolver) keep() error {
 }
 
 // write replaces a file in one step.
-func write(path string, k kept) (err error) {
+func write(path string, k kept) error {
 	b, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	w, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil {
-		return err
+	if err := atomicfile.WriteFile(path, append(b, '\n'), atomicfile.Options{}); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
 	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(w.Name())
-			err = fmt.Errorf("write %s: %w", path, err)
-		}
-	}()
-	_, err = w.Write(append(b, '\n'))
-	if err == nil {
-		err = w.Sync()
-	}
-	if err = errors.Join(err, w.Close()); err != nil {
-		return err
-	}
-	return os.Rename(w.Name(), path)
+	return nil
 }
