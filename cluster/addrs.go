@@ -13,7 +13,12 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
+
+// peersFile is the name of the address book in the data directory.
+const peersFile = "peers.json"
 
 // addressBook knows where the members are now. The addresses in Raft's
 // configuration lag behind when nodes move, and when all of them move at once
@@ -184,7 +189,7 @@ func (b *addressBook) keep(members []raft.Server) error {
 	if same {
 		return nil
 	}
-	return writeFileSync(b.path, append(data, '\n'))
+	return disk.WriteFile(b.path, append(data, '\n'))
 }
 
 // ServerAddr implements raft.ServerAddressProvider.

@@ -85,14 +85,14 @@ func TestReads_afterLostEntries(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	before, lost := leader.store.last.Load(), 0
+	before, lost := leader.store.LastFSMIndex(), 0
 	for leader.IsLeader() && lost < 20 {
 		if !leader.spawn(func() { leader.commit([]*proposal{newProposal([]byte("lost"), deadline)}) }) {
 			t.Fatal("the leader has stopped")
 		}
 		lost++
 	}
-	eventually(t, "the leader has entries of its own", func() bool { return leader.store.last.Load() > before+5 })
+	eventually(t, "the leader has entries of its own", func() bool { return leader.store.LastFSMIndex() > before+5 })
 	leaderOf(t, rest)
 	wires.heal()
 	eventually(t, "they are deleted and the leader's next is there", func() bool {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -29,20 +31,20 @@ const (
 )
 
 // form decides that a cluster exists and starts it.
-func (n *Node) form(servers []server, clusterID string) error {
+func (n *Node) form(servers []disk.Server, clusterID string) error {
 	var taken error
-	err := n.dir.update(func(id *identity) {
-		if id.Phase != phaseNew {
+	err := n.dir.Update(func(id *disk.Identity) {
+		if id.Phase != disk.PhaseNew {
 			taken = fmt.Errorf("start a cluster: this node is in cluster %s already", id.ClusterID)
 			return
 		}
-		id.ClusterID, id.Phase, id.Servers = clusterID, phaseForming, servers
+		id.ClusterID, id.Phase, id.Servers = clusterID, disk.PhaseForming, servers
 	})
 	if err != nil || taken != nil {
 		return cmpErr(taken, err)
 	}
 	n.log.Info("starting a new cluster", "cluster", clusterID, "nodes", len(servers))
-	if err := n.bootstrap(n.dir.get()); err != nil {
+	if err := n.bootstrap(n.dir.Identity()); err != nil {
 		return err
 	}
 	return n.runOrFail()
@@ -56,30 +58,22 @@ func cmpErr(a, b error) error {
 }
 
 // bootstrap writes the first log entry, unless that was done before.
-func (n *Node) bootstrap(id identity) error {
-	if err := n.store.own(id); err != nil {
+func (n *Node) bootstrap(id disk.Identity) error {
+	if err := n.store.Own(id); err != nil {
 		return err
 	}
 	last, err := n.store.LastIndex()
 	if err != nil || last > 0 {
 		return err
 	}
-	// A crash between Raft's two writes leaves a term without a log, which Raft
-	// takes for state. Nobody has voted in it.
-	vote, err := n.store.GetUint64(keyVoteTerm)
-	if err != nil && err.Error() != errNotFound {
+	if err := n.store.UndoPartialBootstrap(); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
-	}
-	if term, err := n.store.GetUint64(keyTerm); err == nil && term == 1 && vote == 0 {
-		if err := n.store.SetUint64(keyTerm, 0); err != nil {
-			return fmt.Errorf("bootstrap: %w", err)
-		}
 	}
 	var conf raft.Configuration
 	for _, s := range id.Servers {
 		conf.Servers = append(conf.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Addr)})
 	}
-	if err := raft.BootstrapCluster(n.raftConfig(), n.store.log, n.store.guardedStore, n.store.snaps, nil, conf); err != nil {
+	if err := raft.BootstrapCluster(n.raftConfig(), n.store.Log, n.store, n.store.Snapshots, nil, conf); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return nil
@@ -88,19 +82,19 @@ func (n *Node) bootstrap(id identity) error {
 // tryForm starts the cluster if this node is the one to do it and all are there.
 func (n *Node) tryForm(ctx context.Context, all []found, lookErr error) error {
 	want := n.cfg.BootstrapExpect
-	servers := []server{{ID: n.ID(), Addr: n.Advertise()}}
+	servers := []disk.Server{{ID: n.ID(), Addr: n.Advertise()}}
 	for _, f := range all {
-		if f.Phase != phaseNew {
+		if f.Phase != disk.PhaseNew {
 			continue
 		}
 		if f.Expect != want {
 			lookErr = errors.Join(lookErr, fmt.Errorf("a node waits for another number of nodes: %s at %s has --bootstrap-expect %d", f.NodeID, f.addr, f.Expect))
 			continue
 		}
-		servers = append(servers, server{ID: f.NodeID, Addr: f.Claim.Addr})
+		servers = append(servers, disk.Server{ID: f.NodeID, Addr: f.Claim.Addr})
 	}
-	slices.SortFunc(servers, func(a, b server) int { return strings.Compare(a.ID, b.ID) })
-	servers = slices.CompactFunc(servers, func(a, b server) bool { return a.ID == b.ID })
+	slices.SortFunc(servers, func(a, b disk.Server) int { return strings.Compare(a.ID, b.ID) })
+	servers = slices.CompactFunc(servers, func(a, b disk.Server) bool { return a.ID == b.ID })
 	if len(servers) < want {
 		names := make([]string, len(servers))
 		for i, s := range servers {
@@ -128,12 +122,12 @@ func (n *Node) tryForm(ctx context.Context, all []found, lookErr error) error {
 }
 
 type prepareRequest struct {
-	ClusterID string   `json:"cluster_id"`
-	Servers   []server `json:"servers"`
+	ClusterID string        `json:"cluster_id"`
+	Servers   []disk.Server `json:"servers"`
 }
 
 // collectPromises asks all others at once; one refusal is enough to give up.
-func (n *Node) collectPromises(ctx context.Context, clusterID string, servers []server) error {
+func (n *Node) collectPromises(ctx context.Context, clusterID string, servers []disk.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, decideWithin)
 	defer cancel()
 	errs := make(chan error, len(servers))
@@ -160,7 +154,7 @@ func (n *Node) servePrepare(_ context.Context, p transport.Peer, req prepareRequ
 	no := func(format string, args ...any) (empty, error) {
 		return empty{}, fmt.Errorf("%w: %s", errNotTaken, fmt.Sprintf(format, args...))
 	}
-	in := slices.ContainsFunc(req.Servers, func(s server) bool { return s.ID == n.ID() && s.Addr == n.Advertise() })
+	in := slices.ContainsFunc(req.Servers, func(s disk.Server) bool { return s.ID == n.ID() && s.Addr == n.Advertise() })
 	switch {
 	case len(req.Servers) != n.cfg.BootstrapExpect || len(req.Servers) == 0:
 		return no("%s waits for %d nodes, not %d", n.ID(), n.cfg.BootstrapExpect, len(req.Servers))
@@ -174,8 +168,8 @@ func (n *Node) servePrepare(_ context.Context, p transport.Peer, req prepareRequ
 	}
 	n.promises.hear(p.NodeID, req.Servers[0].Addr)
 	in = false
-	err := n.dir.update(func(id *identity) {
-		if id.Phase == phaseNew {
+	err := n.dir.Update(func(id *disk.Identity) {
+		if id.Phase == disk.PhaseNew {
 			id.Promise, in = req.ClusterID, true
 		}
 	})
@@ -229,4 +223,13 @@ func (t *promiseTable) heard() []string {
 		all = append(all, a)
 	}
 	return all
+}
+
+// newUUID returns a random (version 4) UUID.
+func newUUID() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // never fails: it aborts the program instead
+	b[6] = b[6]&0x0f | 0x40
+	b[8] = b[8]&0x3f | 0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

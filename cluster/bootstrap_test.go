@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // expecting prepares n nodes that wait for want nodes and know all of the
@@ -130,7 +132,7 @@ func TestBootstrapExpect_missedStart(t *testing.T) {
 	t.Parallel()
 	all := expecting(t, 3, 3)
 	a, b, c := all[0], all[1], all[2]
-	servers := []server{{"a", a.Advertise()}, {"b", b.Advertise()}, {"c", c.Advertise()}}
+	servers := []disk.Server{{ID: "a", Addr: a.Advertise()}, {ID: "b", Addr: b.Advertise()}, {ID: "c", Addr: c.Advertise()}}
 	id := newUUID()
 	if err := a.collectPromises(t.Context(), id, servers); err != nil {
 		t.Fatalf("collect promises: %v", err)
@@ -179,17 +181,17 @@ func TestBootstrap_interrupted(t *testing.T) {
 			t.Parallel()
 			m := prepare(t, testConfig(t, "a"))
 			id := newUUID()
-			must(t, m.dir.update(func(i *identity) {
-				i.ClusterID, i.Phase, i.Servers = id, phaseForming, []server{{"a", m.Advertise()}}
+			must(t, m.dir.Update(func(i *disk.Identity) {
+				i.ClusterID, i.Phase, i.Servers = id, disk.PhaseForming, []disk.Server{{ID: "a", Addr: m.Advertise()}}
 			}))
 			if step != "decided" {
-				must(t, m.store.own(m.dir.get()))
+				must(t, m.store.Own(m.dir.Identity()))
 			}
 			if step == "term stored" {
-				must(t, m.store.SetUint64(keyTerm, 1))
+				must(t, m.store.SetUint64([]byte("CurrentTerm"), 1))
 			}
 			if step == "log stored" {
-				must(t, m.bootstrap(m.dir.get()))
+				must(t, m.bootstrap(m.dir.Identity()))
 			}
 			m.kill()
 			m = m.again(nil)
@@ -212,8 +214,8 @@ func TestJoin_interrupted(t *testing.T) {
 			cfg := testConfig(t, "j")
 			cfg.Join = []string{a.Advertise()}
 			j := prepare(t, cfg)
-			must(t, j.dir.update(func(i *identity) {
-				i.ClusterID, i.Phase, i.NotBefore = a.ClusterID(), phaseJoining, a.store.conf.Load()
+			must(t, j.dir.Update(func(i *disk.Identity) {
+				i.ClusterID, i.Phase, i.NotBefore = a.ClusterID(), disk.PhaseJoining, a.store.ConfIndex()
 			}))
 			if added { // the leader has added it, the answer got lost
 				must(t, a.change(t.Context(), func(r *raft.Raft, limit time.Duration) raft.Future {

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"regexp"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/gossip"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
@@ -169,9 +169,6 @@ func (t Timing) validate() error {
 	return nil
 }
 
-// nodeIDPattern is the form of a node id, that of every id of the admin API.
-var nodeIDPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
-
 // Validate reports the first field that cannot work.
 func (c *Config) Validate() error {
 	switch {
@@ -179,7 +176,7 @@ func (c *Config) Validate() error {
 		return errors.New("cluster config: DataDir is empty")
 	case c.FSM == nil:
 		return errors.New("cluster config: FSM is nil")
-	case c.NodeID != "" && !nodeIDPattern.MatchString(c.NodeID):
+	case c.NodeID != "" && !disk.ValidNodeID(c.NodeID):
 		return fmt.Errorf("cluster config: node id %q: want 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit", c.NodeID)
 	case c.Reserve < 0:
 		return fmt.Errorf("cluster config: Reserve is %d, must be 0 or more", c.Reserve)

@@ -6,7 +6,7 @@
 // [Timing] (how it is set up), [Member] and [Status] (what it knows of the
 // others and of itself) and [Term] (one stretch of leadership). The node
 // package calls it; the state machine comes in as a raft.FSM, so that nothing
-// here knows what is replicated.
+// here knows what is replicated. Package disk holds the data directory and the log.
 //
 // # Outcomes of a write
 //

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/internal/outcome"
 )
 
@@ -27,15 +28,15 @@ var (
 	// ErrBusy says that another membership change is under way. Nothing was changed.
 	ErrBusy = outcome.ErrBusy
 	// ErrDamagedStore says that a file of the data directory cannot be trusted.
-	ErrDamagedStore = errors.New("damaged data directory")
+	ErrDamagedStore = disk.ErrDamaged
 	// ErrForeignStore says that the data directory belongs to another node,
 	// another cluster or a newer lbnode.
-	ErrForeignStore = errors.New("foreign data directory")
+	ErrForeignStore = disk.ErrForeign
 	// ErrStoreInUse says that another process holds the data directory.
-	ErrStoreInUse = errors.New("data directory in use")
+	ErrStoreInUse = disk.ErrInUse
 	// ErrStoreFailed says that the disk under the Raft log failed or hung. The
 	// process must exit; what was being written is of unknown outcome.
-	ErrStoreFailed = errors.New("raft store failed")
+	ErrStoreFailed = disk.ErrFailed
 	// ErrStoreFull says that the leader's disk is full, and every other voter's too.
 	// The request was certainly not carried out.
 	ErrStoreFull = outcome.ErrStoreFull
@@ -49,7 +50,7 @@ var (
 	ErrJoinRefused = errors.New("join refused")
 	// ErrRemoved says that this node is no longer a member, by its own Leave or by
 	// another's Remove.
-	ErrRemoved = errors.New("node was removed from the cluster")
+	ErrRemoved = disk.ErrRemoved
 	// ErrStopped is the answer of a node after Stop or after a failure.
 	ErrStopped = errors.New("node is stopped")
 	// ErrTooLarge says that a command is over MaxCommand.

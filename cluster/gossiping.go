@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/gossip"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
@@ -128,7 +129,7 @@ func gossipKeys(keys []transport.Key) [][]byte {
 }
 
 // startGossip starts gossip under the cluster's id.
-func (n *Node) startGossip(id identity) error {
+func (n *Node) startGossip(id disk.Identity) error {
 	s := &n.states
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // scriptedPeer sends Raft's requests to one node, as another member would.
@@ -99,14 +101,14 @@ func TestHeartbeat_deposesLeader(t *testing.T) {
 // A follower that waits for its disk still responds to its leader, which would otherwise step down.
 func TestHeartbeat_followerWaitsForDisk(t *testing.T) {
 	t.Parallel()
-	a, disk := withFaults(t, withoutTimers(t, "a"))
+	a, fault := withFaults(t, withoutTimers(t, "a"))
 	a.start()
 	peer := newScriptedPeer(t, a)
 	const term = 5
 	peer.send(raft.AppendEntriesRequest{Term: term})
 
 	writing, release := make(chan struct{}), make(chan struct{})
-	disk <- func() error { close(writing); <-release; return nil }
+	fault <- func() error { close(writing); <-release; return nil }
 	var write sync.WaitGroup
 	write.Go(func() {
 		peer.send(raft.AppendEntriesRequest{Term: term, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: term}}})
@@ -149,18 +151,18 @@ func TestAppendEntries_deposed(t *testing.T) {
 
 // slowStore delays every write of the log, the term and the vote.
 type slowStore struct {
-	boltStore
+	disk.Backend
 	delay *atomic.Int64
 }
 
 func (s slowStore) wait() { <-time.After(time.Duration(s.delay.Load())) }
 
-func (s slowStore) StoreLogs(logs []*raft.Log) error { s.wait(); return s.boltStore.StoreLogs(logs) }
-func (s slowStore) Set(key, val []byte) error        { s.wait(); return s.boltStore.Set(key, val) }
+func (s slowStore) StoreLogs(logs []*raft.Log) error { s.wait(); return s.Backend.StoreLogs(logs) }
+func (s slowStore) Set(key, val []byte) error        { s.wait(); return s.Backend.Set(key, val) }
 
 func (s slowStore) SetUint64(key []byte, val uint64) error {
 	s.wait()
-	return s.boltStore.SetUint64(key, val)
+	return s.Backend.SetUint64(key, val)
 }
 
 // threeWithSlowDisks starts three voters whose writes take as much longer as delay specifies.
@@ -172,7 +174,7 @@ func threeWithSlowDisks(t *testing.T, delay *atomic.Int64) (all []*member) {
 			m.cfg.Join = []string{all[0].Advertise()}
 		}
 		var err error
-		m.Node, err = newNode(m.cfg, func(s boltStore) boltStore { return slowStore{s, delay} })
+		m.Node, err = newNode(m.cfg, func(s disk.Backend) disk.Backend { return slowStore{s, delay} })
 		must(t, err)
 		t.Cleanup(m.kill)
 		m.start()

@@ -26,7 +26,7 @@ func TestSnapshot_answerLost(t *testing.T) {
 	a.waitJoined()
 	cfg = testConfig(t, "b")
 	cfg.Join, cfg.NonVoter = []string{a.Advertise()}, true // a goes on without it
-	b, disk := withFaults(t, cfg)
+	b, fault := withFaults(t, cfg)
 	wires.locate("b", b.Advertise())
 	b.start()
 	b.waitJoined()
@@ -46,7 +46,7 @@ func TestSnapshot_answerLost(t *testing.T) {
 		installed = lastSnapshot(b.raft.Load()) == lastSnapshot(a.raft.Load())
 	}
 
-	disk <- func() error { <-time.After(2 * a.timing.RPC); return nil }
+	fault <- func() error { <-time.After(2 * a.timing.RPC); return nil }
 	a.propose("answered too late")
 	sameState(t, []*member{a, b})
 }
@@ -180,7 +180,7 @@ func TestInbox_oldSnapshot(t *testing.T) {
 	r := a.raft.Load()
 	eventually(t, "Raft counts the entry as applied", func() bool { return r.AppliedIndex() >= index })
 	out := make(chan raft.RPC, 1)
-	keyring := &inbox{out: out, log: a.store.log, raft: a.raft.Load, stallTimeout: time.Minute, done: a.ctx.Done()}
+	keyring := &inbox{out: out, log: a.store.Log, raft: a.raft.Load, stallTimeout: time.Minute, done: a.ctx.Done()}
 	for _, tc := range []struct {
 		name      string
 		last      uint64

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -161,7 +162,7 @@ func (n *Node) tryEnter(ctx context.Context) error {
 		return err
 	}
 	all, lookErr := n.look(ctx)
-	id := n.dir.get()
+	id := n.dir.Identity()
 	clusters := make(map[string][]string) // addresses by cluster
 	for _, f := range all {
 		if f.ClusterID != "" {
@@ -176,7 +177,7 @@ func (n *Node) tryEnter(ctx context.Context) error {
 		case len(addrs) > 0:
 			return n.join(ctx, stepAdd, addrs)
 		case len(clusters) > 0:
-			return fmt.Errorf("%w: this directory was about to join cluster %s, but %s; move %s aside to join that", ErrJoinRefused, id.ClusterID, describe(clusters), n.dir.path)
+			return fmt.Errorf("%w: this directory was about to join cluster %s, but %s; move %s aside to join that", ErrJoinRefused, id.ClusterID, describe(clusters), n.dir.Path())
 		}
 		return fmt.Errorf("no member of cluster %s answers: %w", id.ClusterID, orNothing(lookErr))
 	}
@@ -223,8 +224,8 @@ func describe(clusters map[string][]string) string {
 
 // adopt takes this node into a cluster that counts on it from its start.
 func (n *Node) adopt(clusterID string) error {
-	err := n.dir.update(func(id *identity) {
-		id.ClusterID, id.Phase, id.NonVoter = clusterID, phaseJoining, n.cfg.NonVoter
+	err := n.dir.Update(func(id *disk.Identity) {
+		id.ClusterID, id.Phase, id.NonVoter = clusterID, disk.PhaseJoining, n.cfg.NonVoter
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
@@ -239,8 +240,8 @@ func (n *Node) join(ctx context.Context, step string, addrs []string) error {
 	if err != nil || step == stepAdd {
 		return err
 	}
-	err = n.dir.update(func(id *identity) {
-		id.ClusterID, id.Phase, id.NonVoter, id.NotBefore = resp.ClusterID, phaseJoining, n.cfg.NonVoter, resp.ConfIndex
+	err = n.dir.Update(func(id *disk.Identity) {
+		id.ClusterID, id.Phase, id.NonVoter, id.NotBefore = resp.ClusterID, disk.PhaseJoining, n.cfg.NonVoter, resp.ConfIndex
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
@@ -256,8 +257,8 @@ func (n *Node) join(ctx context.Context, step string, addrs []string) error {
 // askLeader puts the question to one member after the other, following each to
 // the leader it names.
 func (n *Node) askLeader(ctx context.Context, step string, addrs []string) (resp joinResponse, err error) {
-	req := joinRequest{Step: step, ID: n.ID(), Addr: n.Advertise(), NonVoter: n.dir.get().NonVoter || n.cfg.NonVoter, Version: n.cfg.Meta.Version, Proto: n.cfg.Meta.Proto, Replaces: n.dir.get().Replaces}
-	req.NotBefore = n.dir.get().NotBefore
+	req := joinRequest{Step: step, ID: n.ID(), Addr: n.Advertise(), NonVoter: n.dir.Identity().NonVoter || n.cfg.NonVoter, Version: n.cfg.Meta.Version, Proto: n.cfg.Meta.Proto, Replaces: n.dir.Identity().Replaces}
+	req.NotBefore = n.dir.Identity().NotBefore
 	var errs []error
 	for _, addr := range addrs {
 		for range maxRedirects + 1 {
@@ -287,7 +288,7 @@ func (n *Node) askLeader(ctx context.Context, step string, addrs []string) (resp
 
 // serveJoin decides about a node that wants in.
 func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest) (joinResponse, error) {
-	self := n.dir.get()
+	self := n.dir.Identity()
 	refuse := func(format string, args ...any) (joinResponse, error) {
 		msg := fmt.Sprintf(format, args...)
 		n.log.Warn("join refused", "node", req.ID, "addr", req.Addr, "reason", msg)
@@ -307,7 +308,7 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 		needs = n.cfg.Needs()
 	}
 	switch {
-	case p.NodeID != req.ID || !nodeIDPattern.MatchString(req.ID) || req.Addr == "":
+	case p.NodeID != req.ID || !disk.ValidNodeID(req.ID) || req.Addr == "":
 		return refuse("node id %q and address %q do not do", req.ID, req.Addr)
 	case req.Proto[0] > own.Proto[1] || req.Proto[1] < own.Proto[0]:
 		return refuse("lbnode %s speaks command protocols %d to %d, this cluster (lbnode %s) %d to %d: install a version in between on the older side first",
@@ -325,7 +326,7 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 		return joinResponse{}, err
 	}
 	defer n.endMembership()
-	prev := n.store.conf.Load()
+	prev := n.store.ConfIndex()
 	if prev > n.raft.Load().CommitIndex() { // an id is not free by a removal that may be undone
 		return joinResponse{}, fmt.Errorf("%w: the last change of the members is not committed yet", ErrBusy)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -137,7 +138,7 @@ func (n *Node) loadKeys() error {
 		given.keys = []transport.Key{transport.LabKey()}
 	}
 	n.keys.ring.Store(given)
-	path := n.dir.file(keysFile)
+	path := n.dir.File(keysFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -164,8 +165,8 @@ func (n *Node) setRing(ring keyRing) (keyRing, error) {
 	if !ring.name().outdates(has.name()) {
 		return has, nil
 	}
-	path := n.dir.file(keysFile)
-	if err := writeFileSync(path, ring.encode()); err != nil {
+	path := n.dir.File(keysFile)
+	if err := disk.WriteFile(path, ring.encode()); err != nil {
 		return has, fmt.Errorf("keep the cluster keys: %w", err)
 	}
 	if err := n.SetKeys(ring.keys); err != nil {

@@ -188,7 +188,7 @@ func (n *Node) initCluster(ctx context.Context) error {
 	if n.cfg.InitCommand == nil {
 		return nil
 	}
-	if has, err := n.store.hasCommand(); err != nil || has {
+	if has, err := n.store.HasCommand(); err != nil || has {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timing.ApplyTimeout)

@@ -40,7 +40,7 @@ func (n *Node) Members() []Member {
 		g, gossiped := heard[id]
 		meta := g.Meta
 		if m.Self {
-			m.Status, m.AppliedIndex, m.StoreFull, meta = string(gossip.Alive), n.applied(), n.space.full(), n.states.currentMeta()
+			m.Status, m.AppliedIndex, m.StoreFull, meta = string(gossip.Alive), n.applied(), n.space.Full(), n.states.currentMeta()
 		} else {
 			p := n.peers.get(id)
 			if !gossiped || p.up && g.Status != gossip.Alive {
@@ -108,7 +108,7 @@ type Status struct {
 
 // Status does not wait for anybody.
 func (n *Node) Status() Status {
-	id := n.dir.get()
+	id := n.dir.Identity()
 	s := Status{ClusterID: id.ClusterID, NodeID: id.NodeID, State: "joining", LastContact: -1}
 	r := n.raft.Load()
 	if r == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -40,7 +41,7 @@ func (n *Node) reconcileOnce(ctx context.Context) error {
 		return nil
 	}
 	defer n.endMembership()
-	prev := n.store.conf.Load()
+	prev := n.store.ConfIndex()
 	servers := n.servers()
 	for _, s := range servers {
 		addr, moved := n.moved(s)
@@ -95,7 +96,7 @@ func (n *Node) deservesVote(s raft.Server) bool {
 		return false
 	}
 	p, r := n.peers.get(string(s.ID)), n.raft.Load()
-	return p.up && !p.NonVoter && p.Phase == phaseMember && time.Since(p.since) >= n.timing.Stabilise && p.Applied+caughtUp >= r.CommitIndex()
+	return p.up && !p.NonVoter && p.Phase == disk.PhaseMember && time.Since(p.since) >= n.timing.Stabilise && p.Applied+caughtUp >= r.CommitIndex()
 }
 
 // taken returns the member that has addr in the configuration, "" if none.
@@ -184,7 +185,7 @@ func (n *Node) removeHere(ctx context.Context, req removeRequest) error {
 	}
 	defer n.endMembership()
 	n.refresh(ctx)
-	prev := n.store.conf.Load()
+	prev := n.store.ConfIndex()
 	if err := n.safeToRemove(req.ID, req.Force); err != nil {
 		return err
 	}
@@ -197,7 +198,7 @@ func (n *Node) removeHere(ctx context.Context, req removeRequest) error {
 	}
 	n.log.Info("member removed", "node", req.ID, "force", req.Force)
 	n.keepMembers(n.servers()) // now: the same id may join from elsewhere at once
-	index := n.store.conf.Load()
+	index := n.store.ConfIndex()
 	n.spawn(func() { n.tellRemoved(addr, index) })
 	return nil
 }
@@ -273,7 +274,7 @@ func (n *Node) tellRemoved(addr string, index uint64) {
 }
 
 func (n *Node) serveRemoved(_ context.Context, p transport.Peer, req removedRequest) (empty, error) {
-	if id := n.dir.get(); id.Phase == phaseMember && req.ConfIndex > id.MemberSince || id.Phase == phaseJoining && req.ConfIndex > id.NotBefore {
+	if id := n.dir.Identity(); id.Phase == disk.PhaseMember && req.ConfIndex > id.MemberSince || id.Phase == disk.PhaseJoining && req.ConfIndex > id.NotBefore {
 		n.spawn(func() { n.removed("removed by the leader " + p.NodeID) })
 	}
 	return empty{}, nil

@@ -294,14 +294,14 @@ func TestChange_stalePrevious(t *testing.T) {
 	t.Parallel()
 	all := three(t)
 	leader := leaderOf(t, all)
-	prev := leader.store.conf.Load()
+	prev := leader.store.ConfIndex()
 	rest := others(all, leader)
 	must(t, leader.Remove(t.Context(), rest[0].ID(), false))
 	err := leader.change(t.Context(), func(r *raft.Raft, limit time.Duration) raft.Future {
 		return r.RemoveServer(raft.ServerID(rest[1].ID()), prev, limit)
 	})
 	wantError(t, err, ErrBusy)
-	if now := leader.store.conf.Load(); now <= prev {
+	if now := leader.store.ConfIndex(); now <= prev {
 		t.Errorf("the index of the configuration went from %d to %d", prev, now)
 	}
 }
@@ -312,7 +312,7 @@ func TestRemove_whileJoining(t *testing.T) {
 	a := single(t, "a")
 	a.propose("x")
 	cfg := testConfig(t, "b")
-	cfg.Join, cfg.Reserve, cfg.freeSpace = []string{a.Advertise()}, testReserve, (&disk{}).free
+	cfg.Join, cfg.Reserve, cfg.freeSpace = []string{a.Advertise()}, testReserve, (&fakeDisk{}).free
 	b := start(t, cfg)
 	eventually(t, "b is added", func() bool { return len(a.servers()) == 2 })
 	b.kill()

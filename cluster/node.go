@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/gossip"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
@@ -24,9 +25,9 @@ type Node struct {
 	timing Timing
 	log    *slog.Logger
 
-	dir   *dataDir
-	store *store
-	space *space
+	dir   *disk.Dir
+	store *disk.Store
+	space *disk.Space
 	keys  heldKeys
 	mux   *transport.Mux
 	layer atomic.Pointer[streamLayer]
@@ -34,6 +35,8 @@ type Node struct {
 	fsm   *fsm
 
 	notices *notifier
+
+	spaceKick chan struct{} // makes watchSpace check now
 
 	raft   atomic.Pointer[raft.Raft] // nil until the node has a cluster id
 	gossip atomic.Pointer[gossip.Gossip]
@@ -138,7 +141,7 @@ func New(cfg Config) (_ *Node, err error) {
 	return newNode(cfg, nil)
 }
 
-func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
+func newNode(cfg Config, wrap func(disk.Backend) disk.Backend) (_ *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -152,7 +155,7 @@ func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
 	n := &Node{
 		cfg: cfg, timing: cfg.Timing.withDefaults(), log: cfg.Logger,
 		joined: make(chan struct{}), stopDone: make(chan struct{}), failed: make(chan error, 1), isFailed: make(chan struct{}),
-		memberMu: make(chan struct{}, 1), vacancy: make(chan string, 1),
+		memberMu: make(chan struct{}, 1), vacancy: make(chan string, 1), spaceKick: make(chan struct{}, 1),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lead.init(n)
@@ -170,33 +173,36 @@ func newNode(cfg Config, wrap func(boltStore) boltStore) (_ *Node, err error) {
 			n.closeDir()
 		}
 	}()
-	if n.dir, err = openDataDir(cfg.DataDir, cfg.NodeID); err != nil {
+	if n.dir, err = disk.Open(cfg.DataDir, cfg.NodeID); err != nil {
 		return nil, err
 	}
-	n.cfg.NodeID = n.dir.get().NodeID
-	n.quarantinedAt.Store(n.dir.get().QuarantinedAt)
+	n.cfg.NodeID = n.dir.Identity().NodeID
+	n.quarantinedAt.Store(n.dir.Identity().QuarantinedAt)
 	if err := n.loadKeys(); err != nil {
 		return nil, err
 	}
-	n.space = n.newSpace()
-	n.store, err = openStore(storeConfig{dir: n.dir, stall: n.timing.StoreStall, onFail: n.fail, space: n.space, log: n.log, wrap: wrap})
+	n.space = disk.NewSpace(n.dir, disk.SpaceConfig{Reserve: n.cfg.Reserve, Free: n.cfg.freeSpace, Logger: n.log, OnChange: n.changes.tell})
+	n.store, err = disk.OpenStore(disk.StoreConfig{
+		Dir: n.dir, Stall: n.timing.StoreStall, OnFail: n.fail, Space: n.space,
+		Logger: n.log, RaftLogger: newHCLog(n.log), Wrap: wrap,
+	})
 	if err != nil {
 		return nil, err
 	}
-	n.space.open()
-	if n.book, err = openAddressBook(n.dir.file(peersFile), n.cfg.NodeID); err != nil {
+	n.space.Open()
+	if n.book, err = openAddressBook(n.dir.File(peersFile), n.cfg.NodeID); err != nil {
 		return nil, err
 	}
 	n.book.configured = n.configuredAddr
 	now := uint64(max(time.Now().Unix(), 0))
-	if err := n.dir.update(func(id *identity) { id.Epoch = max(id.Epoch+1, now) }); err != nil {
+	if err := n.dir.Update(func(id *disk.Identity) { id.Epoch = max(id.Epoch+1, now) }); err != nil {
 		return nil, err
 	}
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
 	n.handleRPC()
-	n.book.announce(claim{Addr: n.mux.Advertise(), Epoch: n.dir.get().Epoch, Proto: n.cfg.Meta.Proto[1]})
+	n.book.announce(claim{Addr: n.mux.Advertise(), Epoch: n.dir.Identity().Epoch, Proto: n.cfg.Meta.Proto[1]})
 	return n, nil
 }
 
@@ -208,7 +214,7 @@ func (n *Node) listen() error {
 		mux, err := transport.Listen(transport.Config{
 			Addr: n.cfg.Addr, Advertise: n.cfg.Advertise, Keys: n.cfg.Keys, Dial: n.cfg.dial, Logger: n.log,
 			Identity: func() transport.Identity {
-				id := n.dir.get()
+				id := n.dir.Identity()
 				return transport.Identity{NodeID: id.NodeID, ClusterID: id.ClusterID}
 			},
 			CallTimeout: n.timing.ApplyTimeout,
@@ -243,20 +249,20 @@ func (n *Node) Start(ctx context.Context) error {
 	if !n.started.CompareAndSwap(false, true) {
 		return errors.New("cluster node was started before")
 	}
-	id := n.dir.get()
+	id := n.dir.Identity()
 	if id.Replaces != "" {
 		n.spawn(n.replace)
 	}
 	switch {
-	case id.Phase == phaseNew && id.Replaces != "" && len(n.cfg.Join) == 0:
+	case id.Phase == disk.PhaseNew && id.Replaces != "" && len(n.cfg.Join) == 0:
 		return fmt.Errorf("this node is to take the place of %q in a cluster: start it with --join and the cluster address of a member", id.Replaces)
-	case id.Phase != phaseNew:
+	case id.Phase != disk.PhaseNew:
 		n.log.Info("resuming membership", "node", id.NodeID, "cluster", id.ClusterID, "phase", string(id.Phase))
 		if err := n.resume(id); err != nil {
 			return err
 		}
 	case len(n.cfg.Join) == 0 && n.cfg.BootstrapExpect <= 1:
-		if err := n.form([]server{{ID: id.NodeID, Addr: n.mux.Advertise()}}, newUUID()); err != nil {
+		if err := n.form([]disk.Server{{ID: id.NodeID, Addr: n.mux.Advertise()}}, newUUID()); err != nil {
 			return err
 		}
 	default:
@@ -266,8 +272,8 @@ func (n *Node) Start(ctx context.Context) error {
 }
 
 // resume takes the place that the data directory says this node has.
-func (n *Node) resume(id identity) error {
-	if id.Phase == phaseForming {
+func (n *Node) resume(id disk.Identity) error {
+	if id.Phase == disk.PhaseForming {
 		if err := n.bootstrap(id); err != nil {
 			return err
 		}
@@ -275,7 +281,7 @@ func (n *Node) resume(id identity) error {
 	if err := n.run(); err != nil {
 		return err
 	}
-	if id.Phase == phaseJoining {
+	if id.Phase == disk.PhaseJoining {
 		n.spawn(n.enter)
 	}
 	return nil
@@ -344,7 +350,7 @@ func (n *Node) Addr() net.Addr    { return n.mux.Addr() }
 func (n *Node) Advertise() string { return n.mux.Advertise() }
 
 // ClusterID is the cluster's UUID, "" before there is one.
-func (n *Node) ClusterID() string { return n.dir.get().ClusterID }
+func (n *Node) ClusterID() string { return n.dir.Identity().ClusterID }
 
 // Changes returns a new subscription: it holds a value whenever members, their
 // state, the leader or the cluster keys may have changed since it was last read.

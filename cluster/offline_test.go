@@ -91,7 +91,7 @@ func TestRecover_fromSnapshot(t *testing.T) {
 	for range 30 {
 		a.propose("x")
 	}
-	eventually(t, "a snapshot", func() bool { return a.store.snapConf.Load() > 0 })
+	eventually(t, "a snapshot", func() bool { return a.store.SnapshotConfIndex() > 0 })
 	want := len(a.fsm.list())
 	for range 2 {
 		a.kill()
@@ -120,7 +120,7 @@ func TestRecover_refuses(t *testing.T) {
 	a.waitJoined()
 	a.propose("x")
 	a.kill()
-	path := a.dir.file(raftDir, boltFile)
+	path := a.dir.File(raftDir, boltFile)
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestRejoin(t *testing.T) {
 	if _, err := Rejoin(Rejoining{DataDir: c.cfg.DataDir, Now: time.Now()}); !errors.Is(err, ErrSound) {
 		t.Errorf("Rejoin of a sound directory = %v, want ErrSound", err)
 	}
-	if err := os.Truncate(c.dir.file(raftDir, boltFile), 4096); err != nil {
+	if err := os.Truncate(c.dir.File(raftDir, boltFile), 4096); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := New(withFSM(c.cfg)); !errors.Is(err, ErrDamagedStore) || !strings.Contains(err.Error(), "lbnode rejoin --data-dir "+c.cfg.DataDir) {
@@ -174,7 +174,7 @@ func TestRejoin(t *testing.T) {
 	live := []*member{all[0], all[1], again}
 	waitVoters(t, live, "a", "b", "c-r2")
 	sameState(t, live)
-	eventually(t, "the note of the old member is gone", func() bool { return again.dir.get().Replaces == "" })
+	eventually(t, "the note of the old member is gone", func() bool { return again.dir.Identity().Replaces == "" })
 }
 
 func TestRejoin_withoutIdentity(t *testing.T) {

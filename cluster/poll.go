@@ -11,13 +11,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/gossip"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
 // statusRequest introduces the asking node, member or not.
 type statusRequest struct {
-	Phase  phase            `json:"phase"`
+	Phase  disk.Phase       `json:"phase"`
 	Expect int              `json:"expect,omitempty"`
 	Claim  claim            `json:"claim"`
 	Known  map[string]claim `json:"known,omitempty"`
@@ -27,12 +28,12 @@ type statusRequest struct {
 
 // nodeStatus is what a node says about itself.
 type nodeStatus struct {
-	NodeID    string `json:"node_id"`
-	ClusterID string `json:"cluster_id,omitempty"`
-	Phase     phase  `json:"phase"`
-	Expect    int    `json:"expect,omitempty"`
-	Claim     claim  `json:"claim"`
-	NonVoter  bool   `json:"non_voter,omitempty"`
+	NodeID    string     `json:"node_id"`
+	ClusterID string     `json:"cluster_id,omitempty"`
+	Phase     disk.Phase `json:"phase"`
+	Expect    int        `json:"expect,omitempty"`
+	Claim     claim      `json:"claim"`
+	NonVoter  bool       `json:"non_voter,omitempty"`
 
 	LeaderID   string `json:"leader_id,omitempty"`
 	LeaderAddr string `json:"leader_addr,omitempty"`
@@ -65,12 +66,12 @@ type nodeStatus struct {
 
 // serveStatus never waits for anything.
 func (n *Node) serveStatus(_ context.Context, p transport.Peer, req statusRequest) (nodeStatus, error) {
-	id := n.dir.get()
+	id := n.dir.Identity()
 	same := id.ClusterID != "" && p.ClusterID == id.ClusterID
 	if same {
 		n.learn(p.NodeID, req.Claim, req.Known)
 	}
-	if p.ClusterID == "" && req.Phase == phaseNew && req.Expect > 1 && req.Claim.Addr != "" {
+	if p.ClusterID == "" && req.Phase == disk.PhaseNew && req.Expect > 1 && req.Claim.Addr != "" {
 		n.promises.hear(p.NodeID, req.Claim.Addr)
 	}
 	s := n.ownStatus(id)
@@ -83,13 +84,13 @@ func (n *Node) serveStatus(_ context.Context, p transport.Peer, req statusReques
 			s.Overview = n.peers.overview()
 		}
 	}
-	if id.Phase == phaseNew && n.cfg.BootstrapExpect > 1 {
+	if id.Phase == disk.PhaseNew && n.cfg.BootstrapExpect > 1 {
 		s.Heard = n.promises.heard()
 	}
 	return s, nil
 }
 
-func (n *Node) ownStatus(id identity) nodeStatus {
+func (n *Node) ownStatus(id disk.Identity) nodeStatus {
 	s := nodeStatus{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, Phase: id.Phase, NonVoter: id.NonVoter,
 		Expect: n.cfg.BootstrapExpect, Claim: n.book.own(), Meta: n.states.currentMeta(),
@@ -100,9 +101,9 @@ func (n *Node) ownStatus(id identity) nodeStatus {
 		return s
 	}
 	s.LeaderID, s.LeaderAddr = n.leader()
-	s.State, s.Full = r.State().String(), n.space.full()
+	s.State, s.Full = r.State().String(), n.space.Full()
 	// In this order: a configuration that is committed is one that servers shows.
-	s.ConfIndex = n.store.conf.Load()
+	s.ConfIndex = n.store.ConfIndex()
 	s.Term, s.Commit, s.Last, s.Applied = r.CurrentTerm(), r.CommitIndex(), r.LastIndex(), n.applied()
 	s.Leads = s.ConfIndex <= s.Commit && n.lead.established()
 	return s
@@ -131,7 +132,7 @@ func (n *Node) ask(ctx context.Context, addr string) (nodeStatus, error) {
 func (n *Node) askKnowing(ctx context.Context, addr string, digest uint64) (nodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.RPC)
 	defer cancel()
-	id := n.dir.get()
+	id := n.dir.Identity()
 	req := statusRequest{Phase: id.Phase, Expect: n.cfg.BootstrapExpect, Claim: n.book.own()}
 	if id.ClusterID != "" {
 		if req.Digest = n.book.digest(); req.Digest != digest {
@@ -147,7 +148,7 @@ func (n *Node) askKnowing(ctx context.Context, addr string, digest uint64) (node
 		n.checkRemoval(id, s)
 		n.catchUpKeys(ctx, addr, s.Keys)
 	}
-	if id.Phase == phaseNew && n.cfg.BootstrapExpect > 1 {
+	if id.Phase == disk.PhaseNew && n.cfg.BootstrapExpect > 1 {
 		for _, a := range s.Heard {
 			n.promises.hear(a, a)
 		}
@@ -158,8 +159,8 @@ func (n *Node) askKnowing(ctx context.Context, addr string, digest uint64) (node
 // checkRemoval believes an established leader with a newer configuration than
 // the one that made this node a member. A node that was down when it was removed
 // learns of it this way.
-func (n *Node) checkRemoval(id identity, s nodeStatus) {
-	if id.Phase == phaseMember && s.Leads && !s.Member && s.ConfIndex > id.MemberSince && s.ConfIndex >= n.store.conf.Load() {
+func (n *Node) checkRemoval(id disk.Identity, s nodeStatus) {
+	if id.Phase == disk.PhaseMember && s.Leads && !s.Member && s.ConfIndex > id.MemberSince && s.ConfIndex >= n.store.ConfIndex() {
 		n.removed("the leader " + s.NodeID + " does not list node " + id.NodeID + " any more")
 	}
 }

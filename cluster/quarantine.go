@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // errQuarantined is the reason why a quarantined node does not do a leader's work.
@@ -20,10 +22,10 @@ func (n *Node) Quarantine(index uint64) error {
 	if was := n.quarantinedAt.Swap(index); (was == 0) != (index == 0) {
 		n.lead.restart()
 	}
-	if (n.dir.get().QuarantinedAt == 0) == (index == 0) {
+	if (n.dir.Identity().QuarantinedAt == 0) == (index == 0) {
 		return nil
 	}
-	if err := n.dir.update(func(id *identity) { id.QuarantinedAt = index }); err != nil {
+	if err := n.dir.Update(func(id *disk.Identity) { id.QuarantinedAt = index }); err != nil {
 		return fmt.Errorf("store the quarantine: %w", err)
 	}
 	return nil

@@ -48,7 +48,7 @@ func TestQuarantine_leader(t *testing.T) {
 		_ = rest[0].Transfer(t.Context(), odd.ID()) // rejected until the leader has heard the news
 		return odd.lead.established()
 	})
-	if at := odd.dir.get().QuarantinedAt; at != 0 {
+	if at := odd.dir.Identity().QuarantinedAt; at != 0 {
 		t.Errorf("the data directory still has the quarantine at index %d", at)
 	}
 }

@@ -8,13 +8,15 @@ import (
 	"strconv"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // run starts Raft, gossip and everything that goes with membership. The node
 // has its cluster id by now.
 func (n *Node) run() error {
-	id := n.dir.get()
-	if err := n.store.own(id); err != nil {
+	id := n.dir.Identity()
+	if err := n.store.Own(id); err != nil {
 		return err
 	}
 	n.spawn(n.lead.drain)
@@ -89,12 +91,12 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 	trans.lead, trans.deposed, trans.quarantined, trans.notices = n.leadsWith, n.pastTerm, n.quarantined, n.notices
 	n.fsm.onCommit = n.notices.commit
 	prepare := n.startPreparing()
-	n.store.log.storing = func(logs []*raft.Log) {
+	n.store.Log.OnStore = func(logs []*raft.Log) {
 		n.notices.storing(logs)
 		prepare(logs)
 	}
 	requests := &inbox{
-		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.log, raft: n.raft.Load,
+		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.Log, raft: n.raft.Load,
 		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(), heartbeats: make(chan raft.RPC, 1),
 	}
 	trans.NetworkTransport.SetHeartbeatHandler(requests.heartbeat)
@@ -112,7 +114,7 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 			_ = trans.Close()
 		}
 	}()
-	r, err := raft.NewRaft(n.raftConfig(), n.fsm.wrap(), n.store.log, n.store.guardedStore, n.store.snaps, trans)
+	r, err := raft.NewRaft(n.raftConfig(), n.fsm.wrap(), n.store.Log, n.store, n.store.Snapshots, trans)
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", cmp.Or(n.fsm.refused, err))
 	}
@@ -185,10 +187,10 @@ func (n *Node) applied() uint64 {
 	}
 	sent := r.AppliedIndex() // first: entries up to here are all known to the store
 	done := n.fsm.applied.Load()
-	if done < n.store.snaps.newest.Load() { // seldom, and asking Raft is dear
+	if done < n.store.Snapshots.MaxIndex() { // seldom, and asking Raft is dear
 		done = max(done, lastSnapshot(r))
 	}
-	if done >= n.store.last.Load() {
+	if done >= n.store.LastFSMIndex() {
 		return max(done, sent) // what lies between the two the state machine never sees
 	}
 	return done
@@ -224,13 +226,13 @@ func (n *Node) onConfiguration(index uint64, conf raft.Configuration) {
 	for _, s := range conf.Servers {
 		in = in || string(s.ID) == n.ID()
 	}
-	id := n.dir.get()
+	id := n.dir.Identity()
 	switch {
-	case id.Phase == phaseRemoved, in && index <= id.NotBefore:
+	case id.Phase == disk.PhaseRemoved, in && index <= id.NotBefore:
 		return
-	case in && id.Phase != phaseMember:
-		err := n.dir.update(func(id *identity) {
-			id.Phase, id.MemberSince, id.Servers, id.Promise = phaseMember, index, nil, ""
+	case in && id.Phase != disk.PhaseMember:
+		err := n.dir.Update(func(id *disk.Identity) {
+			id.Phase, id.MemberSince, id.Servers, id.Promise = disk.PhaseMember, index, nil, ""
 		})
 		if err != nil {
 			n.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err))
@@ -238,7 +240,7 @@ func (n *Node) onConfiguration(index uint64, conf raft.Configuration) {
 		}
 		n.log.Info("member of the cluster", "cluster", id.ClusterID, "index", index)
 		n.markJoined()
-	case !in && id.Phase == phaseMember && index > id.MemberSince:
+	case !in && id.Phase == disk.PhaseMember && index > id.MemberSince:
 		n.removed(fmt.Sprintf("the configuration at entry %d has no node %q any more", index, n.ID()))
 	}
 	n.news.ring()
@@ -251,13 +253,13 @@ func (n *Node) noteJoined() {
 	if _, ok := n.server(n.ID()); !ok || n.isIn.Load() {
 		return
 	}
-	switch id := n.dir.get(); id.Phase {
-	case phaseMember:
+	switch id := n.dir.Identity(); id.Phase {
+	case disk.PhaseMember:
 		n.markJoined()
-	case phaseJoining:
+	case disk.PhaseJoining:
 		// The latest configuration came with a snapshot, so it is a committed one. Of
 		// one from the log onConfiguration hears when it is committed.
-		if c := n.store.snapConf.Load(); c > 0 && c == n.store.conf.Load() && lastSnapshot(n.raft.Load()) >= c {
+		if c := n.store.SnapshotConfIndex(); c > 0 && c == n.store.ConfIndex() && lastSnapshot(n.raft.Load()) >= c {
 			n.onConfiguration(c, raft.Configuration{Servers: n.servers()})
 		}
 	}
@@ -271,14 +273,14 @@ func (n *Node) markJoined() {
 
 // removed ends this node's membership.
 func (n *Node) removed(why string) {
-	if err := n.dir.update(func(id *identity) { id.Phase = phaseRemoved }); err != nil {
+	if err := n.dir.Update(func(id *disk.Identity) { id.Phase = disk.PhaseRemoved }); err != nil {
 		n.log.Error("note the removal", "error", err)
 	}
 	if n.leaving.Load() {
 		why = "it left at its own request"
 	}
-	id := n.dir.get()
-	n.fail(fmt.Errorf("%w: %s (cluster %s); to join again, move %s aside and start with --join", ErrRemoved, why, id.ClusterID, n.dir.path))
+	id := n.dir.Identity()
+	n.fail(fmt.Errorf("%w: %s (cluster %s); to join again, move %s aside and start with --join", ErrRemoved, why, id.ClusterID, n.dir.Path()))
 }
 
 // await waits for a Raft future with a deadline of our own: Raft has none, and

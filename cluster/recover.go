@@ -3,17 +3,15 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lbnode/lbnode/internal/atomicfile"
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // ErrQuorum says that enough members answer to go on without a recovery.
@@ -52,19 +50,19 @@ func NewClusterID() string { return newUUID() }
 // anything in it is changed; no node may run on it. Entries that were in the log
 // of this node count as committed, although some may not have been.
 func Recover(r Recovery) (out Recovered, err error) {
-	d, err := openExisting(r.DataDir)
+	d, err := disk.OpenExisting(r.DataDir)
 	if err != nil {
 		return out, err
 	}
-	defer d.close()
-	if err := sameOwner(d.path); err != nil {
+	defer d.Close()
+	if err := disk.CheckUser(d.Path()); err != nil {
 		return out, err
 	}
 	if out.Before, err = survey(d); err != nil {
 		return out, err
 	}
-	if d.get().Phase != phaseMember {
-		return out, fmt.Errorf("%w: this node is no member of a cluster (phase %s), there is nothing to recover", ErrForeignStore, d.get().Phase)
+	if d.Identity().Phase != disk.PhaseMember {
+		return out, fmt.Errorf("%w: this node is no member of a cluster (phase %s), there is nothing to recover", ErrForeignStore, d.Identity().Phase)
 	}
 	self, ok := out.Before.self()
 	if !ok {
@@ -73,8 +71,7 @@ func Recover(r Recovery) (out Recovered, err error) {
 	if reached, who := out.Before.Quorum(); reached && len(out.Before.Members) > 1 && !r.IgnoreAnswers {
 		return out, fmt.Errorf("%w: %s answer, and with this node they are a majority: just start it", ErrQuorum, strings.Join(who, ", "))
 	}
-	out.Copy = d.file("before-recovery-" + r.Now.UTC().Format("20060102T150405.000Z"))
-	if err := d.copyTo(out.Copy); err != nil {
+	if out.Copy, err = d.CopyAside(r.Now); err != nil {
 		return out, fmt.Errorf("copy the data directory first: %w", err)
 	}
 	if err := r.rewrite(d, self); err != nil {
@@ -84,12 +81,12 @@ func Recover(r Recovery) (out Recovered, err error) {
 }
 
 // rewrite makes the store that of the new cluster.
-func (r Recovery) rewrite(d *dataDir, self SurveyMember) (err error) {
-	var s *store
+func (r Recovery) rewrite(d *disk.Dir, self SurveyMember) (err error) {
+	var s *disk.Store
 	var failed error
-	s, err = openStore(storeConfig{dir: d, log: r.Logger, onFail: func(err error) {
+	s, err = disk.OpenStore(disk.StoreConfig{Dir: d, Logger: r.Logger, RaftLogger: newHCLog(r.Logger), OnFail: func(err error) {
 		failed = err
-		s.release() // whoever is parked: nobody else will let them go
+		s.Release() // whoever is parked: nobody else will let them go
 	}})
 	if err != nil {
 		return err
@@ -99,88 +96,21 @@ func (r Recovery) rewrite(d *dataDir, self SurveyMember) (err error) {
 	conf.LocalID, conf.ProtocolVersion, conf.Logger = raft.ServerID(self.ID), 3, newHCLog(r.Logger)
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(self.Addr)) // only asked how addresses are written
 	servers := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}}}
-	if err := raft.RecoverCluster(conf, r.FSM, s.log, s.guardedStore, s.snaps, trans, servers); err != nil || failed != nil {
+	if err := raft.RecoverCluster(conf, r.FSM, s.Log, s, s.Snapshots, trans, servers); err != nil || failed != nil {
 		return cmpErr(failed, err)
 	}
-	next := d.get()
+	next := d.Identity()
 	next.ClusterID, next.NonVoter, next.MemberSince, next.Servers, next.Promise, next.NotBefore = r.ClusterID, false, 1, nil, "", 0
 	next.QuarantinedAt = 0 // its state is the new cluster's
-	if err := s.own(next); err != nil || failed != nil {
+	if err := s.Own(next); err != nil || failed != nil {
 		return cmpErr(failed, err)
 	}
-	if err := d.update(func(id *identity) { *id = next }); err != nil {
+	if err := d.Update(func(id *disk.Identity) { *id = next }); err != nil {
 		return err
 	}
 	// The addresses of the old members: they are strangers now.
-	if err := os.Remove(d.file(peersFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(d.File(peersFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return r.Keep()
-}
-
-// copyTo copies what makes the directory this node's: all but the lock, the
-// reserve and what earlier recoveries kept.
-func (d *dataDir) copyTo(dir string) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(d.path)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if d.stays(e.Name()) {
-			continue
-		}
-		if err := copyTree(d.file(e.Name()), filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
-	}
-	return atomicfile.SyncDir(dir)
-}
-
-// stays says which files are the directory's, not the node's life in it.
-func (d *dataDir) stays(name string) bool {
-	return name == lockFile || name == reserveFile || strings.HasPrefix(name, "before-recovery-") || strings.HasPrefix(name, asidePrefix)
-}
-
-func copyTree(from, to string) error {
-	st, err := os.Lstat(from)
-	switch {
-	case err != nil:
-		return err
-	case st.Mode().IsRegular():
-		return copyFile(from, to)
-	case !st.IsDir():
-		return nil // nothing of ours
-	}
-	if err := os.Mkdir(to, 0o700); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(from)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if err := copyTree(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
-			return err
-		}
-	}
-	return atomicfile.SyncDir(to)
-}
-
-func copyFile(from, to string) (err error) {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if _, err = io.Copy(out, in); err == nil {
-		err = out.Sync()
-	}
-	return errors.Join(err, out.Close())
 }

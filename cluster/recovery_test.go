@@ -257,7 +257,7 @@ func TestSnapshot_behindAGap(t *testing.T) {
 		a.propose("after the snapshot")
 		sameState(t, []*member{a, b})
 		// A request that was made before the cut may still have brought it all.
-		gap = errors.Is(b.store.guardedStore.GetLog(last+5, new(raft.Log)), raft.ErrLogNotFound)
+		gap = errors.Is(b.store.GetLog(last+5, new(raft.Log)), raft.ErrLogNotFound)
 	}
 	b.kill()
 	b = b.again(nil)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,11 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/atomicfile"
+	"github.com/lbnode/lbnode/cluster/disk"
 )
-
-// asidePrefix begins the names of directories with what Rejoin moved away.
-const asidePrefix = "aside-"
 
 // Rejoining makes room in a data directory whose node cannot go on from it, so
 // that it joins again with nothing, as another member, and then takes the member
@@ -42,62 +38,40 @@ var ErrSound = errors.New("the data directory is sound")
 // Rejoin moves everything in the data directory to a directory inside of it and
 // leaves an identity that joins. Nothing is deleted. The next start needs Join.
 func Rejoin(r Rejoining) (out Rejoined, err error) {
-	d := &dataDir{path: r.DataDir}
-	if _, err := os.Stat(r.DataDir); err != nil {
+	d, err := disk.Lock(r.DataDir)
+	if err != nil {
 		return out, err
 	}
-	if err := sameOwner(d.path); err != nil {
-		return out, err
+	defer d.Close()
+	if out.Damage = d.Load(); out.Damage == nil {
+		_, out.Damage = survey(d)
 	}
-	if d.lock, err = lockDir(d.file(lockFile)); err != nil {
-		return out, err
-	}
-	defer d.close()
-	if out.Damage = d.check(); out.Damage == nil && !r.Force {
+	if out.Damage == nil && !r.Force {
 		return out, fmt.Errorf("%w: start lbnode on it, or force", ErrSound)
 	}
-	if out.Old = d.oldName(r.OldName); out.Old == "" {
+	if out.Old = firstOf(d.StoredNodeID(), r.OldName); out.Old == "" {
 		return out, fmt.Errorf("%s does not say any more which node it was: give the name that lbctl show nodes has for it", r.DataDir)
 	}
 	if out.New = r.Name; out.New == "" || out.New == out.Old {
 		out.New = nextName(out.Old)
 	}
-	if !nodeIDPattern.MatchString(out.New) {
+	if !disk.ValidNodeID(out.New) {
 		return out, fmt.Errorf("node id %q: want 1 to 63 of a-z 0-9 . _ -, beginning with a letter or digit", out.New)
 	}
-	out.Aside = d.file(asidePrefix + r.Now.UTC().Format("20060102T150405.000Z"))
-	if err := d.moveTo(out.Aside); err != nil {
+	if out.Aside, err = d.MoveAside(r.Now, func(aside string) error { return keepKeys(d, aside) }); err != nil {
 		return out, fmt.Errorf("move the data directory's files aside: %w", err)
 	}
-	if err := d.checkFormat(); err != nil {
-		return out, err
-	}
-	return out, d.save(identity{NodeID: out.New, Phase: phaseNew, Replaces: out.Old})
+	return out, d.Init(disk.Identity{NodeID: out.New, Phase: disk.PhaseNew, Replaces: out.Old})
 }
 
-// check is what a start would find wrong.
-func (d *dataDir) check() error {
-	if _, err := os.Stat(d.file(identityFile)); err != nil {
-		return err
+// keepKeys copies the rotated cluster keys back, if they are readable. The other nodes use them by now.
+func keepKeys(d *disk.Dir, aside string) error {
+	if b, err := os.ReadFile(filepath.Join(aside, keysFile)); err == nil {
+		if _, err := decodeRing(b); err == nil {
+			return disk.WriteFile(d.File(keysFile), b)
+		}
 	}
-	if err := d.checkFormat(); err != nil {
-		return err
-	}
-	if err := d.load(""); err != nil {
-		return err
-	}
-	_, err := survey(d)
-	return err
-}
-
-// oldName is the node id in the directory, as far as it can be read, else given.
-func (d *dataDir) oldName(given string) string {
-	var id identity
-	b, err := os.ReadFile(d.file(identityFile))
-	if err == nil && json.Unmarshal(b, &id) == nil && nodeIDPattern.MatchString(id.NodeID) {
-		return id.NodeID
-	}
-	return given
+	return nil
 }
 
 var lifePattern = regexp.MustCompile(`^(.+)-r([0-9]{1,4})$`)
@@ -111,34 +85,6 @@ func nextName(old string) string {
 	}
 	suffix := "-r" + strconv.Itoa(life+1)
 	return base[:min(len(base), 63-len(suffix))] + suffix
-}
-
-// moveTo moves all but what stays. The rotated cluster keys are copied back: they
-// are what the others go by now.
-func (d *dataDir) moveTo(dir string) error {
-	entries, err := os.ReadDir(d.path)
-	if err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if d.stays(e.Name()) {
-			continue
-		}
-		if err := os.Rename(d.file(e.Name()), filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
-	}
-	if b, err := os.ReadFile(filepath.Join(dir, keysFile)); err == nil {
-		if _, err := decodeRing(b); err == nil {
-			if err := writeFileSync(d.file(keysFile), b); err != nil {
-				return err
-			}
-		}
-	}
-	return errors.Join(atomicfile.SyncDir(dir), atomicfile.SyncDir(d.path))
 }
 
 // makeRoom takes the member out that a node was before its directory was damaged.
@@ -160,7 +106,7 @@ func (n *Node) makeRoom(ctx context.Context, req joinRequest) error {
 // replace forgets the member that this node was before Rejoin once this node is a
 // member itself and that one is out, for which it asks again if need be.
 func (n *Node) replace() {
-	old := n.dir.get().Replaces
+	old := n.dir.Identity().Replaces
 	if old == "" {
 		return
 	}
@@ -175,7 +121,7 @@ func (n *Node) replace() {
 		err := n.Remove(ctx, old, false)
 		cancel()
 		if err == nil || errors.Is(err, ErrUnknownNode) {
-			if err := n.dir.update(func(id *identity) { id.Replaces = "" }); err != nil {
+			if err := n.dir.Update(func(id *disk.Identity) { id.Replaces = "" }); err != nil {
 				n.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err))
 				return
 			}

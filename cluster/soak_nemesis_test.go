@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/internal/testenv"
 )
 
@@ -149,7 +150,7 @@ func (m *nemesis) restart() string {
 	}
 	n := m.down[0]
 	m.down = m.down[1:]
-	if n.dir.get().Phase == phaseRemoved {
+	if n.dir.Identity().Phase == disk.PhaseRemoved {
 		m.ended(n, ErrRemoved)
 		return m.restart()
 	}
@@ -179,7 +180,7 @@ func (m *nemesis) cut() string {
 func (m *nemesis) mend() string {
 	m.net.heal()
 	for _, d := range m.disks.Range {
-		d.(*disk).left.Store(100 * testReserve)
+		d.(*fakeDisk).left.Store(100 * testReserve)
 	}
 	return "mend links and disks"
 }
@@ -218,7 +219,7 @@ func (m *nemesis) agree() {
 		}
 		if time.Since(begun) > testTimeout {
 			for _, n := range m.alive() {
-				m.t.Logf("%s, %s: %+v, members %v, joining: %v", n.ID(), n.dir.get().Phase, n.Status(), n.servers(), n.JoinError())
+				m.t.Logf("%s, %s: %+v, members %v, joining: %v", n.ID(), n.dir.Identity().Phase, n.Status(), n.servers(), n.JoinError())
 			}
 			m.t.Fatal(err)
 		}
@@ -251,8 +252,8 @@ func (m *nemesis) disagreement() error {
 			return fmt.Errorf("%s runs although it was removed", n.ID())
 		case !same(stored) || !same(n.servers()):
 			return fmt.Errorf("%s has stored %v and goes by %v, want %v", n.ID(), stored, n.servers(), want)
-		case index != n.Node.store.conf.Load() || index > n.Status().CommitIndex:
-			return fmt.Errorf("%s has its members in entry %d, takes it for %d, and has committed %d", n.ID(), index, n.Node.store.conf.Load(), n.Status().CommitIndex)
+		case index != n.Node.store.ConfIndex() || index > n.Status().CommitIndex:
+			return fmt.Errorf("%s has its members in entry %d, takes it for %d, and has committed %d", n.ID(), index, n.Node.store.ConfIndex(), n.Status().CommitIndex)
 		}
 	}
 	return nil
@@ -260,7 +261,7 @@ func (m *nemesis) disagreement() error {
 
 // storedMembers reads the newest configuration from the node's own log and snapshots, as a start would.
 func (n *soakNode) storedMembers() (index uint64, servers []raft.Server, err error) {
-	snaps, err := n.Node.store.snaps.List()
+	snaps, err := n.Node.store.Snapshots.List()
 	if err != nil {
 		return 0, nil, err
 	}

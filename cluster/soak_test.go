@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	lbfsm "github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/internal/linear"
 	"github.com/lbnode/lbnode/internal/testenv"
@@ -57,7 +58,7 @@ type soakNode struct {
 	comparison *lbfsm.Comparison
 
 	hangUp context.CancelFunc // closes its connections at once, also over links that are cut
-	bolt   boltStore
+	bolt   disk.Backend
 	fault  chan func() error // taken by the next write to disk
 	dead   atomic.Bool       // is told to end
 	gone   atomic.Bool       // has ended
@@ -76,7 +77,7 @@ type soakCluster struct {
 	net *faultNet
 	log *logBuffer
 
-	disks sync.Map // *disk by node
+	disks sync.Map // *fakeDisk by node
 
 	mu    sync.Mutex
 	nodes map[string]*soakNode
@@ -131,7 +132,7 @@ func (c *soakCluster) run(cfg Config) *soakNode {
 		}
 		return b
 	}
-	node, err := newNode(cfg, func(s boltStore) boltStore {
+	node, err := newNode(cfg, func(s disk.Backend) disk.Backend {
 		n.bolt = s
 		return &changeWatch{faultyStore: faultyStore{s, n.fault}, n: n, t: c.t}
 	})
@@ -147,11 +148,11 @@ func (c *soakCluster) run(cfg Config) *soakNode {
 	return n
 }
 
-func (c *soakCluster) diskOf(id string) *disk {
-	roomy := &disk{}
+func (c *soakCluster) diskOf(id string) *fakeDisk {
+	roomy := &fakeDisk{}
 	roomy.left.Store(100 * testReserve)
 	d, _ := c.disks.LoadOrStore(id, roomy)
-	return d.(*disk)
+	return d.(*fakeDisk)
 }
 
 // again starts another life on the same directory.

@@ -108,14 +108,14 @@ func (n *Node) shutdownRaft() bool {
 		return true
 	}
 	f := r.Shutdown()
-	n.store.release()
+	n.store.Release()
 	down := within(context.Background(), shutdownWithin, func() { _ = f.Error() })
 	// Raft forgets to answer what its state machine had not taken yet.
 	n.calls.wait(context.Background(), 100*time.Millisecond)
 	return down
 }
 
-// closeStore closes what openStore opened, if it did.
+// closeStore closes what disk.OpenStore opened, if it did.
 func (n *Node) closeStore() error {
 	if n.store == nil {
 		return nil
@@ -128,7 +128,7 @@ func (n *Node) closeStore() error {
 
 func (n *Node) closeDir() {
 	if n.dir != nil {
-		n.dir.close()
+		n.dir.Close()
 	}
 }
 

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +14,18 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
+
+	"github.com/lbnode/lbnode/cluster/disk"
+)
+
+// Names in the data directory, which are part of the stored format.
+const (
+	formatFile   = "FORMAT"
+	identityFile = "identity.json"
+	lockFile     = "lock"
+	reserveFile  = "reserve"
+	raftDir      = "raft"
+	boltFile     = "raft.db"
 )
 
 // usedDir returns the directory of a stopped one-node cluster with some log and
@@ -166,63 +176,6 @@ func TestNew_refusesBadDirectory(t *testing.T) {
 	}
 }
 
-// TestCheckBolt_everyTruncation cuts the file at each page: bbolt would die of a
-// signal on most of these.
-func TestCheckBolt_everyTruncation(t *testing.T) {
-	t.Parallel()
-	dir, _ := usedDir(t)
-	whole, err := os.ReadFile(filepath.Join(dir, "raft", "raft.db"))
-	must(t, err)
-	if err := checkBoltFile(bytes.NewReader(whole), int64(len(whole))); err != nil {
-		t.Fatalf("whole file: %v", err)
-	}
-	meta, err := readBoltMeta(bytes.NewReader(whole), int64(len(whole)))
-	must(t, err)
-	used := int(meta.high) * int(meta.pageSize)
-	for size := 1; size < used; size += 512 {
-		if err := checkBoltFile(bytes.NewReader(whole[:size]), int64(size)); err == nil {
-			t.Fatalf("cut to %d of %d bytes: no error", size, used)
-		}
-	}
-}
-
-func FuzzCheckBolt(f *testing.F) {
-	path := filepath.Join(f.TempDir(), "seed.db")
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoFreelistSync: true})
-	if err != nil {
-		f.Fatal(err)
-	}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		b, err := tx.CreateBucket([]byte("logs"))
-		for i := range 300 {
-			err = errors.Join(err, b.Put(binary.BigEndian.AppendUint64(nil, uint64(i)), bytes.Repeat([]byte{byte(i)}, i)))
-		}
-		c, cerr := tx.CreateBucket([]byte("conf"))
-		return errors.Join(err, cerr, c.Put([]byte("k"), []byte("v")))
-	})
-	if err := errors.Join(err, db.Close()); err != nil {
-		f.Fatal(err)
-	}
-	whole, err := os.ReadFile(path)
-	if err != nil {
-		f.Fatal(err)
-	}
-	if err := checkBoltFile(bytes.NewReader(whole), int64(len(whole))); err != nil {
-		f.Fatalf("whole file: %v", err)
-	}
-	// The input is a list of patches: offset and value.
-	f.Add([]byte{0, 0, 16, 8, 0xff})
-	f.Add([]byte{0, 0, 32, 10, 1, 0, 0, 48, 0, 9})
-	f.Fuzz(func(t *testing.T, patches []byte) {
-		b := bytes.Clone(whole)
-		for ; len(patches) >= 5; patches = patches[5:] {
-			b[int(binary.BigEndian.Uint32(patches))%len(b)] = patches[4]
-		}
-		// Whatever it says, it must not panic, hang or read beyond the file.
-		_ = checkBoltFile(bytes.NewReader(b), int64(len(b)))
-	})
-}
-
 func TestNew_directoryInUse(t *testing.T) {
 	t.Parallel()
 	m := single(t, "a")
@@ -259,19 +212,9 @@ func TestNew_secondProcess(t *testing.T) {
 	m.propose("undisturbed")
 }
 
-func TestOpenBolt_inUse(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "raft.db")
-	s, err := openBolt(path, readWrite)
-	must(t, err)
-	defer s.Close()
-	_, err = openBolt(path, readWrite)
-	wantError(t, err, ErrStoreInUse, "another process holds", path)
-}
-
 // faultyStore fails or hangs on demand.
 type faultyStore struct {
-	boltStore
+	disk.Backend
 	fault chan func() error // taken by the next write
 }
 
@@ -288,7 +231,7 @@ func (s *faultyStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.next(); err != nil {
 		return err
 	}
-	return s.boltStore.StoreLogs(logs)
+	return s.Backend.StoreLogs(logs)
 }
 
 // withFaults makes a node whose disk can be made to fail.
@@ -297,7 +240,7 @@ func withFaults(t *testing.T, cfg Config) (*member, chan func() error) {
 	fault := make(chan func() error, 1)
 	m := &member{t: t, cfg: cfg, fsm: &listFSM{}, log: &logBuffer{}}
 	cfg.FSM, cfg.Logger = m.fsm, slog.New(slog.NewTextHandler(m.log, nil))
-	n, err := newNode(cfg, func(s boltStore) boltStore { return &faultyStore{s, fault} })
+	n, err := newNode(cfg, func(s disk.Backend) disk.Backend { return &faultyStore{s, fault} })
 	must(t, err)
 	m.Node = n
 	t.Cleanup(m.kill)
@@ -388,89 +331,13 @@ func TestStoreFailure_configuration(t *testing.T) {
 	sameState(t, all)
 }
 
-// TestWatchdog_countsTicks: a process that was stopped in the middle of a write
-// catches up on one tick, so it does not fail for that.
-func TestWatchdog_slowIsNotHung(t *testing.T) {
-	t.Parallel()
-	failed := make(chan error, 1)
-	g := &guardedStore{limit: 400 * time.Millisecond, onFail: func(err error) { failed <- err }, closed: make(chan struct{})}
-	for range 3 {
-		stop := g.watch("write", g.limit)
-		timer := time.NewTimer(100 * time.Millisecond)
-		<-timer.C
-		stop()
-	}
-	stop := g.watch("the slow one", g.limit)
-	defer stop()
-	begun := time.Now()
-	err := <-failed
-	if took := time.Since(begun); took < g.limit-20*time.Millisecond || !strings.Contains(err.Error(), "the slow one did not return") {
-		t.Errorf("failed after %v: %v", took, err)
-	}
-}
-
-func TestSeal(t *testing.T) {
-	t.Parallel()
-	l := &raft.Log{Index: 7, Term: 3, Type: raft.LogCommand, Data: []byte("data"), Extensions: []byte("ext")}
-	s := seal(l)
-	if string(l.Extensions) != "ext" {
-		t.Fatal("seal changed the original")
-	}
-	for name, change := range map[string]func(*raft.Log){
-		"index": func(l *raft.Log) { l.Index++ }, "term": func(l *raft.Log) { l.Term++ }, "type": func(l *raft.Log) { l.Type++ },
-		"data": func(l *raft.Log) { l.Data = []byte("dbta") }, "extensions": func(l *raft.Log) { l.Extensions[6] ^= 1 },
-		"no seal": func(l *raft.Log) { l.Extensions = nil }, "version": func(l *raft.Log) { l.Extensions[0]++ },
-	} {
-		c := *s
-		c.Extensions = bytes.Clone(s.Extensions)
-		change(&c)
-		if err := unseal(&c); err == nil {
-			t.Errorf("%s was changed: no error", name)
-		}
-	}
-	if err := unseal(s); err != nil || string(s.Extensions) != "ext" {
-		t.Errorf("unseal: %v, extensions %q", err, s.Extensions)
-	}
-}
-
-// TestForget follows the latest configuration, and the latest entry that the state machine sees, through truncations.
-func TestForget(t *testing.T) {
-	t.Parallel()
-	bolt, err := openBolt(filepath.Join(t.TempDir(), "raft.db"), readWrite)
-	must(t, err)
-	g := &guardedStore{inner: bolt, limit: time.Second, onFail: func(err error) { t.Error(err) }, closed: make(chan struct{})}
-	defer g.Close()
-	for i, typ := range []raft.LogType{
-		raft.LogConfiguration, raft.LogCommand, raft.LogCommand, raft.LogConfiguration, raft.LogNoop, raft.LogBarrier,
-		raft.LogCommand, raft.LogConfiguration, raft.LogCommand, raft.LogCommand, raft.LogBarrier,
-	} {
-		must(t, g.StoreLog(&raft.Log{Index: uint64(i) + 1, Term: 1, Type: typ}))
-	}
-	check := func(conf, last uint64) {
-		t.Helper()
-		if gotConf, gotLast := g.conf.Load(), g.last.Load(); gotConf != conf || gotLast != last {
-			t.Fatalf("configuration at %d, last entry of interest at %d; want %d, %d", gotConf, gotLast, conf, last)
-		}
-	}
-	check(8, 10)
-	must(t, g.DeleteRange(10, 11)) // behind the configuration
-	check(8, 9)
-	must(t, g.DeleteRange(7, 9)) // the tail with it
-	check(4, 4)
-	g.noteSnapshot(4)
-	must(t, g.DeleteRange(1, 5)) // compaction: the snapshot has it
-	check(4, 0)
-	must(t, g.DeleteRange(6, 6))
-	check(4, 0)
-}
-
 func TestIdentity_hostName(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "")
 	cfg.DataDir = t.TempDir()
 	m := prepare(t, cfg)
-	if want, err := hostID(); err != nil || m.ID() != want {
-		t.Errorf("ID = %q, want %q (%v)", m.ID(), want, err)
+	if want := m.dir.Identity().NodeID; want == "" || m.ID() != want {
+		t.Errorf("ID = %q, want %q", m.ID(), want)
 	}
 }
 
@@ -483,7 +350,7 @@ func TestStart_refusedSnapshot(t *testing.T) {
 	m.waitJoined()
 	eventually(t, "there are two snapshots", func() bool {
 		m.propose("one more")
-		list, err := m.store.snaps.List()
+		list, err := m.store.Snapshots.List()
 		must(t, err)
 		return len(list) == 2
 	})

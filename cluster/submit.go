@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // applyHere commits commands on this node, each by itself, or answers errNotTaken.
@@ -124,7 +126,7 @@ func responded(index uint64, response any) result {
 // ErrRaftShutdown does not, it also comes for entries that are in the log.
 func applyError(err error) error {
 	switch {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, errSpent), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout),
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, disk.ErrNoSpace), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout),
 		errors.Is(err, ErrStopped) && !errors.Is(err, errAwait):
 		return fmt.Errorf("%w: %w", errNotTaken, err)
 	}

@@ -1,18 +1,16 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // Survey is what a data directory says of its node, read while the node does not
@@ -46,107 +44,32 @@ const surveyDial = time.Second
 // error is ErrStoreInUse while a node runs on it, ErrDamagedStore or
 // ErrForeignStore as at a start.
 func Inspect(dir string) (Survey, error) {
-	d, err := openExisting(dir)
+	d, err := disk.OpenExisting(dir)
 	if err != nil {
 		return Survey{}, err
 	}
-	defer d.close()
+	defer d.Close()
 	return survey(d)
 }
 
-// openExisting locks a data directory that has an identity.
-func openExisting(dir string) (*dataDir, error) {
-	for _, name := range []string{formatFile, identityFile} {
-		if _, err := os.Stat((&dataDir{path: dir}).file(name)); err != nil {
-			return nil, fmt.Errorf("%s is no data directory of lbnode: %w", dir, err)
-		}
-	}
-	return openDataDir(dir, "")
-}
-
-func survey(d *dataDir) (Survey, error) {
-	id := d.get()
+func survey(d *disk.Dir) (Survey, error) {
+	id := d.Identity()
 	out := Survey{NodeID: id.NodeID, ClusterID: id.ClusterID, Phase: string(id.Phase), QuarantinedAt: id.QuarantinedAt}
-	path := d.file(raftDir, boltFile)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && id.Phase == phaseNew {
-		return out, nil
-	}
-	if err := checkBolt(path); err != nil {
-		return out, d.damaged(path, err)
-	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(d.file(raftDir), snapshotsKept, newHCLog(slog.New(slog.DiscardHandler)))
-	if err != nil {
-		return out, fmt.Errorf("snapshots in %s: %w", d.file(raftDir), err)
-	}
-	s := &store{guardedStore: &guardedStore{onFail: func(error) {}, closed: make(chan struct{})}}
-	s.snaps = &snapshotStore{SnapshotStore: files, installed: s.noteSnapshot}
-	if err := s.check(d, path); err != nil {
+	log, found, err := d.Inspect()
+	if err != nil || !found {
 		return out, err
 	}
-	log, err := openBolt(path, readOnly)
-	if err != nil {
-		return out, err
+	out.Term, out.LastIndex, out.LastTerm = log.Term, log.LastIndex, log.LastTerm
+	out.SnapshotIndex, out.SnapshotTerm, out.ConfIndex = log.SnapshotIndex, log.SnapshotTerm, log.ConfIndex
+	for _, m := range log.Conf.Servers {
+		out.Members = append(out.Members, SurveyMember{ID: string(m.ID), Addr: string(m.Address), Voter: m.Suffrage == raft.Voter, Self: string(m.ID) == out.NodeID})
 	}
-	defer log.Close()
-	if err := protect(func() error { return out.read(s, log) }); err != nil {
-		return out, d.damaged(path, err)
-	}
-	book, err := openAddressBook(d.file(peersFile), id.NodeID)
+	book, err := openAddressBook(d.File(peersFile), id.NodeID)
 	if err != nil {
 		return out, err
 	}
 	out.ask(book)
 	return out, nil
-}
-
-// read takes in the log and the snapshots, which were found whole.
-func (v *Survey) read(s *store, log boltStore) error {
-	var err error
-	if v.Term, err = log.GetUint64(keyTerm); err != nil && err.Error() != errNotFound {
-		return err
-	}
-	snaps, err := s.snaps.List()
-	if err != nil {
-		return err
-	}
-	var conf raft.Configuration
-	if len(snaps) > 0 {
-		v.SnapshotIndex, v.SnapshotTerm = snaps[0].Index, snaps[0].Term
-		v.LastIndex, v.LastTerm = v.SnapshotIndex, v.SnapshotTerm
-		conf, v.ConfIndex = snaps[0].Configuration, snaps[0].ConfigurationIndex
-	}
-	last, err := log.LastIndex()
-	if err != nil {
-		return err
-	}
-	if last > v.LastIndex {
-		var l raft.Log
-		if err := log.GetLog(last, &l); err != nil {
-			return err
-		}
-		v.LastIndex, v.LastTerm = l.Index, l.Term
-	}
-	first, err := log.FirstIndex()
-	if err != nil {
-		return err
-	}
-	for i := max(first, v.SnapshotIndex+1); i > 0 && i <= last; i++ {
-		var l raft.Log
-		if err := log.GetLog(i, &l); err != nil {
-			return err
-		}
-		if l.Type != raft.LogConfiguration {
-			continue
-		}
-		if err := unseal(&l); err != nil {
-			return err
-		}
-		conf, v.ConfIndex = raft.DecodeConfiguration(l.Data), i
-	}
-	for _, m := range conf.Servers {
-		v.Members = append(v.Members, SurveyMember{ID: string(m.ID), Addr: string(m.Address), Voter: m.Suffrage == raft.Voter, Self: string(m.ID) == v.NodeID})
-	}
-	return nil
 }
 
 // ask looks which other members are there, where they said last that they are.

@@ -17,9 +17,9 @@ func (n *Node) VoterSet() (index uint64, sets [][]string) {
 		return 0, nil
 	}
 	for {
-		index = n.store.conf.Load()
+		index = n.store.ConfIndex()
 		newest, err := n.votersAt(index)
-		if n.store.conf.Load() != index {
+		if n.store.ConfIndex() != index {
 			continue
 		}
 		if err != nil || len(newest) == 0 {
@@ -36,7 +36,7 @@ func (n *Node) VoterSet() (index uint64, sets [][]string) {
 // votersAt reads a configuration. Raft itself does not say which index the one has that it goes by.
 func (n *Node) votersAt(index uint64) ([]string, error) {
 	var l raft.Log
-	switch err := n.store.log.GetLog(index, &l); {
+	switch err := n.store.Log.GetLog(index, &l); {
 	case errors.Is(err, raft.ErrLogNotFound): // a snapshot has it, so it is committed
 		return n.Voters(), nil
 	case err != nil:

@@ -1,4 +1,4 @@
-package cluster
+package disk
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ func TestPreallocated_staysAheadOfTheLog(t *testing.T) {
 		path := filepath.Join(t.TempDir(), boltFile)
 		bolt, err := openBolt(path, readWrite)
 		must(t, err)
-		disk := &space{reserve: 2 << 20}
+		disk := &Space{reserve: 2 << 20}
 		disk.left.Store(c.free)
 		p, err := newPreallocated(bolt, path, disk, slog.New(slog.DiscardHandler))
 		must(t, err)
@@ -48,16 +48,9 @@ func TestPreallocated_staysAheadOfTheLog(t *testing.T) {
 	}
 }
 
-func TestNew_preallocatesTheLog(t *testing.T) {
+func TestOpenStore_preallocatesTheLog(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(t, "a")
-	m := start(t, cfg)
-	m.waitJoined()
-	for range preallocEvery {
-		m.propose("x")
-	}
-	must(t, m.Stop(t.Context()))
-	f, err := os.Open(filepath.Join(cfg.DataDir, raftDir, boltFile))
+	f, err := os.Open(usedLog(t, preallocEvery))
 	must(t, err)
 	defer f.Close()
 	if got := unusedBytes(t, f); got < preallocBytes/2 {

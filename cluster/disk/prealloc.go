@@ -1,4 +1,4 @@
-package cluster
+package disk
 
 import (
 	"errors"
@@ -18,19 +18,19 @@ const (
 
 // preallocated is a log whose file stays ahead of it.
 type preallocated struct {
-	boltStore
+	Backend
 	file    *os.File    // it only appends, and so can never overwrite what bbolt writes meanwhile
 	mayGrow func() bool // the disk has room to spare
 	log     *slog.Logger
 	commits int // Raft stores from one goroutine
 }
 
-func newPreallocated(bolt boltStore, path string, s *space, log *slog.Logger) (*preallocated, error) {
+func newPreallocated(bolt Backend, path string, s *Space, log *slog.Logger) (*preallocated, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND, 0)
 	if err != nil {
 		return nil, errors.Join(err, bolt.Close())
 	}
-	return &preallocated{boltStore: bolt, file: f, mayGrow: s.ample, log: log}, nil
+	return &preallocated{Backend: bolt, file: f, mayGrow: s.ample, log: log}, nil
 }
 
 // StoreLogs implements raft.LogStore. The commit flushes the zeros too.
@@ -40,7 +40,7 @@ func (p *preallocated) StoreLogs(logs []*raft.Log) error {
 			p.log.Debug("preallocate the log", "file", p.file.Name(), "error", err)
 		}
 	}
-	return p.boltStore.StoreLogs(logs)
+	return p.Backend.StoreLogs(logs)
 }
 
 func (p *preallocated) extend() error {
@@ -61,4 +61,4 @@ func (p *preallocated) extend() error {
 }
 
 // Close closes the log.
-func (p *preallocated) Close() error { return errors.Join(p.boltStore.Close(), p.file.Close()) }
+func (p *preallocated) Close() error { return errors.Join(p.Backend.Close(), p.file.Close()) }

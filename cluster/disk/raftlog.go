@@ -1,4 +1,4 @@
-package cluster
+package disk
 
 import (
 	"sync/atomic"
@@ -6,10 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftLog is the log as Raft sees it: the guarded store behind a cache, and in
-// front of both a look at the disk. An entry that is refused for want of room is
-// certainly not stored. It has to be refused here, because raft.LogCache turns
-// the errors of what is behind it into text.
+// Log is the raft.LogStore of a [Store]. It checks for free space, then writes through a cache.
+// An entry that is refused with ErrNoSpace was not stored. The check must come before the cache,
+// because raft.LogCache turns the errors of its store into text.
 //
 // Raft v1.7.3 does not take every refusal well, so only those are made that
 // leave it as it was:
@@ -27,50 +26,51 @@ import (
 // What is not refused and then cannot be written fails the node: guardedStore
 // holds Raft where it is until the process ends, and the next one reads its
 // configuration from the log.
-type raftLog struct {
+type Log struct {
 	*raft.LogCache
 	guard *guardedStore
-	space *space
+	space *Space
 	cut   atomic.Bool // the next entries take the place of others
-	// storing hears of entries that will be stored, or else end the node; nil = nobody does.
-	storing func([]*raft.Log)
+	// OnStore, if set, is called before entries are written, once they can no longer be refused.
+	// If the write then fails, the store fails.
+	OnStore func([]*raft.Log)
 }
 
 // newRaftLog caches the newest entries, which followers are sent from memory.
-func newRaftLog(g *guardedStore, s *space) (*raftLog, error) {
+func newRaftLog(g *guardedStore, s *Space) (*Log, error) {
 	cache, err := raft.NewLogCache(512, g)
-	return &raftLog{LogCache: cache, guard: g, space: s}, err
+	return &Log{LogCache: cache, guard: g, space: s}, err
 }
 
 // StoreLog implements raft.LogStore.
-func (r *raftLog) StoreLog(l *raft.Log) error { return r.StoreLogs([]*raft.Log{l}) }
+func (r *Log) StoreLog(l *raft.Log) error { return r.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. errSpent: nothing was stored.
-func (r *raftLog) StoreLogs(logs []*raft.Log) error {
+// StoreLogs implements raft.LogStore. ErrNoSpace: nothing was stored.
+func (r *Log) StoreLogs(logs []*raft.Log) error {
 	need, refusable := int64(0), false
 	for _, l := range logs {
 		need += 2 * int64(len(l.Data)) // with its pages, roughly
 		refusable = refusable || l.Type == raft.LogCommand
 	}
 	replaces := r.cut.Swap(false)
-	if err := r.space.check(need); err != nil && refusable && !replaces && !r.guard.failed.Load() {
+	if err := r.space.Check(need); err != nil && refusable && !replaces && !r.guard.failed.Load() {
 		return err
 	}
-	if r.storing != nil && !r.guard.failed.Load() {
-		r.storing(logs)
+	if r.OnStore != nil && !r.guard.failed.Load() {
+		r.OnStore(logs)
 	}
 	return r.LogCache.StoreLogs(logs)
 }
 
-// DeleteRange implements raft.LogStore. errSpent: nothing was deleted.
-func (r *raftLog) DeleteRange(lo, hi uint64) error {
+// DeleteRange implements raft.LogStore. ErrNoSpace: nothing was deleted.
+func (r *Log) DeleteRange(lo, hi uint64) error {
 	last, err := r.LastIndex()
 	if err != nil {
 		return err
 	}
 	tail := hi >= last // compaction leaves the newest entries
 	if tail {
-		if err := r.space.check(r.space.floor() / 4); err != nil {
+		if err := r.space.Check(r.space.floor() / 4); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package cluster
+package disk
 
 import (
 	"encoding/binary"
@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// boltStore is what the guard needs of raft-boltdb.
-type boltStore interface {
+// Backend is the part of raft-boltdb that a [Store] uses.
+type Backend interface {
 	raft.LogStore
 	raft.StableStore
 	Close() error
@@ -33,7 +33,7 @@ type boltStore interface {
 // Each log entry gets a checksum on its way in and is checked on its way out;
 // bbolt has none.
 type guardedStore struct {
-	inner  boltStore
+	inner  Backend
 	limit  time.Duration
 	onFail func(error) // called once, must not block
 
@@ -59,7 +59,7 @@ const stallTicks = 8
 func (g *guardedStore) trip(err error) {
 	g.failOnce.Do(func() {
 		g.failed.Store(true)
-		g.onFail(fmt.Errorf("%w: %w", ErrStoreFailed, err))
+		g.onFail(fmt.Errorf("%w: %w", ErrFailed, err))
 	})
 }
 
@@ -118,7 +118,7 @@ func (g *guardedStore) watch(op string, limit time.Duration) (stop func()) {
 // park holds the caller until the node is being closed.
 func (g *guardedStore) park() error {
 	<-g.closed
-	return ErrStoreFailed
+	return ErrFailed
 }
 
 // protect turns a panic of bbolt, and a fault on a page of its memory map that
@@ -133,9 +133,9 @@ func protect(f func() error) (err error) {
 	return f()
 }
 
-// release lets parked callers go. The streams must be closed before: what a
-// parked goroutine still does then reaches nobody.
-func (g *guardedStore) release() {
+// Release unblocks the callers that wait in a failed store. Close the connections to other nodes first,
+// so that nothing those callers still do leaves the process.
+func (g *guardedStore) Release() {
 	select {
 	case <-g.closed:
 	default:
@@ -145,7 +145,7 @@ func (g *guardedStore) release() {
 
 // Close closes the file, unless it has failed: bbolt may hold its locks then.
 func (g *guardedStore) Close() error {
-	g.release()
+	g.Release()
 	if g.failed.Load() {
 		return nil
 	}
@@ -218,7 +218,7 @@ func (g *guardedStore) SetUint64(key []byte, val uint64) error {
 // when its term cannot be stored, and nothing it does now leaves the process.
 func (g *guardedStore) write(op string, f func() error) error {
 	err := g.do(op, g.limit, f)
-	if errors.Is(err, ErrStoreFailed) {
+	if errors.Is(err, ErrFailed) {
 		return nil
 	}
 	return err

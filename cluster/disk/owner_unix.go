@@ -1,6 +1,6 @@
 //go:build darwin || dragonfly || freebsd || linux || netbsd || openbsd
 
-package cluster
+package disk
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// sameOwner refuses to work on a directory of somebody else's, root included: the
-// node could not read what is written there.
-func sameOwner(dir string) error {
+// CheckUser returns an error if dir belongs to another user, even if the caller is root.
+// The node could not read the files that the caller would write there.
+func CheckUser(dir string) error {
 	st, err := os.Stat(dir)
 	if err != nil {
 		return err

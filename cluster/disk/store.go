@@ -1,4 +1,4 @@
-package cluster
+package disk
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
@@ -27,46 +28,53 @@ var (
 // snapshotsKept is how many snapshots stay on disk.
 const snapshotsKept = 2
 
-// store is everything Raft keeps on disk.
-type store struct {
+// Store holds Raft's log, stable store and snapshots. It implements raft.StableStore.
+// Raft must use Log as its log store, because Log adds the cache and the check for free space.
+//
+// The first failed or stalled operation calls [StoreConfig.OnFail]. From then on,
+// every operation blocks until Release or Close.
+type Store struct {
 	*guardedStore
-	log   *raftLog
-	snaps *snapshotStore
+	Log       *Log
+	Snapshots *Snapshots
 }
 
-var _ raft.SnapshotStore = (*snapshotStore)(nil)
+var _ raft.SnapshotStore = (*Snapshots)(nil)
 
-type storeConfig struct {
-	dir    *dataDir
-	stall  time.Duration
-	onFail func(error)
-	space  *space
-	log    *slog.Logger
-	// wrap replaces the bolt store under the guard, for fault injection in tests.
-	wrap func(boltStore) boltStore
+// StoreConfig configures [OpenStore].
+type StoreConfig struct {
+	Dir        *Dir
+	Stall      time.Duration // a write that takes longer fails the store; 0 means no limit
+	OnFail     func(error)   // called once, on the first failure; must not block
+	Space      *Space        // nil means that free space is not checked
+	Logger     *slog.Logger
+	RaftLogger hclog.Logger // for Raft's snapshot store
+
+	// Wrap, if set, wraps the bbolt store. Tests use it to inject faults.
+	Wrap func(Backend) Backend
 }
 
-// openStore opens the log and the snapshots after it has read both in full. The
-// error names the file and the way out, and nothing was written to them then.
-func openStore(cfg storeConfig) (_ *store, err error) {
-	d := cfg.dir
-	path := d.file(raftDir, boltFile)
-	if err := os.MkdirAll(d.file(raftDir), 0o700); err != nil {
+// OpenStore reads the log and the snapshots in full, and opens them if they are intact.
+// Otherwise it leaves them unchanged, and the error names the file and the remedy.
+func OpenStore(cfg StoreConfig) (_ *Store, err error) {
+	d := cfg.Dir
+	path := d.File(raftDir, boltFile)
+	if err := os.MkdirAll(d.File(raftDir), 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	if st, err := os.Stat(path); d.get().Phase == phaseMember && (err != nil || st.Size() == 0) {
-		return nil, d.damaged(path, fmt.Errorf("missing or empty, although %s says that this node is a member", d.file(identityFile)))
+	if st, err := os.Stat(path); d.Identity().Phase == PhaseMember && (err != nil || st.Size() == 0) {
+		return nil, d.damaged(path, fmt.Errorf("missing or empty, although %s says that this node is a member", d.File(identityFile)))
 	}
 	if err := checkBolt(path); err != nil {
 		return nil, d.damaged(path, err)
 	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(d.file(raftDir), snapshotsKept, newHCLog(cfg.log))
+	files, err := raft.NewFileSnapshotStoreWithLogger(d.File(raftDir), snapshotsKept, cfg.RaftLogger)
 	if err != nil {
-		return nil, fmt.Errorf("snapshots in %s: %w", d.file(raftDir), err)
+		return nil, fmt.Errorf("snapshots in %s: %w", d.File(raftDir), err)
 	}
-	s := &store{guardedStore: &guardedStore{limit: cfg.stall, onFail: cfg.onFail, closed: make(chan struct{})}}
-	s.snaps = &snapshotStore{SnapshotStore: files, installed: s.noteSnapshot}
-	if s.log, err = newRaftLog(s.guardedStore, cfg.space); err != nil {
+	s := &Store{guardedStore: &guardedStore{limit: cfg.Stall, onFail: cfg.OnFail, closed: make(chan struct{})}}
+	s.Snapshots = &Snapshots{SnapshotStore: files, installed: s.noteSnapshot}
+	if s.Log, err = newRaftLog(s.guardedStore, cfg.Space); err != nil {
 		return nil, fmt.Errorf("log cache: %w", err)
 	}
 	if err := s.check(d, path); err != nil {
@@ -76,23 +84,13 @@ func openStore(cfg storeConfig) (_ *store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.inner, err = newPreallocated(bolt, path, cfg.space, cfg.log); err != nil {
+	if s.inner, err = newPreallocated(bolt, path, cfg.Space, cfg.Logger); err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
-	if cfg.wrap != nil {
-		s.inner = cfg.wrap(s.inner)
+	if cfg.Wrap != nil {
+		s.inner = cfg.Wrap(s.inner)
 	}
 	return s, nil
-}
-
-// damaged makes the error for a file of d that cannot be trusted.
-func (d *dataDir) damaged(file string, err error) error {
-	return fmt.Errorf("%w: %s: %w: %s (a lone node: start on an empty --data-dir and restore a backup)", ErrDamagedStore, file, err, d.cure())
-}
-
-// cure is the way out of a directory that cannot be trusted.
-func (d *dataDir) cure() string {
-	return fmt.Sprintf("lbnode rejoin --data-dir %s --join HOST:PORT moves its files aside and joins again under a new --name", d.path)
 }
 
 // openMode says what openBolt is for.
@@ -114,7 +112,7 @@ func openBolt(path string, mode openMode) (*raftboltdb.BoltStore, error) {
 		NoStatistics:   true,
 	}})
 	if errors.Is(err, berrors.ErrTimeout) {
-		return nil, fmt.Errorf("%w: another process holds %s: stop it first, or give this node its own --data-dir", ErrStoreInUse, path)
+		return nil, fmt.Errorf("%w: another process holds %s: stop it first, or give this node its own --data-dir", ErrInUse, path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
@@ -124,8 +122,8 @@ func openBolt(path string, mode openMode) (*raftboltdb.BoltStore, error) {
 
 // check reads the snapshots and the log. Opening a bbolt file for writing writes
 // to it, so the log is opened for reading first.
-func (s *store) check(d *dataDir, path string) error {
-	snap, file, err := checkSnapshots(d, s.snaps)
+func (s *Store) check(d *Dir, path string) error {
+	snap, file, err := checkSnapshots(d, s.Snapshots)
 	if err != nil {
 		return d.damaged(file, err)
 	}
@@ -146,7 +144,7 @@ func (s *store) check(d *dataDir, path string) error {
 		}
 		return s.checkOwner(ro, d, path)
 	})
-	if err != nil && !errors.Is(err, ErrDamagedStore) && !errors.Is(err, ErrForeignStore) {
+	if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
 		return d.damaged(path, err)
 	}
 	return err
@@ -155,8 +153,8 @@ func (s *store) check(d *dataDir, path string) error {
 // checkSnapshots reads every snapshot in full and returns the newest one, or
 // the file that is wrong. A snapshot that does not read is not skipped for an
 // older one: the log may begin after that.
-func checkSnapshots(d *dataDir, files raft.SnapshotStore) (newest *raft.SnapshotMeta, file string, err error) {
-	dir := d.file(raftDir, "snapshots")
+func checkSnapshots(d *Dir, files raft.SnapshotStore) (newest *raft.SnapshotMeta, file string, err error) {
+	dir := d.File(raftDir, "snapshots")
 	list, err := files.List()
 	if err != nil {
 		return nil, dir, err
@@ -190,7 +188,7 @@ func checkSnapshots(d *dataDir, files raft.SnapshotStore) (newest *raft.Snapshot
 // gap, in rising terms, and every checksum must be right. Before the snapshot's
 // end entries may be missing: Raft keeps the log of a follower that was given a
 // snapshot, and goes on behind that.
-func (s *store) checkLog(log boltStore, snap *raft.SnapshotMeta) error {
+func (s *Store) checkLog(log Backend, snap *raft.SnapshotMeta) error {
 	first, err := log.FirstIndex()
 	if err != nil {
 		return err
@@ -203,7 +201,7 @@ func (s *store) checkLog(log boltStore, snap *raft.SnapshotMeta) error {
 	if snap != nil {
 		s.noteSnapshot(snap.ConfigurationIndex)
 		start = snap.Index
-		raise(&s.snaps.newest, start)
+		raise(&s.Snapshots.newest, start)
 	}
 	if last == 0 {
 		return nil
@@ -233,8 +231,8 @@ func (s *store) checkLog(log boltStore, snap *raft.SnapshotMeta) error {
 }
 
 // checkOwner compares whose log this is with identity.json.
-func (s *store) checkOwner(log boltStore, d *dataDir, path string) error {
-	id := d.get()
+func (s *Store) checkOwner(log Backend, d *Dir, path string) error {
+	id := d.Identity()
 	for _, k := range []struct {
 		key        []byte
 		what, want string
@@ -245,24 +243,24 @@ func (s *store) checkOwner(log boltStore, d *dataDir, path string) error {
 		}
 		if len(got) > 0 && string(got) != k.want {
 			return fmt.Errorf("%w: %s belongs to %s %q, but %s to %q: they come from different data directories, put back the pair that belongs together",
-				ErrForeignStore, path, k.what, got, d.file(identityFile), k.want)
+				ErrForeign, path, k.what, got, d.File(identityFile), k.want)
 		}
 	}
-	has, err := raft.HasExistingState(log, log, s.snaps)
+	has, err := raft.HasExistingState(log, log, s.Snapshots)
 	if err != nil {
 		return err
 	}
-	if id.Phase == phaseNew && has {
-		return fmt.Errorf("%w: %s has a log, but %s says that this node is new: put back the identity.json that belongs to it, or move %s aside", ErrForeignStore, path, d.file(identityFile), d.path)
+	if id.Phase == PhaseNew && has {
+		return fmt.Errorf("%w: %s has a log, but %s says that this node is new: put back the identity.json that belongs to it, or move %s aside", ErrForeign, path, d.File(identityFile), d.path)
 	}
-	if id.Phase == phaseMember && !has {
-		return d.damaged(path, fmt.Errorf("the log is empty, although %s says that this node is a member", d.file(identityFile)))
+	if id.Phase == PhaseMember && !has {
+		return d.damaged(path, fmt.Errorf("the log is empty, although %s says that this node is a member", d.File(identityFile)))
 	}
 	return nil
 }
 
-// own marks the log as this node's in this cluster.
-func (s *store) own(id identity) error {
+// Own records the node id and the cluster id in the log, which ties the log to identity.json.
+func (s *Store) Own(id Identity) error {
 	if err := s.Set(keyNodeID, []byte(id.NodeID)); err != nil {
 		return fmt.Errorf("mark the log: %w", err)
 	}
@@ -272,9 +270,9 @@ func (s *store) own(id identity) error {
 	return nil
 }
 
-// hasCommand says whether the log has ever held a command.
-func (s *store) hasCommand() (bool, error) {
-	list, err := s.snaps.List()
+// HasCommand reports whether the log has ever held a command.
+func (s *Store) HasCommand() (bool, error) {
+	list, err := s.Snapshots.List()
 	if err != nil || len(list) > 0 {
 		return len(list) > 0, err
 	}
@@ -288,7 +286,7 @@ func (s *store) hasCommand() (bool, error) {
 	}
 	for i := first; i > 0 && i <= last; i++ {
 		var l raft.Log
-		if err := s.log.GetLog(i, &l); err != nil {
+		if err := s.Log.GetLog(i, &l); err != nil {
 			return false, err
 		}
 		if l.Type == raft.LogCommand {
@@ -298,15 +296,41 @@ func (s *store) hasCommand() (bool, error) {
 	return false, nil
 }
 
-// snapshotStore tells of the configurations that come in with snapshots.
-type snapshotStore struct {
+// UndoPartialBootstrap repairs a store with an empty log after a crash between the two writes of
+// raft.BootstrapCluster. That crash leaves term 1 without a vote, which Raft mistakes for existing state.
+func (s *Store) UndoPartialBootstrap() error {
+	vote, err := s.GetUint64(keyVoteTerm)
+	if err != nil && err.Error() != errNotFound {
+		return err
+	}
+	if term, err := s.GetUint64(keyTerm); err == nil && term == 1 && vote == 0 {
+		return s.SetUint64(keyTerm, 0)
+	}
+	return nil
+}
+
+// ConfIndex returns the index of the latest configuration, committed or not.
+func (s *Store) ConfIndex() uint64 { return s.conf.Load() }
+
+// SnapshotConfIndex returns the index of the configuration in the newest snapshot.
+func (s *Store) SnapshotConfIndex() uint64 { return s.snapConf.Load() }
+
+// LastFSMIndex returns the index of the last entry in the log that the state machine will see:
+// a command or a configuration.
+func (s *Store) LastFSMIndex() uint64 { return s.last.Load() }
+
+// Snapshots is a raft.SnapshotStore that tracks the indexes of its snapshots.
+type Snapshots struct {
 	raft.SnapshotStore
 	installed func(confIndex uint64)
 	newest    atomic.Uint64 // no snapshot, finished or not, goes beyond this index
 }
 
+// MaxIndex returns an index that no snapshot exceeds, whether it is finished or not.
+func (s *Snapshots) MaxIndex() uint64 { return s.newest.Load() }
+
 // Create implements raft.SnapshotStore.
-func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	raise(&s.newest, index)
 	sink, err := s.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
 	if err != nil {

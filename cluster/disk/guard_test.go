@@ -1,0 +1,87 @@
+package disk
+
+import (
+	"bytes"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// TestWatchdog_countsTicks: a process that was stopped in the middle of a write
+// catches up on one tick, so it does not fail for that.
+func TestWatchdog_slowIsNotHung(t *testing.T) {
+	t.Parallel()
+	failed := make(chan error, 1)
+	g := &guardedStore{limit: 400 * time.Millisecond, onFail: func(err error) { failed <- err }, closed: make(chan struct{})}
+	for range 3 {
+		stop := g.watch("write", g.limit)
+		timer := time.NewTimer(100 * time.Millisecond)
+		<-timer.C
+		stop()
+	}
+	stop := g.watch("the slow one", g.limit)
+	defer stop()
+	begun := time.Now()
+	err := <-failed
+	if took := time.Since(begun); took < g.limit-20*time.Millisecond || !strings.Contains(err.Error(), "the slow one did not return") {
+		t.Errorf("failed after %v: %v", took, err)
+	}
+}
+
+func TestSeal(t *testing.T) {
+	t.Parallel()
+	l := &raft.Log{Index: 7, Term: 3, Type: raft.LogCommand, Data: []byte("data"), Extensions: []byte("ext")}
+	s := seal(l)
+	if string(l.Extensions) != "ext" {
+		t.Fatal("seal changed the original")
+	}
+	for name, change := range map[string]func(*raft.Log){
+		"index": func(l *raft.Log) { l.Index++ }, "term": func(l *raft.Log) { l.Term++ }, "type": func(l *raft.Log) { l.Type++ },
+		"data": func(l *raft.Log) { l.Data = []byte("dbta") }, "extensions": func(l *raft.Log) { l.Extensions[6] ^= 1 },
+		"no seal": func(l *raft.Log) { l.Extensions = nil }, "version": func(l *raft.Log) { l.Extensions[0]++ },
+	} {
+		c := *s
+		c.Extensions = bytes.Clone(s.Extensions)
+		change(&c)
+		if err := unseal(&c); err == nil {
+			t.Errorf("%s was changed: no error", name)
+		}
+	}
+	if err := unseal(s); err != nil || string(s.Extensions) != "ext" {
+		t.Errorf("unseal: %v, extensions %q", err, s.Extensions)
+	}
+}
+
+// TestForget follows the latest configuration, and the latest entry that the state machine sees, through truncations.
+func TestForget(t *testing.T) {
+	t.Parallel()
+	bolt, err := openBolt(filepath.Join(t.TempDir(), "raft.db"), readWrite)
+	must(t, err)
+	g := &guardedStore{inner: bolt, limit: time.Second, onFail: func(err error) { t.Error(err) }, closed: make(chan struct{})}
+	defer g.Close()
+	for i, typ := range []raft.LogType{
+		raft.LogConfiguration, raft.LogCommand, raft.LogCommand, raft.LogConfiguration, raft.LogNoop, raft.LogBarrier,
+		raft.LogCommand, raft.LogConfiguration, raft.LogCommand, raft.LogCommand, raft.LogBarrier,
+	} {
+		must(t, g.StoreLog(&raft.Log{Index: uint64(i) + 1, Term: 1, Type: typ}))
+	}
+	check := func(conf, last uint64) {
+		t.Helper()
+		if gotConf, gotLast := g.conf.Load(), g.last.Load(); gotConf != conf || gotLast != last {
+			t.Fatalf("configuration at %d, last entry of interest at %d; want %d, %d", gotConf, gotLast, conf, last)
+		}
+	}
+	check(8, 10)
+	must(t, g.DeleteRange(10, 11)) // behind the configuration
+	check(8, 9)
+	must(t, g.DeleteRange(7, 9)) // the tail with it
+	check(4, 4)
+	g.noteSnapshot(4)
+	must(t, g.DeleteRange(1, 5)) // compaction: the snapshot has it
+	check(4, 0)
+	must(t, g.DeleteRange(6, 6))
+	check(4, 0)
+}

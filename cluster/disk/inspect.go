@@ -1,0 +1,98 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+// Summary describes the log and the snapshots of a node that is not running.
+type Summary struct {
+	Term uint64 // the latest term that the node has seen
+
+	LastIndex, LastTerm         uint64 // of the last entry, or of the snapshot if no entry follows it
+	SnapshotIndex, SnapshotTerm uint64 // 0 if there is no snapshot
+
+	Conf      raft.Configuration // the latest configuration
+	ConfIndex uint64
+}
+
+// Inspect checks the log and the snapshots as [OpenStore] does, and summarizes them without changing them.
+// If the node is new and has no log yet, found is false.
+func (d *Dir) Inspect() (v Summary, found bool, err error) {
+	path := d.File(raftDir, boltFile)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && d.Identity().Phase == PhaseNew {
+		return v, false, nil
+	}
+	if err := checkBolt(path); err != nil {
+		return v, false, d.damaged(path, err)
+	}
+	files, err := raft.NewFileSnapshotStoreWithLogger(d.File(raftDir), snapshotsKept, hclog.NewNullLogger())
+	if err != nil {
+		return v, false, fmt.Errorf("snapshots in %s: %w", d.File(raftDir), err)
+	}
+	s := &Store{guardedStore: &guardedStore{onFail: func(error) {}, closed: make(chan struct{})}}
+	s.Snapshots = &Snapshots{SnapshotStore: files, installed: s.noteSnapshot}
+	if err := s.check(d, path); err != nil {
+		return v, false, err
+	}
+	log, err := openBolt(path, readOnly)
+	if err != nil {
+		return v, false, err
+	}
+	defer log.Close()
+	if err := protect(func() error { return v.read(s, log) }); err != nil {
+		return v, false, d.damaged(path, err)
+	}
+	return v, true, nil
+}
+
+// read takes in the log and the snapshots, which were found whole.
+func (v *Summary) read(s *Store, log Backend) error {
+	var err error
+	if v.Term, err = log.GetUint64(keyTerm); err != nil && err.Error() != errNotFound {
+		return err
+	}
+	snaps, err := s.Snapshots.List()
+	if err != nil {
+		return err
+	}
+	if len(snaps) > 0 {
+		v.SnapshotIndex, v.SnapshotTerm = snaps[0].Index, snaps[0].Term
+		v.LastIndex, v.LastTerm = v.SnapshotIndex, v.SnapshotTerm
+		v.Conf, v.ConfIndex = snaps[0].Configuration, snaps[0].ConfigurationIndex
+	}
+	last, err := log.LastIndex()
+	if err != nil {
+		return err
+	}
+	if last > v.LastIndex {
+		var l raft.Log
+		if err := log.GetLog(last, &l); err != nil {
+			return err
+		}
+		v.LastIndex, v.LastTerm = l.Index, l.Term
+	}
+	first, err := log.FirstIndex()
+	if err != nil {
+		return err
+	}
+	for i := max(first, v.SnapshotIndex+1); i > 0 && i <= last; i++ {
+		var l raft.Log
+		if err := log.GetLog(i, &l); err != nil {
+			return err
+		}
+		if l.Type != raft.LogConfiguration {
+			continue
+		}
+		if err := unseal(&l); err != nil {
+			return err
+		}
+		v.Conf, v.ConfIndex = raft.DecodeConfiguration(l.Data), i
+	}
+	return nil
+}
