@@ -176,9 +176,6 @@ func bytesOf[T text](s T) []byte {
 // ValidName tells whether s is a field name: a token (RFC 9110 §5.1).
 func ValidName[T text](s T) bool { return isTokenBytes(bytesOf(s)) }
 
-// ValidMethod tells whether s is a method: a token of at most 32 bytes (RFC 9110 §9.1).
-func ValidMethod[T text](s T) bool { return len(s) <= maxMethod && isTokenBytes(bytesOf(s)) }
-
 // ValidValue tells whether s is a field value as it stands on the wire: no control character but HTAB, no
 // white space at its ends (RFC 9110 §5.5). It is the guard against header injection.
 func ValidValue[T text](s T) bool {

@@ -170,7 +170,7 @@ func TestValidators(t *testing.T) {
 	}{
 		{"name", ValidName[string], []string{"a", "X-Y_z", "!#$%&'*+-.^_`|~09"}, []string{"", "a b", "a:", "\xff", "a\r\n", "(", "a\x00"}},
 		{"value", ValidValue[string], []string{"", "a", "a b", "a\tb", "\xff", "\"()\""}, []string{" a", "a ", "\ta", "a\t", "a\r", "a\n", "a\r\nSet-Cookie: x", "\x00", "\x7f", "a\tb\x01"}},
-		{"method", ValidMethod[string], []string{"GET", "x"}, []string{"", "G T", strings.Repeat("M", 33), "GET\r\n"}},
+
 		{"path", ValidPath[string], []string{"/", "/a%20b", "*", "/a;b|c", "//"}, []string{"", "a", "/a b", "/a?b", "/#", "/%", "/%2", "/%2g", "/\r\n", "/\x7f", "/\x80", "**"}},
 		{"query", ValidQuery[string], []string{"", "a=b&c", "?", "%", "%zz"}, []string{" ", "a b", "#", "\r", "\xff"}},
 		{"host", ValidHost[string], []string{"a", "A.b-c_d~1:0", "a:65535", "[::1]", "[2001:db8::1]:80", "192.0.2.1:80"}, []string{"", ":", ":80", "a:", "a:b", "a:99999", "a:123456", "[", "[]", "[::1", "::1", "[::1]:", "[::1%25x]", "[1.2.3.4]", "a b", "a,b", "a/b", "u@a", "a%41", "é"}},
@@ -412,17 +412,6 @@ func TestSwitchable(t *testing.T) {
 	}
 }
 
-func TestAppendRefusal(t *testing.T) {
-	t.Parallel()
-	r := parseResponse(t, string(AppendRefusal(nil, EncodingAndLength)))
-	if r.Status != 400 || r.KeepAlive() || r.Body != ByLength {
-		t.Errorf("AppendRefusal = %d, keep-alive %v, body %d", r.Status, r.KeepAlive(), r.Body)
-	}
-	if got := string(AppendRefusal(nil, TargetTooLong)); !strings.HasPrefix(got, "HTTP/1.1 414 ") || !strings.HasSuffix(got, "\r\n\r\ntarget_too_long\n") {
-		t.Errorf("AppendRefusal = %q", got)
-	}
-}
-
 func TestAppendLastChunk(t *testing.T) {
 	t.Parallel()
 	lim := DefaultLimits()
@@ -531,7 +520,6 @@ func TestCodec_allocatesNothing(t *testing.T) {
 			b = b[n:]
 		}
 		AppendLastChunk(out, c.Trailers())
-		AppendRefusal(out, BadHost)
 		AcceptKey(&accept, name)
 	}
 	work()

@@ -1,7 +1,6 @@
 package http1
 
 import (
-	"net/http"
 	"strconv"
 )
 
@@ -180,20 +179,4 @@ func AppendTrailers(dst []byte, trailers []Field) []byte {
 		dst = appendField(dst, &trailers[i])
 	}
 	return append(dst, "\r\n"...)
-}
-
-// AppendRefusal writes a whole response for a request that is refused for this reason, after which the
-// connection must close. The body names the code. (After a HEAD there is none to send it to: a refused head
-// has no method that could be trusted.)
-func AppendRefusal(dst []byte, why Reason) []byte {
-	status, code := why.Status(), why.String()
-	dst = append(dst, "HTTP/1.1 "...)
-	dst = strconv.AppendInt(dst, int64(status), 10)
-	dst = append(dst, ' ')
-	dst = append(dst, http.StatusText(status)...)
-	dst = append(dst, "\r\nContent-Type: text/plain; charset=utf-8\r\n"...)
-	dst = appendLength(dst, int64(len(code)+1))
-	dst = append(dst, "Connection: close\r\n\r\n"...)
-	dst = append(dst, code...)
-	return append(dst, '\n')
 }
