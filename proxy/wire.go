@@ -263,7 +263,7 @@ func (x *Exchange) ForwardMounted(c *Client, r *http1.Request, m *route.Request,
 	}
 	r.DropFunc(func(f *http1.Field) bool {
 		name := text(f.Name())
-		return forwarding(name, f.ID()) && (!c.Trusted || strings.IndexByte(name, '_') >= 0 || f.ID() == http1.XForwardedProto)
+		return forwarding(name, f.ID()) && (!c.Trusted || isLookalike(name) || f.ID() == http1.XForwardedProto)
 	})
 	if m.HTTPS {
 		r.AddLine(&protoHTTPS)
