@@ -182,8 +182,10 @@ func (s *site) addRuntimeData() {
 	)
 	key, err := s.keyring.Seal(seal.CertificateKey("automatic"), []byte("key"))
 	must(s.t, err)
-	issued := apitest.Doc{"issuers": []string{"issuer-0"}, "names": []string{"automatic.example.org"}, "automatic": true, "until": json.RawMessage(when),
-		"private_key": key, "certificate": "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"}
+	issued := apitest.Doc{
+		"issuers": []string{"issuer-0"}, "names": []string{"automatic.example.org"}, "automatic": true, "until": json.RawMessage(when),
+		"private_key": key, "certificate": "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----",
+	}
 	found := `{"address":"192.0.2.7:80","pool":"pool-3","source":{"name":"_http._tcp.example.org","weight":3,"backup":true,"missing":` + when + `}}`
 	commands := []state.Command{{Type: state.TypeTxn, Ops: []state.Op{
 		{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "automatic", Value: json.RawMessage(issued.String())},
