@@ -28,7 +28,7 @@ linters:
       # Sentinels that never leave a package are compared directly.
       comparison: false
     staticcheck:
-      # ST1000 is checked by internal/archtest, which knows which packages need a comment. QF are suggestions.
+      # ST1000 is checked by test/archtest, which knows which packages need a comment. QF are suggestions.
       checks: [all, -ST1000, -ST1003, -QF*]
   exclusions:
     rules:

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 	"go.uber.org/goleak"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // pipes is a listener in memory.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/released"
+	"github.com/lbnode/lbnode/test/released"
 )
 
 // Programs that import api and client still compile: their exported names have the types and values of earlier releases.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // caughtUp brings a member up to what index says, as a read does, and returns what it then shows.

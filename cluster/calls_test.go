@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestCallCount(t *testing.T) {

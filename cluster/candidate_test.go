@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // The voters go from a b c to a c d while c is down. Then a dies, and c has to vote for a node that it has never heard of.

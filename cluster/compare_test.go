@@ -9,8 +9,8 @@ import (
 
 	"github.com/lbnode/lbnode/cluster/transport"
 	lbfsm "github.com/lbnode/lbnode/fsm"
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // crashConfig is a node that makes and is given snapshots all the time.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // Raft stands still while nobody takes what it tells of leadership. A leader's own work may hang for long, and leadership

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/linear"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/linear"
 )
 
 // soakClient makes calls, one after the other, each on some node.

@@ -21,9 +21,9 @@ import (
 
 	"github.com/lbnode/lbnode/cluster/disk"
 	lbfsm "github.com/lbnode/lbnode/fsm"
-	"github.com/lbnode/lbnode/internal/linear"
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/linear"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // The soak runs clients on all nodes of a cluster while its network, disks and members fail, and then asks

@@ -12,8 +12,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/lbnode/lbnode/internal/dnstest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/dnstest"
 )
 
 // patient waits for servers on a busy machine.

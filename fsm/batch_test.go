@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // Entries that are applied together share their copies. That must change no view that anybody has seen.

@@ -20,8 +20,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestComparison_quarantine(t *testing.T) {

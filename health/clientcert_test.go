@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // Probes of both kinds show the certificate of the pool, and a backend that asks for one passes only with it.

@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // simulate runs a test in fake time with a cluster.

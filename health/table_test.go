@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 	"pgregory.net/rapid"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/tlsstore"
 )
 
 func certificates() resource {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 func certificateBody(t *testing.T, id, cert, key string) string {

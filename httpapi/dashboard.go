@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/timeline"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // Dashboard provides a node's recent past to the dashboard and to GET /health. Its methods may be called concurrently.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/b3import"
-	"github.com/lbnode/lbnode/internal/importer"
+	"github.com/lbnode/lbnode/bbb/b3import"
+	"github.com/lbnode/lbnode/httpapi/importer"
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/internal/strictjson"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/diagnose"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -22,7 +22,7 @@ const (
 	toneBad  = "bad"
 )
 
-// row is an object in one line of the dashboard. ui/static/kinds.js has the heads of Text, Detail, Number and Time for each kind.
+// row is an object in one line of the dashboard. httpapi/ui/static/kinds.js has the heads of Text, Detail, Number and Time for each kind.
 type row struct {
 	ID      string    `json:"id"`
 	State   string    `json:"state,omitempty"`

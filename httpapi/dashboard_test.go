@@ -14,9 +14,9 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/timeline"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // twoNodes have counted the same; a third one does not answer.

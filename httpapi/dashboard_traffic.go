@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/diagnose"
-	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // rowTraffic is the last minute of an object.

@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/diagnose"
-	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // getHealth does GET /health. It answers 200 whatever it finds: whether this node should get traffic is for /readyz to say.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // Names of hosts are stored as DNS has them, whatever way they come in.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
-	"github.com/lbnode/lbnode/internal/released"
+	"github.com/lbnode/lbnode/test/released"
 )
 
 // Programs go on working: paths, parameters, answers, fields and values of earlier releases are there. The other tests hold

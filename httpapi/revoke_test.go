@@ -14,8 +14,8 @@ import (
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/internal/auth"
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // endlessDrain is a drain that never finishes.

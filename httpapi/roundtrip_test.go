@@ -12,9 +12,9 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/apitest"
-	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 // TestRoundTrip generates states that set every field of every kind, and takes them through everything that stores or

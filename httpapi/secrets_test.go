@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // canaries are secrets by what they are: texts that must come out nowhere.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 const (

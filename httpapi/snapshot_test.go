@@ -10,7 +10,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
-	"github.com/lbnode/lbnode/internal/backup"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 // These two make a body a backup.

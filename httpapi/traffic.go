@@ -3,9 +3,9 @@ package httpapi
 import (
 	"context"
 
-	"github.com/lbnode/lbnode/internal/diagnose"
-	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // recentTraffic holds the recent counts of all objects of one scope, by id. Objects without traffic are absent.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/tlsstore"
 )
 
 // What the state accepts is part of the log's format and stays accepted. What of it cannot work is said here, in the

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // What is accepted and cannot work is told with the answer, which is otherwise as ever.

@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/dns"
+	"github.com/lbnode/lbnode/entry/dns"
 	"github.com/lbnode/lbnode/state"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/internal/auth"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 func tokenFile(t *testing.T, text string) string {

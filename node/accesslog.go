@@ -3,7 +3,7 @@ package node
 import (
 	"os"
 
-	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/accesslog"
 )

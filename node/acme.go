@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/lbnode/lbnode/acme"
+	"github.com/lbnode/lbnode/entry/acme"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
 )

@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/acmetest"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/acmetest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // site is a cluster whose nodes have the same ports at addresses of their own, as the hosts of a site do, and an authority that asks there.

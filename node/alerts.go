@@ -2,9 +2,9 @@ package node
 
 import (
 	"github.com/lbnode/lbnode/cluster"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // alertMetrics exports what somebody may have to be called for: backends and pools as this node has them, by the rule

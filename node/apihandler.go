@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/bbb/b3api"
-	"github.com/lbnode/lbnode/ui"
+	"github.com/lbnode/lbnode/httpapi/ui"
 )
 
 // apiHandler is all that answers at the address of the API: b3scale's API, tenants' calls and the dashboard at their

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lbnode/lbnode/bbb/b3api/b3test"
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const b3Metadata = `<recording><id>INTERNAL</id><state>published</state><published>true</published><start_time>1000</start_time><end_time>61000</end_time><participants>2</participants>

@@ -18,9 +18,9 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/b3api/b3test"
 	"github.com/lbnode/lbnode/bbb/bbbtest"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // b3Cluster is three nodes that take tokens of b3scale: the leader and the others.

@@ -19,10 +19,10 @@ import (
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/backup"
-	"github.com/lbnode/lbnode/internal/config"
 	"github.com/lbnode/lbnode/internal/seal"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 var _ httpapi.Backups = (*backups)(nil)

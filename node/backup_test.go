@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 // scheduled is a running node with a backup directory, without its own schedule: tests make the attempts.

@@ -8,8 +8,8 @@ import (
 
 	bbbload "github.com/lbnode/lbnode/bbb/load"
 	"github.com/lbnode/lbnode/bbb/place"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // bbbMetrics exports the meetings and people on BigBlueButton servers, as this node last listed them.

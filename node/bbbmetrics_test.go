@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	bbbload "github.com/lbnode/lbnode/bbb/load"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 func TestMetrics_meetings(t *testing.T) {

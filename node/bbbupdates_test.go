@@ -6,7 +6,7 @@ import (
 
 	bbbload "github.com/lbnode/lbnode/bbb/load"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // What an agent tells one node, all of them know.

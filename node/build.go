@@ -16,15 +16,15 @@ import (
 	"github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/health"
 	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/httpapi/ui"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/resolve"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/engine"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/ui"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 func (n *Node) buildState() error {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 var daysLine = regexp.MustCompile(`(?m)^lb_certificate_days_left\{certificate="(.+)"\} (.+)$`)

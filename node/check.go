@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/tlsstore"
+	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/node/config"
 )
 
 // Check reads the files that the settings name, with the code that a start uses, and returns all that would keep the node from

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func TestNextDue(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/timeline"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 const (

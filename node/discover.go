@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/lbnode/lbnode/discover"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // resolvConf has the name servers of this host.

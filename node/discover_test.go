@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/dnstest"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/dnstest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // TestDiscovery has three nodes find the servers of a service in the DNS, as Consul has it, while the leader leaves and the name server has problems.

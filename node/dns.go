@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lbnode/lbnode/dns"
-	"github.com/lbnode/lbnode/internal/telemetry"
+	"github.com/lbnode/lbnode/entry/dns"
+	"github.com/lbnode/lbnode/entry/vip"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/vip"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // zones is this node's part in the cluster's own names.

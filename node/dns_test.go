@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // lookup asks the name server of a node.

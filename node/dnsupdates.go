@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lbnode/lbnode/dns"
+	"github.com/lbnode/lbnode/entry/dns"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
 )

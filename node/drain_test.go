@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // threeNodes runs a cluster of three and returns it once all vote.

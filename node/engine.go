@@ -4,7 +4,7 @@ import (
 	"errors"
 	"runtime"
 
-	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/proxy/engine"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func explainOn(t *testing.T, n *Node, query string) (x api.Explanation) {

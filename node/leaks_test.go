@@ -18,9 +18,9 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/internal/auth"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/dnstest"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/dnstest"
 )
 
 // TestSecrets_neverLeak puts a marker into every secret field, and a password into every URL that accepts one. It then

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/lbnode/lbnode/internal/config"
 	"github.com/lbnode/lbnode/internal/fdlimit"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/proxy/engine"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/lbnode/lbnode/internal/released"
+	"github.com/lbnode/lbnode/test/released"
 )
 
 // Alerts and dashboards go on working: what /metrics of earlier releases had is there, with its type and labels.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/dnstest"
+	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/test/dnstest"
 )
 
 // TestNames_outage has DNS fail, and the node start again while it is silent. The backend, which has a name, is well and used all the time.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/cluster"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func testConfig(t *testing.T, name string) config.Config {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/proxy/upstream"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // poolMetrics exports what pools and backends are at on this node, beside the counters of package stats. It looks

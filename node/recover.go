@@ -7,7 +7,7 @@ import (
 
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/fsm"
-	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
 )
 

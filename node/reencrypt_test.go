@@ -15,11 +15,11 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/cluster/transport"
-	"github.com/lbnode/lbnode/internal/certtest"
-	"github.com/lbnode/lbnode/internal/config"
 	"github.com/lbnode/lbnode/internal/seal"
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // keyed runs three nodes with a cluster key in a file, and returns what starts one of them again.

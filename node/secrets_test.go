@@ -12,7 +12,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/auth"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // logBuffer is a log that can be read while it is written.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/node/config"
 )
 
 func secretConfig(t *testing.T) config.Config {

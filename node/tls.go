@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/cluster/transport"
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/seal"
-	"github.com/lbnode/lbnode/tlsstore"
 )
 
 // buildCertificates reads the default certificate and prepares those of the state.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // A part that keeps an old view to compare new ones with keeps a whole configuration in memory.

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"os/exec"
 
-	"github.com/lbnode/lbnode/vip"
-	"github.com/lbnode/lbnode/vip/gate"
-	"github.com/lbnode/lbnode/vip/hook"
+	"github.com/lbnode/lbnode/entry/vip"
+	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/entry/vip/hook"
 )
 
 // hooked lets the program of --vip-hook know what a gate holds.

@@ -10,13 +10,13 @@ import (
 
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/transport"
+	"github.com/lbnode/lbnode/entry/vip"
+	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/entry/vip/guard"
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/telemetry"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/vip"
-	"github.com/lbnode/lbnode/vip/gate"
-	"github.com/lbnode/lbnode/vip/guard"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // beatMethod brings what a node says of itself, see package vip.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/reply"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // crew is workers of which the only one is busy until release is closed.

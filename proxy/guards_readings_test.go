@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // This file models how common servers read a path. It shares no code with package route.

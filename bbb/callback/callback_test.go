@@ -23,8 +23,8 @@ import (
 	"github.com/lbnode/lbnode/bbb/former"
 	"github.com/lbnode/lbnode/bbb/ids"
 	"github.com/lbnode/lbnode/bbb/sign"
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

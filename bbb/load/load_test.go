@@ -17,8 +17,8 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/place"
 	"github.com/lbnode/lbnode/bbb/sign"
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

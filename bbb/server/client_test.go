@@ -11,8 +11,8 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/bbbtest"
 	"github.com/lbnode/lbnode/bbb/sign"
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func start(t *testing.T, cfg bbbtest.Config) (*bbbtest.Server, Server) {

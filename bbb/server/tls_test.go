@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/bbb/bbbtest"
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // Servers are trusted, and shown a certificate, as their pool says.

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/hashicorp/memberlist"
 
-	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func addressOf(p *peer) memberlist.Address {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func TestCall(t *testing.T) {

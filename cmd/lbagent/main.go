@@ -1,5 +1,5 @@
 // Command lbagent runs beside a server that lbnode balances. It only reads flags and hands over to package
-// internal/agent.
+// cmd/lbagent/agent.
 package main
 
 import (
@@ -12,9 +12,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/lbnode/lbnode/internal/agent"
+	"github.com/lbnode/lbnode/cmd/lbagent/agent"
 	"github.com/lbnode/lbnode/internal/buildinfo"
-	"github.com/lbnode/lbnode/internal/telemetry"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // Exit codes, the same as lbctl's.

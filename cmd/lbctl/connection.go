@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/textfile"
-	"github.com/lbnode/lbnode/tlsstore"
 )
 
 // connFiles are the files that a connection to a node needs; "" = none.

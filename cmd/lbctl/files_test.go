@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/internal/manifest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // Files are read whole, or the message names the line and the cause.

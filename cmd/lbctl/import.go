@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/bbb/b3import"
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/internal/b3import"
 )
 
 func (a *app) importCmd() *cobra.Command {

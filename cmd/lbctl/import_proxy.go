@@ -18,7 +18,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/internal/importer"
+	"github.com/lbnode/lbnode/httpapi/importer"
 	"github.com/lbnode/lbnode/internal/manifest"
 )
 

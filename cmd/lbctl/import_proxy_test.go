@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // The commands of docs/import.md, as they stand there, print what stands there. A line with … is any number of lines.

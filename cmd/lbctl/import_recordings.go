@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/bbb/b3import"
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/internal/b3import"
 )
 
 // importRecordings sends each tenant's recordings, and counts what became of all.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lbnode/lbnode/internal/released"
+	"github.com/lbnode/lbnode/test/released"
 )
 
 // Scripts go on working: commands, their aliases, flags and defaults, variables and exit codes of earlier releases.

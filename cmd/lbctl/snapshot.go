@@ -19,10 +19,10 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/cluster/transport"
-	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 func (a *app) snapshotCmd() *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/httpapi/apitest"
-	"github.com/lbnode/lbnode/internal/backup"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/state/backup"
 )
 
 func TestSnapshot_saveInspectRestore(t *testing.T) {

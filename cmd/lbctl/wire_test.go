@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // inBubble runs f in a synctest bubble with a world of its own: a --timeout is over as soon as everybody waits, and not

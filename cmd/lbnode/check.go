@@ -10,8 +10,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/lbnode/lbnode/internal/config"
 	"github.com/lbnode/lbnode/node"
+	"github.com/lbnode/lbnode/node/config"
 )
 
 // runCheck says whether a node would start with these settings, and starts none.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/cluster/transport"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // asPowerShell is ASCII as ">" writes it there: UTF-16 with CRLF.

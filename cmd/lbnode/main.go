@@ -14,15 +14,15 @@ import (
 	"syscall"
 
 	"github.com/lbnode/lbnode/cluster/transport"
+	"github.com/lbnode/lbnode/cmd/lbnode/demo"
+	"github.com/lbnode/lbnode/entry/vip/guard"
 	"github.com/lbnode/lbnode/internal/buildinfo"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/demo"
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/node"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/vip/guard"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // Exit codes.

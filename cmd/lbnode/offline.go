@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/cluster"
-	"github.com/lbnode/lbnode/internal/config"
-	"github.com/lbnode/lbnode/internal/telemetry"
 	"github.com/lbnode/lbnode/node"
+	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
 // switches takes flags that only one command has out of args, so that the rest is what running a node takes.

@@ -4,7 +4,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/lbnode/lbnode/internal/config"
+	"github.com/lbnode/lbnode/node/config"
 )
 
 // spareProcessor gives the process one processor more than the machine has, so that event loops, one for each

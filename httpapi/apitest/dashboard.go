@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/timeline"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // dashboard is a node without a past.

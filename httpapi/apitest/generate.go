@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // Servers are the only addresses that a generated configuration makes a node connect to.

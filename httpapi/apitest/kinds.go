@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // Sample is an object for the tests that walk all kinds.

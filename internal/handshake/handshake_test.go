@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // server runs limited handshakes over pipes, on which a write blocks until the peer reads.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lbnode/lbnode/internal/dnstest"
 	"github.com/lbnode/lbnode/internal/resolve"
+	"github.com/lbnode/lbnode/test/dnstest"
 )
 
 // TestSystem asks a server that has this and that fault.

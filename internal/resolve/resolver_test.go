@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // zone is what all names of a test have in common.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func config(out io.Writer) Config {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/jwks"
+	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/state"
 )

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // rdn returns a relative distinguished name with one attribute.

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // TestConformance_slowStart: one of four backends of equal weight comes up, and grows into a quarter.

@@ -15,10 +15,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // RunBehind runs the suite with backends that speak HTTP/2: by TLS, or in clear text with prior knowledge. Each stands

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // RunH2 runs the suite with clients that speak HTTP/2: by TLS, or in clear text with prior knowledge.

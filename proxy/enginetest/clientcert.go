@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/certtest"
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/tlsstore"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // testClientCertificate lets clients in by certificate, over HTTP/1.1 and HTTP/2, whatever connection they come by, and tells backends whose it is.

@@ -17,9 +17,9 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // What Flooded does, and what it wants.

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/interop"
 	testgrpc "google.golang.org/grpc/interop/grpc_testing"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // GRPC runs grpc-go's client and server through an engine, in clear text and over TLS in front: the interop cases

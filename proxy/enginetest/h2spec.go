@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // invalidPreface is a case of h2spec that cannot pass in clear text: it is a bad HTTP/1.1 request on a port that speaks both.

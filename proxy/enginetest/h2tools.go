@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // H2Tools has the clients of HTTP/2 that people use ask an engine, in clear text with prior knowledge and over TLS.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // OpenSSL has openssl's client do what crypto/tls cannot be asked for: change its keys in the middle of a connection, which goes on

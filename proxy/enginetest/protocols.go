@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // server starts a backend that speaks HTTP/1.1 or HTTP/2, or both, and answers with what it was asked in; secure is nil

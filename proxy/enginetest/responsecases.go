@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // A responseCase is a path with a choice of actions, on a host of its own.

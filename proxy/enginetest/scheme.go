@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/certtest"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/certtest"
 )
 
 // The status of a response shows which of the routes of addSchemeRoutes matched.

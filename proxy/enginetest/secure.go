@@ -4,8 +4,8 @@ import (
 	"crypto/tls"
 	"testing"
 
-	"github.com/lbnode/lbnode/internal/testenv"
 	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // secured is an engine whose clients speak TLS.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/btree"
-	"github.com/lbnode/lbnode/internal/jwks"
 	"github.com/lbnode/lbnode/proxy/action"
+	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestSetLease(t *testing.T) {

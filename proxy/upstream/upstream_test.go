@@ -10,10 +10,10 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/lbnode/lbnode/internal/bubble"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func newSet(t testing.TB, observe func(string, Outcome)) *Set {

@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+
+	"github.com/lbnode/lbnode/test/released"
+)
+
+// Unit files of agents go on working: every flag of earlier releases is there, with its default and its variable.
+func TestReleased(t *testing.T) {
+	t.Parallel()
+	c := Default()
+	fs := flag.NewFlagSet("lbagent", flag.ContinueOnError)
+	c.flags(fs)
+	var lines []string
+	fs.VisitAll(func(f *flag.Flag) { lines = append(lines, fmt.Sprintf("--%s = default %q", f.Name, f.DefValue)) })
+	lines = append(lines, "variables begin with = "+envPrefix)
+	for name, old := range fallbacks() {
+		lines = append(lines, "variable for --"+name+" = "+old)
+	}
+	released.Lines(t, "lbagent.txt", lines)
+}

@@ -1,0 +1,165 @@
+package acme
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/state"
+)
+
+// maxNew bounds how many certificates an hour are made for hosts, so that a mistake in a configuration does not use up an authority's limits.
+const (
+	maxNew    = 50
+	newWithin = time.Hour
+)
+
+// hostsOf are the names that routes and frontends have, as far as an authority could know them.
+func hostsOf(v *state.View) map[string]bool {
+	out := map[string]bool{}
+	add := func(host string) {
+		host = strings.TrimSuffix(host, ".")
+		if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ".") && !strings.ContainsAny(host, "*_[]") {
+			out[host] = true
+		}
+	}
+	for r := range v.Routes() {
+		add(r.Match.Host)
+	}
+	for f := range v.Frontends() {
+		for _, h := range f.Hosts {
+			add(h)
+		}
+	}
+	return out
+}
+
+// takeOverBefore is how long before an uploaded certificate expires its hosts count as uncovered. It leaves time for the order.
+const takeOverBefore = 10 * time.Minute
+
+// uncovered returns the sorted hosts that need a certificate, and the time at which to check again. A certificate with issuers
+// always covers its names, because it is renewed. An uploaded one covers them only while it is valid.
+func uncovered(v *state.View, now time.Time) (out []string, recheck time.Time) {
+	has, recheck := map[string]bool{}, now.Add(atLeast)
+	for c := range v.Certificates() {
+		names, leaf := slices.Concat(c.Names, c.Hosts), leafOf(c)
+		if leaf != nil {
+			names = tlsstore.Names(leaf, names)
+		}
+		if leaf != nil && len(c.Issuers) == 0 {
+			end := leaf.NotAfter.Add(-takeOverBefore)
+			if !end.After(now) || leaf.NotBefore.After(now.Add(takeOverBefore)) {
+				continue
+			}
+			if end.Before(recheck) {
+				recheck = end
+			}
+		}
+		for _, n := range names {
+			has[n] = true
+		}
+	}
+	for host := range hostsOf(v) {
+		if _, domain, _ := strings.Cut(host, "."); !has[host] && !has["*."+domain] {
+			out = append(out, host)
+		}
+	}
+	slices.Sort(out)
+	return out, recheck
+}
+
+// followHosts makes certificates for hosts that have none, if an issuer is to see to that.
+func (l *Leader) followHosts(ctx context.Context) {
+	views, seen := l.cfg.Store.Watch(ctx), state.NewView()
+	made, refused := []time.Time{}, map[string]bool{}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case _, ok := <-views:
+			if !ok {
+				return
+			}
+		case <-timer.C:
+			seen = state.NewView()
+		case <-ctx.Done():
+			return
+		}
+		v := l.cfg.Store.View()
+		news := v.ConfigGen != seen.ConfigGen && slices.ContainsFunc([]state.Kind{state.KindIssuer, state.KindCertificate, state.KindFrontend, state.KindRoute},
+			func(k state.Kind) bool { return len(v.Changed(seen, k)) > 0 })
+		if seen = v; !news {
+			continue
+		}
+		issuer := ""
+		for i := range v.Issuers() {
+			if i.Hosts {
+				issuer = i.ID
+				break
+			}
+		}
+		if issuer == "" {
+			continue
+		}
+		hosts, recheck := uncovered(v, time.Now())
+		timer.Reset(time.Until(recheck))
+		for _, host := range hosts {
+			made = slices.DeleteFunc(made, func(at time.Time) bool { return time.Since(at) > newWithin })
+			if len(made) == maxNew {
+				timer.Reset(time.Until(made[0].Add(newWithin)))
+				break
+			}
+			if refused[host] {
+				continue
+			}
+			err := l.cover(ctx, v, host, issuer)
+			var refusal *state.Refusal
+			switch {
+			case err == nil:
+				made = append(made, time.Now())
+			case errors.As(err, &refusal):
+				refused[host] = true
+				l.cfg.Log.Warn("there is no certificate for a host, and none can be made", "host", host, "issuer", issuer, "error", err)
+			default:
+				timer.Reset(storePause)
+			}
+		}
+	}
+}
+
+// cover makes a certificate for a host.
+func (l *Leader) cover(ctx context.Context, v *state.View, host, issuer string) error {
+	id := host
+	if _, taken := v.Certificate(id); taken || state.CheckID(id) != "" { // an expired upload may have the id, or the name is too long
+		sum := sha256.Sum256([]byte(host))
+		id = "host-" + hex.EncodeToString(sum[:8])
+	}
+	value, err := json.Marshal(map[string]any{"names": []string{host}, "issuers": []string{issuer}, "automatic": true})
+	if err != nil {
+		return err
+	}
+	return l.write(ctx, state.Op{Verb: state.VerbCreate, Kind: state.KindCertificate, ID: id, Value: value}, "for a host without one")
+}
+
+// drop deletes a certificate that was made for a host which is gone.
+func (l *Leader) drop(ctx context.Context, c *state.Certificate) {
+	op := state.Op{Verb: state.VerbDelete, Kind: state.KindCertificate, ID: c.ID, IfMatch: c.ModifyIndex}
+	if err := l.write(ctx, op, "its host is gone"); err != nil {
+		l.cfg.Log.Debug("a certificate whose host is gone stays", "certificate", c.ID, "error", err)
+	}
+}
+
+// write changes an object as an operator would, so that it is in the history.
+func (l *Leader) write(ctx context.Context, op state.Op, why string) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	_, err := l.cfg.Store.Do(ctx, state.Command{Type: state.TypeTxn, Actor: "acme@" + l.cfg.NodeID, Note: why, Ops: []state.Op{op}})
+	return err
+}

@@ -1,0 +1,90 @@
+package tlsstore
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/certtest"
+)
+
+const day = 24 * time.Hour
+
+var (
+	anyKey  = []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256, tls.PSSWithSHA256}
+	rsaOnly = []tls.SignatureScheme{tls.PSSWithSHA256}
+)
+
+// chosen returns the common name of the certificate that s presents to a TLS 1.3 client.
+func chosen(t *testing.T, s *Store, name string, schemes []tls.SignatureScheme) string {
+	t.Helper()
+	c, err := s.Certificate(&tls.ClientHelloInfo{ServerName: name, SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: schemes})
+	if err != nil {
+		t.Fatalf("Certificate(%q): %v", name, err)
+	}
+	return c.Leaf.Subject.CommonName
+}
+
+func TestStore_choiceFollowsTheClock(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		ca, w := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}
+		issue := func(id string, from, until time.Duration, name string) certtest.Leaf {
+			return ca.Issue(certtest.Options{From: from * day, Until: until * day}, id, name)
+		}
+		w.put("current", issue("current", -1, 3, "www.a.example"))
+		w.put("next", issue("next", 1, 5, "www.a.example"))
+		w.put("wildcard", issue("wildcard", -1, 7, "*.a.example"))
+		w.put(DefaultID, issue(DefaultID, -1, 99, "other.example"))
+		file := issue("file", -1, 9, "www.a.example").TLS(t)
+		s := newStore(t, &file, slog.New(slog.DiscardHandler))
+		s.Update(w.view)
+		for i, want := range []struct{ named, unknown string }{
+			{"current", "file"},
+			{"next", "file"},
+			{"next", "file"},
+			{"wildcard", "file"},
+			{"file", "file"},
+			{"next", DefaultID}, // an expired certificate for the name explains more than a valid one for another name
+		} {
+			if got := chosen(t, s, "www.a.example", anyKey); got != want.named {
+				t.Errorf("day %d: got %s, want %s", 2*i, got, want.named)
+			}
+			if got := chosen(t, s, "unknown.example", anyKey); got != want.unknown {
+				t.Errorf("day %d, unknown name: got %s, want %s", 2*i, got, want.unknown)
+			}
+			time.Sleep(2 * day)
+		}
+	})
+}
+
+func TestStore_choiceByKeyType(t *testing.T) {
+	t.Parallel()
+	ca, w := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}
+	w.put("rsa", ca.Issue(certtest.Options{From: -day, Until: 2 * day, RSA: true}, "rsa", "both.example", "old.example", "*.a.example"))
+	w.put("ecdsa", ca.LeafFor(day, "ecdsa", "both.example", "www.a.example"), "alias.a.example", "alias.example")
+	w.put("expired", ca.LeafFor(-time.Hour, "expired", "old.example"))
+	w.put("alias", ca.Leaf("alias", "alias.example"))
+	s := newStore(t, nil, slog.New(slog.DiscardHandler))
+	s.Update(w.view)
+	for _, tt := range []struct {
+		name    string
+		schemes []tls.SignatureScheme
+		want    string
+	}{
+		{"both.example", anyKey, "ecdsa"},
+		{"both.example", rsaOnly, "rsa"},
+		{"www.a.example", anyKey, "ecdsa"},
+		{"www.a.example", rsaOnly, "rsa"},
+		{"old.example", anyKey, "rsa"},
+		{"alias.a.example", anyKey, "ecdsa"}, // an entry in hosts overrides a wildcard,
+		{"alias.example", anyKey, "alias"},   // but not a certificate that contains the name
+	} {
+		if got := chosen(t, s, tt.name, tt.schemes); got != tt.want {
+			t.Errorf("%s with %v: got %s, want %s", tt.name, tt.schemes, got, tt.want)
+		}
+	}
+}

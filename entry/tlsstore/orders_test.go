@@ -1,0 +1,113 @@
+package tlsstore
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"log/slog"
+	"net"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/handshake"
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/certtest"
+)
+
+// TestStore_await: a handshake waits for a certificate that is on its way, and for no other.
+func TestStore_await(t *testing.T) {
+	t.Parallel()
+	leaf := certtest.New(t, "ca").Leaf("new.example", "*.wild.example")
+	key, err := newBox(t).Seal(Purpose("new"), []byte(leaf.Key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, tc := range map[string]struct {
+		asks    string
+		tries   int                  // that have failed
+		worth   bool                 // another one
+		then    state.IssuanceChange // after a second
+		waits   time.Duration
+		ordered int
+	}{
+		"it comes":                {asks: "new.example", then: state.IssuanceChange{Certificate: leaf.Cert, PrivateKey: key}, waits: time.Second},
+		"for the domain":          {asks: "a.wild.example", then: state.IssuanceChange{Certificate: leaf.Cert, PrivateKey: key}, waits: time.Second},
+		"it does not":             {asks: "new.example", then: state.IssuanceChange{IssuanceState: state.IssuanceState{Tries: 1}}, waits: time.Second},
+		"nothing is heard":        {asks: "new.example", then: state.IssuanceChange{IssuanceState: state.IssuanceState{Order: &state.Order{}}}, waits: maxWait},
+		"another try":             {asks: "new.example", tries: 1, worth: true, then: state.IssuanceChange{Certificate: leaf.Cert, PrivateKey: key}, waits: time.Second, ordered: 1},
+		"no use":                  {asks: "new.example", tries: 1, ordered: 1},
+		"a name that is nobody's": {asks: "other.example"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) {
+				w := &world{t: t, view: state.NewView()}
+				w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/","dns":{"webhook":"https://127.0.0.1:1/"}}`)})
+				w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example","*.wild.example"]}`)})
+				say := func(ch state.IssuanceChange) {
+					c, _ := w.view.Certificate("new")
+					ch.ID, ch.Was = "new", c.Issuance.Epoch
+					w.view, _ = state.Apply(w.view, w.view.Index+1, 1, state.Command{Type: state.TypeStates, Certificates: []state.IssuanceChange{ch}})
+				}
+				if tc.tries > 0 {
+					say(state.IssuanceChange{IssuanceState: state.IssuanceState{Tries: tc.tries}})
+				}
+				s, asked := newStore(t, nil, slog.New(slog.DiscardHandler)), 0
+				s.cfg.Order = func(context.Context, string) bool { asked++; return tc.worth }
+				s.Update(w.view)
+				begun, done := time.Now(), make(chan struct{})
+				go func() {
+					defer close(done)
+					if s.ordered(tc.asks) {
+						s.await(t.Context(), tc.asks)
+					}
+				}()
+				var later sync.WaitGroup
+				later.Go(func() {
+					time.Sleep(time.Second)
+					say(tc.then)
+					s.Update(w.view)
+				})
+				<-done
+				if took := time.Since(begun); took != tc.waits || asked != tc.ordered {
+					t.Errorf("waited %s, with %d orders; want %s, %d", took, asked, tc.waits, tc.ordered)
+				}
+				later.Wait()
+			})
+		})
+	}
+}
+
+// Handshakes that wait for an issuer do not keep other handshakes from computing.
+func TestStore_awaitReturnsHandshakeToken(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := &world{t: t, view: state.NewView()}
+		w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/"}`)})
+		w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example"]}`)})
+		w.put("old", certtest.New(t, "ca").Leaf("old.example"))
+		s, limiter := newStore(t, nil, slog.New(slog.DiscardHandler)), handshake.NewLimiter()
+		s.cfg.Order = func(context.Context, string) bool { return true }
+		s.Update(w.view)
+		connect := func(ctx context.Context, name string) error {
+			client, server := net.Pipe()
+			defer client.Close()
+			c := limiter.Wrap(server)
+			go func() { _ = c.Handshake(t.Context(), tls.Server(c, s.Server())) }() // the client sees a failure
+			return tls.Client(client, &tls.Config{ServerName: name, InsecureSkipVerify: true}).HandshakeContext(ctx)
+		}
+		for range runtime.GOMAXPROCS(0) {
+			go func() { _ = connect(t.Context(), "new.example") }() // never gets a certificate
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), maxWait/2)
+		defer cancel()
+		if err := connect(ctx, "old.example"); err != nil {
+			t.Error(err)
+		}
+	})
+}

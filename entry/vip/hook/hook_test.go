@@ -1,0 +1,188 @@
+package hook
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/test/bubble"
+)
+
+var address = netip.MustParseAddr("10.0.0.100")
+
+// recorder stands in for the program.
+type recorder struct {
+	mu   sync.Mutex
+	runs []string
+	took time.Duration // each run
+	err  error
+}
+
+func (r *recorder) run(ctx context.Context, args ...string) error {
+	r.mu.Lock()
+	r.runs = append(r.runs, strings.Join(args, " "))
+	took, err := r.took, r.err
+	r.mu.Unlock()
+	select {
+	case <-time.After(took):
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *recorder) want(t *testing.T, want ...string) {
+	t.Helper()
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if d := cmp.Diff(want, r.runs); d != "" {
+		t.Errorf("runs (-want +got):\n%s", d)
+	}
+	r.runs = nil
+}
+
+// node is one that holds an address by leases, in a bubble of synctest.
+type node struct {
+	*hook
+	epoch uint64
+	begun time.Time
+}
+
+func newNode(r *recorder) *node {
+	n := &node{epoch: 5, begun: time.Now()}
+	n.hook = newHook(Config{Epoch: func(netip.Addr) uint64 { return n.epoch }, Logger: slog.New(slog.DiscardHandler)}, r.run,
+		func() time.Duration { return time.Hour + time.Since(n.begun) })
+	return n
+}
+
+// hold renews the lease for some time.
+func (n *node) hold(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(150 * time.Millisecond) {
+		n.set(address, n.now()+700*time.Millisecond)
+	}
+}
+
+func TestHook(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name string
+		do   func(t *testing.T, n *node, r *recorder)
+	}{
+		{"takes at once and each minute, and releases once", func(t *testing.T, n *node, r *recorder) {
+			n.hold(time.Second)
+			r.want(t, "take 10.0.0.100 5")
+			n.hold(2 * time.Minute)
+			r.want(t, "take 10.0.0.100 5", "take 10.0.0.100 5")
+			n.epoch = 0 // another node is to hold it
+			n.hold(time.Second)
+			r.want(t)
+			n.set(address, 0)
+			r.want(t, "release 10.0.0.100 5")
+			time.Sleep(time.Hour)
+			n.set(address, 0)
+			r.want(t)
+		}},
+		{"takes nothing after its lease, and again with a new one", func(t *testing.T, n *node, r *recorder) {
+			n.hold(time.Second)
+			r.want(t, "take 10.0.0.100 5")
+			time.Sleep(time.Hour)
+			r.want(t)
+			n.hold(time.Second)
+			r.want(t, "take 10.0.0.100 5")
+		}},
+		{"tells each epoch", func(t *testing.T, n *node, r *recorder) {
+			n.hold(time.Second)
+			n.epoch = 9
+			n.hold(time.Second)
+			r.want(t, "take 10.0.0.100 5", "take 10.0.0.100 9")
+		}},
+		{"tries again after a failure, ever more slowly", func(t *testing.T, n *node, r *recorder) {
+			r.err = errors.New("the cloud is away")
+			n.hold(16 * time.Second) // at 0, 1, 3, 7, 15 s
+			r.want(t, slices.Repeat([]string{"take 10.0.0.100 5"}, 5)...)
+			n.set(address, 0)
+			time.Sleep(time.Hour)
+			r.want(t, slices.Repeat([]string{"release 10.0.0.100 5"}, maxReleases)...)
+		}},
+		{"releases what it holds when the node stops", func(t *testing.T, n *node, r *recorder) {
+			n.hold(time.Second)
+			n.close(n.held())
+			r.want(t, "take 10.0.0.100 5", "release 10.0.0.100 5")
+		}},
+		{"and not what it has lost", func(t *testing.T, n *node, r *recorder) {
+			n.hold(time.Second)
+			time.Sleep(time.Second)
+			n.close(n.held())
+			r.want(t, "take 10.0.0.100 5")
+		}},
+		{"waits for the program, but not for ever", func(t *testing.T, n *node, r *recorder) {
+			n.hold(time.Second)
+			r.mu.Lock()
+			r.took = 20 * time.Second
+			r.mu.Unlock()
+			begun := time.Now()
+			n.close(n.held())
+			if took := time.Since(begun); took != lastRelease {
+				t.Errorf("the end took %s, want %s", took, lastRelease)
+			}
+			r.want(t, "take 10.0.0.100 5", "release 10.0.0.100 5")
+		}},
+		{"ends a run that is out of date before the next", func(t *testing.T, n *node, r *recorder) {
+			r.took = 20 * time.Second
+			n.hold(time.Second)
+			n.set(address, 0)
+			r.want(t, "take 10.0.0.100 5", "release 10.0.0.100 5")
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) {
+				r := &recorder{}
+				n := newNode(r)
+				defer n.close(nil)
+				c.do(t, n, r)
+			})
+		})
+	}
+}
+
+func TestProgram(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	script := filepath.Join(dir, "hook")
+	text := fmt.Sprintf("#!/bin/sh\necho \"$@\" >> %s/log\n[ $1 = take ] || { echo no such address >&2; exit 3; }\n", dir)
+	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := program(script)(t.Context(), "take", "10.0.0.100", "5"); err != nil {
+		t.Errorf("take: %v", err)
+	}
+	if err := program(script)(t.Context(), "release", "10.0.0.100", "5"); err == nil || !strings.Contains(err.Error(), "no such address") {
+		t.Errorf("release: %v, want what the program says", err)
+	}
+	if b, err := os.ReadFile(filepath.Join(dir, "log")); string(b) != "take 10.0.0.100 5\nrelease 10.0.0.100 5\n" {
+		t.Errorf("the program got %q, %v", b, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	finished := filepath.Join(dir, "finished")
+	if err := program("/bin/sh")(ctx, "-c", `(sleep 60; touch "$0") & wait`, finished); err == nil {
+		t.Error("a program that hangs returned no error")
+	}
+	if _, err := os.Stat(finished); err == nil {
+		t.Error("the call waited for the child of a program that hangs")
+	}
+}

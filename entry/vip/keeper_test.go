@@ -1,0 +1,486 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/bubble"
+)
+
+// lab is three keepers with gates and a network of their own, in the time of a bubble.
+type lab struct {
+	t       *testing.T
+	began   time.Time
+	members []string // the first three vote
+	beats   atomic.Int64
+
+	mu      sync.Mutex
+	view    *state.View
+	news    []chan *state.View
+	keepers map[string]*Keeper
+	cut     map[string]bool
+	drains  map[string]bool
+	permits map[string]gate.Permit // by node
+	placed  map[string]gate.Presence
+	fails   map[string]error                                         // by node: its kernel refuses the address
+	stuck   map[string]time.Duration                                 // by node: its kernel takes so long
+	hears   map[string]func(netip.Addr, gate.Link, net.HardwareAddr) // by node: that another host has an address
+}
+
+var web = netip.MustParseAddr("10.0.0.100")
+
+func newLab(t *testing.T) *lab { return newLabOf(t, 3) }
+
+func newLabOf(t *testing.T, members int) *lab {
+	l := &lab{
+		t: t, began: time.Now(), view: state.NewView(), keepers: map[string]*Keeper{}, cut: map[string]bool{}, drains: map[string]bool{}, permits: map[string]gate.Permit{},
+		placed: map[string]gate.Presence{}, fails: map[string]error{}, stuck: map[string]time.Duration{}, hears: map[string]func(netip.Addr, gate.Link, net.HardwareAddr){},
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	for i := range members {
+		id := "n" + strconv.Itoa(i+1)
+		l.members = append(l.members, id)
+		n := labNode{l, id}
+		l.keepers[id] = New(Config{
+			Node: id, Peers: n, Store: l, Now: l.now, Log: slog.New(slog.DiscardHandler), Linger: 10 * time.Second,
+			Open: func(conflict func(netip.Addr, gate.Link, net.HardwareAddr)) (Gate, error) {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.hears[id] = conflict
+				return n, nil
+			},
+			Ready:  func() (bool, string) { l.mu.Lock(); defer l.mu.Unlock(); return !l.drains[id], "it drains" },
+			Serves: func(netip.Addr) string { return "" }, Entry: func() Entry { return Entry{} },
+			Remember: func(time.Duration) error { return nil },
+		})
+	}
+	for id, k := range l.keepers {
+		running.Go(func() { k.Run(ctx) })
+		if id == "n1" {
+			running.Go(func() { k.Lead(ctx) })
+		}
+	}
+	t.Cleanup(func() { stop(); running.Wait() })
+	return l
+}
+
+func (l *lab) now() time.Duration { return time.Hour + time.Since(l.began) }
+
+// View implements Store.
+func (l *lab) View() *state.View { l.mu.Lock(); defer l.mu.Unlock(); return l.view }
+
+// Do implements Store.
+func (l *lab) Do(_ context.Context, c state.Command) (state.Result, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var res state.Result
+	l.view, res = state.Apply(l.view, l.view.Index+1, 1, c)
+	for _, ch := range l.news {
+		select {
+		case ch <- l.view:
+		default:
+		}
+	}
+	return res, nil
+}
+
+// Watch implements Store.
+func (l *lab) Watch(context.Context) <-chan *state.View {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ch := make(chan *state.View, 1)
+	ch <- l.view
+	l.news = append(l.news, ch)
+	return ch
+}
+
+// holder is who answers for the address now; "" = nobody.
+func (l *lab) holder() (id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for node, p := range l.permits {
+		if l.now() < p.Ask {
+			id = node
+		}
+	}
+	return id
+}
+
+// moved waits for another holder than one, and says how long that took.
+func (l *lab) moved(from string) (to string, took time.Duration) {
+	l.t.Helper()
+	for begun := time.Now(); ; time.Sleep(time.Millisecond) {
+		if to = l.holder(); to != "" && to != from {
+			return to, time.Since(begun)
+		}
+		if time.Since(begun) > 10*time.Second {
+			l.t.Fatalf("nobody but %q holds the address after 10 s", from)
+		}
+	}
+}
+
+// labNode is a node's peers and its gate.
+type labNode struct {
+	*lab
+	id string
+}
+
+func (n labNode) Members() []string              { return n.members }
+func (n labNode) VoterSet() (uint64, [][]string) { return 1, [][]string{n.members[:3]} }
+
+func (n labNode) Ask(ctx context.Context, to string, beat []byte) ([]byte, error) {
+	n.mu.Lock()
+	cut := n.cut[n.id] || n.cut[to]
+	n.mu.Unlock()
+	if cut {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	time.Sleep(time.Millisecond)
+	n.beats.Add(1)
+	return n.keepers[to].Answer(n.id, beat)
+}
+
+func (n labNode) Find(netip.Addr, string) (gate.Link, error) {
+	return gate.Link{Name: "eth0", Index: 2, MAC: net.HardwareAddr{2, 0, 0, 0, 0, n.id[1]}}, nil
+}
+
+func (n labNode) Set(_ netip.Addr, _ gate.Link, p gate.Permit) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if d := n.stuck[n.id]; d > 0 {
+		n.mu.Unlock()
+		time.Sleep(d)
+		n.mu.Lock()
+	}
+	if err := n.fails[n.id]; err != nil && p.Ask > 0 {
+		return err
+	}
+	for id, other := range n.permits {
+		if id != n.id && n.now() < other.Ask && n.now() < p.Ask {
+			n.t.Errorf("%s holds the address while %s does", n.id, id)
+		}
+	}
+	n.permits[n.id] = p
+	return nil
+}
+
+func (n labNode) FindAnycast(netip.Addr, string) (gate.Link, error) {
+	return gate.Link{Name: "lo", Index: 1}, nil
+}
+
+func (n labNode) Place(_ netip.Addr, _ gate.Link, p gate.Presence) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.placed[n.id] = p
+	return nil
+}
+
+func (n labNode) Announce(netip.Addr, gate.Link) error { return nil }
+func (n labNode) Taken(context.Context, netip.Addr, gate.Link) (net.HardwareAddr, error) {
+	return nil, nil
+}
+func (n labNode) Connections(netip.Addr) (int, error) { return 1, nil }
+func (n labNode) Exact() bool                         { return true }
+func (n labNode) Close() error                        { return nil }
+
+func (l *lab) add() { l.t.Helper(); l.addAs(state.VIPSpec{}) }
+
+func (l *lab) addAs(s state.VIPSpec) {
+	l.t.Helper()
+	s.ID, s.Address = "web", web.String()
+	spec := encode(s)
+	if _, err := l.Do(l.t.Context(), state.Command{Type: state.TypeTxn, Ops: []state.Op{{Verb: state.VerbCreate, Kind: state.KindVIP, ID: "web", Value: spec}}}); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// A holder that nobody hears loses the address by itself, and another one has it within a second.
+func TestKeeper_failure(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.add()
+		first, _ := l.moved("")
+		time.Sleep(10 * time.Second)
+		if now := l.holder(); now != first {
+			t.Fatalf("the address went from %s to %s for no reason", first, now)
+		}
+		if first == "n1" { // which leads for ever here
+			if _, err := l.keepers["n1"].Move(must(l.View().VIP("web")), "n9", ""); !errors.Is(err, ErrUnable) {
+				t.Errorf("a move to nobody: %v", err)
+			}
+			ch, err := l.keepers["n1"].Move(must(l.View().VIP("web")), "n2", "test")
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = l.Do(t.Context(), state.Command{Type: state.TypeStates, VIPs: []state.VIPChange{ch}})
+			first, _ = l.moved("n1")
+		}
+		l.mu.Lock()
+		l.cut[first] = true
+		l.mu.Unlock()
+		next, took := l.moved(first)
+		t.Logf("%s to %s in %s", first, next, took)
+		if took > time.Second {
+			t.Errorf("it took %s, want at most 1s", took)
+		}
+	})
+}
+
+// A holder that drains hands over at once and goes on serving what it has; the new one knows to whom packets of before belong.
+func TestKeeper_planned(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.add()
+		first, _ := l.moved("")
+		time.Sleep(time.Second)
+		l.mu.Lock()
+		l.drains[first] = true
+		l.mu.Unlock()
+		begun := time.Now()
+		l.keepers[first].Leave(t.Context())
+		next, _ := l.moved(first)
+		if took := time.Since(begun); took > 300*time.Millisecond {
+			t.Errorf("it took %s, want at most 300ms", took)
+		}
+		time.Sleep(5 * time.Second)
+		l.mu.Lock()
+		old, now := l.permits[first], l.permits[next]
+		l.mu.Unlock()
+		if old.Ask != 0 || old.Use <= l.now() || now.Second <= l.now() || now.MAC[5] != first[1] {
+			t.Errorf("after the move %s has %+v and %s %+v at %s", first, old, next, now, l.now())
+		}
+		time.Sleep(6 * time.Second)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if old := l.permits[first]; old.Use > l.now() {
+			t.Errorf("%s serves for longer than it may", first)
+		}
+	})
+}
+
+// to has a node hold the address.
+func (l *lab) to(node string) {
+	l.t.Helper()
+	if l.holder() == node {
+		return
+	}
+	ch, err := l.keepers["n1"].Move(must(l.View().VIP("web")), node, "test")
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	_, _ = l.Do(l.t.Context(), state.Command{Type: state.TypeStates, VIPs: []state.VIPChange{ch}})
+	for begun := time.Now(); l.holder() != node; time.Sleep(time.Millisecond) {
+		if time.Since(begun) > 5*time.Second {
+			l.t.Fatalf("%s does not get the address", node)
+		}
+	}
+}
+
+// Without a majority an address is gone, or stays with its holder until that one hears of another: as the vip says.
+func TestKeeper_withoutQuorum(t *testing.T) {
+	t.Parallel()
+	for choice, want := range map[state.WithoutQuorum]string{state.QuorumRelease: "", state.QuorumKeep: "n1"} {
+		t.Run(string(choice), func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) {
+				l := newLab(t)
+				time.Sleep(2 * time.Second)
+				l.addAs(state.VIPSpec{WithoutQuorum: choice})
+				l.moved("")
+				l.to("n1") // which leads for ever here
+				time.Sleep(time.Second)
+				cut := func(is bool) {
+					l.mu.Lock()
+					defer l.mu.Unlock()
+					l.cut["n2"], l.cut["n3"] = is, is
+				}
+				kept := func() string { return l.keepers["n1"].Status(must(l.View().VIP("web")))[0].Why }
+				cut(true)
+				for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(7 * time.Millisecond) {
+					if now := l.holder(); now != want && (want != "" || time.Since(begun) > Lease) {
+						t.Fatalf("%s after the others were gone %q holds the address, want %q", time.Since(begun), now, want)
+					}
+				}
+				if text := kept(); strings.Contains(text, "keeps the address") != (want != "") {
+					t.Errorf("the holder says %q", text)
+				}
+				cut(false)
+				if want == "" {
+					l.moved("")
+					return
+				}
+				for begun := time.Now(); time.Since(begun) < 10*time.Second; time.Sleep(7 * time.Millisecond) {
+					if now := l.holder(); now != want {
+						t.Fatalf("%s after the others were back %q holds the address, want %q", time.Since(begun), now, want)
+					}
+				}
+				if text := kept(); text != "" {
+					t.Errorf("with a majority the holder says %q", text)
+				}
+
+				cut(true)
+				time.Sleep(5 * time.Second)
+				l.hears["n1"](web, gate.Link{}, net.HardwareAddr{2, 0, 0, 0, 0, 9})
+				time.Sleep(50 * time.Millisecond)
+				if now := l.holder(); now != "" {
+					t.Errorf("%s holds the address though another host has it", now)
+				}
+				time.Sleep(5 * time.Second)
+				if now := l.holder(); now != "" {
+					t.Errorf("%s holds the address again", now)
+				}
+				cut(false)
+				l.moved("")
+			})
+		})
+	}
+}
+
+// A holder whose kernel fails gives the address back at once, and says why.
+func TestKeeper_kernelFails(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.add()
+		l.moved("")
+		l.to("n2")
+		time.Sleep(time.Second)
+		l.mu.Lock()
+		l.fails["n2"] = errors.New("no buffer space")
+		l.mu.Unlock()
+		next, took := l.moved("n2")
+		if took > time.Second {
+			t.Errorf("%s has it after %s, want at most 1s", next, took)
+		}
+		if v := must(l.View().VIP("web")); v.Why != "n2: no buffer space" {
+			t.Errorf("it moved because of %q", v.Why)
+		}
+	})
+}
+
+// A holder without a majority that stood still looks whether another host has taken the address, and goes on.
+func TestKeeper_withoutQuorumStuck(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.addAs(state.VIPSpec{WithoutQuorum: state.QuorumKeep})
+		l.moved("")
+		l.to("n1")
+		time.Sleep(time.Second)
+		l.mu.Lock()
+		l.cut["n2"], l.cut["n3"] = true, true
+		l.mu.Unlock()
+		time.Sleep(5 * time.Second)
+		l.mu.Lock()
+		l.stuck["n1"] = 2 * time.Second
+		l.mu.Unlock()
+		time.Sleep(1500 * time.Millisecond)
+		if now := l.holder(); now != "" {
+			t.Errorf("%s holds the address for longer than its kernel knows", now)
+		}
+		l.mu.Lock()
+		l.stuck["n1"] = 0
+		l.mu.Unlock()
+		if next, _ := l.moved(""); next != "n1" {
+			t.Errorf("%s holds it, want n1", next)
+		}
+	})
+}
+
+// Every usable node has an anycast address. One that drains has its routers told before it leaves, and still takes what comes.
+func TestKeeper_anycast(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.addAs(state.VIPSpec{Mode: state.VIPAnycast, Nodes: []string{"n1", "n2"}})
+		want := func(n1, n2, n3 gate.Presence) {
+			t.Helper()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if l.placed["n1"] != n1 || l.placed["n2"] != n2 || l.placed["n3"] != n3 || len(l.permits) > 0 {
+				t.Errorf("the nodes have %v, leases %v", l.placed, l.permits)
+			}
+		}
+		time.Sleep(time.Second)
+		want(gate.Announced, gate.Announced, gate.Absent)
+		for _, s := range l.keepers["n3"].Status(must(l.View().VIP("web"))) {
+			if s.Holds != (s.Node != "n3") || (s.Why != "") == s.Holds {
+				t.Errorf("n3 says %+v", s)
+			}
+		}
+		l.mu.Lock()
+		l.cut["n1"], l.drains["n2"] = true, true // it needs nobody for that
+		l.mu.Unlock()
+		l.keepers["n2"].Leave(t.Context())
+		want(gate.Announced, gate.Served, gate.Absent)
+		time.Sleep(11 * time.Second)
+		want(gate.Announced, gate.Absent, gate.Absent)
+		l.mu.Lock()
+		l.drains["n2"] = false
+		l.mu.Unlock()
+		time.Sleep(time.Second)
+		want(gate.Announced, gate.Announced, gate.Absent)
+		if v := must(l.View().VIP("web")); v.Holder != "" || len(v.Moves) > 0 {
+			t.Errorf("the state has a holder: %+v", v)
+		}
+		if _, err := l.keepers["n1"].Move(must(l.View().VIP("web")), "n2", ""); !errors.Is(err, ErrUnable) {
+			t.Errorf("a move: %v", err)
+		}
+	})
+}
+
+func must(v *state.VIP, ok bool) *state.VIP {
+	if !ok {
+		panic("there is no such vip")
+	}
+	return v
+}
+
+// Bystanders tell each other seldom, find nobody silent for that, and take over as fast as any node.
+func TestKeeper_manyMembers(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		const members = 24
+		l := newLabOf(t, members)
+		time.Sleep(2 * time.Second)
+		l.addAs(state.VIPSpec{Nodes: []string{"n8", "n9"}})
+		first, _ := l.moved("")
+		time.Sleep(time.Second)
+		l.beats.Store(0)
+		for range slowInterval / interval {
+			time.Sleep(interval)
+			if silent := l.keepers["n20"].Silent(); len(silent) > 0 {
+				t.Fatalf("a bystander finds %v silent", silent)
+			}
+		}
+		if got, all := l.beats.Load(), int64(members*(members-1)*slowInterval/interval); got > all*2/5 {
+			t.Errorf("%d beats, want at most two fifths of %d", got, all)
+		}
+		l.mu.Lock()
+		l.cut[first] = true
+		l.mu.Unlock()
+		if _, took := l.moved(first); took > time.Second {
+			t.Errorf("the address moved after %s, want at most a second", took)
+		}
+	})
+}

@@ -1,0 +1,381 @@
+package vip
+
+import (
+	"container/heap"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+)
+
+var (
+	histories = flag.Int("histories", 2000, "how many the simulation of leases tries")
+	firstSeed = flag.Uint64("seed", 1, "of the first history; the others follow")
+)
+
+// rules are what a simulated cluster leaves out, to show that it is needed.
+type rules struct {
+	noWait, noMargin, noQuiet, noSettling, ownVoters, newestOnly bool
+}
+
+// world is a history of one address in a cluster whose clocks run wrong, whose messages get lost or come late, whose processes
+// freeze and restart without memory, and whose voters change. Everything in it uses the code that nodes use.
+type world struct {
+	rules
+	r     *rand.Rand
+	now   time.Duration // the true time, which nobody knows
+	queue events
+	nodes []*simNode
+
+	epoch  uint64
+	holder int
+	index  uint64 // of the newest configuration
+
+	opened, two int
+}
+
+type simNode struct {
+	w      *world
+	id     string
+	pace   float64
+	frozen time.Duration // until when it does nothing
+	life   int           // counts restarts
+
+	voter *Voter
+	lease lease
+	who   electorate
+	epoch uint64 // as far as it knows
+	holds bool   // the state names it, as far as it knows
+
+	index     uint64 // of the newest configuration in its log
+	newest    []string
+	committed []string // the newest that it knows to be
+
+	open time.Duration // the true time until which the kernel lets it answer
+}
+
+type event struct {
+	at   time.Duration
+	node *simNode // nil = nobody has to be awake for it
+	life int
+	do   func()
+}
+
+type events []event
+
+func (e events) Len() int           { return len(e) }
+func (e events) Less(i, j int) bool { return e[i].at < e[j].at }
+func (e events) Swap(i, j int)      { e[i], e[j] = e[j], e[i] }
+func (e *events) Push(x any)        { *e = append(*e, x.(event)) }
+func (e *events) Pop() any {
+	old := *e
+	x := old[len(old)-1]
+	*e = old[:len(old)-1]
+	return x
+}
+
+var simAddress = netip.MustParseAddr("10.0.0.100")
+
+func newWorld(seed uint64, left rules) *world {
+	w := &world{rules: left, r: rand.New(rand.NewPCG(seed, 7)), index: 1}
+	voters := make([]string, 0, 6)
+	for i := range 6 {
+		if len(voters) < 1+int(seed)%5 {
+			voters = append(voters, fmt.Sprint("n", i))
+		}
+	}
+	for i := range 6 {
+		n := &simNode{w: w, id: fmt.Sprint("n", i), pace: 0.95 + 0.1*w.r.Float64(), index: 1, newest: voters, committed: voters}
+		if w.r.IntN(2) == 0 {
+			n.pace = []float64{0.95, 1.05}[w.r.IntN(2)]
+		}
+		w.nodes = append(w.nodes, n)
+		n.start()
+		n.voter.settled, n.voter.voters = 0, n.index // the cluster is new
+	}
+	w.after(0, nil, w.assign)
+	w.after(w.upTo(4*time.Second), nil, w.change)
+	w.after(w.upTo(3*time.Second), nil, w.trouble)
+	return w
+}
+
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.r.Int64N(int64(d))) }
+
+// after has something happen; on a node only while the same process runs, and once it is awake.
+func (w *world) after(d time.Duration, n *simNode, do func()) {
+	e := event{at: w.now + d, node: n, do: do}
+	if n != nil {
+		e.life = n.life
+	}
+	heap.Push(&w.queue, e)
+}
+
+func (w *world) run(length time.Duration) {
+	for len(w.queue) > 0 && w.now < length {
+		e := heap.Pop(&w.queue).(event)
+		w.now = max(w.now, e.at)
+		switch {
+		case e.node != nil && e.life != e.node.life:
+		case e.node != nil && w.now < e.node.frozen:
+			e.at = e.node.frozen
+			heap.Push(&w.queue, e)
+		default:
+			e.do()
+		}
+	}
+}
+
+// delay is how long a message takes; most come at once, some late, and some never.
+func (w *world) delay() (time.Duration, bool) {
+	switch w.r.IntN(20) {
+	case 0, 1:
+		return 0, false
+	case 2:
+		return w.upTo(3 * time.Second), true
+	case 3, 4:
+		return w.upTo(300 * time.Millisecond), true
+	}
+	return w.upTo(5 * time.Millisecond), true
+}
+
+// assign names another holder.
+func (w *world) assign() {
+	w.epoch++
+	w.holder = w.r.IntN(len(w.nodes))
+	epoch, holder := w.epoch, w.holder
+	for i, n := range w.nodes {
+		w.after(w.upTo(50*time.Millisecond)+time.Duration(w.r.IntN(8)/7)*w.upTo(2*time.Second), n, func() { n.named(epoch, i == holder) })
+	}
+	w.after(50*time.Millisecond+w.upTo(2*time.Second), nil, w.assign)
+}
+
+// change adds or removes a voter, as Raft does: a majority of the new set has to have it before the next change. A leader
+// that is cut off may leave a change behind which never is committed.
+func (w *world) change() {
+	leader := w.nodes[w.r.IntN(len(w.nodes))]
+	if leader.index != w.index || !slices.Contains(leader.newest, leader.id) {
+		w.after(w.upTo(100*time.Millisecond), nil, w.change)
+		return
+	}
+	old := leader.newest
+	voters := slices.Clone(old)
+	id := w.nodes[w.r.IntN(len(w.nodes))].id
+	if i := slices.Index(voters, id); i < 0 {
+		voters = append(voters, id)
+	} else if len(voters) > 1 && id != leader.id {
+		voters = slices.Delete(voters, i, i+1)
+	}
+	slices.Sort(voters)
+	index := max(w.index, leader.index) + 2 // each leader begins with an entry of its own
+	if w.r.IntN(3) == 0 && len(old) > 2 {   // few hear of it, and the others elect another leader
+		for i, n := range w.nodes {
+			if n == leader || !slices.Contains(old, n.id) && i%2 == 0 {
+				n.index, n.newest, n.committed = index-1, voters, old
+			}
+		}
+		w.after(w.upTo(time.Second), nil, w.change)
+		return
+	}
+	w.index = index
+	leader.index, leader.newest, leader.committed = index, voters, old
+	known := map[string]bool{leader.id: true}
+	committed := false
+	commit := func() {
+		have := 0
+		for _, v := range voters {
+			if known[v] {
+				have++
+			}
+		}
+		if committed || have <= len(voters)/2 {
+			return
+		}
+		committed = true
+		for _, n := range w.nodes {
+			w.after(w.upTo(200*time.Millisecond), n, func() {
+				if n.index == index {
+					n.committed = voters
+				}
+			})
+		}
+		w.after(w.upTo(300*time.Millisecond), nil, w.change)
+	}
+	for _, n := range w.nodes {
+		w.after(w.upTo(20*time.Millisecond)+time.Duration(w.r.IntN(4)/3)*w.upTo(3*time.Second), n, func() {
+			if n.index < index {
+				n.index, n.newest, n.committed = index, voters, old
+			}
+			known[n.id] = true
+			commit()
+		})
+	}
+	commit()
+}
+
+// trouble freezes or restarts a process.
+func (w *world) trouble() {
+	n := w.nodes[w.r.IntN(len(w.nodes))]
+	if w.r.IntN(2) == 0 {
+		n.frozen = w.now + w.upTo(3*time.Second)
+	} else {
+		n.start()
+	}
+	w.after(w.upTo(3*time.Second), nil, w.trouble)
+}
+
+// start is a new process. The kernel goes on with what the last one left.
+func (n *simNode) start() {
+	n.life++
+	n.frozen = 0
+	n.voter, n.lease, n.who = NewVoter(n.clock(), 0), lease{epoch: n.epoch}, electorate{}
+	if n.w.noQuiet {
+		n.voter.settled, n.voter.voters = 0, n.index
+	}
+	n.open = min(n.open, n.w.now) // it takes addresses away that it finds
+	n.w.after(0, n, n.beat)
+}
+
+func (n *simNode) clock() time.Duration { return time.Duration(float64(n.w.now) * n.pace) }
+
+// named is news from the state.
+func (n *simNode) named(epoch uint64, holds bool) {
+	if epoch <= n.epoch {
+		return
+	}
+	old, held := n.epoch, n.holds
+	n.epoch, n.holds = epoch, holds
+	n.lease = lease{epoch: epoch}
+	if held {
+		n.open = min(n.open, n.w.now)
+		for _, v := range n.w.nodes {
+			if d, comes := n.w.delay(); comes {
+				n.w.after(d, v, func() { v.voter.Release(v.clock(), simAddress, old) })
+			}
+		}
+	}
+	n.ask()
+}
+
+func (n *simNode) beat() {
+	n.ask()
+	n.w.after(time.Duration(float64(interval)/n.pace), n, n.beat)
+}
+
+func (n *simNode) sets() [][]string {
+	if n.w.newestOnly {
+		return [][]string{n.newest}
+	}
+	return [][]string{n.newest, n.committed}
+}
+
+func (n *simNode) ask() {
+	if !n.holds {
+		return
+	}
+	asked, epoch := n.clock(), n.epoch
+	for _, v := range n.w.nodes {
+		d, comes := n.w.delay()
+		if !comes {
+			continue
+		}
+		n.w.after(d, v, func() {
+			a := v.vote(epoch)
+			index, sets := v.index, v.sets()
+			if d, comes := n.w.delay(); comes {
+				n.w.after(d, n, func() { n.answered(v.id, epoch, asked, a, naming{n.clock(), index, sets}) })
+			}
+		})
+	}
+}
+
+func (n *simNode) vote(epoch uint64) Answer {
+	if n.w.noSettling {
+		n.voter.voters = n.index
+	}
+	n.voter.Sees(n.clock(), n.index)
+	a := n.voter.Ask(n.clock(), simAddress, epoch, Lease)
+	switch g := n.voter.grants[simAddress]; {
+	case n.w.noWait:
+		g.wait = 0
+	case n.w.noMargin:
+		g.wait = Lease
+	}
+	return a
+}
+
+func (n *simNode) answered(voter string, epoch uint64, asked time.Duration, a Answer, who naming) {
+	if n.w.ownVoters {
+		who.index, who.sets = n.index, n.sets()
+	}
+	n.who.learn(voter, who)
+	if a.OK {
+		n.lease.grant(voter, epoch, asked)
+	}
+	until := n.lease.until(n.who.sets(n.clock()))
+	if !n.holds || until <= n.clock() {
+		return
+	}
+	for _, o := range n.w.nodes {
+		if o != n && o.open > n.w.now {
+			n.w.two++
+		}
+	}
+	n.w.opened++
+	n.open = max(n.open, time.Duration(float64(until)/n.pace))
+}
+
+// simulate gives how many of some histories had two holders at a time, and how often leases were got or renewed.
+func simulate(count int, first uint64, left rules) (two, opened int, seeds []uint64) {
+	for seed := first; seed < first+uint64(count); seed++ {
+		w := newWorld(seed, left)
+		w.run(15 * time.Second)
+		opened += w.opened
+		if w.two > 0 {
+			two++
+			seeds = append(seeds, seed)
+		}
+	}
+	return two, opened, seeds
+}
+
+func TestLease_neverTwoHolders(t *testing.T) {
+	t.Parallel()
+	two, opened, seeds := simulate(*histories, *firstSeed, rules{})
+	t.Logf("%d histories from seed %d, %d leases", *histories, *firstSeed, opened)
+	if opened < 10**histories {
+		t.Errorf("only %d leases in %d histories: the simulation shows nothing", opened, *histories)
+	}
+	if two > 0 {
+		t.Errorf("%d histories had two holders at a time; seeds %v: go test ./entry/vip -run %s -args -histories 1 -seed N", two, seeds[:min(len(seeds), 10)], t.Name())
+	}
+}
+
+// Each rule of the protocol is needed: without it two nodes hold an address at a time in this history.
+func TestLease_rules(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name string
+		left rules
+		seed uint64
+	}{
+		{"wait after a grant", rules{noWait: true}, 2},
+		{"margin for clocks", rules{noMargin: true}, 54},
+		{"silence after a voter's restart", rules{noQuiet: true}, 5},
+		{"wait after a change of voters", rules{noSettling: true}, 2518},
+		{"count by the newest voters that an answer names", rules{ownVoters: true}, 23687},
+		{"majorities in the old and the new set until a change is committed", rules{newestOnly: true}, 7242},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			if two, _, _ := simulate(1, tc.seed, tc.left); two == 0 {
+				t.Errorf("seed %d has one holder also without this rule. If the simulation has changed, look for another seed; else, is the rule needed?", tc.seed)
+			}
+			if two, _, _ := simulate(1, tc.seed, rules{}); two > 0 {
+				t.Errorf("seed %d has two holders with all rules", tc.seed)
+			}
+		})
+	}
+}

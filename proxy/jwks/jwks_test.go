@@ -1,0 +1,219 @@
+package jwks
+
+import (
+	"context"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/rsa"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/lbnode/lbnode/test/bubble"
+)
+
+func sign(t testing.TB, alg jose.SignatureAlgorithm, key any, kid string, claims any) string {
+	t.Helper()
+	s, err := jose.NewSigner(jose.SigningKey{Algorithm: alg, Key: key}, (&jose.SignerOptions{}).WithHeader("kid", kid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := jwt.Signed(s).Claims(claims).Serialize()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func set(t testing.TB, keys ...jose.JSONWebKey) []byte {
+	t.Helper()
+	b, err := json.Marshal(jose.JSONWebKeySet{Keys: keys})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func known(t testing.TB, doc []byte) *Keys {
+	t.Helper()
+	keys, err := parse(doc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Keys{keys: keys, gen: 1}
+}
+
+type pair struct {
+	alg  jose.SignatureAlgorithm
+	priv crypto.Signer
+}
+
+func pairs(t testing.TB) map[string]pair {
+	t.Helper()
+	r, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, d, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return map[string]pair{"rsa": {jose.RS256, r}, "ec": {jose.ES256, e}, "ed": {jose.EdDSA, d}}
+}
+
+func TestVerify(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1_800_000_000, 0)
+	all := pairs(t)
+	var public []jose.JSONWebKey
+	for kid, p := range all {
+		public = append(public, jose.JSONWebKey{Key: p.priv.Public(), KeyID: kid})
+	}
+	k := known(t, set(t, append(public, jose.JSONWebKey{Key: []byte("shared secret that is long enough for all"), KeyID: "oct"})...))
+	if len(k.keys) != 3 {
+		t.Fatalf("%d keys are taken, want 3", len(k.keys))
+	}
+	say := func(more map[string]any) map[string]any {
+		out := map[string]any{"iss": "https://id.example", "aud": []string{"shop", "x"}, "exp": now.Add(time.Hour).Unix(), "sub": "alice", "role": "admin", "realm_access": map[string]any{"roles": []string{"a", "b"}}, "scope": "read write"}
+		for name, v := range more {
+			out[name] = v
+		}
+		return out
+	}
+	want := &Want{Issuer: "https://id.example", Audience: []string{"shop"}, Claims: map[string]string{"role": "admin", "realm_access.roles": "b", "scope": "write", "sub": "*"}}
+	for kid, p := range all {
+		claims, err := k.Verify(sign(t, p.alg, p.priv, kid, say(nil)), want, now)
+		if err != nil || claims.Text("sub") != "alice" || claims.Text("realm_access.roles") != "a,b" || !claims.Expiry().Equal(now.Add(time.Hour)) {
+			t.Errorf("%s: %v, %v", kid, claims, err)
+		}
+		if _, err := k.Verify(sign(t, p.alg, p.priv, "", say(nil)), want, now); err != nil {
+			t.Errorf("%s without a name: %v", kid, err)
+		}
+	}
+	ec := all["ec"]
+	good := sign(t, ec.alg, ec.priv, "ec", say(nil))
+	for _, tc := range []struct{ name, token, why string }{
+		{"expired", sign(t, ec.alg, ec.priv, "ec", say(map[string]any{"exp": now.Add(-2 * time.Minute).Unix()})), "expired"},
+		{"early", sign(t, ec.alg, ec.priv, "ec", say(map[string]any{"nbf": now.Add(2 * time.Minute).Unix()})), "not valid yet"},
+		{"issuer", sign(t, ec.alg, ec.priv, "ec", say(map[string]any{"iss": "https://evil.example"})), "another issuer"},
+		{"audience", sign(t, ec.alg, ec.priv, "ec", say(map[string]any{"aud": "other"})), "another audience"},
+		{"claim", sign(t, ec.alg, ec.priv, "ec", say(map[string]any{"role": "administrator"})), "role"},
+		{"claim in a list", sign(t, ec.alg, ec.priv, "ec", say(map[string]any{"realm_access": 1})), "realm_access.roles"},
+		{"key", sign(t, ec.alg, ec.priv, "new", say(nil)), ErrUnknownKey.Error()},
+		{"another's key", sign(t, ec.alg, ec.priv, "rsa", say(nil)), ErrUnknownKey.Error()},
+		{"PS256 with a key of RSA", sign(t, jose.PS256, all["rsa"].priv, "rsa", say(nil)), ""},
+		{"HMAC with the public key", sign(t, jose.HS256, set(t, public[0]), "rsa", say(nil)), "no signed"},
+		{"changed", good[:len(good)-8] + "AAAAAAAA", "signature"},
+		{"unsigned", "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0.", "no signed"},
+		{"text", "alice", "no signed"},
+		{"long", strings.Repeat("a", MaxToken+1), "too long"},
+	} {
+		_, err := k.Verify(tc.token, want, now)
+		if tc.why == "" && err != nil || tc.why != "" && (err == nil || !strings.Contains(err.Error(), tc.why)) {
+			t.Errorf("%s: %v, want %q", tc.name, err, tc.why)
+		}
+	}
+	bound := known(t, set(t, jose.JSONWebKey{Key: all["rsa"].priv.Public(), KeyID: "rsa", Algorithm: "RS256"}))
+	if _, err := bound.Verify(sign(t, jose.PS256, all["rsa"].priv, "rsa", say(nil)), want, now); !errors.Is(err, ErrUnknownKey) {
+		t.Errorf("a key of RS256 takes PS256: %v", err)
+	}
+}
+
+// issuer answers without a network, so that time can be a test's.
+type issuer struct {
+	doc   atomic.Pointer[[]byte] // nil = it fails
+	asked atomic.Int32
+}
+
+func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
+	i.asked.Add(1)
+	select {
+	case <-time.After(time.Second):
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+	w := httptest.NewRecorder()
+	if doc := i.doc.Load(); doc != nil {
+		_, _ = w.Write(*doc)
+	} else {
+		w.WriteHeader(http.StatusBadGateway)
+	}
+	return w.Result(), nil
+}
+
+// TestFetch lets keys change, and the issuer fail.
+func TestFetch(t *testing.T) {
+	t.Parallel()
+	all := pairs(t)
+	one := set(t, jose.JSONWebKey{Key: all["ec"].priv.Public(), KeyID: "1"})
+	two := set(t, jose.JSONWebKey{Key: all["ed"].priv.Public(), KeyID: "2"})
+	bubble.Test(t, func(t *testing.T) {
+		i := &issuer{}
+		k := New("https://id.example/keys")
+		k.client.Transport = i
+		asked := func(want int32) {
+			t.Helper()
+			if n := i.asked.Load(); n != want {
+				t.Errorf("the issuer was asked %d times, want %d", n, want)
+			}
+		}
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		_ = k.Fetch(gone, 0)
+		if err := k.Fetch(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "502") {
+			t.Errorf("Fetch = %v, want the answer of the issuer", err)
+		}
+		before := i.asked.Load()
+		_ = k.Fetch(t.Context(), 0) // a moment ago
+		asked(before)
+		i.doc.Store(&one)
+		time.Sleep(failedGap)
+		var wg sync.WaitGroup
+		for range 10 {
+			wg.Go(func() {
+				if err := k.Fetch(t.Context(), 0); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		asked(before + 1)
+		if k.Gen() != 1 || k.Stale() {
+			t.Errorf("gen %d, stale %t", k.Gen(), k.Stale())
+		}
+		for range 100 { // tokens with keys that nobody has
+			time.Sleep(time.Second)
+			_ = k.Fetch(t.Context(), 1)
+		}
+		asked(before + 2)
+		i.doc.Store(nil)
+		time.Sleep(freshFor)
+		if !k.Stale() {
+			t.Error("the keys are as good as new")
+		}
+		if err := k.Fetch(t.Context(), 1); err != nil || k.Gen() != 1 {
+			t.Errorf("the last good keys are gone: %v", err)
+		}
+		i.doc.Store(&two)
+		time.Sleep(unknownGap)
+		if err := k.Fetch(t.Context(), 1); err != nil || k.Gen() != 2 || k.keys[0].KeyID != "2" {
+			t.Errorf("after a change: %v, gen %d", err, k.Gen())
+		}
+	})
+}

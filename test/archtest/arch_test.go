@@ -1,0 +1,257 @@
+package archtest
+
+import (
+	"encoding/json"
+	"errors"
+	"go/parser"
+	"go/token"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const module = "github.com/lbnode/lbnode/"
+
+// anyOurs lets a package import every package of ours.
+const anyOurs = "*"
+
+// rule says what a package may import: ours by path below the module, others' by module path prefix. The
+// standard library is free. Tests may import what they like.
+type rule struct{ ours, others []string }
+
+// rules is the import table of docs/architecture.md. A package that is not listed fails the test.
+var rules = map[string]rule{
+	"internal/outcome":        {},
+	"state":                   {ours: []string{"internal/btree", "internal/outcome", "internal/password"}},
+	"internal/btree":          {},
+	"test/bubble":             {},
+	"internal/memory":         {others: []string{"github.com/KimMachineGun/automemlimit"}},
+	"api":                     {},
+	"stats":                   {ours: []string{"internal/prefetch"}},
+	"fsm":                     {ours: []string{"state", "internal/atomicfile"}, others: []string{"github.com/hashicorp/raft"}},
+	"cluster":                 {ours: []string{"internal/outcome", "cluster/disk", "cluster/transport", "cluster/gossip"}, others: []string{"github.com/armon/go-metrics", "github.com/hashicorp/raft", "github.com/hashicorp/go-hclog"}},
+	"cluster/disk":            {ours: []string{"internal/atomicfile"}, others: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb/v2", "github.com/hashicorp/go-hclog", "go.etcd.io/bbolt"}},
+	"cluster/transport":       {ours: []string{"internal/outcome"}},
+	"cluster/drain":           {ours: []string{"cluster", "cluster/transport", "state"}},
+	"cluster/fence":           {ours: []string{"cluster", "cluster/gossip", "cluster/transport", "state"}},
+	"cluster/gossip":          {others: []string{"github.com/hashicorp/memberlist"}},
+	"health":                  {ours: []string{"state", "internal/fdlimit"}},
+	"internal/handshake":      {},
+	"internal/handover":       {ours: []string{"internal/listen"}, others: []string{"golang.org/x/sys"}},
+	"proxy":                   {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "proxy/route", "proxy/action", "proxy/upstream"}},
+	"proxy/accesslog":         {ours: []string{"proxy"}},
+	"proxy/connlimit":         {},
+	"proxy/exposure":          {ours: []string{"state", "proxy/action", "proxy/route"}},
+	"proxy/http1":             {},
+	"proxy/gzip":              {others: []string{"github.com/klauspost/compress"}},
+	"proxy/http2":             {ours: []string{"proxy/http1"}},
+	"proxy/proxyproto":        {},
+	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
+	"proxy/action":            {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "internal/password", "proxy/jwks"}, others: []string{"github.com/cespare/xxhash/v2"}},
+	"proxy/netpoll":           {},
+	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "internal/prefetch", "internal/resolve", "internal/fdlimit"}},
+	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
+	"httpapi":                 {ours: []string{"api", "bbb/move", "internal/outcome", "state", "stats", "internal/auth", "entry/tlsstore", "state/backup", "internal/seal", "internal/strictjson", "httpapi/diagnose", "bbb/b3import", "httpapi/importer", "internal/manifest", "stats/timeline", "internal/password", "entry/dns", "proxy/exposure"}, others: []string{"github.com/gorilla/mux", "go.yaml.in/yaml/v3", "golang.org/x/net"}},
+	"proxy/route":             {ours: []string{"state", "stats", "proxy/upstream", "proxy/balance", "proxy/action", "internal/btree", "proxy/jwks", "internal/prefetch"}, others: []string{"github.com/cespare/xxhash/v2"}},
+	"httpapi/apitest":         {ours: []string{"api", "httpapi", "state", "stats", "stats/timeline", "test/certtest", "internal/seal"}},
+	"client":                  {ours: []string{"api"}},
+	"node":                    {ours: []string{anyOurs}, others: []string{"github.com/prometheus/client_golang"}},
+	"bbb/former":              {ours: []string{"state", "bbb/place", "internal/atomicfile"}},
+	"bbb/move":                {ours: []string{"api", "state", "bbb/ids", "bbb/instance", "bbb/place"}},
+	"bbb/callback":            {ours: []string{"state", "bbb/former", "bbb/ids", "bbb/sign"}},
+	"bbb/public":              {ours: []string{"state"}},
+	"bbb/recording":           {ours: []string{"state", "bbb/former", "bbb/ids", "bbb/public", "bbb/sign", "bbb/xml"}, others: []string{"github.com/minio/minio-go/v7"}},
+	"cmd/lbagent/agent":       {ours: []string{"api", "client", "internal/textfile"}, others: []string{"github.com/redis/go-redis/v9"}},
+	"test/archtest":           {},
+	"internal/atomicfile":     {},
+	"internal/auth":           {},
+	"proxy/jwks":              {others: []string{"github.com/go-jose/go-jose/v4"}},
+	"state/backup":            {ours: []string{"state", "internal/seal", "internal/strictjson", "internal/atomicfile"}},
+	"internal/buildinfo":      {},
+	"test/certtest":           {},
+	"test/testenv":            {},
+	"test/released":           {},
+	"node/config":             {ours: []string{"internal/strictjson", "internal/textfile"}, others: []string{"go.yaml.in/yaml/v3"}},
+	"cmd/lbnode/demo":         {ours: []string{"api", "client", "internal/handover"}, others: []string{"golang.org/x/term"}},
+	"httpapi/importer":        {ours: []string{"api", "internal/password", "state"}},
+	"bbb/b3import":            {ours: []string{"api", "bbb/ids"}},
+	"internal/manifest":       {others: []string{"go.yaml.in/yaml/v3"}},
+	"internal/textfile":       {},
+	"internal/seal":           {},
+	"internal/password":       {others: []string{"golang.org/x/crypto"}},
+	"internal/prefetch":       {},
+	"internal/listen":         {others: []string{"golang.org/x/sys"}},
+	"test/linear":             {others: []string{"github.com/anishathalye/porcupine"}},
+	"internal/reload":         {},
+	"internal/strictjson":     {},
+	"internal/systemd":        {},
+	"httpapi/diagnose":        {ours: []string{"api"}},
+	"internal/graceful":       {others: []string{"golang.org/x/sys"}},
+	"internal/resolve":        {ours: []string{"internal/atomicfile"}, others: []string{"golang.org/x/net"}},
+	"test/dnstest":            {others: []string{"github.com/miekg/dns", "golang.org/x/net"}},
+	"internal/fdlimit":        {},
+	"stats/timeline":          {ours: []string{"stats"}},
+	"httpapi/ui":              {},
+	"entry/vip/hook":          {ours: []string{"entry/vip/gate"}},
+	"entry/vip/guard":         {},
+	"entry/vip":               {ours: []string{"state", "entry/vip/gate"}},
+	"entry/vip/gate":          {others: []string{"github.com/cilium/ebpf", "github.com/vishvananda/netlink", "golang.org/x/sys"}},
+	"entry/dns":               {ours: []string{"state"}, others: []string{"github.com/miekg/dns"}},
+	"discover":                {ours: []string{"state"}, others: []string{"github.com/miekg/dns"}},
+	"entry/acme":              {ours: []string{"entry/dns", "internal/seal", "state", "entry/tlsstore"}, others: []string{"github.com/mholt/acmez/v3"}},
+	"test/acmetest":           {others: []string{"github.com/letsencrypt/pebble/v2", "github.com/miekg/dns"}},
+	"entry/tlsstore":          {ours: []string{"state", "internal/seal", "internal/textfile", "internal/handshake"}},
+	"stats/telemetry":         {ours: []string{"stats"}, others: []string{"github.com/armon/go-metrics", "github.com/prometheus/client_golang", "github.com/prometheus/common"}},
+	"cmd/lbagent":             {ours: []string{"cmd/lbagent/agent", "internal/buildinfo", "stats/telemetry"}},
+	"cmd/lbctl":               {ours: []string{"api", "client", "state", "cluster/transport", "internal/auth", "bbb/b3import", "state/backup", "internal/buildinfo", "httpapi/importer", "internal/manifest", "internal/password", "internal/seal", "internal/strictjson", "internal/textfile", "entry/tlsstore", "internal/atomicfile"}, others: []string{"golang.org/x/sys", "github.com/spf13/cobra", "github.com/spf13/pflag", "go.yaml.in/yaml/v3", "golang.org/x/term"}},
+	"cmd/lbnode":              {ours: []string{"cluster", "state", "cluster/transport", "internal/buildinfo", "node/config", "cmd/lbnode/demo", "internal/handover", "internal/listen", "stats/telemetry", "node", "entry/vip/guard"}},
+	"test/e2e":                {},
+	"proxy/internal/viewtest": {ours: []string{"state"}},
+	"proxy/engine":            {ours: []string{"state", "stats", "proxy", "proxy/connlimit", "proxy/gzip", "proxy/http1", "proxy/http2", "proxy/netpoll", "proxy/proxyproto", "proxy/route", "proxy/upstream", "internal/graceful", "internal/listen", "internal/prefetch", "internal/fdlimit", "internal/handshake"}, others: []string{"golang.org/x/sys"}},
+	"proxy/enginetest":        {ours: []string{"state", "entry/tlsstore", "stats", "proxy", "proxy/http1", "proxy/proxyproto", "proxy/reply", "proxy/action", "proxy/route", "proxy/upstream", "proxy/internal/viewtest", "test/certtest", "test/testenv", "internal/listen", "internal/resolve"}, others: []string{"github.com/coder/websocket", "github.com/go-jose/go-jose/v4", "github.com/google/go-cmp", "golang.org/x/net", "google.golang.org/grpc", "google.golang.org/protobuf"}},
+	"bbb/ids":                 {},
+	"bbb/place":               {ours: []string{"state"}},
+	"bbb/load":                {ours: []string{"state", "bbb/ids", "bbb/place", "bbb/sign", "bbb/xml"}},
+	"bbb/instance":            {ours: []string{"state", "bbb/ids", "bbb/load"}},
+	"bbb/control":             {ours: []string{"state", "bbb/instance", "bbb/load", "bbb/sign", "bbb/xml"}},
+	"bbb":                     {ours: []string{"state", "bbb/ids", "bbb/instance", "bbb/load", "bbb/place", "bbb/public", "bbb/server", "bbb/sign", "bbb/xml", "proxy/reply"}},
+	"bbb/service":             {ours: []string{"api", "bbb", "bbb/instance", "bbb/move", "bbb/callback", "bbb/control", "bbb/former", "bbb/load", "bbb/place", "bbb/recording", "bbb/server", "bbb/sign", "cluster", "cluster/transport", "state"}},
+	"bbb/b3api":               {ours: []string{"bbb/control", "bbb/load", "bbb/place", "bbb/recording", "bbb/server", "internal/auth", "state"}},
+	"bbb/b3api/b3test":        {},
+	"bbb/bbbtest":             {},
+	"bbb/server":              {ours: []string{"bbb/sign", "bbb/xml", "state"}},
+	"bbb/sign":                {},
+	"bbb/xml":                 {},
+	"packaging/image":         {others: []string{"golang.org/x/crypto/x509roots/fallback"}},
+	"packaging/licences":      {},
+	"packaging/manual":        {},
+	"test/bench":              {ours: []string{"state"}, others: []string{"golang.org/x/sys", "github.com/vishvananda/netlink"}},
+}
+
+// noConsensus lists what must never reach Raft or gossip, not even through another package.
+var noConsensus = []string{"state", "stats", "health", "proxy", "proxy/http1", "proxy/http2", "proxy/upstream", "proxy/balance", "proxy/route", "proxy/netpoll", "proxy/accesslog", "proxy/engine", "httpapi", "api", "client", "bbb/b3api", "bbb/callback", "bbb/recording", "entry/vip", "entry/vip/gate", "entry/dns", "entry/acme", "discover"}
+
+type pkg struct {
+	ImportPath, Dir, Doc string
+	Standard             bool
+	GoFiles, Imports     []string
+	Deps                 []string
+
+	TestGoFiles, XTestGoFiles []string
+}
+
+func list(t *testing.T) []pkg {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-json=ImportPath,Dir,Doc,Standard,GoFiles,Imports,Deps,TestGoFiles,XTestGoFiles", module+"...")
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	var pkgs []pkg
+	dec := json.NewDecoder(strings.NewReader(string(out)))
+	for {
+		var p pkg
+		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
+			return pkgs
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if len(p.GoFiles) > 0 {
+			pkgs = append(pkgs, p)
+		}
+	}
+}
+
+func TestImports_followTheTable(t *testing.T) {
+	t.Parallel()
+	for _, p := range list(t) {
+		name := strings.TrimPrefix(p.ImportPath, module)
+		r, ok := rules[name]
+		if !ok {
+			t.Errorf("package %s is not in the import table of test/archtest and docs/architecture.md", name)
+			continue
+		}
+		for _, imp := range p.Imports {
+			if short, ours := strings.CutPrefix(imp, module); ours {
+				if !slices.Contains(r.ours, short) && !slices.Contains(r.ours, anyOurs) {
+					t.Errorf("%s imports %s, which the table does not allow", name, short)
+				}
+			} else if first, _, _ := strings.Cut(imp, "/"); strings.Contains(first, ".") {
+				if !slices.ContainsFunc(r.others, func(o string) bool { return imp == o || strings.HasPrefix(imp, o+"/") }) {
+					t.Errorf("%s imports %s, which the table does not allow", name, imp)
+				}
+			}
+		}
+		if p.Doc == "" {
+			t.Errorf("package %s has no comment that says what it is, who calls it and what it never does", name)
+		}
+		if slices.Contains(noConsensus, name) {
+			for _, dep := range p.Deps {
+				if strings.HasPrefix(dep, "github.com/hashicorp/raft") || strings.HasPrefix(dep, "github.com/hashicorp/memberlist") {
+					t.Errorf("%s reaches %s; the data path and the edges know nothing of consensus", name, dep)
+				}
+			}
+		}
+	}
+}
+
+// The folders keep their meaning, whatever the table allows: internal holds leaves, and no program contains test support.
+func TestFolders(t *testing.T) {
+	t.Parallel()
+	for _, p := range list(t) {
+		name := strings.TrimPrefix(p.ImportPath, module)
+		for _, dep := range p.Deps {
+			dep, ours := strings.CutPrefix(dep, module)
+			switch {
+			case !ours:
+			case strings.HasPrefix(name, "internal/") && !strings.HasPrefix(dep, "internal/"):
+				t.Errorf("%s depends on %s; move it next to the feature that it belongs to", name, dep)
+			case strings.HasPrefix(name, "cmd/") && strings.HasPrefix(dep, "test/"):
+				t.Errorf("%s depends on %s, which is for tests only", name, dep)
+			}
+		}
+	}
+}
+
+// No package does work when it is merely imported.
+func TestNoInitFunctions(t *testing.T) {
+	t.Parallel()
+	for _, p := range list(t) {
+		for _, file := range p.GoFiles {
+			f, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, file), nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, d := range f.Decls {
+				if fn, ok := isFunc(d); ok && fn == "init" {
+					t.Errorf("%s/%s has an init function", p.ImportPath, file)
+				}
+			}
+		}
+	}
+}
+
+// Package bubble says how the race detector dies otherwise, once in some hundred runs.
+func TestBubbles_beginInOnePlace(t *testing.T) {
+	t.Parallel()
+	direct := regexp.MustCompile(`synctest\.Test\(`)
+	for _, p := range list(t) {
+		if p.ImportPath == module+"test/bubble" {
+			continue
+		}
+		for _, file := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
+			code, err := os.ReadFile(filepath.Join(p.Dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if direct.Match(code) {
+				t.Errorf("%s/%s calls synctest.Test; call bubble.Test of test/bubble", p.ImportPath, file)
+			}
+		}
+	}
+}

@@ -1,0 +1,276 @@
+package e2e
+
+import (
+	"bufio"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
+)
+
+//go:embed testdata/tab.js
+var tabScript string
+
+const tabTimeout = time.Minute
+
+// tab is a page in a Chromium of its own, driven by the DevTools protocol over pipes. An exception in the page, or a violation
+// of its policy, fails the test.
+type tab struct {
+	t         *testing.T
+	to, from  *os.File
+	messages  *bufio.Reader
+	serial    int
+	session   string
+	downloads string
+	width     int
+	scheme    string
+}
+
+// needChromium finds the browser, or skips the test.
+func needChromium(t *testing.T) string {
+	t.Helper()
+	return testenv.Program(t, "chromium", "chromium-browser", "google-chrome")
+}
+
+// newTab opens the dashboard at an address.
+func newTab(t *testing.T, address string) *tab {
+	t.Helper()
+	browser := needChromium(t)
+	in, to, err1 := os.Pipe()
+	from, out, err2 := os.Pipe()
+	profile, err3 := os.MkdirTemp("", "chromium") // not t.TempDir: the browser's helpers may still write while it is removed
+	if err := errors.Join(err1, err2, err3); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(browser, "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
+		"--disable-sync", "--disable-extensions", "--disable-dev-shm-usage", "--no-startup-window", "--remote-debugging-pipe", "--user-data-dir="+profile,
+		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*")
+	if os.Geteuid() == 0 {
+		cmd.Args = append(cmd.Args, "--no-sandbox") // it does not start as root otherwise
+	}
+	cmd.ExtraFiles, cmd.SysProcAttr, cmd.Env = []*os.File{in, out}, &syscall.SysProcAttr{Setpgid: true}, append(os.Environ(), "TMPDIR="+profile)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	in.Close()
+	out.Close()
+	p := &tab{t: t, to: to, from: from, messages: bufio.NewReader(from), downloads: t.TempDir()}
+	t.Cleanup(func() {
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		cmd.Wait()
+		to.Close()
+		from.Close()
+		os.RemoveAll(profile)
+	})
+	p.must("Browser.setDownloadBehavior", cdp{"behavior": "allow", "downloadPath": p.downloads})
+	target := p.must("Target.createTarget", cdp{"url": "about:blank"}).TargetID
+	p.session = p.must("Target.attachToTarget", cdp{"targetId": target, "flatten": true}).SessionID
+	p.must("Page.enable", cdp{})
+	p.must("Runtime.enable", cdp{})
+	p.must("Emulation.setFocusEmulationEnabled", cdp{"enabled": true})
+	p.must("Page.addScriptToEvaluateOnNewDocument", cdp{"source": tabScript})
+	p.screen(1440, "light")
+	p.must("Page.navigate", cdp{"url": "http://" + address + "/ui/"})
+	p.see("#top", "lbnode")
+	return p
+}
+
+type cdp = map[string]any
+
+type cdpResult struct {
+	TargetID, SessionID string
+	Data                []byte
+	Result              struct {
+		Value                 json.RawMessage
+		Description, ObjectID string
+	}
+	ExceptionDetails json.RawMessage
+}
+
+func (p *tab) send(method string, params cdp) (cdpResult, error) {
+	p.t.Helper()
+	p.serial++
+	request := cdp{"id": p.serial, "method": method, "params": params}
+	if p.session != "" {
+		request["sessionId"] = p.session
+	}
+	b, _ := json.Marshal(request)
+	p.to.Write(append(b, 0))
+	p.from.SetReadDeadline(time.Now().Add(3 * tabTimeout))
+	for {
+		b, err := p.messages.ReadBytes(0)
+		if err != nil {
+			p.t.Fatalf("%s: %v", method, err)
+		}
+		var m struct {
+			ID            int
+			Method        string
+			Params, Error json.RawMessage
+			Result        cdpResult
+		}
+		json.Unmarshal(b[:len(b)-1], &m)
+		switch {
+		case m.Method == "Runtime.exceptionThrown":
+			p.t.Fatalf("the page has thrown %.800s", m.Params)
+		case m.ID != p.serial:
+		case m.Error != nil || m.Result.ExceptionDetails != nil:
+			return m.Result, fmt.Errorf("%s%s", m.Error, m.Result.Result.Description)
+		default:
+			return m.Result, nil
+		}
+	}
+}
+
+func (p *tab) must(method string, params cdp) cdpResult {
+	p.t.Helper()
+	r, err := p.send(method, params)
+	if err != nil {
+		p.t.Fatalf("%s: %v", method, err)
+	}
+	return r
+}
+
+// until calls a function in the page until it throws no more, and returns its result if that is a text.
+func (p *tab) until(function string, args ...any) (text string) {
+	p.t.Helper()
+	list, _ := json.Marshal(append([]any{}, args...))
+	expression := fmt.Sprintf("(%s)(...%s)", function, list)
+	eventually(p.t, tabTimeout, expression, func() error {
+		r, err := p.send("Runtime.evaluate", cdp{"expression": expression, "awaitPromise": true, "returnByValue": true, "userGesture": true})
+		json.Unmarshal(r.Result.Value, &text)
+		return err
+	})
+	return text
+}
+
+func (p *tab) screen(width int, scheme string) {
+	p.width, p.scheme = width, scheme
+	p.must("Emulation.setDeviceMetricsOverride", cdp{"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false})
+	p.must("Emulation.setEmulatedMedia", cdp{"features": []cdp{{"name": "prefers-color-scheme", "value": scheme}}})
+}
+
+func (p *tab) visit(view string) { p.t.Helper(); p.until("tab.visit", view) }
+
+// see waits until a part of the page has texts, and lacks those that begin with "!".
+func (p *tab) see(selector string, texts ...string) {
+	p.t.Helper()
+	p.until("tab.see", selector, texts)
+}
+
+// holds waits until an expression is true.
+func (p *tab) holds(expression string) { p.t.Helper(); p.until("() => tab.want(" + expression + ")") }
+
+// click clicks on controls by their names.
+func (p *tab) click(names ...string) {
+	p.t.Helper()
+	for _, name := range names {
+		p.until("tab.click", name)
+	}
+}
+
+// fill takes names of controls, each followed by its value.
+func (p *tab) fill(pairs ...string) {
+	p.t.Helper()
+	for i := 0; i < len(pairs); i += 2 {
+		p.until("tab.fill", pairs[i], pairs[i+1])
+	}
+}
+
+// submit sends the open dialog, and waits for the notice of success.
+func (p *tab) submit(notice string) {
+	p.t.Helper()
+	p.until("tab.submit")
+	p.until("tab.submitted")
+	p.see("#notices", notice)
+}
+
+// do clicks on a button, fills its dialog and sends it.
+func (p *tab) do(button, notice string, pairs ...string) {
+	p.t.Helper()
+	p.click(button)
+	p.see("dialog")
+	p.fill(pairs...)
+	p.submit(notice)
+}
+
+func (p *tab) press(key string, code int) {
+	for _, event := range []string{"keyDown", "keyUp"} {
+		p.must("Input.dispatchKeyEvent", cdp{"type": event, "key": key, "windowsVirtualKeyCode": code})
+	}
+}
+
+// upload gives the dialog a file that was downloaded.
+func (p *tab) upload(pattern string) {
+	p.t.Helper()
+	var files []string
+	eventually(p.t, tabTimeout, "download of "+pattern, func() error {
+		if files, _ = filepath.Glob(filepath.Join(p.downloads, pattern)); len(files) == 0 {
+			return os.ErrNotExist
+		}
+		if info, err := os.Stat(files[0]); err != nil || info.Size() == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	p.choose("document.querySelector('dialog[open] [type=file]')", files...)
+}
+
+// choose gives files to the input that an expression finds.
+func (p *tab) choose(input string, files ...string) {
+	p.t.Helper()
+	p.holds(input + " !== null")
+	p.must("DOM.setFileInputFiles", cdp{"files": files, "objectId": p.must("Runtime.evaluate", cdp{"expression": input}).Result.ObjectID})
+}
+
+// revealed returns the secret that a dialog shows, and closes it.
+func (p *tab) revealed() string {
+	p.t.Helper()
+	text := p.until("() => document.querySelector('dialog[open] [readonly]').value")
+	p.click("Close")
+	p.holds("!document.querySelector('dialog')")
+	return text
+}
+
+// pictures saves the page, wide and narrow, light and dark, if DASHBOARD_PICTURES names a directory.
+func (p *tab) pictures() {
+	p.t.Helper()
+	dir := os.Getenv("DASHBOARD_PICTURES")
+	if dir == "" {
+		return
+	}
+	defer p.screen(p.width, p.scheme)
+	name := strings.ReplaceAll(fmt.Sprint(p.t.Name(), "-", p.until("() => location.hash.slice(1)"), "-", p.serial), "/", "-")
+	for i := range 4 {
+		p.screen([]int{1440, 390}[i/2], []string{"light", "dark"}[i%2])
+		file := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", name, p.width, p.scheme))
+		if err := os.WriteFile(file, p.must("Page.captureScreenshot", cdp{}).Data, 0o644); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+// audit wants no sideways scrolling and, if AXE_CORE_JS names axe.min.js, no finding of axe-core.
+func (p *tab) audit() {
+	p.t.Helper()
+	if file := os.Getenv("AXE_CORE_JS"); file != "" && p.until("() => typeof axe") == "undefined" {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		p.must("Runtime.evaluate", cdp{"expression": string(source)})
+		p.holds("axe.getRules().length > 0")
+	}
+	if findings := strings.TrimSpace(p.until("tab.audit")); findings != "" {
+		p.t.Error(findings)
+	}
+	p.pictures()
+}

@@ -1,0 +1,193 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
+)
+
+// machine is a host that has booted a system of its own, with systemd.
+type machine struct {
+	t    *testing.T
+	root string
+	pid  string // of its first process
+}
+
+// boot starts Debian from the tar on a host of a lab, and waits until it is up.
+func boot(t *testing.T, name, netns string) *machine {
+	t.Helper()
+	m := &machine{t: t, root: filepath.Join(t.TempDir(), name)}
+	if err := os.Mkdir(m.root, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "tar", "-C", m.root, "-xf", *debianFlag).CombinedOutput(); err != nil {
+		t.Fatalf("unpack %s: %v\n%s", *debianFlag, err, out)
+	}
+	if err := os.WriteFile(filepath.Join(m.root, "etc/hostname"), []byte(name+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	var console bytes.Buffer
+	cmd := exec.Command("systemd-nspawn", "--quiet", "--boot", "--directory", m.root, "--machine", fmt.Sprintf("%s-%d", name, os.Getpid()),
+		"--network-namespace-path", "/run/netns/"+netns, "--register=no", "--keep-unit", "--capability=CAP_NET_ADMIN,CAP_NET_RAW,CAP_BPF", "--system-call-filter=bpf", "--kill-signal", "SIGRTMIN+3")
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &console, &console, childAttr()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	exited := make(chan struct{})
+	go func() { _ = cmd.Wait(); close(exited) }()
+	t.Cleanup(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		select {
+		case <-exited:
+		case <-time.After(time.Minute):
+			_ = cmd.Process.Kill()
+			<-exited
+		}
+	})
+	err := poll(2*time.Minute, func() error {
+		children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))
+		if m.pid = strings.TrimSpace(string(children)); err != nil || m.pid == "" {
+			return fmt.Errorf("no first process: %w", err)
+		}
+		out, err := m.try("systemctl is-system-running")
+		if state := strings.TrimSpace(out); state != "running" && state != "degraded" {
+			return fmt.Errorf("the system is %q: %w", state, err)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, console.String())
+	}
+	return m
+}
+
+// try types commands as root.
+func (m *machine) try(commands string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "nsenter", "--target", m.pid, "--all", "--wd", "bash", "-euc", "cd /root\n"+commands)
+	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func (m *machine) run(commands string) string {
+	m.t.Helper()
+	out, err := m.try(commands)
+	if err != nil {
+		m.t.Fatalf("%s\n%v\n%s", commands, err, out)
+	}
+	return out
+}
+
+// site is three hosts that have just been installed by docs/install.md.
+type site struct {
+	t     *testing.T
+	lan   *lan
+	hosts []*machine
+	text  string // of the manuals, with the lab's addresses
+	deb   string
+}
+
+// install types the manual's commands on three systems, until the cluster is there.
+func install(t *testing.T) *site {
+	t.Helper()
+	if *debianFlag == "" {
+		t.Skip("needs -e2e.debian, a Debian with systemd")
+	}
+	testenv.Program(t, "systemd-nspawn")
+	s := &site{t: t, deb: built(t, "lbnode_*_ARCH.deb")}
+	for _, page := range []string{"install.md", "upgrading.md"} {
+		b, err := os.ReadFile(filepath.Join("../../docs", page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.text += strings.ReplaceAll(string(b), "10.77.0.", "10.199.1.") // the lab's network
+	}
+	s.lan = newLAN(t, 3)
+	for i := range 3 {
+		m := boot(t, fmt.Sprintf("host%d", i+1), s.lan.host(i))
+		m.put(s.deb, filepath.Base(s.deb))
+		m.run(s.typed("install"))
+		own := strings.Replace(s.typed("config"), "cluster-addr: 10.199.1.1", "cluster-addr: 10.199.1."+strconv.Itoa(i+1), 1)
+		m.run("cat >/etc/lbnode/config.yaml <<'END'\n" + own + "END")
+		if i > 0 {
+			m.run("cat >/etc/lbnode/cluster.key <<'END'\n" + s.hosts[0].run("cat /etc/lbnode/cluster.key") + "END")
+		}
+		m.run("systemctl enable --now lbnode")
+		s.hosts = append(s.hosts, m)
+	}
+	for _, m := range s.hosts {
+		s.says(m, s.typed("look"), "Healthy: all 3 voters alive, 1 may fail.")
+	}
+	return s
+}
+
+// put copies a file into root's home.
+func (m *machine) put(file, name string) {
+	m.t.Helper()
+	b, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(m.root, "root", name), b, 0o644)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// typed are commands of the manual.
+func (s *site) typed(name string) string {
+	s.t.Helper()
+	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\\s*```[a-z]+\n(.*?)```").FindStringSubmatch(s.text)
+	if block == nil {
+		s.t.Fatalf("the manual has no commands %q", name)
+	}
+	return block[1]
+}
+
+// says types commands until they print something.
+func (s *site) says(m *machine, commands, want string) {
+	s.t.Helper()
+	err := poll(formTime, func() error {
+		if out, err := m.try(commands); err != nil || !strings.Contains(out, want) {
+			return fmt.Errorf("%v, want %q in\n%s", err, want, out)
+		}
+		return nil
+	})
+	if err != nil {
+		log, _ := m.try("journalctl -u lbnode -n 30 --no-pager")
+		s.t.Fatalf("%s\n%v\n%s", commands, err, log)
+	}
+}
+
+// docs/install.md leads from nothing to three hosts with a virtual address: its commands are typed on three systems that have just been installed.
+func TestInstall(t *testing.T) {
+	s := install(t) // not in parallel: a process has one lab at a time
+	for _, m := range s.hosts {
+		first, _, _ := strings.Cut(s.typed("vip"), "lbctl add vip")
+		m.run(first)
+		s.says(m, s.typed("look"), "Healthy: all 3 voters alive, 1 may fail.")
+	}
+	s.hosts[1].run(s.typed("first"))
+	s.hosts[2].run("lbctl add vip 10.199.1.100")
+	s.says(s.hosts[0], "lbctl show vips", "host")
+	s.says(s.hosts[0], "exec 3<>/dev/tcp/10.199.1.100/80; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; head -n1 <&3", "HTTP/1.")
+
+	for _, m := range s.hosts {
+		m.run("apt-get purge -y lbnode")
+		if out, err := m.try("ls /var/lib/lbnode /etc/lbnode"); err == nil {
+			t.Errorf("purged, and there is still\n%s", out)
+		}
+	}
+}

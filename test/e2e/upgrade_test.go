@@ -1,0 +1,157 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+// firstRelease is the commit of version 0.1.0.
+const firstRelease = "2cb7045"
+
+// releases maps each released version to its commit. Their nodes work in one cluster with every later version.
+var releases = map[string]string{"0.1.0": firstRelease, "0.2.0": "c567e3a"}
+
+// binaryOf builds lbnode as it was at a revision.
+func binaryOf(t *testing.T, rev string) string {
+	t.Helper()
+	source, err := exec.CommandContext(t.Context(), "git", "-C", "../..", "archive", "--format=tar", rev).Output()
+	if err != nil {
+		t.Skipf("no lbnode of %s to test with: git does not know that commit here (%v); git fetch --unshallow gets it into a shallow clone", rev, err)
+	}
+	dir := t.TempDir()
+	untar(t, bytes.NewReader(source), dir)
+	bin := filepath.Join(dir, "lbnode-old")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", bin, "./cmd/lbnode")
+	build.Dir, build.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build of %s: %v\n%s", rev, err, out)
+	}
+	return bin
+}
+
+// A cluster of each release can be upgraded to the current version one node at a time, and downgraded again.
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	for version, commit := range releases {
+		t.Run(version, func(t *testing.T) { upgrade(t, commit) })
+	}
+}
+
+// The same from another version.
+func TestSoak_upgrade(t *testing.T) {
+	soakOnly(t)
+	upgrade(t, oldRevision(t))
+}
+
+// oldRevision is what SOAK_OLD names, the newest tag, or the end of an earlier day.
+func oldRevision(t *testing.T) string {
+	t.Helper()
+	git := func(args ...string) string {
+		out, _ := exec.CommandContext(t.Context(), "git", append([]string{"-C", "../.."}, args...)...).Output()
+		return strings.TrimSpace(string(out))
+	}
+	rev := os.Getenv("SOAK_OLD")
+	if rev == "" {
+		rev = git("describe", "--tags", "--abbrev=0", "HEAD^")
+	}
+	if rev == "" {
+		rev = git("rev-list", "-1", "--before="+git("log", "-1", "--format=%cs")+" 00:00", "HEAD")
+	}
+	if rev == "" {
+		t.Skip("the history has no earlier state: SOAK_OLD=REVISION names one")
+	}
+	t.Logf("the old version is %s", rev)
+	return rev
+}
+
+// upgrade rolls the present version over a cluster of an old one, and the old one back, under traffic and writes. On the
+// way, two nodes of one version and one of the other work together.
+func upgrade(t *testing.T, rev string) {
+	t.Helper()
+	old := binaryOf(t, rev)
+	c := &cluster{t: t}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		n := newNode(t, name)
+		n.binary = old
+		if len(c.nodes) > 0 {
+			n.flags = []string{"--join", c.nodes[0].cluster}
+		}
+		c.nodes = append(c.nodes, n)
+		n.start()
+	}
+	c.formed(c.nodes...)
+	c.serve(2)
+	c.roll("upgrade", "")
+	c.sameBy(state.Digest)
+	c.roll("downgrade", old)
+	c.sameBy(state.Digest)
+}
+
+// roll starts one node after the other again, with another binary.
+func (c *cluster) roll(what, binary string) {
+	c.t.Helper()
+	for i, n := range c.nodes {
+		rest := c.except(n)
+		traffic := startLoad(c.t, "/", rest...)
+		traffic.more(c.t, 30, rest...)
+		n.term(formTime)
+		put(c.t, rest[0], what+"-without-"+n.name, formTime)
+		n.binary = binary
+		n.start()
+		c.formed(c.nodes...)
+		put(c.t, n, what+"-through-"+n.name, formTime)
+		traffic.stop()
+		traffic.wantAtMost(c.t, 0, time.Time{}, rest...)
+		if i == 1 {
+			c.mixed(what)
+		}
+	}
+	for _, n := range c.nodes {
+		n.must(200, http.MethodGet, "/frontends/"+what+"-without-n1?consistency=linearizable", nil)
+	}
+}
+
+// mixed has each node lead for a while and take a write of every kind. All must come to the same state.
+func (c *cluster) mixed(what string) {
+	c.t.Helper()
+	for _, leader := range c.nodes {
+		eventually(c.t, formTime, leader.name+" leads", func() error {
+			a, err := c.nodes[0].call(http.MethodPost, "/cluster/transfer-leader", api.TransferInput{To: leader.name})
+			if err == nil && a.status/100 != 2 {
+				err = fmt.Errorf("POST /cluster/transfer-leader = %s", a)
+			}
+			return err
+		})
+		var newest uint64
+		for _, n := range c.nodes {
+			id := what + "-" + leader.name + "-" + n.name
+			newest = n.must(200, http.MethodPost, "/txn", variety(id), "Idempotency-Key", id).index(c.t)
+		}
+		c.sameState(newest, state.Digest)
+	}
+}
+
+// variety is an object of every kind that the first release had, with fields that are seldom used.
+func variety(id string) string {
+	return strings.ReplaceAll(`{"ops":[
+{"op":"put","kind":"pool","id":"ID","value":{"algorithm":"consistent_hash","hash":{"source":"header","name":"X-Key"},"max_connections":9,"queue":{"size":3},
+ "health":{"type":"none"},"outlier":{"consecutive_errors":5},"sticky":{"cookie":"LB","ttl":"1h"},"slow_start":"30s"}},
+{"op":"put","kind":"backend","id":"ID","value":{"address":"127.0.0.2:1","pool":"ID","weight":3,"tags":["a","b"],"load_factor":1.5}},
+{"op":"put","kind":"route","id":"ID","value":{"match":{"host":"ID.example.org","path":"/a","method":"GET,POST","headers":{"X-V":"~v[12]"}},
+ "split":[{"pool":"ID","weight":9},{"pool":"web","weight":1}],"rate_limit":{"requests_per_second":5},"rewrite":{"strip_prefix":"/a"},
+ "request_headers":{"set":{"X-C":"{client_ip}"}},"timeouts":{"total":"1m"},"retries":1}},
+{"op":"put","kind":"frontend","id":"ID","value":{"hosts":["ID.example.org"],"key":"ID","secret":"ID","bbb":{"meeting_quota":5}}},
+{"op":"patch","kind":"backend","id":"ID","value":{"admin_state":"stopped"}},
+{"op":"put","kind":"settings","id":"cluster","value":{"fence_after":"1h"}}
+]}`, "ID", id)
+}
