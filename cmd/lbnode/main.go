@@ -120,7 +120,7 @@ func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, st
 	for _, text := range cfg.Warnings {
 		log.Warn("check the settings", "warning", text)
 	}
-	spareProcessor(cfg.Engine)
+	spareProcessor()
 	opts.Version, opts.Logger, opts.Stdout, opts.Guard = buildinfo.Version(), log, stdout, guardCommand()
 	if err := runWith(ctx, cfg, opts); err != nil {
 		opts.Before.Refuse(err)
