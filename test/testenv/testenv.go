@@ -13,7 +13,7 @@ import (
 )
 
 // strictVar is the environment variable that turns a missing program into a failure. CI sets it.
-const strictVar = "LBNODE_TEST_ALL"
+const strictVar = "REQUIRE_TEST_PROGRAMS"
 
 // Program returns the path of a program, which may have alternative names. If the program is not installed, Program
 // calls [Missing].
@@ -39,7 +39,7 @@ func Has(t *testing.T, name string) bool {
 	return err == nil
 }
 
-// Missing ends a test that lacks something which .ci/run installs. The test is skipped, or fails if LBNODE_TEST_ALL is set.
+// Missing ends a test that lacks something which .ci/run installs. The test is skipped, or fails if REQUIRE_TEST_PROGRAMS is set.
 func Missing(t testing.TB, reason string) {
 	t.Helper()
 	if os.Getenv(strictVar) != "" {
