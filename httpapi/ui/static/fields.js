@@ -14,7 +14,7 @@ const hashed = { password_hash: ['Password', /^(\$\w+\$|\{SHA\})/], hash: ['Key'
 export function field(form, f, title, errors) {
   const id = `field${f.pointer.replaceAll('/', '-')}`;
   const many = f.type === 'object' || Boolean(f.items?.properties);
-  const hint = [f.description, f.items?.enum && `Values: ${f.items.enum.join(', ')}.`, f.type === 'array' && !many && 'One per line.'].filter(Boolean).join(' ');
+  const hint = [f.description?.replaceAll('`', ''), f.items?.enum && `Values: ${f.items.enum.join(', ')}.`, f.type === 'array' && !many && 'One per line.'].filter(Boolean).join(' ');
   const set = (value) => {
     put(form.draft, f.pointer, value);
     form.changed(f.pointer);

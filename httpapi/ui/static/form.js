@@ -101,7 +101,7 @@ function editor(form, { changed, draw, failure, plan, submitted }) {
     };
     return h('details', { 'data-key': `group ${title}` },
       h('summary', {}, title, h('span', { class: 'sub' }, purpose), set > 0 && badge('accent', `${set} set`), fields.some((f) => errorsOf(f).length > 0) && badge('bad', 'not valid')),
-      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about)), controls(fields, names.length <= 2 && names[0]), set > 0 && button('Reset', reset, { about: title })));
+      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about.replaceAll('`', ''))), controls(fields, names.length <= 2 && names[0]), set > 0 && button('Reset', reset, { about: title })));
   };
   const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${f.description ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
   return [
