@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // repeated joins n copies of format with commas. A %d in it stands for the number of the copy.
@@ -70,7 +71,7 @@ func TestInvalidDocuments_costLittle(t *testing.T) {
 			t.Errorf("%s: status %d with %d errors (%v): %.300s\nwant 400 with %q and at most 100 errors", name, rec.Code, len(p.Errors), err, rec.Body, tc.want)
 		}
 		const perRequest = 2 << 20
-		if used, limit := after.TotalAlloc-before.TotalAlloc, uint64(40*len(tc.body)+perRequest); used > limit {
+		if used, limit := after.TotalAlloc-before.TotalAlloc, uint64(40*len(tc.body)+perRequest); used > limit && !testenv.Race {
 			t.Errorf("%s: a body of %d KiB allocated %d KiB, want at most %d KiB", name, len(tc.body)>>10, used>>10, limit>>10)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // numbered repeats a format n times. Its arguments are the number of the repetition and the next number.
@@ -66,7 +68,7 @@ func TestRead_limitsWork(t *testing.T) {
 				t.Errorf("error %v, want a file, a line and %q", err, tt.want)
 			}
 			allocated := after.TotalAlloc - before.TotalAlloc
-			if t.Logf("allocated %d MiB", allocated>>20); allocated > maxAllocated {
+			if t.Logf("allocated %d MiB", allocated>>20); allocated > maxAllocated && !testenv.Race {
 				t.Errorf("want at most %d MiB", maxAllocated>>20)
 			}
 		})
