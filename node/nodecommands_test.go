@@ -119,8 +119,9 @@ func TestNodeLeave(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		t.Cleanup(cancel)
-		done[name] = make(chan error, 1)
-		go func() { done[name] <- n.Run(ctx) }()
+		result := make(chan error, 1)
+		done[name] = result
+		go func() { result <- n.Run(ctx) }()
 		all = append(all, n)
 	}
 	for _, n := range all {
