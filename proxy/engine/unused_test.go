@@ -54,8 +54,8 @@ func testScarce(t *testing.T, protocol string, serve func(net.Conn), change ...f
 	}
 	defer client.Close()
 	answers := bufio.NewReader(client)
-	askAll := func() {
-		for range backends {
+	ask := func(requests int) {
+		for range requests {
 			_, _ = io.WriteString(client, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 			resp, err := http.ReadResponse(answers, nil)
 			if err != nil {
@@ -93,7 +93,7 @@ func testScarce(t *testing.T, protocol string, serve func(net.Conn), change ...f
 		return <-got
 	}
 
-	askAll()
+	ask(backends)
 	before := waiting(func(*loop) {})
 	after := waiting((*loop).closeOldest)
 	if len(before) != backends || len(after) == 0 || len(after) == backends {
@@ -128,11 +128,15 @@ func testScarce(t *testing.T, protocol string, serve func(net.Conn), change ...f
 		}
 		defer syscall.Close(last)
 	}
-	waiting(func(l *loop) { l.e.files = fdlimit.Limit(last * 4 / 3) })
-	askAll() // a new connection needs two descriptors, which only closing others gives back
-	if n := len(waiting(func(*loop) {})); n == 0 || n == backends {
-		t.Errorf("%d of %d connections are kept though descriptors are scarce", n, backends)
+	// The last quarter of the limit is scarce. The margin covers rounding, so that the very next descriptor is in it.
+	waiting(func(l *loop) { l.e.files = fdlimit.Limit((last - 8) * 4 / 3) })
+	// The next backend's connection was the oldest, so it needs a new one. Only this first dial is sure to see the shortage: later
+	// ones can get the low numbers that it frees.
+	ask(1)
+	if n := len(waiting(func(*loop) {})); n == 0 || n > len(after) {
+		t.Errorf("%d connections were unused, and %d are after a new one, though descriptors are scarce", len(after), n)
 	}
+	ask(backends)
 }
 
 // TestLoop_patience has a backend show how long it keeps unused connections, by one that nobody needs.
