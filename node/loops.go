@@ -34,7 +34,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	n.loops.Go(func() { n.fence.Run(ctx) })
 	n.loops.Go(func() { n.deadlines.Run(ctx) })
 	n.loops.Go(func() { n.loads.Run(ctx, n.broadcaster(loadMethod, loadTimeout)) })
-	n.loops.Go(func() { n.history.Run(ctx) })
+	n.loops.Go(func() { n.runHistory(ctx) })
 	n.loops.Go(func() { n.proxy.ShareDebits(ctx, n.broadcaster(debitsMethod, debitsTimeout)) })
 	n.loops.Go(func() { n.bbb.Run(ctx) })
 	n.loops.Go(func() { n.vips.Run(ctx) })

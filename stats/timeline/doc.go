@@ -7,5 +7,6 @@
 // recorder and also counts backend outages.
 //
 // Nodes exchange this data with a [Query] and a [Report]. Nothing is written to disk, so a restarted node starts with
-// an empty history.
+// an empty history. Each node also sends a [Digest] of every step to the other nodes, whose [Peers] keep the traffic of
+// a dead or restarted node in the charts.
 package timeline

@@ -12,6 +12,7 @@ import (
 // History feeds a [Recorder] once per [Step], and counts the outages of backends.
 type History struct {
 	*Recorder
+	peers Peers
 	view  func() *state.View
 	start time.Time
 
@@ -37,8 +38,9 @@ func (h *History) clock() time.Duration {
 	return time.Duration(h.start.UnixNano()) + time.Since(h.start)
 }
 
-// Run records a sample at the end of every step until ctx is done.
-func (h *History) Run(ctx context.Context) {
+// Run records a sample at the end of every step until ctx is done. After each step with traffic, it calls share, which
+// must return within one step.
+func (h *History) Run(ctx context.Context, share func(Digest)) {
 	before := h.view()
 	for {
 		select {
@@ -46,11 +48,24 @@ func (h *History) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		h.Record(int64(h.clock() / Step))
+		step := int64(h.clock() / Step)
+		h.Record(step)
+		h.peers.Expire(step)
+		if d := h.Digest(); len(d.Samples) > 0 {
+			share(d)
+		}
 		now := h.view()
 		h.countOutages(before, now)
 		before = now
 	}
+}
+
+// Receive stores another node's digest as the nearest step, so the nodes' clocks need not agree.
+func (h *History) Receive(d Digest) { h.peers.Add(int64(h.clock().Round(Step)/Step), d) }
+
+// Complete adds the past traffic of dead and restarted nodes to the responses to a chart query.
+func (h *History) Complete(q Query, reports map[string]Report) {
+	h.peers.Complete(int64(h.clock()/Step), q, reports)
 }
 
 func (h *History) poolOf(backend string) string {

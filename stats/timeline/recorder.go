@@ -1,7 +1,7 @@
 package timeline
 
 import (
-	"slices"
+	"cmp"
 	"sync"
 	"time"
 
@@ -36,8 +36,9 @@ type Source struct {
 // Recorder holds the traffic history of one node. Report is safe for concurrent use, but Record must be called from a
 // single goroutine.
 type Recorder struct {
-	src   Source
-	kinds []stats.Kind
+	src       Source
+	kinds     []stats.Kind
+	kindIndex map[string]int // the Sample index of each error kind, by name
 
 	mu          sync.Mutex // guards the fields below
 	began, step int64
@@ -58,21 +59,33 @@ type series struct {
 
 // New returns a recorder whose history starts after the given step. Steps are numbered as for [Recorder.Record].
 func New(src Source, step int64) *Recorder {
-	return &Recorder{src: src, kinds: stats.Kinds(), began: step, step: step, series: map[stats.Key]*series{}, charted: map[stats.Scope]int{}}
+	r := &Recorder{src: src, kinds: stats.Kinds(), kindIndex: map[string]int{}, began: step, step: step, series: map[stats.Key]*series{}, charted: map[stats.Scope]int{}}
+	for _, kind := range r.kinds {
+		r.kindIndex[kind.String()] = firstKind + int(kind)
+	}
+	return r
 }
 
-// Record stores the traffic of the step that has just ended. The step number increases by one for each [Step] of time.
-func (r *Recorder) Record(step int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// begin advances the recorder to the given step, and reports whether the step is new.
+func (r *Recorder) begin(step int64) bool {
 	if step <= r.step {
-		return
+		return false
 	}
 	if r.step%perLong != 0 && step > (r.step/perLong+1)*perLong { // a gap in sampling skipped the end of a LongStep interval
 		r.step = (r.step/perLong + 1) * perLong
 		r.age()
 	}
 	r.step = step
+	return true
+}
+
+// Record stores the traffic of the step that has just ended. The step number increases by one for each [Step] of time.
+func (r *Recorder) Record(step int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.begin(step) {
+		return
+	}
 	pools := map[string]Packed{} // samples by pool; appending Packed values adds their counts
 	for id, n := range r.src.Queued() {
 		pools[id] = (&Sample{Queued: n}).pack(nil)
@@ -186,6 +199,8 @@ type Query struct {
 	Chart bool        `json:"chart"`
 	ID    string      `json:"id"`   // the object to chart
 	Hour  bool        `json:"hour"` // chart the last hour instead of the last five minutes
+	// Also lists more objects whose traffic is added to the chart. Nodes that run 0.2.0 ignore this field.
+	Also []string `json:"also,omitempty"`
 }
 
 // Report is the response to a Query. Its samples are positioned relative to the node's most recent sample, so the
@@ -201,7 +216,7 @@ func (r *Recorder) Report(q Query) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if q.Chart {
-		return r.chart(q)
+		return r.chart(q, r.step)
 	}
 	out := Report{Minute: map[string]Packed{}}
 	for k, s := range r.series {
@@ -221,30 +236,44 @@ func (r *Recorder) Report(q Query) Report {
 	return out
 }
 
-func (r *Recorder) chart(q Query) Report {
-	s := r.series[stats.Key{Scope: q.Scope, ID: q.ID}]
-	if s == nil {
-		s = &series{}
-	}
-	t, now, known := s.short, r.step, min(int(r.step-r.began), shortSteps)
+// chart returns the samples of the objects in q, positioned relative to the given step.
+func (r *Recorder) chart(q Query, step int64) Report {
+	now, known := step, min(int(step-r.began), shortSteps)
 	if q.Hour {
-		t, now = s.long, r.step/perLong
+		now = step / perLong
 		known = min(int(now-r.began/perLong), longSteps)
 	}
-	if !s.charted && r.charted[q.Scope] == MaxCharted {
-		if known = min(known, minuteSteps); q.Hour {
-			known = 0
+	steps, covered := make([]Packed, known), 0
+	for _, id := range append([]string{q.ID}, q.Also...) {
+		s := cmp.Or(r.series[stats.Key{Scope: q.Scope, ID: id}], &series{})
+		t, n := s.short, known
+		if q.Hour {
+			t = s.long
+		}
+		if !s.charted && r.charted[q.Scope] == MaxCharted {
+			if n = min(n, minuteSteps); q.Hour {
+				n = 0
+			}
+		}
+		covered = max(covered, n)
+		for t = t.last(now, n); len(t) > 0; {
+			age, p, rest := t.first(now)
+			steps[age], t = append(steps[age], p...), rest
 		}
 	}
-	t = t.last(now, known)
-	out, sum := Report{Steps: make([]Packed, known), Errors: map[string]uint64{}}, t.sum()
-	for len(t) > 0 {
-		age, p, rest := t.first(now)
-		out.Steps[age], t = slices.Clone(p), rest
+	return Report{Steps: steps[:covered], Errors: r.errorsOf(steps)}
+}
+
+// errorsOf returns the non-zero error counts of the samples, by kind.
+func (r *Recorder) errorsOf(samples []Packed) map[string]uint64 {
+	var sum Sample
+	for _, p := range samples {
+		sum.Add(p)
 	}
-	for _, kind := range r.kinds {
-		if n := sum[firstKind+int(kind)]; n > 0 {
-			out.Errors[kind.String()] = n
+	out := map[string]uint64{}
+	for kind, i := range r.kindIndex {
+		if i >= firstKind && i < firstStatus && sum[i] > 0 {
+			out[kind] = sum[i]
 		}
 	}
 	return out

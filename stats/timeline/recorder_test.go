@@ -56,7 +56,7 @@ func TestRecorder_keepsAnHour(t *testing.T) {
 		r.Record(step)
 	}
 	hour := Query{Scope: Pool, ID: "p", Chart: true, Hour: true}
-	for q, want := range map[Query]uint64{hour: 72_000, {Scope: stats.Backend, ID: "b", Chart: true}: 6000} {
+	for want, q := range map[uint64]Query{72_000: hour, 6000: {Scope: stats.Backend, ID: "b", Chart: true}} {
 		s := sumOf(r.Report(q).Steps...)
 		if p95 := s.Quantile(0.95); s.Requests() != want || p95 < 92*time.Millisecond || p95 > 98*time.Millisecond {
 			t.Errorf("%+v: %d requests, p95 %s; want %d, 95ms", q, s.Requests(), p95, want)
