@@ -120,6 +120,7 @@ type ApplyInput struct {
 	VIPs      []json.RawMessage `json:"vips,omitzero"`
 	Zones     []json.RawMessage `json:"zones,omitzero"`
 	Issuers   []json.RawMessage `json:"issuers,omitzero"`
+	Listeners []json.RawMessage `json:"listeners,omitzero"`
 	// The certificates to obtain from issuers. Uploaded certificates are kept, even with prune.
 	Certificates []json.RawMessage `json:"certificates,omitzero"`
 	// The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.

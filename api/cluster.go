@@ -87,6 +87,8 @@ type Node struct {
 	Lag *uint64 `json:"lag"`
 	// When the node's process started. Empty if unknown.
 	Started string `json:"started"`
+	// The HTTP and HTTPS addresses that the node serves. Null if the node is down or runs version 0.2.0 or earlier.
+	Serves *Served `json:"serves"`
 }
 
 // NodeUpgrade is the response of POST /nodes/{id}/upgrade. It is sent just before the new process takes over.

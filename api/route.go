@@ -6,6 +6,8 @@ type Route struct {
 	// If several routes match, the highest priority wins, and then the most specific route. The default is 0.
 	Priority int   `json:"priority" min:"-1000000" max:"1000000"`
 	Match    Match `json:"match"`
+	// The IDs of the listeners that the route is bound to. If empty, the route applies on every port.
+	Listeners []string `json:"listeners"`
 	// The pool that gets the requests. Required unless the route sets split or redirect.
 	BackendPool string `json:"backend_pool"`
 	// Overrides the pool's load-balancing algorithm. If empty, the pool's algorithm is used.
@@ -90,6 +92,7 @@ type RouteInput struct {
 	ID          string         `json:"id,omitempty"` // The route's ID. It is generated if omitted.
 	Priority    int            `json:"priority,omitempty"`
 	Match       MatchInput     `json:"match" required:"false"`
+	Listeners   []string       `json:"listeners,omitempty"`
 	BackendPool string         `json:"backend_pool,omitempty"`
 	Algorithm   string         `json:"algorithm,omitempty"`
 	Hash        *HashKey       `json:"hash,omitempty"`

@@ -51,6 +51,11 @@ func (c *Client) Networks() Collection[api.Network, api.NetworkInput] {
 	return Collection[api.Network, api.NetworkInput]{c, "networks"}
 }
 
+// Listeners returns the collection of HTTP and HTTPS ports that every node opens.
+func (c *Client) Listeners() Collection[api.Listener, api.ListenerInput] {
+	return Collection[api.Listener, api.ListenerInput]{c, "listeners"}
+}
+
 // VIPs returns the collection of virtual IP addresses.
 func (c *Client) VIPs() Collection[api.VIP, api.VIPInput] {
 	return Collection[api.VIP, api.VIPInput]{c, "vips"}

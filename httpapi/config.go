@@ -38,6 +38,7 @@ type Config struct {
 	Callbacks Callbacks
 	Meetings  Meetings
 	VIPs      VIPs
+	Ports     Ports
 	Dashboard Dashboard
 	Ready     Ready
 	Metrics   http.Handler // serves GET /metrics
@@ -96,6 +97,7 @@ func (c Config) Validate() error {
 	need(c.Callbacks != nil, "Callbacks")
 	need(c.Meetings != nil, "Meetings")
 	need(c.VIPs != nil, "VIPs")
+	need(c.Ports != nil, "Ports")
 	need(c.Dashboard != nil, "Dashboard")
 	need(c.Ready != nil, "Ready")
 	need(c.Metrics != nil, "Metrics")

@@ -284,6 +284,8 @@ func (m *rowMaker) generic(r *row, object any) {
 		}
 	case api.Network:
 		r.Text, r.Detail, r.Number = join(a.Addresses), a.Description, len(a.Addresses)
+	case api.Listener:
+		fillListenerRow(r, a)
 	case api.Issuer:
 		r.Text, r.Detail = a.Directory, a.Challenge
 	case api.Zone:

@@ -14,8 +14,8 @@ import (
 )
 
 // chooseID picks the ID for an object that was posted without one, so that a retry does not create a duplicate. In
-// order of preference, it uses the ID of an identical object, the address of a virtual IP, an ID derived from the
-// Idempotency-Key, or a random ID.
+// order of preference, it uses the ID of an identical object, the address of a virtual IP, the port of a listener,
+// an ID derived from the Idempotency-Key, or a random ID.
 func (c *call) chooseID(spec state.Spec) string {
 	v := c.s.cfg.Store.View()
 	derived := ""
@@ -35,6 +35,9 @@ func (c *call) chooseID(spec state.Spec) string {
 		if id := vipID(s); state.CheckID(id) == "" && v.Get(state.KindVIP, id) == nil {
 			return id
 		}
+	}
+	if s, ok := spec.(*state.ListenerSpec); ok && v.Get(state.KindListener, listenerID(s)) == nil {
+		return listenerID(s)
 	}
 	if derived != "" {
 		return readableID(spec, derived)

@@ -307,7 +307,7 @@ func TestRoute(t *testing.T) {
 	h.do(http.MethodPost, "/routes", seedRoute).want(http.StatusCreated).into(&got)
 	want := api.Route{
 		ID: got.ID, Match: api.Match{Path: "/users", PathType: "prefix", Method: "GET", Headers: map[string]string{}, Query: map[string]string{}},
-		BackendPool: "users-service", Algorithm: "least_connections", Timeouts: api.Timeouts{Connect: "2s", FirstByte: "0s", Total: "0s", Idle: "0s", UpgradedIdle: "0s", Body: "0s", Write: "0s"}, Retries: 2,
+		Listeners: []string{}, BackendPool: "users-service", Algorithm: "least_connections", Timeouts: api.Timeouts{Connect: "2s", FirstByte: "0s", Total: "0s", Idle: "0s", UpgradedIdle: "0s", Body: "0s", Write: "0s"}, Retries: 2,
 		RequestHeaders: noHeaderOps, ResponseHeaders: noHeaderOps, Rewrite: api.Rewrite{Host: "preserve"}, Split: []api.Share{}, SplitBy: "random",
 		Mirror: api.Mirror{Percent: 100}, RateLimit: api.RateLimit{Per: "route", Status: 429}, Access: api.Access{Allow: []string{}, Deny: []string{}},
 		ErrorPages: api.ErrorPages{Pages: map[string]string{}}, Maintenance: api.Maintenance{Allow: []string{}}, Compress: api.Compress{Types: []string{}},

@@ -28,6 +28,7 @@ tags:
   - {name: pools, description: Groups of backends}
   - {name: routes, description: Rules that send requests to pools}
   - {name: frontends, description: Sites and tenants}
+  - {name: listeners, description: HTTP and HTTPS ports that every node opens}
   - {name: networks, description: "Named lists of addresses"}
   - {name: vips, description: "Virtual IP addresses, which move when a node fails or drains"}
   - {name: zones, description: DNS names that the nodes serve}

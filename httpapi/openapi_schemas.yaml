@@ -30,6 +30,7 @@ ApplyInput:
     certificates: {type: array, items: {type: object}, description: 'The certificates to obtain from issuers. Uploaded certificates are kept, even with prune.'}
     frontends: {type: array, items: {type: object}}
     issuers: {type: array, items: {type: object}}
+    listeners: {type: array, items: {type: object}}
     networks: {type: array, items: {type: object}}
     pools: {type: array, items: {type: object}}
     routes: {type: array, items: {type: object}}
@@ -807,6 +808,44 @@ Leader:
     api: {type: string}
     id: {type: string}
     proxy: {type: string}
+Listener:
+  type: object
+  description: A port on which every node accepts HTTP or HTTPS.
+  required: [address, certificates, create_index, hosts, id, modify_index, node_states, port, protocol, proxy_protocol]
+  additionalProperties: false
+  properties:
+    address: {type: string, example: 10.0.0.100, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
+    certificates: {type: array, items: {type: string}, maxItems: 1000, description: The IDs of the certificates that the listener may present. Empty means all certificates.}
+    create_index: {type: integer, format: int64, minimum: 0}
+    hosts: {type: array, items: {type: string}, maxItems: 1000, example: [shop.example.org], description: 'The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several listeners share a port, a request belongs to the listener with the most specific host.'}
+    id: {$ref: '#/components/schemas/ObjectID'}
+    modify_index: {type: integer, format: int64, minimum: 0}
+    node_states: {type: array, items: {$ref: '#/components/schemas/PortState'}, description: 'The state of the port on each node, as last reported to the responding node.'}
+    port: {type: integer, minimum: 1, maximum: 65535, description: The TCP port to listen on.}
+    protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.'}
+    proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
+ListenerInput:
+  type: object
+  description: The writable form of Listener. Read-only fields are ignored, and unknown fields are rejected.
+  properties:
+    address: {type: string, example: 10.0.0.100, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
+    certificates: {type: array, items: {type: string}, maxItems: 1000, description: The IDs of the certificates that the listener may present. Empty means all certificates.}
+    hosts: {type: array, items: {type: string}, maxItems: 1000, example: [shop.example.org], description: 'The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several listeners share a port, a request belongs to the listener with the most specific host.'}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The listener''s ID. If omitted, it is derived from the protocol and port.'}
+    port: {type: integer, minimum: 1, maximum: 65535, description: The TCP port to listen on.}
+    protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.'}
+    proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
+ListenerPatch:
+  type: object
+  additionalProperties: false
+  properties:
+    address: {type: string, example: 10.0.0.100, nullable: true, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
+    certificates: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The IDs of the certificates that the listener may present. Empty means all certificates.}
+    hosts: {type: array, items: {type: string}, maxItems: 1000, example: [shop.example.org], nullable: true, description: 'The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several listeners share a port, a request belongs to the listener with the most specific host.'}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: 'The listener''s ID. If omitted, it is derived from the protocol and port.'}
+    port: {type: integer, minimum: 1, maximum: 65535, nullable: true, description: The TCP port to listen on.}
+    protocol: {type: string, enum: [http, https], nullable: true, description: 'The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.'}
+    proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], nullable: true, description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
 Live:
   type: object
   description: The response of GET /livez.
@@ -947,7 +986,7 @@ NetworkPatch:
 Node:
   type: object
   description: One member of the cluster.
-  required: [address, api, applied_index, draining, fences, id, lag, last_contact, leader, proxy, self, started, status, store_full, version, voter]
+  required: [address, api, applied_index, draining, fences, id, lag, last_contact, leader, proxy, self, serves, started, status, store_full, version, voter]
   additionalProperties: false
   properties:
     address: {type: string, description: The address that other nodes use for cluster traffic.}
@@ -961,6 +1000,7 @@ Node:
     leader: {type: boolean}
     proxy: {type: string}
     self: {type: boolean, description: Whether this is the responding node.}
+    serves: {allOf: [{$ref: '#/components/schemas/Served'}], nullable: true, description: The HTTP and HTTPS addresses that the node serves. Null if the node is down or runs version 0.2.0 or earlier.}
     started: {type: string, description: When the node's process started. Empty if unknown.}
     status: {type: string, enum: [alive, suspect, dead, left]}
     store_full: {type: boolean, description: Whether the node's disk is full. A leader with a full disk rejects configuration changes.}
@@ -1188,6 +1228,16 @@ PoolPatch:
     sticky: {allOf: [{$ref: '#/components/schemas/StickyInput'}], nullable: true}
     tls: {allOf: [{$ref: '#/components/schemas/BackendTLSInput'}], nullable: true}
     type: {type: string, enum: ["", bbb], nullable: true, description: 'The type of the backends. Use bbb for BigBlueButton servers, which get the bbb health check by default. Empty means ordinary HTTP servers, unless health.type is bbb.'}
+PortState:
+  type: object
+  description: Reports whether a node has opened a port, and if not, why.
+  required: [address, node, state, why]
+  additionalProperties: false
+  properties:
+    address: {type: string, description: 'The address of the node''s socket, as host:port. Empty unless the node is listening.'}
+    node: {type: string}
+    state: {type: string, enum: [listening, pending, failed, unknown], description: 'The state is pending until the node has applied the latest change, and unknown if the node is down. A node retries a failed port every few seconds.'}
+    why: {type: string, description: Why the node is not listening.}
 Problem:
   type: object
   description: The body of every error response (RFC 9457), as application/problem+json.
@@ -1394,7 +1444,7 @@ RollbackResult:
 Route:
   type: object
   description: Sends the requests that it matches to a pool.
-  required: [access, actions, algorithm, auth, backend_pool, compress, create_index, error_pages, hash, id, maintenance, match, mirror, modify_index, priority, rate_limit, redirect, request_headers, response_headers, retries, rewrite, split, split_by, timeouts]
+  required: [access, actions, algorithm, auth, backend_pool, compress, create_index, error_pages, hash, id, listeners, maintenance, match, mirror, modify_index, priority, rate_limit, redirect, request_headers, response_headers, retries, rewrite, split, split_by, timeouts]
   additionalProperties: false
   properties:
     access: {$ref: '#/components/schemas/Access'}
@@ -1407,6 +1457,7 @@ Route:
     error_pages: {$ref: '#/components/schemas/ErrorPages'}
     hash: {$ref: '#/components/schemas/HashKey'}
     id: {$ref: '#/components/schemas/ObjectID'}
+    listeners: {type: array, items: {type: string}, description: 'The IDs of the listeners that the route is bound to. If empty, the route applies on every port.'}
     maintenance: {$ref: '#/components/schemas/Maintenance'}
     match: {$ref: '#/components/schemas/Match'}
     mirror: {$ref: '#/components/schemas/Mirror'}
@@ -1441,6 +1492,7 @@ RouteInput:
     error_pages: {$ref: '#/components/schemas/ErrorPagesInput'}
     hash: {$ref: '#/components/schemas/HashKeyInput'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: The route's ID. It is generated if omitted.}
+    listeners: {type: array, items: {type: string}, description: 'The IDs of the listeners that the route is bound to. If empty, the route applies on every port.'}
     maintenance: {$ref: '#/components/schemas/MaintenanceInput'}
     match: {$ref: '#/components/schemas/MatchInput'}
     mirror: {$ref: '#/components/schemas/MirrorInput'}
@@ -1466,6 +1518,7 @@ RoutePatch:
     error_pages: {allOf: [{$ref: '#/components/schemas/ErrorPagesInput'}], nullable: true}
     hash: {allOf: [{$ref: '#/components/schemas/HashKeyInput'}], nullable: true}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: The route's ID. It is generated if omitted.}
+    listeners: {type: array, items: {type: string}, nullable: true, description: 'The IDs of the listeners that the route is bound to. If empty, the route applies on every port.'}
     maintenance: {allOf: [{$ref: '#/components/schemas/MaintenanceInput'}], nullable: true}
     match: {allOf: [{$ref: '#/components/schemas/MatchInput'}], nullable: true}
     mirror: {allOf: [{$ref: '#/components/schemas/MirrorInput'}], nullable: true}
@@ -1479,6 +1532,14 @@ RoutePatch:
     split: {allOf: [{$ref: '#/components/schemas/Split'}], nullable: true, description: Pools that share the requests by weight. Use it instead of backend_pool.}
     split_by: {allOf: [{$ref: '#/components/schemas/SplitBy'}], nullable: true, description: 'How a request is assigned to one of the pools in split: random (the default), client_ip, header:NAME or cookie:NAME.'}
     timeouts: {allOf: [{$ref: '#/components/schemas/TimeoutsInput'}], nullable: true}
+Served:
+  type: object
+  description: Lists the addresses on which a node accepts clients, as host:port. It covers both listeners and the node's own settings. A socket that accepts on all addresses is shown with the node's advertised host.
+  required: [http, https]
+  additionalProperties: false
+  properties:
+    http: {type: array, items: {type: string}}
+    https: {type: array, items: {type: string}}
 ServiceHealth:
   type: object
   description: Reports whether clients are served properly, and what needs attention.

@@ -56,6 +56,8 @@ func resourceOf(k state.Kind) resource {
 		return zones()
 	case state.KindIssuer:
 		return issuers()
+	case state.KindListener:
+		return listeners()
 	}
 	return resource{}
 }

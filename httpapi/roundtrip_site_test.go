@@ -145,6 +145,7 @@ func apiTypesOf(t *testing.T, k state.Kind) apiTypes {
 		state.KindVIP:         typesOf[api.VIPInput, api.VIP](),
 		state.KindZone:        typesOf[api.ZoneInput, api.Zone](),
 		state.KindIssuer:      typesOf[api.IssuerInput, api.Issuer](),
+		state.KindListener:    typesOf[api.ListenerInput, api.Listener](),
 	}[k]
 	if !ok {
 		t.Fatalf("apiTypesOf lacks the kind %s", k)

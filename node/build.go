@@ -93,6 +93,7 @@ func (n *Node) buildProxy() (err error) {
 		}
 		return nil // ignore the timeout; Node.drain has already logged the aborted requests
 	})
+	n.buildPorts()
 	n.buildDrains()
 	n.buildACME()
 	n.discovery = discover.New(discover.Config{NodeID: n.ID(), Store: n.store, Lookup: discover.Resolver{Config: "/etc/resolv.conf"}.Lookup, Log: n.log})
@@ -218,7 +219,7 @@ func (n *Node) buildAPI() (err error) {
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}
-	cfg.Dashboard = apiDashboard{n}
+	cfg.Dashboard, cfg.Ports = apiDashboard{n}, n.portReports
 	if cfg.Metrics, cfg.Access.Refused, err = n.buildMetrics(); err != nil {
 		return err
 	}

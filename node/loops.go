@@ -31,6 +31,8 @@ func (n *Node) startLoops(ctx context.Context) {
 			n.backups.Run(ctx)
 		}
 	})
+	n.loops.Go(func() { n.ports.Run(ctx) })
+	n.loops.Go(func() { n.portReports.run(ctx) })
 	n.loops.Go(func() { n.fence.Run(ctx) })
 	n.loops.Go(func() { n.deadlines.Run(ctx) })
 	n.loops.Go(func() { n.loads.Run(ctx, n.broadcaster(loadMethod, loadTimeout)) })
@@ -70,6 +72,7 @@ func (n *Node) followViews(ctx context.Context) {
 		if err := n.proxy.Update(v); err != nil {
 			n.log.Error("cannot apply a routing change; the last valid routes stay in effect", "index", v.Index, "error", err)
 		}
+		n.ports.Update(v) // routes must be in effect before their ports open
 		if time.Since(pruned) > pruneInterval {
 			n.proxy.PruneStats(v)
 			pruned = time.Now()

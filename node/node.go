@@ -32,6 +32,7 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/accesslog"
 	"github.com/lbnode/lbnode/proxy/engine"
+	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state/backup"
 	"github.com/lbnode/lbnode/stats"
@@ -69,6 +70,7 @@ type Node struct {
 	names    *resolve.Resolver
 	proxy    *proxy.Proxy
 	engine   *engine.Engine
+	ports    *ports.Keeper
 	health   *health.Health
 	admin    *httpapi.Server
 	backups  *backup.Scheduler
@@ -77,6 +79,7 @@ type Node struct {
 	socket   *listen.Unix // the admin API's Unix socket, or nil
 
 	bbbListener bbbListener
+	portReports *portReports
 
 	accessLog *accesslog.Log // nil if the access log is off
 

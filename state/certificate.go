@@ -224,7 +224,7 @@ func (s *CertificateSpec) SecretFields() []SecretField {
 func (c *Certificate) delete(a *applier, op Op) (*OpResult, *Refusal) {
 	refs := a.certificateRefs(op.ID)
 	if len(refs) == 0 {
-		return nil, nil
+		return nil, a.checkNotOnListeners(op.ID)
 	}
 	return nil, &Refusal{
 		Code: CodeInUse, Refs: refs,

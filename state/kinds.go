@@ -24,6 +24,7 @@ const (
 	KindVIP         Kind = "vip"
 	KindZone        Kind = "zone"
 	KindIssuer      Kind = "issuer"
+	KindListener    Kind = "listener"
 )
 
 // kindRow describes a kind. All other kind-specific behavior is in methods; see [Spec].
@@ -49,6 +50,7 @@ var kinds = []kindRow{
 	{KindVIP, 70, 4, func() Spec { return &VIPSpec{} }, func() Object { return &VIP{} }},
 	{KindZone, 80, 4, func() Spec { return &ZoneSpec{TTL: unset, Answers: unset} }, func() Object { return &Zone{} }},
 	{KindIssuer, 7, 4, func() Spec { return &IssuerSpec{} }, func() Object { return &Issuer{} }},
+	{KindListener, 15, 5, func() Spec { return &ListenerSpec{} }, func() Object { return &Listener{} }},
 }
 
 // unset marks an omitted number in a field where zero is a meaningful value. Normalize replaces it with the default.

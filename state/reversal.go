@@ -56,6 +56,9 @@ func dependencies(spec Spec) (out []ref) {
 	if s, ok := spec.(guarded); ok {
 		add(KindNetwork, networksOf(s.accessLists())...)
 	}
+	if s, ok := spec.(*RouteSpec); ok {
+		add(KindListener, s.Listeners...)
+	}
 	switch s := spec.(type) {
 	case pooled:
 		add(KindPool, s.Pools()...)
@@ -64,6 +67,8 @@ func dependencies(spec Spec) (out []ref) {
 		add(KindPool, s.Fallback)
 	case *CertificateSpec:
 		add(KindIssuer, s.Issuers...)
+	case *ListenerSpec:
+		add(KindCertificate, s.Certificates...)
 	}
 	return out
 }

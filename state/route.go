@@ -66,6 +66,8 @@ type RouteSpec struct {
 	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4"`
 	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil if maintenance is off
 	Compress    Compress     `json:"compress,omitzero" since:"4"`
+
+	Listeners []string `json:"listeners,omitempty" since:"5"` // ids of the listeners that the route is bound to; empty means every port
 }
 
 // Route is a stored route.
@@ -113,6 +115,9 @@ func (s *RouteSpec) Normalize() {
 		m.Query = map[string]string{}
 	}
 	setDefault(&s.Timeouts.Connect, Duration(2*time.Second))
+	if s.Listeners = sortedSet(s.Listeners); len(s.Listeners) == 0 {
+		s.Listeners = nil
+	}
 	if s.Retries == unset {
 		s.Retries = 2
 	}
@@ -210,6 +215,11 @@ func (s *RouteSpec) accessLists() []accessList {
 // Networks returns the ids of the networks that the route refers to.
 func (s *RouteSpec) Networks() []string { return networksOf(s.accessLists()) }
 
-func (s *RouteSpec) checkRefs(a *applier) *Refusal { return a.checkNetworks(s, s.accessLists()) }
+func (s *RouteSpec) checkRefs(a *applier) *Refusal {
+	if refusal := a.checkNetworks(s, s.accessLists()); refusal != nil {
+		return refusal
+	}
+	return a.checkExist(s, "/listeners", KindListener, s.Listeners)
+}
 
 func (s *RouteSpec) scope() string { return s.BackendPool }

@@ -21,6 +21,7 @@ func routeResource() *resource {
 			{flag: "method", path: "match.method", usage: "comma-separated methods to match (default any)"},
 			{flag: "header", path: "match.headers", typ: pairsField, usage: "header to match: NAME=VALUE, NAME for any value, or NAME=~REGEX"},
 			{flag: "query", path: "match.query", typ: pairsField, usage: "query parameter to match, in the format of --header"},
+			{flag: "listener", path: "listeners", typ: listField, usage: "id of a listener to bind the route to (default: every port); replaces the whole list"},
 			{flag: "pool", path: "backend_pool", usage: "pool to forward requests to"},
 			{flag: "algorithm", path: "algorithm", usage: "balancing algorithm; overrides the pool's"},
 			{flag: "hash-source", path: "hash.source", usage: "hash input for consistent_hash; overrides the pool's"},

@@ -28,6 +28,9 @@ func seeds() map[state.Kind][]string {
 			`{"certificate":"$certificate","private_key":"$key"}`,
 			`{"issuers":["issuer-1","issuer-0"],"names":["issued.example.org"]}`,
 		},
+		state.KindListener: {
+			`{"address":"127.0.0.1","port":1,"protocol":"https","hosts":["app.example.org"],"certificates":["certificate-0"],"proxy_protocol":["192.0.2.0/24"]}`,
+		},
 		state.KindPool: {
 			`{"tls":{"ca":"$ca","client_certificate":"certificate-0"},"health":{"type":"http"},"algorithm":"consistent_hash","hash":{"source":"header","name":"X-User"}}`,
 			`{"fallback":"pool-0","health":{"type":"grpc"},"protocol":"h2","sticky":{"cookie":"lb"},"queue":{"size":5},"max_connections":9}`,
@@ -45,7 +48,7 @@ func seeds() map[state.Kind][]string {
 			`{"split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"cookie:side","rewrite":{"regex":"^/(a+)"},` + maintenance + `}`,
 			`{"redirect":{"status":308,"path":"/new"}}`,
 			`{"backend_pool":"pool-0","match":{"path":"/old"},"rewrite":{"strip_prefix":"/old"},"algorithm":"consistent_hash","hash":{"source":"cookie","name":"user"}}`,
-			`{"backend_pool":"pool-1","match":{"path":"/v1"},"rewrite":{"replace_prefix":"/v2"}}`,
+			`{"backend_pool":"pool-1","match":{"path":"/v1"},"listeners":["listener-0"],"rewrite":{"replace_prefix":"/v2"}}`,
 		},
 		state.KindFrontend: {
 			`{"hosts":["app.example.org"],"key":"app","client_auth":{"ca":"$ca"},` + auth + `,` + limit + `,` + maintenance + `}`,

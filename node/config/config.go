@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/listen"
 )
 
 // Config holds one node's settings. [Default] returns the defaults, and options.go has the help text of each field.
@@ -26,6 +28,7 @@ type Config struct {
 	VIP             string // whether this node may hold virtual IPs: VIPAuto or VIPOff
 	VIPHook         string // program to run when this node takes or releases a virtual IP
 	ProxyTLSAddrs   []string
+	AllowedPorts    listen.PortRanges // ports that objects in the replicated state may open; empty allows all
 	TLSCertFile     string
 	TLSKeyFile      string
 	APIAddr         string

@@ -56,6 +56,10 @@ export const kinds = {
     title: 'Issuers', first: ['id', 'directory', 'email', 'challenge', 'hosts'], none: 'An issuer is an ACME certificate authority that issues and renews certificates.',
     columns: [name('issuer', 'Issuer'), text('text', 'Directory', null, ''), text('detail', 'Challenge', '15%')],
   },
+  listener: {
+    title: 'Listeners', first: ['port', 'protocol', 'id'], none: 'A listener opens an HTTP or HTTPS port on every node, in addition to the ports in the node’s own settings.',
+    columns: [name('listener', 'Listener'), text('text', 'Address', '25%', 'wide mono'), state, text('detail', 'Hosts', '25%')],
+  },
   network: {
     title: 'Networks', first: ['id', 'description', 'addresses'], none: 'A network is a named list of addresses that routes and frontends allow or deny.',
     columns: [name('network', 'Network'), text('text', 'Addresses', null, 'mono'), text('detail', 'Description', '25%'), figure('number', 'Entries', 'wide', (r) => count(r.number))],

@@ -1,0 +1,59 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+// Ports reports which ports the nodes have opened. Its methods do not block and are safe for concurrent use.
+type Ports interface {
+	// Nodes returns each member's state for the ports of an object. The object is identified as kind/id, and version is
+	// its modify index.
+	Nodes(owner string, version uint64) []api.PortState
+	// Served returns the addresses on which a node accepts clients, or nil if the node has not reported them.
+	Served(node string) *api.Served
+}
+
+func listeners() resource {
+	return resource{
+		kind: state.KindListener, path: "/listeners", read: viewer(), write: operator(), config: true, readOnly: readOnlyFields("node_states"),
+		object: func(c *converter, o state.Object) any { return c.s.listenerWithStates(o.(*state.Listener)) },
+		fromSpec: func(s state.Spec) any {
+			return listenerResponse(&state.Listener{ListenerSpec: *s.(*state.ListenerSpec)}, nil)
+		},
+	}
+}
+
+func (s *Server) listenerWithStates(l *state.Listener) api.Listener {
+	return listenerResponse(l, s.cfg.Ports.Nodes("listener/"+l.ID, l.ModifyIndex))
+}
+
+func listenerResponse(l *state.Listener, nodes []api.PortState) api.Listener {
+	return api.Listener{
+		ID: l.ID, Address: l.Address, Port: l.Port, Protocol: string(l.Protocol), Hosts: orEmptyList(l.Hosts),
+		Certificates: orEmptyList(l.Certificates), ProxyProtocol: orEmptyList(l.ProxyProtocol),
+		NodeStates: append([]api.PortState{}, nodes...), CreateIndex: l.CreateIndex, ModifyIndex: l.ModifyIndex,
+	}
+}
+
+// listenerID derives an ID such as https-443 from a listener's protocol and port.
+func listenerID(s *state.ListenerSpec) string { return fmt.Sprintf("%s-%d", s.Protocol, s.Port) }
+
+// fillListenerRow fills in a listener's row of the dashboard.
+func fillListenerRow(r *row, l api.Listener) {
+	r.Text, r.Detail = fmt.Sprintf("%s://%s", l.Protocol, l.HostPort()), strings.Join(l.Hosts, ", ")
+	r.setState(toneOK, api.PortListening)
+	for _, n := range l.NodeStates {
+		switch n.State {
+		case api.PortFailed:
+			r.setState(toneBad, n.State)
+			r.Why = n.Node + ": " + n.Why
+			return
+		case api.PortPending:
+			r.setState(toneWarn, n.State)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/netip"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/cluster"
+	"github.com/lbnode/lbnode/proxy/ports"
+)
+
+const (
+	// portsMethod is the cluster method with which two nodes exchange their port reports.
+	portsMethod = "ports"
+	// portsInterval is the time between exchanges when nothing changes. It repairs lost exchanges.
+	portsInterval = 10 * time.Second
+)
+
+// nodePorts is one node's port report, as sent to other nodes.
+type nodePorts struct {
+	Node    string `json:"node"`
+	Started int64  `json:"started"` // start time of the node's process, in Unix milliseconds
+	ports.Report
+}
+
+// portReports holds the latest port report of each node. It implements httpapi.Ports.
+type portReports struct {
+	cluster *cluster.Node
+	keeper  *ports.Keeper
+	started int64
+
+	mu     sync.Mutex
+	byNode map[string]nodePorts
+}
+
+func (p *portReports) own() nodePorts {
+	return nodePorts{Node: p.cluster.ID(), Started: p.started, Report: *p.keeper.Report()}
+}
+
+// receive stores another node's report unless a newer report is known, and returns this node's report.
+func (p *portReports) receive(r nodePorts) nodePorts {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last := p.byNode[r.Node]; r.Started != last.Started || r.Seq >= last.Seq {
+		p.byNode[r.Node] = r
+	}
+	return p.own()
+}
+
+// run exchanges reports with the other nodes whenever the ports or the members change, until ctx is done.
+func (p *portReports) run(ctx context.Context) {
+	members := p.cluster.Changes()
+	tick := time.NewTicker(portsInterval)
+	defer tick.Stop()
+	for {
+		if body, err := json.Marshal(p.own()); err == nil { // a report always encodes
+			reports, _ := gather[nodePorts](ctx, p.cluster, portsMethod, body, cluster.Others) // the next exchange asks the missing nodes again
+			for _, r := range reports {
+				p.receive(r)
+			}
+		}
+		select {
+		case <-p.keeper.Changes():
+		case <-members:
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// of returns the report of a member's current process. It returns false if the member is down or has not sent one.
+func (p *portReports) of(m cluster.Member) (ports.Report, bool) {
+	if m.Self {
+		return *p.keeper.Report(), true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.byNode[m.ID]
+	return r.Report, r.Seq > 0 && r.Started >= m.Started && !isDown(m)
+}
+
+func isDown(m cluster.Member) bool { return m.Status == "dead" || m.Status == "left" }
+
+// Nodes implements httpapi.Ports.
+func (p *portReports) Nodes(owner string, version uint64) (out []api.PortState) {
+	for _, m := range p.cluster.Members() {
+		r, known := p.of(m)
+		s, state := r.Owners[owner], api.PortState{Node: m.ID}
+		switch {
+		case isDown(m):
+			state.State, state.Why = api.PortUnknown, "the node is down"
+		case !known || s.Version < version:
+			state.State, state.Why = api.PortPending, "the node has not reported the latest change yet"
+		case s.Error != "":
+			state.State, state.Why = api.PortFailed, s.Error
+		default:
+			state.State, state.Address = api.PortListening, reachableAt(m, s.Addr)
+		}
+		out = append(out, state)
+	}
+	return out
+}
+
+// Served implements httpapi.Ports.
+func (p *portReports) Served(node string) *api.Served {
+	for _, m := range p.cluster.Members() {
+		if m.ID != node {
+			continue
+		}
+		r, known := p.of(m)
+		if !known {
+			return nil
+		}
+		out := &api.Served{HTTP: []string{}, HTTPS: []string{}}
+		for _, addr := range r.HTTP {
+			out.HTTP = append(out.HTTP, reachableAt(m, addr))
+		}
+		for _, addr := range r.HTTPS {
+			out.HTTPS = append(out.HTTPS, reachableAt(m, addr))
+		}
+		return out
+	}
+	return nil
+}
+
+// reachableAt formats the address of a member's socket. It replaces the wildcard address with the member's host.
+func reachableAt(m cluster.Member, addr netip.AddrPort) string {
+	host, _, err := net.SplitHostPort(m.Addr)
+	if err != nil || !addr.Addr().IsUnspecified() {
+		return addr.String()
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(addr.Port())))
+}

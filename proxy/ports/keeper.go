@@ -1,0 +1,166 @@
+package ports
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/state"
+)
+
+// retryInterval is the time between attempts to open a port that has failed.
+const retryInterval = 2 * time.Second
+
+// Engine opens and closes sockets. The Keeper never calls its methods concurrently.
+type Engine interface {
+	// OpenPort opens a socket. If a socket with the same address is open, OpenPort updates its settings instead.
+	OpenPort(Socket) error
+	// ClosePort closes a socket and drains its connections.
+	ClosePort(Socket)
+}
+
+// Config configures a Keeper.
+type Config struct {
+	Engine  Engine
+	Allowed listen.PortRanges // ports that wants may open; empty allows all
+	// Reserved lists the addresses of the node's other servers. The Keeper never opens them, because it could get there
+	// first when the node starts.
+	Reserved []Reserved
+	Logger   *slog.Logger
+}
+
+// Reserved is an address that a setting of the node uses.
+type Reserved struct {
+	Addr    netip.AddrPort
+	Setting string // such as --api-addr
+}
+
+// Report describes the ports of one node. It is immutable, and its JSON form is exchanged between nodes.
+type Report struct {
+	Seq    uint64            `json:"seq"` // increases with each new report of a process
+	HTTP   []netip.AddrPort  `json:"http"`
+	HTTPS  []netip.AddrPort  `json:"https"`
+	Owners map[string]Status `json:"owners"` // by Want.Owner
+}
+
+// Status is the outcome for the wants of one object.
+type Status struct {
+	Version uint64         `json:"version"`
+	Addr    netip.AddrPort `json:"addr"`  // address of the object's first socket
+	Error   string         `json:"error"` // the first failure, if any
+}
+
+// key identifies a socket. TCP and UDP have separate ports.
+type key struct {
+	addr netip.AddrPort
+	udp  bool
+}
+
+func (s Socket) key() key { return key{s.Addr, s.Protocol == UDP} }
+
+// Keeper keeps a node's sockets in line with the replicated state. It is safe for concurrent use.
+type Keeper struct {
+	cfg     Config
+	changes chan struct{}
+	report  atomic.Pointer[Report]
+	sockets atomic.Pointer[map[key]Socket] // an immutable copy of open
+
+	mu      sync.Mutex // guards the fields below
+	started bool
+	gen     uint64 // View.ConfigGen of wants
+	wants   []Want
+	fixed   []Socket
+	open    map[key]Socket
+	status  map[string]Status
+}
+
+// NewKeeper returns a Keeper. It opens nothing until Start is called.
+func NewKeeper(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg, changes: make(chan struct{}, 1), open: map[key]Socket{}}
+	k.report.Store(&Report{})
+	k.sockets.Store(&map[key]Socket{})
+	return k
+}
+
+// Start opens the ports that v needs. The engine must already have opened the fixed sockets.
+func (k *Keeper) Start(fixed []Socket, v *state.View) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, s := range fixed {
+		s.Addr, s.Fixed = Canonical(s.Addr), true
+		k.fixed = append(k.fixed, s)
+	}
+	k.started, k.gen, k.wants = true, v.ConfigGen, Wants(v)
+	k.reconcile()
+}
+
+// Update opens and closes ports to match v.
+func (k *Keeper) Update(v *state.View) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.started || v.ConfigGen == k.gen {
+		return
+	}
+	wants := Wants(v)
+	same := slices.EqualFunc(wants, k.wants, func(a, b Want) bool {
+		return a.Owner == b.Owner && a.Version == b.Version && a.listener == b.listener
+	})
+	if k.gen, k.wants = v.ConfigGen, wants; !same {
+		k.reconcile()
+	}
+}
+
+// Run retries the ports that have failed, until ctx is done.
+func (k *Keeper) Run(ctx context.Context) {
+	tick := time.NewTicker(retryInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			k.retry()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (k *Keeper) retry() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, s := range k.Report().Owners {
+		if s.Error != "" {
+			k.reconcile()
+			return
+		}
+	}
+}
+
+// Report returns the current state of the ports.
+func (k *Keeper) Report() *Report { return k.report.Load() }
+
+// Changes returns the channel that is signaled when Report has changed. Signals are coalesced.
+func (k *Keeper) Changes() <-chan struct{} { return k.changes }
+
+// SocketAt returns the open TCP socket that accepts connections to the address local.
+func (k *Keeper) SocketAt(local netip.AddrPort) (Socket, bool) {
+	sockets := *k.sockets.Load()
+	s, ok := sockets[key{addr: Canonical(local)}]
+	if !ok {
+		s, ok = sockets[key{addr: Addr("", int(local.Port()))}]
+	}
+	return s, ok
+}
+
+// Sockets returns the open sockets, ordered by port.
+func (k *Keeper) Sockets() []Socket {
+	return slices.SortedFunc(maps.Values(*k.sockets.Load()), func(a, b Socket) int {
+		return cmp.Or(cmp.Compare(a.Addr.Port(), b.Addr.Port()), a.Addr.Compare(b.Addr), cmp.Compare(a.Protocol, b.Protocol))
+	})
+}

@@ -1,0 +1,231 @@
+package ports
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"syscall"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// reconcile opens, updates and closes sockets to match k.wants, and publishes the outcome.
+func (k *Keeper) reconcile() {
+	k.status = map[string]Status{}
+	groups := map[key][]Want{} // by wildcard address of the port
+	shared := make([][]Want, len(k.fixed))
+	for _, w := range k.wants {
+		if k.shareFixed(w, shared) {
+			continue
+		}
+		if err := k.checkPermitted(w); err != nil {
+			k.record(w, netip.AddrPort{}, err)
+			continue
+		}
+		at := key{Addr("", int(w.Addr.Port())), w.Protocol == UDP}
+		groups[at] = append(groups[at], w)
+	}
+	for at, s := range k.open {
+		if !s.Fixed && !slices.ContainsFunc(groups[key{Addr("", int(at.addr.Port())), at.udp}], func(w Want) bool { return w.Addr == at.addr }) {
+			k.closeSocket(s)
+		}
+	}
+	for i, s := range k.fixed {
+		k.recordAll(k.openSocket(s, shared[i]))
+	}
+	for at, wants := range groups {
+		k.openGroup(at, wants)
+	}
+	k.publish()
+}
+
+// shareFixed adds w to shared[i] for each fixed socket i that overlaps it, and reports whether there was such a socket.
+func (k *Keeper) shareFixed(w Want, shared [][]Want) (found bool) {
+	for i, s := range k.fixed {
+		if w.Protocol != UDP && overlaps(s.Addr, w.Addr) {
+			shared[i], found = append(shared[i], w), true
+		}
+	}
+	return found
+}
+
+// checkPermitted returns an error if the node's settings do not let it open a socket for w.
+func (k *Keeper) checkPermitted(w Want) error {
+	port := w.Addr.Port()
+	if !k.cfg.Allowed.Allows(port) {
+		return fmt.Errorf("port %d is not in this node's --allowed-ports (%s); add it there or choose another port", port, k.cfg.Allowed)
+	}
+	for _, r := range k.cfg.Reserved {
+		if overlaps(Canonical(r.Addr), w.Addr) {
+			return fmt.Errorf("port %d is used by this node's %s; choose another port", port, r.Setting)
+		}
+	}
+	return nil
+}
+
+// openGroup opens the sockets for the wants of one port. The kernel does not allow a wildcard socket alongside sockets
+// with specific addresses, so all wants share the wildcard socket if any of them needs it.
+func (k *Keeper) openGroup(wildcard key, wants []Want) {
+	var broad []Want
+	byAddr := map[netip.AddrPort][]Want{}
+	for _, w := range wants {
+		if isWildcard(w.Addr) {
+			broad = append(broad, w)
+		} else {
+			byAddr[w.Addr] = append(byAddr[w.Addr], w)
+		}
+	}
+	if len(broad) > 0 {
+		err := k.makeRoomForWildcard(wildcard, broad, byAddr)
+		if err == nil {
+			out := k.openSocket(Socket{Addr: wildcard.addr}, wants)
+			if err = out.err; err == nil {
+				k.recordAll(out)
+				return
+			}
+			if len(byAddr) > 0 {
+				err = fmt.Errorf("%w. Other objects use this port on specific addresses, so delete and add this object to retry", err)
+			}
+		}
+		for _, w := range broad {
+			k.record(w, netip.AddrPort{}, err)
+		}
+	}
+	for addr, wants := range byAddr {
+		k.recordAll(k.openSocket(Socket{Addr: addr}, wants))
+	}
+}
+
+// makeRoomForWildcard closes the sockets with specific addresses that would prevent binding the wildcard address. If
+// the same wants have already failed, it leaves the sockets open and returns that failure, because each attempt drains
+// their connections.
+func (k *Keeper) makeRoomForWildcard(wildcard key, broad []Want, byAddr map[netip.AddrPort][]Want) error {
+	for addr := range byAddr {
+		s, open := k.open[key{addr, wildcard.udp}]
+		if !open {
+			continue
+		}
+		last := k.Report().Owners
+		if !slices.ContainsFunc(broad, func(w Want) bool { return last[w.Owner].Version != w.Version || last[w.Owner].Error == "" }) {
+			return errors.New(last[broad[0].Owner].Error)
+		}
+		k.closeSocket(s)
+	}
+	return nil
+}
+
+// outcome is the result of opening one socket.
+type outcome struct {
+	socket   Socket
+	served   []Want
+	rejected []Want // wants whose protocol differs from the socket's
+	err      error
+}
+
+// openSocket opens or updates s for the given wants.
+func (k *Keeper) openSocket(s Socket, wants []Want) (out outcome) {
+	for _, w := range wants {
+		protocol, ok := s.Protocol.merge(w.Protocol)
+		if !ok || s.Fixed && protocol != s.Protocol {
+			out.rejected = append(out.rejected, w)
+			continue
+		}
+		s.Protocol, out.served = protocol, append(out.served, w)
+		for _, entry := range w.ProxyFrom {
+			if p, err := state.ParseAddresses(entry); err == nil { // stored entries are always valid
+				s.ProxyFrom = append(s.ProxyFrom, p)
+			}
+		}
+		if w.listener != nil {
+			s.Listeners = cmp.Or(s.Listeners, &Listeners{})
+			s.Listeners.add(w.listener, s.Addr)
+		}
+	}
+	out.socket = s
+	if err := k.cfg.Engine.OpenPort(s); err != nil {
+		out.err = explainBindError(s, err)
+		return out
+	}
+	if _, was := k.open[s.key()]; !was && !s.Fixed {
+		k.cfg.Logger.Info("opened a port", "addr", s.HostPort(), "protocol", s.Protocol)
+	}
+	k.open[s.key()] = s
+	return out
+}
+
+func (k *Keeper) closeSocket(s Socket) {
+	k.cfg.Engine.ClosePort(s)
+	delete(k.open, s.key())
+	k.cfg.Logger.Info("closed a port", "addr", s.HostPort(), "protocol", s.Protocol)
+}
+
+// explainBindError adds the fix to the common reasons why a socket cannot be bound.
+func explainBindError(s Socket, err error) error {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("another process is using port %d; stop it or choose another port", s.Addr.Port())
+	case errors.Is(err, syscall.EACCES):
+		return fmt.Errorf("permission to open port %d was denied; give lbnode CAP_NET_BIND_SERVICE or choose a port above 1023", s.Addr.Port())
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return fmt.Errorf("no interface on this host has the address %s; add it as a virtual IP or leave the address empty", s.Addr.Addr())
+	}
+	return err
+}
+
+func (k *Keeper) recordAll(out outcome) {
+	for _, w := range out.served {
+		k.record(w, out.socket.Addr, out.err)
+	}
+	for _, w := range out.rejected {
+		k.record(w, netip.AddrPort{}, fmt.Errorf("this node already serves %s on port %d; choose another port", out.socket.Protocol, w.Addr.Port()))
+	}
+}
+
+// record merges the outcome of one want into its owner's status. It keeps the lowest address and the first error in
+// lexical order, so that the status does not depend on the order in which sockets are opened.
+func (k *Keeper) record(w Want, addr netip.AddrPort, err error) {
+	s := k.status[w.Owner]
+	s.Version = w.Version
+	switch {
+	case err != nil && (s.Error == "" || err.Error() < s.Error):
+		s.Error = err.Error()
+	case err == nil && (!s.Addr.IsValid() || addr.Compare(s.Addr) < 0):
+		s.Addr = addr
+	}
+	k.status[w.Owner] = s
+}
+
+// publish stores a new report if anything has changed, and logs new failures.
+func (k *Keeper) publish() {
+	sockets := maps.Clone(k.open)
+	k.sockets.Store(&sockets)
+	last := k.Report()
+	next := &Report{Seq: last.Seq, Owners: k.status}
+	for _, s := range k.Sockets() {
+		switch s.Protocol {
+		case HTTP:
+			next.HTTP = append(next.HTTP, s.Addr)
+		case HTTPS:
+			next.HTTPS = append(next.HTTPS, s.Addr)
+		default:
+		}
+	}
+	if reflect.DeepEqual(last, next) {
+		return
+	}
+	for owner, s := range next.Owners {
+		if s.Error != "" && s.Error != last.Owners[owner].Error {
+			k.cfg.Logger.Warn("cannot open a port; retrying in the background", "object", owner, "error", s.Error)
+		}
+	}
+	next.Seq++
+	k.report.Store(next)
+	select {
+	case k.changes <- struct{}{}:
+	default:
+	}
+}
