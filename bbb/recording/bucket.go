@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/http"
 	"net/url"
 	"path"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -71,48 +69,6 @@ func (b *Bucket) key(parts ...string) string {
 	return path.Join(append([]string{b.prefix}, parts...)...)
 }
 
-type bucketUpload struct {
-	b          *Bucket
-	id, format string
-	mu         sync.Mutex
-	put        []string // keys of the uploaded objects
-	done       bool
-}
-
-// Begin implements [Files]. S3 cannot rename objects, so files are replaced one by one instead of atomically at Commit.
-func (b *Bucket) Begin(_ context.Context, id, format string) (Upload, error) {
-	return &bucketUpload{b: b, id: id, format: format}, nil
-}
-
-// Put implements [Upload].
-func (u *bucketUpload) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	key := u.b.key(u.id, u.format, name)
-	_, err := u.b.c.PutObject(ctx, u.b.bucket, key, r, size, minio.PutObjectOptions{DisableMultipart: size < 64<<20})
-	if err == nil {
-		u.mu.Lock()
-		u.put = append(u.put, key)
-		u.mu.Unlock()
-	}
-	return err
-}
-
-// Commit implements [Upload].
-func (u *bucketUpload) Commit(context.Context) error { u.done = true; return nil }
-
-// Abort implements [Upload].
-func (u *bucketUpload) Abort() {
-	if u.done {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), abortTimeout)
-	defer cancel()
-	for _, key := range u.put {
-		_ = u.b.c.RemoveObject(ctx, u.b.bucket, key, minio.RemoveObjectOptions{}) // best effort; Sweep removes leftovers
-	}
-}
-
-const abortTimeout = 10 * time.Second
-
 type bucketFile struct {
 	*minio.Object
 	info minio.ObjectInfo
@@ -139,12 +95,19 @@ func (b *Bucket) Open(ctx context.Context, id, format, name string) (File, error
 
 // Remove implements [Files].
 func (b *Bucket) Remove(ctx context.Context, id string) error {
+	return b.removeUnder(ctx, b.key(id), func(minio.ObjectInfo) bool { return true })
+}
+
+// removeUnder removes the objects below the key prefix dir for which match returns true.
+func (b *Bucket) removeUnder(ctx context.Context, dir string, match func(minio.ObjectInfo) bool) error {
 	var errs []error
-	for o := range b.c.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.key(id) + "/", Recursive: true}) {
+	for o := range b.c.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: dir + "/", Recursive: true}) {
 		if o.Err != nil {
 			return o.Err
 		}
-		errs = append(errs, b.c.RemoveObject(ctx, b.bucket, o.Key, minio.RemoveObjectOptions{}))
+		if match(o) {
+			errs = append(errs, b.c.RemoveObject(ctx, b.bucket, o.Key, minio.RemoveObjectOptions{}))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -161,7 +124,7 @@ func (b *Bucket) IDs(ctx context.Context) (map[string]time.Time, error) {
 			return nil, o.Err
 		}
 		id, _, ok := strings.Cut(strings.TrimPrefix(o.Key, prefix), "/")
-		if ok && id != playerFolder && o.LastModified.After(out[id]) {
+		if ok && !strings.HasPrefix(id, ".") && o.LastModified.After(out[id]) {
 			out[id] = o.LastModified
 		}
 	}

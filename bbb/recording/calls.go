@@ -99,7 +99,7 @@ func (s *Service) answer(r *http.Request, f *state.Frontend, call string, p sign
 func (s *Service) removeFiles(r *http.Request, ids []string) {
 	for _, id := range ids {
 		if err := s.cfg.Files.Remove(r.Context(), id); err != nil {
-			s.cfg.Log.Warn("cannot remove the files of a deleted recording; the next sweep will retry", "recording", id, "error", err)
+			s.cfg.Log.Warn("cannot remove the files of a deleted recording", "recording", id, "error", err)
 		}
 	}
 }

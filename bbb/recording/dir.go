@@ -54,7 +54,6 @@ type dirUpload struct {
 	d    *Dir
 	temp string // temporary directory, relative to the root
 	to   string
-	done bool
 }
 
 // Begin implements [Files].
@@ -95,17 +94,12 @@ func (u *dirUpload) Commit(context.Context) error {
 	if err := u.d.root.Rename(u.temp, u.to); err != nil {
 		return errors.Join(err, ignoreMissing(u.d.root.Rename(old, u.to)))
 	}
-	u.done = true
 	now := time.Now()
 	return errors.Join(u.d.root.RemoveAll(old), u.d.root.Chtimes(path.Dir(u.to), now, now))
 }
 
-// Abort implements [Upload].
-func (u *dirUpload) Abort() {
-	if !u.done {
-		_ = u.d.root.RemoveAll(u.temp) // best effort; Sweep removes leftovers
-	}
-}
+// Close implements [Upload].
+func (u *dirUpload) Close() error { return u.d.root.RemoveAll(u.temp) }
 
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

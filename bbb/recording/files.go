@@ -26,12 +26,13 @@ type Files interface {
 	Shared() bool
 }
 
-// Upload is an upload in progress for one format of a recording. It must be finished with Commit or Abort.
+// Upload is an upload in progress for one format of a recording. The caller must call Close. An Upload is not safe for
+// concurrent use.
 type Upload interface {
 	Put(ctx context.Context, name string, r io.Reader, size int64) error
 	Commit(ctx context.Context) error
-	// Abort discards the uploaded files. It does nothing after Commit.
-	Abort()
+	// Close removes temporary files. Without a preceding Commit, it discards the upload.
+	Close() error
 }
 
 // File is an open file.

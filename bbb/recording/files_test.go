@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,8 +24,12 @@ func TestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Close()
+	server.objects["/recordings/pre/fix/.incoming/crashed/a"] = []byte("a")
 	for name, f := range map[string]Files{"dir": dir, "bucket": bucket} {
 		t.Run(name, func(t *testing.T) { conform(t, f) })
+	}
+	if len(server.objects) != 1 {
+		t.Errorf("the bucket has %q, want only the file of r11", slices.Sorted(maps.Keys(server.objects)))
 	}
 	if server.unsigned != 0 {
 		t.Errorf("%d calls were not signed as they must be", server.unsigned)
@@ -46,7 +51,7 @@ func conform(t *testing.T, f Files) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer up.Abort()
+		defer up.Close()
 		for i := 0; i < len(files); i += 2 {
 			if err := up.Put(ctx, files[i], strings.NewReader(files[i+1]), int64(len(files[i+1]))); err != nil {
 				t.Fatal(err)
@@ -86,14 +91,21 @@ func conform(t *testing.T, f Files) {
 	if got := read("r1", "index.html"); got != "gain" {
 		t.Errorf("after it was replaced: %q", got)
 	}
-	up, err := f.Begin(ctx, "r2", "video")
-	if err != nil {
-		t.Fatal(err)
+	if got := read("r1", "deep/er/x.webm"); got != "none" {
+		t.Error("a file of the replaced upload is still there")
 	}
-	if err := up.Put(ctx, "a", strings.NewReader("a"), 1); err != nil {
-		t.Fatal(err)
+	for id, name := range map[string]string{"r1": "index.html", "r2": "a"} {
+		up, err := f.Begin(ctx, id, "video")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(up.Put(ctx, name, strings.NewReader("never"), 5), up.Close()); err != nil {
+			t.Fatal(err)
+		}
 	}
-	up.Abort()
+	if got := read("r1", "index.html"); got != "gain" {
+		t.Errorf("after a failed upload of the same recording: %q", got)
+	}
 	if err := f.Remove(ctx, "r1"); err != nil {
 		t.Fatal(err)
 	}

@@ -66,6 +66,10 @@ func (s *s3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "<Error><Code>AuthorizationHeaderMalformed</Code></Error>")
 	case r.URL.Query().Get("list-type") == "2":
 		s.list(w, strings.Trim(key, "/"), r.URL.Query().Get("prefix"))
+	case r.Header.Get("X-Amz-Copy-Source") != "":
+		source, _ := url.PathUnescape(r.Header.Get("X-Amz-Copy-Source"))
+		s.objects[key] = s.objects["/"+strings.TrimPrefix(source, "/")]
+		fmt.Fprint(w, "<CopyObjectResult></CopyObjectResult>")
 	case r.Method == http.MethodPut:
 		s.objects[key] = body
 		w.Header().Set("ETag", etag(body))

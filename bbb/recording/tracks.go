@@ -141,7 +141,7 @@ func (s *Service) storeTrack(ctx context.Context, rec *state.Recording, c captio
 	if err != nil {
 		return err
 	}
-	defer up.Abort()
+	defer s.closeUpload(up)
 	err = errors.Join(up.Put(ctx, captionsFile, bytes.NewReader(index), int64(len(index))), up.Put(ctx, vttName(c.Locale), bytes.NewReader(vtt), int64(len(vtt))))
 	if err == nil {
 		err = up.Commit(ctx)

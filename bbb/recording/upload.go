@@ -59,7 +59,7 @@ func (s *Service) upload(r *http.Request) (state.Recording, error) {
 	if err != nil {
 		return state.Recording{}, err
 	}
-	defer up.Abort()
+	defer s.closeUpload(up)
 	got, err := unpack(r.Context(), http.MaxBytesReader(nil, r.Body, s.cfg.MaxUpload), up)
 	if err != nil {
 		return state.Recording{}, err
@@ -87,6 +87,12 @@ func (s *Service) upload(r *http.Request) (state.Recording, error) {
 		return rec, err
 	}
 	return rec, s.put(r.Context(), rec)
+}
+
+func (s *Service) closeUpload(up Upload) {
+	if err := up.Close(); err != nil {
+		s.cfg.Log.Warn("cannot remove the temporary files of an upload", "error", err)
+	}
 }
 
 // verifyUpload checks that a request is signed with a server's secret and has not expired.
