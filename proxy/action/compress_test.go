@@ -136,6 +136,8 @@ func (s suffix) Append(dst, piece []byte, last bool) []byte {
 	return dst
 }
 
+func (suffix) Flush(dst []byte) []byte { return dst }
+
 func TestFilterBody_chainsInOrder(t *testing.T) {
 	t.Parallel()
 	r := &Response{Length: 2, Header: fields{http.Header{}}}

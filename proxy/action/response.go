@@ -60,7 +60,10 @@ type ResponseFields interface {
 type BodyFilter interface {
 	// Append appends the output for the next piece of the body to dst and returns the result. last is true for the final piece, which
 	// may be empty. Append runs on an event loop and must not block or retain dst or piece.
+	// A filter may hold a piece back by appending nothing.
 	Append(dst, piece []byte, last bool) []byte
+	// Flush appends the output for the pieces that Append has held back.
+	Flush(dst []byte) []byte
 }
 
 // FilterBody passes the body through f, after the filters of earlier hooks, and removes the headers that describe the original bytes.
@@ -95,6 +98,12 @@ type filterChain struct {
 func (c *filterChain) Append(dst, piece []byte, last bool) []byte {
 	c.buf = c.first.Append(c.buf[:0], piece, last)
 	return c.second.Append(dst, c.buf, last)
+}
+
+// Flush implements BodyFilter.
+func (c *filterChain) Flush(dst []byte) []byte {
+	c.buf = c.first.Flush(c.buf[:0])
+	return c.second.Flush(c.second.Append(dst, c.buf, false))
 }
 
 // digests returns the names of the headers that carry a checksum of the body.

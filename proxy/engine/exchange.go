@@ -101,6 +101,9 @@ func (e *exchange) recycle() {
 	l := e.loop
 	l.timers.drop(&e.totalTimer)
 	l.timers.drop(&e.idleTimer)
+	if e.resp.flushTimer != nil {
+		l.timers.drop(e.resp.flushTimer)
+	}
 	if e.halfClose != nil {
 		l.timers.drop(&e.halfClose.timer)
 	}

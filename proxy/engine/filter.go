@@ -1,13 +1,19 @@
 package engine
 
 import (
+	"time"
+
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 // maxFilterInput limits how much of a body is read and filtered at once, so that one download does not stall the loop's other
 // connections. A costly filter needs about 80 µs for this much.
 const maxFilterInput = 32 << 10
+
+// maxFilterDelay is how long a filter may hold back a piece of a body while it waits for more data.
+const maxFilterDelay = 100 * time.Millisecond
 
 // frameFiltered chooses the framing for a filtered response body, whose length is unknown.
 func (resp *response) frameFiltered(r *http1.Response) {
@@ -31,7 +37,43 @@ func (resp *response) filterPiece(piece []byte, why http1.Reason) []byte {
 		return nil
 	}
 	l.tmp.filtered = resp.filter.Append(l.tmp.filtered[:0], piece, last)
+	switch {
+	case len(l.tmp.filtered) == 0 && !last:
+		resp.scheduleFlush()
+	case resp.flushTimer != nil:
+		resp.flushTimer.deadline = 0
+	}
 	return l.tmp.filtered
+}
+
+// scheduleFlush makes sure that the data that the filter holds back is sent within maxFilterDelay.
+func (resp *response) scheduleFlush() {
+	if resp.flushTimer == nil {
+		resp.flushTimer = &timer{fire: resp.flushFilter}
+	}
+	if resp.flushTimer.deadline == 0 {
+		resp.ex.loop.arm(resp.flushTimer, maxFilterDelay)
+	}
+}
+
+// flushFilter sends the data that the filter holds back.
+func (resp *response) flushFilter() {
+	e, l := resp.ex, resp.ex.loop
+	l.tmp.filtered = resp.filter.Flush(l.tmp.filtered[:0])
+	out := l.tmp.filtered
+	resp.bytes += uint64(len(out))
+	if e.client.stream != nil {
+		resp.writeBodyH2(out, http1.More)
+		return
+	}
+	if resp.framing == framingChunked {
+		out = resp.encodeChunk(out, http1.More)
+	}
+	if !resp.write(out, 0) {
+		e.fail(upstream.ClientGone, nil)
+	} else if len(e.client.unsent) > 0 {
+		e.armClientTimer()
+	}
 }
 
 // collectTrailers puts the response trailers that should be forwarded into scratch.fields.

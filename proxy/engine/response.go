@@ -30,6 +30,8 @@ type response struct {
 	framing reframing
 	filter  proxy.BodyFilter // transforms the body, or nil
 
+	flushTimer *timer // nil until the filter holds data back
+
 	reusable    bool // the backend connection can carry another request
 	closeClient bool // the client connection closes after this response
 }

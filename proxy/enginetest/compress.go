@@ -170,8 +170,8 @@ func testCompressHTTP10(t *testing.T, mk New) {
 	}
 }
 
-// testCompressPieces checks that compression does not delay a streaming response: the head and each write of the
-// backend reach the client immediately.
+// testCompressPieces checks that compression does not stall a streaming response: the head and each write of the
+// backend reach the client without further input.
 func testCompressPieces(t *testing.T, mk New) {
 	next := make(chan string)
 	b := httpBackend(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -205,6 +205,30 @@ func testCompressPieces(t *testing.T, mk New) {
 	close(next)
 	if rest, err := io.ReadAll(z); len(rest) > 0 || err != nil {
 		t.Errorf("behind the last piece: %q, %v", rest, err)
+	}
+}
+
+// testH2CompressFlush checks that an HTTP/2 client receives a tiny piece of a compressed response without further input.
+func testH2CompressFlush(t *testing.T, mk New) {
+	w := newWorld(t, mk, compressing, answering(t, map[string]string{
+		"/": "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n",
+	}).addr)
+	f := w.h2().get(1, "accept-encoding: gzip").flush()
+	for {
+		x, err := f.next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d, ok := x.(*http2.DataFrame); ok {
+			z, err := gzip.NewReader(bytes.NewReader(d.Data()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, _ := io.ReadAll(z); string(got) != "x" {
+				t.Errorf("got %q, want x", got)
+			}
+			return
+		}
 	}
 }
 

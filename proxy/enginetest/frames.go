@@ -23,6 +23,7 @@ func RunFrames(t *testing.T, mk New) {
 		{"bomb", testH2Bomb},
 		{"stalled", testH2Stalled},
 		{"windows", testH2Windows},
+		{"compress_flush", testH2CompressFlush},
 		{"compress_window", testH2CompressWindow},
 		{"early", testH2Early},
 		{"cancel", testH2Cancel},

@@ -50,6 +50,9 @@ func (shout) Append(dst, piece []byte, last bool) []byte {
 	return dst
 }
 
+// Flush implements action.BodyFilter.
+func (shout) Flush(dst []byte) []byte { return dst }
+
 // testResponseHooks checks that an action unknown to the engine can change the responses of backends and of the node itself.
 func testResponseHooks(t *testing.T, mk New) {
 	large := strings.Repeat("abc", 50_000)

@@ -2,7 +2,8 @@
 //
 // A [Stream] compresses large pieces independently, so ten thousand downloads that wait for slow clients cost almost no memory. In return,
 // the output is about a quarter larger than that of compress/gzip. Small pieces, such as the rows of an export, would grow that way, so
-// they may refer to the preceding kilobyte. The client can decode each piece as soon as it arrives.
+// they may refer to the preceding kilobyte. A piece that would make the output larger than the input is
+// held back until more data arrives or the caller flushes.
 // Package action decides which responses are compressed.
 package gzip
 
@@ -17,12 +18,19 @@ import (
 // or larger compress well enough without one.
 const historySize = 1 << 10
 
+const (
+	framing = 10 + 5 + 8 // the size of the gzip header, the final block and the trailer
+	maxHeld = 4 << 10    // the most input that a Stream holds back
+)
+
 // Stream compresses one body. The zero value is ready to use.
 type Stream struct {
 	sum, size uint32
 	begun     bool
+	saved     int64  // input bytes minus compressed bytes so far, not counting framing
+	held      []byte // input that has not been compressed yet
 	history   []byte // recent body bytes, used as a dictionary; nil until an input is under historySize
-	out       buffer // set only during Append; a local variable would escape to the heap
+	out       buffer // set only during deflate; a local variable would escape to the heap
 }
 
 type buffer []byte
@@ -33,34 +41,65 @@ func (b *buffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Append appends the compressed form of the body's next piece to dst. last is true for the final piece, which may be empty.
+// Append appends the compressed form of the body's next piece to dst. last is true for the final piece, which may be
+// empty. If Append holds the piece back, it returns dst unchanged.
 func (s *Stream) Append(dst, piece []byte, last bool) []byte {
+	if len(s.held) > 0 {
+		piece = append(s.held, piece...)
+	}
+	out, size := s.deflate(dst, piece)
+	if !last && len(piece) < maxHeld && s.saved+int64(len(piece)-size) < framing {
+		s.held = append(s.held[:0], piece...)
+		return dst
+	}
+	s.account(piece, size)
+	if !last {
+		s.remember(piece)
+		return out
+	}
+	out = append(out, 1, 0, 0, 0xff, 0xff) // an empty final block
+	out = binary.LittleEndian.AppendUint32(out, s.sum)
+	return binary.LittleEndian.AppendUint32(out, s.size)
+}
+
+// Flush appends the compressed form of the input that Append has held back to dst.
+func (s *Stream) Flush(dst []byte) []byte {
+	piece := s.held
+	if len(piece) == 0 {
+		return dst
+	}
+	dst, size := s.deflate(dst, piece)
+	s.account(piece, size)
+	s.remember(piece)
+	return dst
+}
+
+// deflate appends the compressed form of piece to dst without changing the stream's state. size excludes the gzip header.
+func (s *Stream) deflate(dst, piece []byte) (out []byte, size int) {
 	if !s.begun {
-		s.begun = true
 		dst = append(dst, 0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255) // deflate, no name or time, fastest compression, unknown OS
 	}
-	if len(piece) > 0 {
-		s.sum = crc32.Update(s.sum, crc32.IEEETable, piece)
-		s.size += uint32(len(piece))
-		var dict []byte
-		if len(piece) < historySize {
-			dict = s.history
-		}
-		// The output ends with an empty deflate block. Without it, some decoders, including Go's, would not return this
-		// data until more input arrives.
-		s.out = dst
-		_ = flate.StatelessDeflate(&s.out, piece, false, dict) // fails only if Write does
-		dst, s.out = s.out, nil
-		if !last {
-			s.remember(piece)
-		}
+	if len(piece) == 0 {
+		return dst, 0
 	}
-	if last {
-		dst = append(dst, 1, 0, 0, 0xff, 0xff) // an empty final block
-		dst = binary.LittleEndian.AppendUint32(dst, s.sum)
-		dst = binary.LittleEndian.AppendUint32(dst, s.size)
+	var dict []byte
+	if len(piece) < historySize {
+		dict = s.history
 	}
-	return dst
+	// The output ends with an empty deflate block. Without it, some decoders, including Go's, would not return this
+	// data until more input arrives.
+	s.out = dst
+	_ = flate.StatelessDeflate(&s.out, piece, false, dict) // fails only if Write does
+	out, s.out = s.out, nil
+	return out, len(out) - len(dst)
+}
+
+// account records that piece has been sent as size compressed bytes.
+func (s *Stream) account(piece []byte, size int) {
+	s.begun, s.held = true, nil
+	s.sum = crc32.Update(s.sum, crc32.IEEETable, piece)
+	s.size += uint32(len(piece))
+	s.saved += int64(len(piece) - size)
 }
 
 // remember adds uncompressed data to s.history, the dictionary for later calls to Append.

@@ -52,6 +52,9 @@ func TestStream(t *testing.T) {
 		{"a socket's pieces", list(300_000), 16 << 10, 0.25},
 		{"rows", list(20_000), 60, 0.7},
 		{"small pieces", list(5_000), 40, 0.9},
+		{"single bytes", list(5_000), 1, 1},
+		{"tiny pieces", list(5_000), 7, 1},
+		{"noise in tiny pieces", noise(20_000), 16, 1.003},
 		{"noise", noise(200_000), 32 << 10, 1.01},
 		{"zeros", make([]byte, 1<<20), 32 << 10, 0.01},
 	} {
@@ -81,13 +84,16 @@ func TestStream_mixedPieceSizes(t *testing.T) {
 	for rest := body; len(rest) > 0; {
 		n := min(1+r.IntN(2<<r.IntN(12)), len(rest))
 		out, rest = s.Append(out, rest[:n], n == len(rest)), rest[n:]
+		if r.IntN(4) == 0 {
+			out = s.Flush(out)
+		}
 	}
 	if !bytes.Equal(unzip(t, out), body) {
 		t.Error("the decompressed body differs")
 	}
 }
 
-// The client must be able to decode each piece before the next one arrives.
+// The client must be able to decode each flushed piece before the next one arrives.
 func TestStream_piecesAreWhole(t *testing.T) {
 	t.Parallel()
 	var s Stream
@@ -103,7 +109,7 @@ func TestStream_piecesAreWhole(t *testing.T) {
 	}()
 	var z *gzip.Reader
 	for _, piece := range []string{"a", "data: 7\n\n", string(list(3000))} {
-		out := s.Append(nil, []byte(piece), false)
+		out := s.Flush(s.Append(nil, []byte(piece), false))
 		wrote := make(chan struct{})
 		go func() {
 			defer close(wrote)
