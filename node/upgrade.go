@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/systemd"
+	"github.com/lbnode/lbnode/state"
 )
 
 const (
@@ -28,6 +30,8 @@ const (
 	quietAfter = time.Second
 	// idlePoll is how often the old process checks whether any keep-alive connections are left.
 	idlePoll = 50 * time.Millisecond
+	// bbbIdleGrace is how long the old process keeps the idle connections of BigBlueButton clients open.
+	bbbIdleGrace = 300 * time.Millisecond
 )
 
 // ownExecutable is the path of the running executable, even if the file on disk has been replaced.
@@ -208,15 +212,16 @@ func (n *Node) idleGrace() time.Duration { return n.cfg.DrainTimeout * 4 / 5 }
 // the connections of this process's predecessor. It gives up early if this process could no longer serve their
 // requests, or if the wait would hold up a shutdown or a backend's drain.
 func (n *Node) awaitKeepAlives(stop <-chan struct{}, next *handover.Successor) {
-	for p := range n.fsm.View().Pools() {
-		if p.IsBBB() { // BigBlueButton calls need the cluster, which this process has left
-			return
-		}
-	}
+	servesBBB := slices.ContainsFunc(slices.Collect(n.fsm.View().Pools()), (*state.Pool).IsBBB)
+	begun := time.Now()
 	timeout := time.After(min(n.idleGrace(), n.proxy.Set().LeaseLeft()-quietAfter))
 	for !next.Hurried() && (n.engine.ExpectsRequests() || !n.opts.Before.Quiet()) {
 		select {
 		case <-time.After(idlePoll):
+			// BigBlueButton calls need the cluster, which this process has left, so their clients must reconnect.
+			if servesBBB && time.Since(begun) > bbbIdleGrace {
+				n.engine.CloseHandlerClients()
+			}
 		case <-timeout:
 			return
 		case <-stop:

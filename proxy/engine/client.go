@@ -41,6 +41,7 @@ type client struct {
 	stream           *clientStream // set if the client is an HTTP/2 stream rather than a connection
 	state            clientState
 	used             bool   // at least one request has arrived
+	usedHandler      bool   // a mounted handler has served a request on this connection
 	scanned          int    // bytes of an incomplete head that the parser has already seen
 	needsProxyHeader bool   // a PROXY header is expected and has not arrived
 	proxied          bool   // peer and port come from a PROXY header

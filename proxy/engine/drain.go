@@ -51,7 +51,7 @@ func (l *loop) closeIdleOn(local netip.Addr) {
 		switch {
 		case c.h2 != nil && c.h2.goAway == goAwayNone && c.localAddr() == local: // an HTTP/2 connection that has not been sent GOAWAY yet
 			c.h2.sendFirstGoAway()
-		case c.awaitsRequest() && len(c.in) == 0 && len(c.unsent) == 0 && !c.readable && c.localAddr() == local:
+		case c.idle() && c.localAddr() == local:
 			c.close()
 		}
 	}
@@ -71,6 +71,23 @@ func (c *client) localAddr() netip.Addr {
 
 // awaitsRequest reports whether c is an HTTP/1.1 connection without a request in progress.
 func (c *client) awaitsRequest() bool { return c.state == stateIdle || c.state == stateHead }
+
+// idle reports whether c is an HTTP/1.1 connection that has no data pending in either direction.
+func (c *client) idle() bool {
+	return c.awaitsRequest() && len(c.in) == 0 && len(c.unsent) == 0 && !c.readable
+}
+
+// CloseHandlerClients closes the idle connections whose next request is likely to be for a mounted handler: those that
+// have used a handler before, and those that have not sent a request yet.
+func (e *Engine) CloseHandlerClients() {
+	e.eachLoop(func(l *loop) {
+		for c := range l.clients {
+			if (c.usedHandler || !c.used) && c.idle() {
+				c.close()
+			}
+		}
+	})
+}
 
 // BeginHandOver drains the engine and leaves new connections to another process that accepts from the same sockets.
 // Idle connections stay open until HandOver is called.

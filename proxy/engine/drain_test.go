@@ -132,6 +132,21 @@ func TestEngine_beginHandOver(t *testing.T) {
 	})
 }
 
+func TestEngine_closeHandlerClients(t *testing.T) {
+	t.Parallel()
+	onBothBackEnds(t, func(t *testing.T, e *Engine) {
+		web, mounted := dialKeepAlive(t, e.Addrs()[0]), dialKeepAlive(t, e.Addrs()[0])
+		web.get()
+		e.cfg.Proxy.Handle("none", http.NotFoundHandler())
+		mounted.get()
+		e.CloseHandlerClients()
+		if _, err := mounted.r.ReadByte(); err != io.EOF {
+			t.Errorf("read on the handler's connection: %v, want EOF", err)
+		}
+		web.get()
+	})
+}
+
 // The engine discards the body of a rejected upload, because some clients read the response only after they have sent
 // the whole body.
 func TestEngine_discardsRejectedUpload(t *testing.T) {

@@ -40,6 +40,7 @@ func (e *exchange) sendToHandler(rest []byte, parsed bool) []byte {
 	e.req.upgrade, e.req.protocol, e.req.idempotent, e.attempt.Endpoint = false, nil, false, inProcess
 	e.totalTimer.deadline, e.client.timer.deadline, e.client.state = 0, 0, stateBusy // handlers set their own time limits
 
+	e.client.usedHandler = true
 	peer, local := e.client.endpoints()
 	conn := &handlerConn{handler: e.handler, host: string(r.Host), peer: net.TCPAddrFromAddrPort(peer), local: net.TCPAddrFromAddrPort(local)}
 	if t := e.client.connection().tls; t != nil {
