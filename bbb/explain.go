@@ -50,7 +50,7 @@ func (g *Gateway) Explain(path, host, query string) (out Explanation) {
 		out.Notes = append(out.Notes, fmt.Sprintf("meeting %q is on %s since index %d: all its calls go to that server", id, m.BackendID, m.Reserved))
 		return out
 	case known:
-		out.Notes = append(out.Notes, fmt.Sprintf("meeting %q is on %s, which has been down for longer than move_after: it would be created on another server", id, m.BackendID))
+		out.Notes = append(out.Notes, fmt.Sprintf("meeting %q is on %s, which has been down for longer than move_after, so the meeting would be recreated on another server", id, m.BackendID))
 	case call == "create", call == "":
 	case id != "":
 		return refuse(xml.KeyNotFound, fmt.Sprintf("the cluster has no meeting %q for this frontend; a real call would also search the servers", id))
@@ -67,6 +67,6 @@ func (g *Gateway) Explain(path, host, query string) (out Explanation) {
 	if !ok {
 		return refuse(xml.KeyServer, "no server can accept a new meeting for this frontend")
 	}
-	out.Notes = append(out.Notes, "a new meeting goes to the eligible server with the lowest load; a real call first checks that no server already runs the meeting")
+	out.Notes = append(out.Notes, "a new meeting goes to the eligible server with the lowest load, unless a server already runs that meeting")
 	return out
 }

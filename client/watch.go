@@ -185,7 +185,7 @@ func (w *watcher) failure(node string, err error) error {
 func (w *watcher) compacted(node, data string) error {
 	e := &Error{Method: http.MethodGet, Path: "/watch", Node: node, Status: http.StatusGone, Problem: api.Problem{Code: api.CodeCompacted}}
 	if err := json.Unmarshal([]byte(data), &e.Problem); err != nil {
-		e.Problem.Detail = "the watch's position is no longer in the history"
+		e.Problem.Detail = "the watch cannot resume because its position is no longer in the history"
 	}
 	return e
 }

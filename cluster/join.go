@@ -203,7 +203,7 @@ func (n *Node) tryJoin(ctx context.Context) error {
 
 func orNoAddress(err error) error {
 	if err == nil {
-		return errors.New("the only known address is this node's own")
+		return errors.New("no other node's address is known")
 	}
 	return err
 }
@@ -313,7 +313,7 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 	case p.NodeID != req.ID || !disk.ValidNodeID(req.ID) || req.Addr == "":
 		return refuse("invalid node id %q or address %q", req.ID, req.Addr)
 	case req.Proto[0] > own.Proto[1] || req.Proto[1] < own.Proto[0]:
-		return refuse("lbnode %s supports command protocols %d to %d, but this cluster (lbnode %s) supports %d to %d: upgrade the older side to an intermediate version first",
+		return refuse("lbnode %s supports command protocols %d to %d, but this cluster (lbnode %s) supports %d to %d: first upgrade the older version to one that supports both",
 			req.Version, req.Proto[0], req.Proto[1], own.Version, own.Proto[0], own.Proto[1])
 	case req.Proto[1] < needs:
 		return refuse("lbnode %s supports command protocols up to %d, but the cluster's state requires %d: upgrade node %s first",
@@ -353,7 +353,7 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 		return resp, nil
 	}
 	if p.ClusterID != self.ClusterID {
-		return refuse("node %s skipped the first step of joining", req.ID)
+		return refuse("node %s did not complete the first step of the join handshake", req.ID)
 	}
 	n.log.Info("adding a node", "node", req.ID, "addr", req.Addr, "non_voter", req.NonVoter)
 	return resp, n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {

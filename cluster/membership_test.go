@@ -154,7 +154,7 @@ func TestLeave(t *testing.T) {
 	leader := leaderOf(t, all)
 	rest := others(all, leader)
 	must(t, leader.Leave(t.Context()))
-	wantError(t, leader.failure(), ErrRemoved, "at its own request")
+	wantError(t, leader.failure(), ErrRemoved, "asked to leave")
 	must(t, leader.Stop(t.Context()))
 	next := leaderOf(t, rest)
 	next.propose("by two")

@@ -276,7 +276,7 @@ func (n *Node) markRemoved(why string) {
 		n.log.Error("failed to record the removal in the data directory", "error", err)
 	}
 	if n.leaving.Load() {
-		why = "it left at its own request"
+		why = "the node asked to leave the cluster"
 	}
 	id := n.dir.Identity()
 	n.fail(fmt.Errorf("%w: %s (cluster %s); to join again, move %s aside and start with --join", ErrRemoved, why, id.ClusterID, n.dir.Path()))

@@ -65,7 +65,7 @@ func Recover(r Recovery) (out RecoveryResult, err error) {
 	}
 	self, ok := out.Before.self()
 	if !ok {
-		return out, fmt.Errorf("%w: this node is not in the cluster's configuration: recover another survivor", ErrRemoved)
+		return out, fmt.Errorf("%w: this node is not in the cluster's configuration; run the recovery on another surviving node", ErrRemoved)
 	}
 	if reached, names := out.Before.Quorum(); reached && len(out.Before.Members) > 1 && !r.IgnoreReachable {
 		return out, fmt.Errorf("%w: this node and the reachable members (%s) form a majority: start the node normally", ErrQuorum, strings.Join(names, ", "))

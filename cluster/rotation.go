@@ -345,7 +345,7 @@ func (n *Node) sendRing(ctx context.Context, id raft.ServerID, ring keyRing) (er
 			return callJSON[ringSummary](ctx, n.mux, n.book.lookup(string(id)), methodKeysSet, ring.message())
 		}()
 		if err == nil && has.compare(ring.summary()) != 0 {
-			return fmt.Errorf("the member has generation %d with keys %s", has.Generation, strings.Join(has.IDs, ", "))
+			return fmt.Errorf("the member has keyring generation %d with keys %s", has.Generation, strings.Join(has.IDs, ", "))
 		}
 		if err == nil {
 			n.peers.setKeys(string(id), has)

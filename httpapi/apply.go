@@ -256,7 +256,7 @@ func (d *planner) addSection(s section) error {
 		}
 		if i == progressStep { // the input has been mostly valid so far, so check that all of it fits in memory
 			if err := d.c.s.cfg.Room(len(s.objects) * minObjectSize); err != nil {
-				return fmt.Errorf("each of the %d %s counts as at least %d bytes: %w", len(s.objects), s.path[1:], minObjectSize, err)
+				return fmt.Errorf("each of the %d %s needs at least %d bytes: %w", len(s.objects), s.path[1:], minObjectSize, err)
 			}
 		}
 		if len(d.ops) == cap(d.ops) { // grow the slice gradually, because most objects may turn out to be invalid

@@ -15,7 +15,7 @@ import (
 )
 
 // errUnexpectedHeader reports a PROXY header from a peer that is not allowed to send one.
-var errUnexpectedHeader = errors.New("the peer sent a PROXY header, but its address is not listed in that flag")
+var errUnexpectedHeader = errors.New("the peer sent a PROXY header, but its address is not in --proxy-protocol-from")
 
 // proxyHeaderErrors limits the rate of log messages about invalid PROXY headers.
 type proxyHeaderErrors struct {

@@ -71,7 +71,7 @@ func (j *JWTAuth) check(c *checks, at string) {
 		c.claim(at+"/audience", a)
 	}
 	if len(j.Claims) > maxClaims || len(j.ClaimHeaders) > maxClaims {
-		c.add(at, "must have at most %d entries each in claims and claim_headers", maxClaims)
+		c.add(at, "must have at most %d entries in claims, and at most as many in claim_headers", maxClaims)
 	}
 	for _, name := range slices.Sorted(maps.Keys(j.Claims)) {
 		c.claim(at+"/claims/"+escapePointer(name), name)

@@ -217,7 +217,7 @@ func (s *IssuerSpec) CheckSecret(pointer, text string) string {
 		}
 	case "/eab/hmac_key":
 		if b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "=")); err != nil || len(b) == 0 {
-			return fmt.Sprintf("must be base64url, as provided by the CA, got %d bytes that are not", len(text))
+			return fmt.Sprintf("must be encoded in base64url, as provided by the CA; the given %d bytes are not valid base64url", len(text))
 		}
 	case "/account_key":
 		if b, _ := pem.Decode([]byte(text)); b == nil || !strings.HasSuffix(b.Type, "PRIVATE KEY") {

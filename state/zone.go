@@ -167,7 +167,7 @@ func (*ZoneSpec) CheckSecret(_, text string) string { return checkTSIG(text) }
 // checkTSIG returns a description of why text is not a valid TSIG secret, or "" if it is valid.
 func checkTSIG(text string) string {
 	if b, err := base64.StdEncoding.DecodeString(text); err != nil || len(b) == 0 {
-		return fmt.Sprintf("must be the key's secret in base64, as printed by tsig-keygen, got %d bytes that are not", len(text))
+		return fmt.Sprintf("must be the key's secret in base64, as printed by tsig-keygen; the given %d bytes are not valid base64", len(text))
 	}
 	return ""
 }

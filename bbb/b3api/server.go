@@ -168,7 +168,7 @@ func (s *Server) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CatchUpWithin)
 	defer cancel()
 	if err := s.cfg.CatchUp(ctx); err != nil {
-		s.cfg.Logger.Debug("cannot catch up with the leader; b3scale API uses the local state", "error", err)
+		s.cfg.Logger.Debug("cannot catch up with the leader; the b3scale API is using this node's local state", "error", err)
 	}
 }
 

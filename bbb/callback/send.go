@@ -26,7 +26,7 @@ const (
 )
 
 // errForbidden means that a receiver's address is neither public nor in an allowed network.
-var errForbidden = errors.New("the receiver's address is not public; --callback-networks can allow it")
+var errForbidden = errors.New("the callback address is not public; add its network to --callback-networks to allow it")
 
 // NewTransport returns a transport that connects only to public addresses and the allowed networks. It checks the
 // resolved address of every connection.

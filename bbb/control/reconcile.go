@@ -63,7 +63,7 @@ func (c *Control) Polled(ctx context.Context, p load.Poll) {
 	}
 	for _, ops := range r.changes {
 		if _, err := c.cfg.Store.Do(ctx, state.BBB(ops...)); err != nil && ctx.Err() == nil {
-			c.cfg.Logger.Warn("cannot reconcile the state with a server", "backend", p.Backend, "error", err)
+			c.cfg.Logger.Warn("cannot reconcile the stored meetings with a BigBlueButton server", "backend", p.Backend, "error", err)
 		}
 	}
 }

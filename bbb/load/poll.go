@@ -173,7 +173,7 @@ func (p *Poller) poll(ctx context.Context, index uint64, b *state.Backend) {
 	} else {
 		p.cfg.Table.AskedAt(b.ID, index)
 		if first {
-			p.cfg.Logger.Info("can list the meetings of a BigBlueButton server again", "backend", b.ID, "meetings", len(out.Running))
+			p.cfg.Logger.Info("listing the meetings of a BigBlueButton server works again", "backend", b.ID, "meetings", len(out.Running))
 		}
 	}
 	if p.cfg.Polled != nil {

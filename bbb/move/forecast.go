@@ -34,7 +34,7 @@ func Forecast(v *state.View, running []*instance.Instance) []api.MeetingForecast
 		switch k, why := reach(v, i); {
 		case i.Breakout:
 		case i.Ending(v):
-			add(k, i, ended, "an end request is pending, or it is an empty copy that this cluster left behind")
+			add(k, i, ended, "the meeting is about to be ended, or is an empty copy that this cluster left behind")
 		case why != "":
 			add(k, i, unreachable, "keeps running, but no one can join: "+why)
 		default:
@@ -48,7 +48,7 @@ func Forecast(v *state.View, running []*instance.Instance) []api.MeetingForecast
 			case i.InternalID == first.InternalID:
 				add(k, i, kept, "keeps running, and new attendees join it")
 			case i.Spare(v):
-				add(k, i, ended, "an empty copy that this cluster created; people join on "+first.Backend)
+				add(k, i, ended, "an empty copy that this cluster created; attendees join the meeting on "+first.Backend)
 			default:
 				add(k, i, duplicate, "keeps running, but new attendees join on "+first.Backend)
 			}

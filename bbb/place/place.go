@@ -111,7 +111,7 @@ func Reasons(w Want, c Candidate) (out []state.Reason) {
 	if slices.Contains(w.Not, b.ID) {
 		no(state.FromMeetings, "it was already tried")
 	}
-	text := fmt.Sprintf("load %.2f: %d meetings, %d attendees, load factor %g; the lowest gets the next meeting", Stress(c), c.Load.Meetings, c.Load.Attendees, b.LoadFactor)
+	text := fmt.Sprintf("load %.2f: %d meetings, %d attendees, load factor %g; the server with the lowest load gets the next meeting", Stress(c), c.Load.Meetings, c.Load.Attendees, b.LoadFactor)
 	return append(out, state.Reason{Source: state.FromMeetings, Text: text})
 }
 

@@ -196,7 +196,7 @@ func TestCandidates_ofAView(t *testing.T) {
 		}
 	}
 	want := map[string]string{
-		"a":      "meetings: load 1.00: 1 meetings, 0 attendees, load factor 1; the lowest gets the next meeting",
+		"a":      "meetings: load 1.00: 1 meetings, 0 attendees, load factor 1; the server with the lowest load gets the next meeting",
 		"down":   "quorum: a majority of voters reports it down: because",
 		"new":    `quorum: no health verdict yet: a majority of voters has not reported it up or downpool: pool "bbb" has initial "down": backends get no traffic before their first health verdict`,
 		"vetoed": "local: this node sends it no new requests: no", "moved": "meetings: it still has a stale copy of the meeting",

@@ -184,7 +184,7 @@ func parseFilter(p sign.Params) (filter, error) {
 		f.meetings = nil
 	}
 	if len(f.records)+len(f.meetings) > maxIDs {
-		return f, refusal{xml.KeyValidation, fmt.Sprintf("At most %d recordings or meetings at a time.", maxIDs)}
+		return f, refusal{xml.KeyValidation, fmt.Sprintf("You can specify at most %d recordings or meetings at a time.", maxIDs)}
 	}
 	for _, param := range p {
 		if name, ok := strings.CutPrefix(param.Name, "meta_"); ok {

@@ -114,7 +114,7 @@ func (s *Service) addTrack(r *http.Request, rec *state.Recording, p sign.Params)
 	r.Body = http.MaxBytesReader(nil, r.Body, maxTrack)
 	file, _, err := r.FormFile("file")
 	if err != nil {
-		return refusal{"empty_uploaded_text_track", "Empty uploaded text track: send it as \"file\" of a multipart form, with 8 MiB at most."}
+		return refusal{"empty_uploaded_text_track", "Empty uploaded text track: send it in the \"file\" field of a multipart form, up to 8 MiB."}
 	}
 	defer r.MultipartForm.RemoveAll()
 	text, err := io.ReadAll(file)

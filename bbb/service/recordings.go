@@ -90,7 +90,7 @@ func (s *Service) ownsRecordings() error {
 	case err != nil:
 		return err
 	case strings.TrimSpace(string(b)) != id:
-		return fmt.Errorf("--recordings-dir %s belongs to cluster %s, not %s; no files are swept until you delete %s", s.cfg.OwnDir, strings.TrimSpace(string(b)), id, clusterFile)
+		return fmt.Errorf("--recordings-dir %s belongs to cluster %s, not %s; files of deleted recordings are kept until you delete %s", s.cfg.OwnDir, strings.TrimSpace(string(b)), id, clusterFile)
 	}
 	return nil
 }

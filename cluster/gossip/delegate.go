@@ -69,7 +69,7 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if !d.g.logs.allow("conflict "+existing.Name, time.Now()) {
 		return
 	}
-	d.g.log.Warn("two addresses claim the same node id: if the node moved, it is accepted once its old address has been dead for a while; otherwise, rename one of the two nodes",
+	d.g.log.Warn("two addresses claim the same node id; if these are two different nodes, rename one; a node that has moved is accepted once its old address has timed out",
 		"node", existing.Name, "addr", existing.Address(), "claimed_by", other.Address(), "reclaim_after", d.g.cfg.ReclaimTime)
 }
 

@@ -148,10 +148,10 @@ func (g *Gossip) localState() []byte {
 	for _, k := range order {
 		b, err := g.state(k).MarshalBinary()
 		if err == nil && len(out)+len(b) > maxFull {
-			err = fmt.Errorf("the state is too large for a full exchange (%d bytes)", len(b))
+			err = fmt.Errorf("the gossip state is too large to synchronize (%d bytes)", len(b))
 		}
 		if err != nil {
-			g.log.Error("omitted a gossip state from a full exchange", "state", k.name, "error", err)
+			g.log.Error("omitted part of the gossip state from a synchronization", "state", k.name, "error", err)
 			continue
 		}
 		out = appendSection(out, section{k, b})

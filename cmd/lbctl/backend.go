@@ -27,7 +27,7 @@ func backendResource() *resource {
 			{flag: "max-connections", path: "max_connections", typ: numberField, usage: "maximum concurrent requests from each node; 0 uses the pool's limit"},
 			{flag: "backup", path: "backup", typ: toggleField, usage: "use this backend only when no other backend in the pool is usable"},
 			{flag: "secret", path: "bbb.secrets", typ: listField, usage: "API secret of a BigBlueButton server, never shown; repeatable, replaces the whole list, and the first one signs requests"},
-			{flag: "agent-ref", path: "bbb.agent_ref", usage: "reference of the agent that reports for this BigBlueButton server"},
+			{flag: "agent-ref", path: "bbb.agent_ref", usage: "identifier of the agent that reports for this BigBlueButton server"},
 			{flag: "max-meetings", path: "bbb.max_meetings", typ: numberField, usage: "maximum concurrent meetings on a BigBlueButton server; 0 means no limit"},
 			{flag: "max-attendees", path: "bbb.max_attendees", typ: numberField, usage: "number of attendees at which a BigBlueButton server stops getting new meetings; 0 means no limit"},
 		},

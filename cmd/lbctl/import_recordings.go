@@ -60,7 +60,7 @@ func (a *app) printImportedRecordings(m *b3Import, sum api.RecordingsImported) e
 		a.notef("skipped: %s", sanitize(text))
 	}
 	if sum.KeptHidden > 0 {
-		a.notef("kept %s more hidden than in b3scale; use --replace-recordings to apply b3scale's visibility", count(sum.KeptHidden, "recording"))
+		a.notef("kept the stricter visibility of %s; use --replace-recordings to apply b3scale's visibility", count(sum.KeptHidden, "recording"))
 	}
 	if a.output == formatJSON || a.output == formatYAML {
 		body, err := json.Marshal(sum)

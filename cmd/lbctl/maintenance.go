@@ -25,7 +25,7 @@ open WebSockets continue. Without on or off, list what is in maintenance.`,
 	}
 	on := &cobra.Command{Use: "on", Short: "Start maintenance, or change its duration and exceptions", Args: noArgs}
 	on.Flags().Duration("for", 0, "end maintenance automatically after this time, such as 10m (default: until turned off)")
-	on.Flags().StringSlice("allow", nil, "IP address, network or @NAME of a stored network that is still let through")
+	on.Flags().StringSlice("allow", nil, "IP address, network or @NAME of a stored network whose clients can still reach the site")
 	on.RunE = func(cmd *cobra.Command, _ []string) error {
 		allow, _ := cmd.Flags().GetStringSlice("allow") // cannot fail: both flags are registered
 		d, _ := cmd.Flags().GetDuration("for")

@@ -110,7 +110,7 @@ func (c *Checker) Run(ctx context.Context) {
 func (c *Checker) record(last *cutOff, found []*cutOff) {
 	if len(found) == 0 {
 		if c.cut.Store(nil); last != nil {
-			c.cfg.Log.Info("this node is no longer cut off from backends that other nodes reach", "pool", last.pool)
+			c.cfg.Log.Info("this node can reach the backends again", "pool", last.pool)
 		}
 		return
 	}

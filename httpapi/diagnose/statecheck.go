@@ -24,7 +24,7 @@ func (f Facts) stateCheck() (out []api.Finding) {
 			o.Text = fmt.Sprintf("node %s has a different state than the majority, so it may route requests differently", d.Node)
 		default:
 			o.Text = fmt.Sprintf("node %s has a different state than %s, and neither state has a majority", d.Node, strings.Join(check.Same, ", "))
-			o.Fix = fmt.Sprintf("compare `lbctl export` on the nodes. If %s is the wrong one, %s", d.Node, o.Fix)
+			o.Fix = fmt.Sprintf("compare the output of `lbctl export` on the nodes. If %s has the wrong state, %s", d.Node, o.Fix)
 		}
 		out = append(out, o)
 	}

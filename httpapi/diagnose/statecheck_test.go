@@ -20,7 +20,7 @@ func TestStateCheck(t *testing.T) {
 		{"runs 0.2.0", three, true, false, "node n2 has a different state than the majority, so it may route requests differently", "stop lbnode on n2" + rejoin},
 		{
 			"two voters", three[1:], false, false, "node n2 has a different state than n3, and neither state has a majority",
-			"compare `lbctl export` on the nodes. If n2 is the wrong one, run `lbctl node remove n2`" + rejoin,
+			"compare the output of `lbctl export` on the nodes. If n2 has the wrong state, run `lbctl node remove n2`" + rejoin,
 		},
 	} {
 		f := Facts{

@@ -30,7 +30,7 @@ var (
 	// gives the key's id.
 	ErrUnknownKey = errors.New("encrypted with an unknown key")
 	// ErrDamaged indicates that the secret was modified or was sealed for another purpose.
-	ErrDamaged = errors.New("the encrypted secret is damaged or belongs to another field")
+	ErrDamaged = errors.New("the encrypted secret is damaged or was encrypted for a different field")
 )
 
 // KeySize is the length of a cluster key in bytes.

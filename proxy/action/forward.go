@@ -22,7 +22,7 @@ const MaxVerdict = 256 << 10
 var (
 	noVerdict = reply.New(503, "auth_unavailable", "the authentication service is unavailable", stats.NoBackend)
 	// gRPC clients get these errors instead of the auth service's response, because they cannot use a login page.
-	callRefused = reply.New(401, "unauthorized", "the authentication service did not recognize the caller", stats.Unauthorized)
+	callRefused = reply.New(401, "unauthorized", "the authentication service did not recognize the client", stats.Unauthorized)
 	callDenied  = reply.New(403, "access_denied", "the authentication service denied access", stats.Unauthorized)
 )
 

@@ -159,8 +159,8 @@ func (t *tokens) noteFetchError(q *Request) {
 	}
 }
 
-// do verifies a JWT, on a worker goroutine unless the result is cached. If the token is invalid, do passes the reason
-// to the callback named otherwise.
+// do verifies a JWT, on a worker goroutine unless the result is cached. If the token is invalid, do calls otherwise
+// with the reason.
 func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why error) *reply.Refusal) *reply.Refusal {
 	mark := t.logins.key(t.id, token)
 	if e, ok := t.logins.lookup(mark); ok && e.gen == t.keys.Gen() {

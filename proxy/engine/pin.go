@@ -48,7 +48,7 @@ func (lg *login) acquirePin() bool {
 		lg.enterPin()
 	}
 	p := lg.pin
-	if !lg.hasTurn && !e.attempt.Endpoint.Multiplexed() { // HTTP/2 has no NTLM, so requests to an HTTP/2 backend need no exclusive use
+	if !lg.hasTurn && !e.attempt.Endpoint.Multiplexed() { // NTLM does not work over HTTP/2, so HTTP/2 backend connections are never reserved
 		if lg.hasTurn = p.Take(lg.step, e.client.stream == nil); !lg.hasTurn {
 			e.queued = true
 			p.Conn.waiting = append(p.Conn.waiting, e)

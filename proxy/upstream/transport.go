@@ -45,7 +45,7 @@ func (t *transport) CloseIdleConnections() {
 }
 
 // RoundTrip sends a request with net/http. A request that cannot be retried uses only recently active HTTP/1.1
-// connections, to avoid racing with the backend's idle timeout. HTTP/2 needs no such care, because it reports
+// connections, to avoid racing with the backend's idle timeout. HTTP/2 does not have this race, because it reports
 // unprocessed requests.
 func (e *Endpoint) RoundTrip(r *http.Request) (*http.Response, error) {
 	repeats := r.Body == nil && (safe(r.Method) || len(r.Header["Idempotency-Key"]) > 0) // net/http's rule for which requests are safe to retry

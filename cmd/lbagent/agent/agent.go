@@ -228,7 +228,7 @@ func (a *Agent) reportOnce(ctx context.Context) error {
 	unknown := err != nil && !errors.Is(err, errNoLoad) && ctx.Err() == nil
 	switch {
 	case unknown && !a.unknown:
-		a.log.Warn("cannot read the load; reporting only that the server is present", "error", err)
+		a.log.Warn("cannot read the server's load; sending reports without it", "error", err)
 	case !unknown && a.unknown && known:
 		a.log.Info("the load is available again")
 	}

@@ -34,7 +34,7 @@ func (c *Config) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.Pool, "pool", c.Pool, "`POOL` for a new backend (default: bbb for BigBlueButton, otherwise default)")
 	fs.Var(lister{&c.Tags}, "tag", "comma-separated `TAGS` for a new backend")
 	fs.IntVar(&c.Weight, "weight", c.Weight, "weight of a new backend")
-	fs.Float64Var(&c.LoadFactor, "load-factor", c.LoadFactor, "multiplier for the backend's load; a higher value attracts less traffic")
+	fs.Float64Var(&c.LoadFactor, "load-factor", c.LoadFactor, "multiplier for the backend's reported load; a backend with a higher value gets less traffic")
 	fs.StringVar(&c.AdminState, "admin-state", c.AdminState, "initial state of a new backend: init (an operator must enable it) or ready")
 	fs.Var(lister{&c.Properties}, "properties", "BigBlueButton properties `FILES`; later files override earlier ones, and missing files are skipped")
 	fs.StringVar((*string)(&c.BBB), "bbb", string(c.BBB), "whether this is a BigBlueButton server: on, off, or auto, which looks for the properties")

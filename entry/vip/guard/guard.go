@@ -57,5 +57,5 @@ func parent(args []string) (int, error) {
 			return pid, nil
 		}
 	}
-	return 0, fmt.Errorf("guard is started automatically by a node and cannot be run by hand")
+	return 0, fmt.Errorf("the guard command is started automatically by a node and cannot be run by hand")
 }
