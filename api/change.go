@@ -121,6 +121,7 @@ type ApplyInput struct {
 	Zones     []json.RawMessage `json:"zones,omitzero"`
 	Issuers   []json.RawMessage `json:"issuers,omitzero"`
 	Listeners []json.RawMessage `json:"listeners,omitzero"`
+	Streams   []json.RawMessage `json:"streams,omitzero"`
 	// The certificates to obtain from issuers. Uploaded certificates are kept, even with prune.
 	Certificates []json.RawMessage `json:"certificates,omitzero"`
 	// The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.

@@ -47,6 +47,13 @@ type Pool struct {
 	// ordinary HTTP servers, unless health.type is bbb.
 	Type string `json:"type" enum:",bbb"`
 
+	// Whether to close the TCP connections and UDP sessions of streams when their backend is voted down, so that clients
+	// follow a database failover.
+	CloseOnDown bool `json:"close_on_down"`
+	// The type of check that replaces the default HTTP check because only streams use the pool. Empty if health applies
+	// as configured.
+	StreamCheck string `json:"stream_check" enum:",tcp,udp"`
+
 	Discover Discover `json:"discover"`
 	// The status of DNS discovery. Null if the pool does not use discovery.
 	Discovery *Discovery `json:"discovery"`
@@ -66,12 +73,12 @@ type HashKey struct {
 // HealthCheck specifies how the backends of a pool are checked.
 type HealthCheck struct {
 	// The type of check. The default is http, or bbb in a pool of type bbb. With none, every backend counts as healthy.
-	Type string `json:"type" enum:"http,tcp,grpc,bbb,none"`
+	Type string `json:"type" enum:"http,tcp,grpc,bbb,none,postgres,mysql,redis,dns,udp"`
 	// The HTTP method of the check. The default is GET.
 	Method string `json:"method" enum:"GET,HEAD"`
 	// The path to request, with an optional query. The default is /.
 	Path string `json:"path"`
-	// The Host header of the check.
+	// The Host header and TLS server name of the check. For dns, the name to query.
 	Host string `json:"host"`
 	// The status codes that pass, such as 200-399,401. Empty accepts any status below 500.
 	Statuses string `json:"statuses" example:"200-399,401"`
@@ -96,6 +103,16 @@ type HealthCheck struct {
 	DrainStatuses string `json:"drain_statuses" example:"404"`
 	// A response header that a backend can set to stop receiving new requests, as "Name" or "Name: value".
 	DrainHeader string `json:"drain_header" example:"X-State: drain"`
+
+	// Whether the check uses TLS even if the backend's address is not an https URL. The pool's tls settings apply.
+	TLS bool `json:"tls"`
+	// For tcp and udp, the data to send. The escape sequences \r, \n, \t, \\ and \xHH are decoded.
+	Send string `json:"send"`
+	// For tcp and udp, the data that the response must contain, in the format of send. For redis, the text that INFO
+	// replication must contain, such as role:master.
+	Expect string `json:"expect"`
+	// For postgres, mysql and redis, the user to log in as.
+	User string `json:"user"`
 }
 
 // BackendTLS specifies how TLS connections to backends are verified.
@@ -136,6 +153,8 @@ type PoolInput struct {
 	Discover *Discover `json:"discover,omitempty"`
 
 	Type string `json:"type,omitempty"`
+
+	CloseOnDown bool `json:"close_on_down,omitempty"`
 }
 
 // Discover makes the leader look up the backends of a pool in DNS. See docs/guides/discovery.md.
@@ -181,8 +200,13 @@ type HealthCheckInput struct {
 
 	Port          int               `json:"port,omitempty"`
 	Headers       map[string]string `json:"headers,omitempty"`
-	Authorization string            `json:"authorization,omitempty"` // The Authorization header of the check. It is never shown.
+	Authorization string            `json:"authorization,omitempty"` // The Authorization header of the check or, for redis, the password. It is never shown.
 	Body          string            `json:"body,omitempty"`
 	DrainStatuses string            `json:"drain_statuses,omitempty"`
 	DrainHeader   string            `json:"drain_header,omitempty"`
+
+	TLS    bool   `json:"tls,omitempty"`
+	Send   string `json:"send,omitempty"`
+	Expect string `json:"expect,omitempty"`
+	User   string `json:"user,omitempty"`
 }

@@ -56,6 +56,11 @@ func (c *Client) Listeners() Collection[api.Listener, api.ListenerInput] {
 	return Collection[api.Listener, api.ListenerInput]{c, "listeners"}
 }
 
+// Streams returns the collection of TCP and UDP streams.
+func (c *Client) Streams() Collection[api.Stream, api.StreamInput] {
+	return Collection[api.Stream, api.StreamInput]{c, "streams"}
+}
+
 // VIPs returns the collection of virtual IP addresses.
 func (c *Client) VIPs() Collection[api.VIP, api.VIPInput] {
 	return Collection[api.VIP, api.VIPInput]{c, "vips"}

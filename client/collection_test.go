@@ -86,7 +86,7 @@ func TestCollection_requests(t *testing.T) {
 		{"apply all sections", func(c *Client) error {
 			_, err := c.Apply(ctx, everySection(t), ApplyOptions{Key: "k"})
 			return err
-		}, `POST /apply {"backends":[{}],"pools":[{}],"routes":[{}],"frontends":[{}],"networks":[{}],"vips":[{}],"zones":[{}],"issuers":[{}],"listeners":[{}],"certificates":[{}],"settings":{}}  k`},
+		}, `POST /apply {"backends":[{}],"pools":[{}],"routes":[{}],"frontends":[{}],"networks":[{}],"vips":[{}],"zones":[{}],"issuers":[{}],"listeners":[{}],"streams":[{}],"certificates":[{}],"settings":{}}  k`},
 		{"keys", func(c *Client) error { _, err := c.ClusterKeys(ctx); return err }, "GET /cluster/keys "},
 		{"install key", func(c *Client) error { _, err := c.InstallKey(ctx, "", Write{Key: "k"}); return err }, "POST /cluster/keys   k"},
 		{"install a key", func(c *Client) error { _, err := c.InstallKey(ctx, "x=", Write{Key: "k"}); return err }, `POST /cluster/keys {"key":"x="}  k`},

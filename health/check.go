@@ -50,13 +50,17 @@ func Dialer() *net.Dialer { return &net.Dialer{KeepAlive: -1} }
 // dialer opens the connections of a check. A nil dialer uses [Dialer].
 type dialer func(ctx context.Context, network, address string) (net.Conn, error)
 
-// connect opens a connection that is reset when it is closed. An orderly close would leave each socket in TIME-WAIT for
-// a minute (RFC 9293 §3.3.2), which is 300,000 sockets when 10,000 backends are probed every 2 s.
-func (d dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
+func (d dialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d == nil {
 		d = Dialer().DialContext
 	}
-	conn, err := d(ctx, "tcp", addr)
+	return d(ctx, network, addr)
+}
+
+// connect opens a connection that is reset when it is closed. An orderly close would leave each socket in TIME-WAIT for
+// a minute (RFC 9293 §3.3.2), which is 300,000 sockets when 10,000 backends are probed every 2 s.
+func (d dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := d.dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +72,17 @@ func (d dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 func withDial(build func(*state.Backend, *state.Pool, string) check, dial dialer) func(*state.Backend, *state.Pool, string) check {
 	return func(b *state.Backend, p *state.Pool, version string) check {
 		c := build(b, p, version)
-		if t, ok := c.(*tcpCheck); ok {
-			t.dialer = dial
-		} else if h := httpPart(c); h != nil {
-			h.dialer = dial
+		switch c := c.(type) {
+		case *tcpCheck:
+			c.dialer = dial
+		case *serviceCheck:
+			c.dialer = dial
+		case *udpCheck:
+			c.dialer = dial
+		case *httpCheck:
+			c.dialer = dial
+		case *grpcCheck:
+			c.dialer = dial
 		}
 		return c
 	}
@@ -94,6 +105,14 @@ func newCheck(b *state.Backend, p *state.Pool, version string) check {
 	}
 	if p.Health.Port != 0 {
 		addr.Port = uint16(p.Health.Port)
+	}
+	if p.Health.TLS {
+		addr.Scheme = "https"
+	}
+	if c, err := newServiceCheck(addr, &p.PoolSpec); err != nil {
+		return invalidCheck(err.Error())
+	} else if c != nil {
+		return c
 	}
 	timeout := policyOf(p.Health).timeout
 	if p.Health.Type == state.CheckTCP {
@@ -175,6 +194,18 @@ const (
 	proxyLocal   = "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"
 )
 
+// proxyHeader returns the PROXY protocol header that a probe sends, or "" if the pool does not use the protocol.
+func proxyHeader(version state.ProxyProtocol) string {
+	switch version {
+	case state.ProxyProtocolV1:
+		return proxyUnknown
+	case state.ProxyProtocolV2:
+		return proxyLocal
+	case state.ProxyProtocolNone:
+	}
+	return ""
+}
+
 // dial connects to the backend and sends the PROXY protocol header, if the pool uses one.
 func (c *httpCheck) dial(ctx context.Context) (net.Conn, error) {
 	conn, err := c.dialer.connect(ctx, c.addr)
@@ -225,13 +256,7 @@ func newHTTPCheck(addr state.Address, p *state.PoolSpec, version string) (*httpC
 	if h.DrainHeader != "" {
 		c.drainHeader, c.drainValue, c.drainAnyValue = state.NameValue(h.DrainHeader)
 	}
-	switch p.ProxyProtocol {
-	case state.ProxyProtocolV1:
-		c.proxy = proxyUnknown
-	case state.ProxyProtocolV2:
-		c.proxy = proxyLocal
-	case state.ProxyProtocolNone:
-	}
+	c.proxy = proxyHeader(p.ProxyProtocol)
 	if c.method == "" {
 		c.method = http.MethodGet
 	}

@@ -11,20 +11,22 @@ func withCertificate(build func(*state.Backend, *state.Pool, string) check, find
 	return func(b *state.Backend, p *state.Pool, version string) check {
 		c := build(b, p, version)
 		id := p.TLS.ClientCertificate
-		if h := httpPart(c); h != nil && h.tls != nil && id != "" && find != nil {
-			h.tls.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return find(id) }
+		if config := tlsOf(c); config != nil && id != "" && find != nil {
+			config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return find(id) }
 		}
 		return c
 	}
 }
 
-// httpPart returns the HTTP check that underlies c, or nil if c does not use HTTP.
-func httpPart(c check) *httpCheck {
+// tlsOf returns the TLS configuration of c, or nil if c has none.
+func tlsOf(c check) *tls.Config {
 	switch c := c.(type) {
 	case *httpCheck:
-		return c
+		return c.tls
 	case *grpcCheck:
-		return &c.httpCheck
+		return c.tls
+	case *serviceCheck:
+		return c.tls
 	}
 	return nil
 }

@@ -48,6 +48,8 @@ type Health struct {
 	draining map[string]*state.Backend
 	started  bool
 	closed   bool
+
+	streamChecks map[string]state.CheckType // see [state.View.StreamChecks]
 }
 
 // New returns a Health that does not probe until Start is called. Update and Table.Merge may be called before Start.
@@ -140,10 +142,10 @@ func (h *Health) Update(v *state.View) {
 	}
 	changed := v.Changed(old, state.KindBackend)
 	h.table.setView(v, changed)
-	for _, id := range v.Changed(old, state.KindPool) {
+	for _, id := range append(v.Changed(old, state.KindPool), h.updateStreamChecks(v, old)...) {
 		if p, ok := v.Pool(id); !ok {
 			h.plans.Delete(id)
-		} else if was := h.plan(id); was == nil || !was.sameChecks(p) {
+		} else if was := h.plan(id); was == nil || !was.sameChecks(h.withStreamCheck(p)) {
 			h.replan(v, p)
 		}
 	}
@@ -162,7 +164,7 @@ func (h *Health) plan(pool string) *plan {
 
 // replan rebuilds a pool's health check plan and applies it to the pool's backends. h.mu must be held.
 func (h *Health) replan(v *state.View, pool *state.Pool) {
-	p := newPlan(pool, h.role)
+	p := newPlan(h.withStreamCheck(pool), h.role)
 	h.plans.Store(pool.ID, p)
 	for b := range v.PoolBackends(pool.ID) {
 		h.shard(b.ID).ensure(b, p)

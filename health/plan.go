@@ -2,7 +2,9 @@ package health
 
 import (
 	"crypto/x509"
+	"maps"
 	"reflect"
+	"slices"
 
 	"github.com/lbnode/lbnode/state"
 )
@@ -46,10 +48,35 @@ func (p *plan) sameChecks(pool *state.Pool) bool {
 // buildCheck builds the health check for a single probe of t's backend.
 func (h *Health) buildCheck(t *target) check {
 	c := h.newCheck(t.backend, t.plan.template, h.cfg.Version)
-	if web := httpPart(c); web != nil && web.tls != nil {
-		web.tls.RootCAs = t.plan.roots
+	if config := tlsOf(c); config != nil {
+		config.RootCAs = t.plan.roots
 	}
 	return c
+}
+
+// withStreamCheck returns pool with the check that replaces its default HTTP check if only streams use the pool. h.mu
+// must be held.
+func (h *Health) withStreamCheck(pool *state.Pool) *state.Pool {
+	replacement, ok := h.streamChecks[pool.ID]
+	if !ok {
+		return pool
+	}
+	p := *pool
+	if p.Health.Type = replacement; replacement == state.CheckTCP {
+		p.Health.Type = checkStream
+	}
+	return &p
+}
+
+// updateStreamChecks recomputes h.streamChecks, and returns the pools that had or have a replaced check. h.mu must be
+// held.
+func (h *Health) updateStreamChecks(v, old *state.View) []string {
+	if v.ConfigGen == old.ConfigGen {
+		return nil
+	}
+	was := h.streamChecks
+	h.streamChecks = v.StreamChecks()
+	return slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(h.streamChecks))
 }
 
 // unchecked reports whether a backend's pool has no health check.

@@ -10,11 +10,11 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// checkFallbacks rejects operations that would create a cycle of fallback pools. It checks only the final state,
-// because a later operation may undo an earlier one. Two concurrent changes can still create a cycle, which the proxy
-// handles by limiting the chain's length. pointers[i] is the JSON pointer of ops[i] in the request body.
+// checkFallbacks rejects operations that would create a cycle of fallback pools or a port conflict. It checks only the
+// final state, because a later operation may undo an earlier one. Two concurrent changes can still create a cycle, which
+// the proxy handles by limiting the chain's length. pointers[i] is the JSON pointer of ops[i] in the request body.
 func (c *call) checkFallbacks(ops []state.Op, pointers []string) error {
-	if !slices.ContainsFunc(ops, setsFallback) {
+	if !slices.ContainsFunc(ops, setsFallback) && !slices.ContainsFunc(ops, opensPort) {
 		return nil
 	}
 	v := c.latestView()
@@ -31,9 +31,9 @@ func setsFallback(op state.Op) bool {
 	return op.Kind == state.KindPool && bytes.Contains(op.Value, []byte(`"fallback"`)) && json.Unmarshal(op.Value, &named) == nil && named.Fallback != ""
 }
 
-// fallbackErrors checks the fallback chains in next, which is the view that results from ops.
+// fallbackErrors checks the fallback chains and the ports in next, which is the view that results from ops.
 func fallbackErrors(next *state.View, ops []state.Op, pointers []string) error {
-	var errs strictjson.Errors
+	errs := portErrors(next, ops, pointers)
 	for i, op := range ops {
 		if !setsFallback(op) {
 			continue

@@ -22,6 +22,8 @@ func hostFields(k state.Kind) [][]string {
 		return [][]string{{"hosts"}}
 	case state.KindCertificate:
 		return [][]string{{"hosts"}, {"names"}}
+	case state.KindStream:
+		return [][]string{{"sni"}}
 	case state.KindBackend:
 		return [][]string{{"address"}}
 	case state.KindPool:
@@ -31,8 +33,9 @@ func hostFields(k state.Kind) [][]string {
 }
 
 // asciiHosts converts the host names in a JSON object to ASCII. It leaves invalid names unchanged for validation to
-// reject.
+// reject. It also removes tcp:// or udp:// from a backend's address.
 func asciiHosts(k state.Kind, raw json.RawMessage) json.RawMessage {
+	raw = plainBackendAddress(k, raw)
 	if isASCII(raw) && !bytes.Contains(raw, []byte(`\u`)) {
 		return raw
 	}

@@ -29,6 +29,7 @@ tags:
   - {name: routes, description: Rules that send requests to pools}
   - {name: frontends, description: Sites and tenants}
   - {name: listeners, description: HTTP and HTTPS ports that every node opens}
+  - {name: streams, description: TCP and UDP ports that every node forwards to a pool}
   - {name: networks, description: "Named lists of addresses"}
   - {name: vips, description: "Virtual IP addresses, which move when a node fails or drains"}
   - {name: zones, description: DNS names that the nodes serve}

@@ -35,6 +35,7 @@ ApplyInput:
     pools: {type: array, items: {type: object}}
     routes: {type: array, items: {type: object}}
     settings: {type: object, description: 'The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.'}
+    streams: {type: array, items: {type: object}}
     vips: {type: array, items: {type: object}}
     zones: {type: array, items: {type: object}}
 ApplyResult:
@@ -656,45 +657,53 @@ HeaderOpsInput:
 HealthCheck:
   type: object
   description: Specifies how the backends of a pool are checked.
-  required: [body, drain_header, drain_statuses, fall, headers, host, interval, method, path, port, rise, service, statuses, timeout, type]
+  required: [body, drain_header, drain_statuses, expect, fall, headers, host, interval, method, path, port, rise, send, service, statuses, timeout, tls, type, user]
   additionalProperties: false
   properties:
     body: {type: string, description: Text that the response must contain. Empty accepts any body.}
     drain_header: {type: string, example: 'X-State: drain', description: 'A response header that a backend can set to stop receiving new requests, as "Name" or "Name: value".'}
     drain_statuses: {type: string, example: "404", description: Status codes that a backend can return to stop receiving new requests without being marked as down.}
+    expect: {type: string, description: 'For tcp and udp, the data that the response must contain, in the format of send. For redis, the text that INFO replication must contain, such as role:master.'}
     fall: {type: integer, minimum: 1, maximum: 100, description: The number of consecutive failed checks that mark a backend as unhealthy. The default is 3.}
     headers: {type: object, description: Additional headers to send with the check., additionalProperties: {type: string}}
-    host: {type: string, description: The Host header of the check.}
+    host: {type: string, description: 'The Host header and TLS server name of the check. For dns, the name to query.'}
     interval: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'The time between checks, from 100ms to 1h. The default is 2s.'}
     method: {type: string, enum: [GET, HEAD], description: The HTTP method of the check. The default is GET.}
     path: {type: string, description: 'The path to request, with an optional query. The default is /.'}
     port: {type: integer, minimum: 0, maximum: 65535, description: 'The port to check. The default, 0, uses the backend''s port.'}
     rise: {type: integer, minimum: 1, maximum: 100, description: The number of consecutive successful checks that mark a backend as healthy. The default is 2.}
+    send: {type: string, description: 'For tcp and udp, the data to send. The escape sequences \r, \n, \t, \\ and \xHH are decoded.'}
     service: {type: string, description: 'For grpc, the service to check. Empty checks the whole server.'}
     statuses: {type: string, example: '200-399,401', description: 'The status codes that pass, such as 200-399,401. Empty accepts any status below 500.'}
     timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'The timeout for one check, from 10ms to 1h. The default is 1s.'}
-    type: {type: string, enum: [http, tcp, grpc, bbb, none], description: 'The type of check. The default is http, or bbb in a pool of type bbb. With none, every backend counts as healthy.'}
+    tls: {type: boolean, description: Whether the check uses TLS even if the backend's address is not an https URL. The pool's tls settings apply.}
+    type: {type: string, enum: [http, tcp, grpc, bbb, none, postgres, mysql, redis, dns, udp], description: 'The type of check. The default is http, or bbb in a pool of type bbb. With none, every backend counts as healthy.'}
+    user: {type: string, description: 'For postgres, mysql and redis, the user to log in as.'}
 HealthCheckInput:
   type: object
   description: Specifies how the backends of a pool are checked.
   additionalProperties: false
   properties:
-    authorization: {type: string, nullable: true, description: The Authorization header of the check. It is never shown.}
+    authorization: {type: string, nullable: true, description: 'The Authorization header of the check or, for redis, the password. It is never shown.'}
     body: {type: string, nullable: true, description: Text that the response must contain. Empty accepts any body.}
     drain_header: {type: string, example: 'X-State: drain', nullable: true, description: 'A response header that a backend can set to stop receiving new requests, as "Name" or "Name: value".'}
     drain_statuses: {type: string, example: "404", nullable: true, description: Status codes that a backend can return to stop receiving new requests without being marked as down.}
+    expect: {type: string, nullable: true, description: 'For tcp and udp, the data that the response must contain, in the format of send. For redis, the text that INFO replication must contain, such as role:master.'}
     fall: {type: integer, minimum: 1, maximum: 100, nullable: true, description: The number of consecutive failed checks that mark a backend as unhealthy. The default is 3.}
     headers: {type: object, nullable: true, description: Additional headers to send with the check., additionalProperties: {type: string, nullable: true}}
-    host: {type: string, nullable: true, description: The Host header of the check.}
+    host: {type: string, nullable: true, description: 'The Host header and TLS server name of the check. For dns, the name to query.'}
     interval: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'The time between checks, from 100ms to 1h. The default is 2s.'}
     method: {type: string, nullable: true, description: The HTTP method of the check. The default is GET.}
     path: {type: string, nullable: true, description: 'The path to request, with an optional query. The default is /.'}
     port: {type: integer, minimum: 0, maximum: 65535, nullable: true, description: 'The port to check. The default, 0, uses the backend''s port.'}
     rise: {type: integer, minimum: 1, maximum: 100, nullable: true, description: The number of consecutive successful checks that mark a backend as healthy. The default is 2.}
+    send: {type: string, nullable: true, description: 'For tcp and udp, the data to send. The escape sequences \r, \n, \t, \\ and \xHH are decoded.'}
     service: {type: string, nullable: true, description: 'For grpc, the service to check. Empty checks the whole server.'}
     statuses: {type: string, example: '200-399,401', nullable: true, description: 'The status codes that pass, such as 200-399,401. Empty accepts any status below 500.'}
     timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'The timeout for one check, from 10ms to 1h. The default is 1s.'}
+    tls: {type: boolean, nullable: true, description: Whether the check uses TLS even if the backend's address is not an https URL. The pool's tls settings apply.}
     type: {type: string, nullable: true, description: 'The type of check. The default is http, or bbb in a pool of type bbb. With none, every backend counts as healthy.'}
+    user: {type: string, nullable: true, description: 'For postgres, mysql and redis, the user to log in as.'}
 Identity:
   type: object
   description: The response of GET /whoami. It describes the caller and the caller's permissions.
@@ -1124,12 +1133,13 @@ Pending:
 Pool:
   type: object
   description: A named group of backends.
-  required: [algorithm, answers, bbb, create_index, discover, discovery, fallback, hash, health, id, initial, keep_alive, max_connections, modify_index, on_empty, outlier, protocol, proxy_protocol, queue, request_buffer, retry, secret_set, slow_start, sticky, tls, type]
+  required: [algorithm, answers, bbb, close_on_down, create_index, discover, discovery, fallback, hash, health, id, initial, keep_alive, max_connections, modify_index, on_empty, outlier, protocol, proxy_protocol, queue, request_buffer, retry, secret_set, slow_start, sticky, stream_check, tls, type]
   additionalProperties: false
   properties:
     algorithm: {allOf: [{$ref: '#/components/schemas/Algorithm'}], description: The load-balancing algorithm. The default is round_robin.}
     answers: {type: string, enum: ["", strict], description: 'How to handle backend responses that violate the HTTP specification. The default, lenient, accepts them if they are unambiguous, and strict rejects them.'}
     bbb: {$ref: '#/components/schemas/PoolBBB'}
+    close_on_down: {type: boolean, description: 'Whether to close the TCP connections and UDP sessions of streams when their backend is voted down, so that clients follow a database failover.'}
     create_index: {type: integer, format: int64, minimum: 0}
     discover: {$ref: '#/components/schemas/Discover'}
     discovery: {allOf: [{$ref: '#/components/schemas/Discovery'}], nullable: true, description: The status of DNS discovery. Null if the pool does not use discovery.}
@@ -1151,6 +1161,7 @@ Pool:
     secret_set: {type: boolean, description: Whether health.authorization is set. Its value is never shown.}
     slow_start: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long a backend takes to ramp up to its full share of requests after it becomes usable, up to 1h. The default, 0s, disables slow start.'}
     sticky: {$ref: '#/components/schemas/Sticky'}
+    stream_check: {type: string, enum: ["", tcp, udp], description: The type of check that replaces the default HTTP check because only streams use the pool. Empty if health applies as configured.}
     tls: {$ref: '#/components/schemas/BackendTLS'}
     type: {type: string, enum: ["", bbb], description: 'The type of the backends. Use bbb for BigBlueButton servers, which get the bbb health check by default. Empty means ordinary HTTP servers, unless health.type is bbb.'}
 PoolBBB:
@@ -1183,6 +1194,7 @@ PoolInput:
     algorithm: {allOf: [{$ref: '#/components/schemas/Algorithm'}], description: The load-balancing algorithm. The default is round_robin.}
     answers: {type: string, enum: ["", lenient, strict], description: 'How to handle backend responses that violate the HTTP specification. The default, lenient, accepts them if they are unambiguous, and strict rejects them.'}
     bbb: {$ref: '#/components/schemas/PoolBBBInput'}
+    close_on_down: {type: boolean, description: 'Whether to close the TCP connections and UDP sessions of streams when their backend is voted down, so that clients follow a database failover.'}
     discover: {$ref: '#/components/schemas/DiscoverInput'}
     fallback: {type: string, description: 'The pool that gets the requests while this pool has no usable backend, if any.'}
     hash: {$ref: '#/components/schemas/HashKeyInput'}
@@ -1209,6 +1221,7 @@ PoolPatch:
     algorithm: {allOf: [{$ref: '#/components/schemas/Algorithm'}], nullable: true, description: The load-balancing algorithm. The default is round_robin.}
     answers: {type: string, enum: ["", lenient, strict], nullable: true, description: 'How to handle backend responses that violate the HTTP specification. The default, lenient, accepts them if they are unambiguous, and strict rejects them.'}
     bbb: {allOf: [{$ref: '#/components/schemas/PoolBBBInput'}], nullable: true}
+    close_on_down: {type: boolean, nullable: true, description: 'Whether to close the TCP connections and UDP sessions of streams when their backend is voted down, so that clients follow a database failover.'}
     discover: {allOf: [{$ref: '#/components/schemas/DiscoverInput'}], nullable: true}
     fallback: {type: string, nullable: true, description: 'The pool that gets the requests while this pool has no usable backend, if any.'}
     hash: {allOf: [{$ref: '#/components/schemas/HashKeyInput'}], nullable: true}
@@ -1588,6 +1601,14 @@ SettingsPatch:
     playback_url: {type: string, example: 'https://play.example.org', nullable: true, description: 'The host that serves recordings whose files are stored outside the cluster. If empty, the host in each recording''s metadata is used.'}
     player_url: {type: string, example: 'https://play.example.org/playback/presentation/2.3', nullable: true, description: 'The URL of the BigBlueButton player for uploaded recordings. The recording''s ID is appended. If empty, the player that is served with the recording''s files is used.'}
     public_url: {type: string, example: 'https://bbb.example.org', nullable: true, description: 'The URL at which tenants, browsers and BigBlueButton servers reach the cluster. If empty, it is derived from each request.'}
+Share:
+  type: object
+  description: One pool in a traffic split, with its relative weight.
+  required: [pool, weight]
+  additionalProperties: false
+  properties:
+    pool: {type: string}
+    weight: {type: integer}
 StateCheck:
   type: object
   description: Reports whether all members have the same state. A member with a different state serves a different configuration.
@@ -1658,6 +1679,101 @@ StickyInput:
     same_site: {type: string, nullable: true, description: The cookie's SameSite attribute. The default is lax; none requires secure.}
     secure: {type: boolean, nullable: true, description: Whether browsers send the cookie only over TLS.}
     ttl: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'The cookie''s lifetime, in whole seconds, up to one year. The default, 0s, makes it a session cookie.'}
+Stream:
+  type: object
+  description: Forwards the TCP connections or UDP datagrams of a port to a pool. Every node opens the port.
+  required: [access, address, algorithm, alpn, backend_pool, create_index, id, last_port, max_connections, max_connections_per_client, modify_index, node_states, port, protocol, proxy_protocol, responses, retries, same_port, sni, split, split_by, starttls, terminate_tls, timeouts]
+  additionalProperties: false
+  properties:
+    access: {$ref: '#/components/schemas/Access'}
+    address: {type: string, example: 10.0.0.100, description: 'The local IP address to listen on, such as a virtual IP. Empty means all addresses.'}
+    algorithm: {allOf: [{$ref: '#/components/schemas/RouteAlgorithm'}], description: 'The load-balancing algorithm. The default is the pool''s. With consistent_hash, the client''s IP address is hashed.'}
+    alpn: {type: array, items: {type: string}, maxItems: 32, example: [postgresql], description: The TLS application protocols to match. The client must offer at least one of them.}
+    backend_pool: {type: string, description: The pool that gets the connections.}
+    create_index: {type: integer, format: int64, minimum: 0}
+    id: {$ref: '#/components/schemas/ObjectID'}
+    last_port: {type: integer, minimum: 0, maximum: 65535, description: 'The last port of a range of up to 1024 ports. The default, 0, opens a single port.'}
+    max_connections: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions on each node. The default, 0, means no limit for TCP and 10,000 sessions for UDP.'}
+    max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
+    modify_index: {type: integer, format: int64, minimum: 0}
+    node_states: {type: array, items: {$ref: '#/components/schemas/PortState'}, description: 'The state of the ports on each node, as last reported to the responding node.'}
+    port: {type: integer, minimum: 1, maximum: 65535, example: "5432", description: 'The port to listen on, or the first port of a range.'}
+    protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
+    proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
+    responses: {type: integer, minimum: -1, maximum: 1000, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
+    retries: {type: integer, minimum: 0, maximum: 10, description: The number of other backends to try if a backend cannot be reached. The default is 2.}
+    same_port: {type: boolean, description: 'Whether to connect to backends on the port that the client used, instead of the port in the backend''s address.'}
+    sni: {type: array, items: {type: string}, maxItems: 1000, example: [db.example.com], description: 'The TLS server names to match, each an exact name or *.suffix. A stream without sni and alpn gets the connections that no other stream on the port matches.'}
+    split: {type: array, items: {$ref: '#/components/schemas/Share'}, description: Several pools that share the connections by weight. Use it instead of backend_pool.}
+    split_by: {type: string, enum: ["", random, client_ip], description: How connections are assigned to the pools of a split. The default is random.}
+    starttls: {type: string, enum: ["", postgres], description: The protocol that clients speak before they start TLS. Empty means that clients start with TLS or do not use it.}
+    terminate_tls: {type: boolean, description: 'Whether to decrypt connections with the cluster''s certificates. By default, TLS is passed through to the backend.'}
+    timeouts: {$ref: '#/components/schemas/StreamTimeouts'}
+StreamInput:
+  type: object
+  description: The writable form of Stream. Read-only fields are ignored, and unknown fields are rejected.
+  properties:
+    access: {$ref: '#/components/schemas/AccessInput'}
+    address: {type: string, example: 10.0.0.100, description: 'The local IP address to listen on, such as a virtual IP. Empty means all addresses.'}
+    algorithm: {allOf: [{$ref: '#/components/schemas/RouteAlgorithm'}], description: 'The load-balancing algorithm. The default is the pool''s. With consistent_hash, the client''s IP address is hashed.'}
+    alpn: {type: array, items: {type: string}, maxItems: 32, example: [postgresql], description: The TLS application protocols to match. The client must offer at least one of them.}
+    backend_pool: {type: string, description: The pool that gets the connections.}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'A short name for the stream in commands, logs and metrics.'}
+    last_port: {type: integer, minimum: 0, maximum: 65535, description: 'The last port of a range of up to 1024 ports. The default, 0, opens a single port.'}
+    max_connections: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions on each node. The default, 0, means no limit for TCP and 10,000 sessions for UDP.'}
+    max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
+    port: {type: integer, minimum: 1, maximum: 65535, example: "5432", description: 'The port to listen on, or the first port of a range.'}
+    protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
+    proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
+    responses: {type: integer, minimum: -1, maximum: 1000, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
+    retries: {type: integer, minimum: 0, maximum: 10, description: The number of other backends to try if a backend cannot be reached. The default is 2.}
+    same_port: {type: boolean, description: 'Whether to connect to backends on the port that the client used, instead of the port in the backend''s address.'}
+    sni: {type: array, items: {type: string}, maxItems: 1000, example: [db.example.com], description: 'The TLS server names to match, each an exact name or *.suffix. A stream without sni and alpn gets the connections that no other stream on the port matches.'}
+    split: {type: array, items: {$ref: '#/components/schemas/Share'}, description: Several pools that share the connections by weight. Use it instead of backend_pool.}
+    split_by: {type: string, enum: ["", random, client_ip], description: How connections are assigned to the pools of a split. The default is random.}
+    starttls: {type: string, enum: ["", postgres], description: The protocol that clients speak before they start TLS. Empty means that clients start with TLS or do not use it.}
+    terminate_tls: {type: boolean, description: 'Whether to decrypt connections with the cluster''s certificates. By default, TLS is passed through to the backend.'}
+    timeouts: {$ref: '#/components/schemas/StreamTimeoutsInput'}
+StreamPatch:
+  type: object
+  additionalProperties: false
+  properties:
+    access: {allOf: [{$ref: '#/components/schemas/AccessInput'}], nullable: true}
+    address: {type: string, example: 10.0.0.100, nullable: true, description: 'The local IP address to listen on, such as a virtual IP. Empty means all addresses.'}
+    algorithm: {allOf: [{$ref: '#/components/schemas/RouteAlgorithm'}], nullable: true, description: 'The load-balancing algorithm. The default is the pool''s. With consistent_hash, the client''s IP address is hashed.'}
+    alpn: {type: array, items: {type: string}, maxItems: 32, example: [postgresql], nullable: true, description: The TLS application protocols to match. The client must offer at least one of them.}
+    backend_pool: {type: string, nullable: true, description: The pool that gets the connections.}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: 'A short name for the stream in commands, logs and metrics.'}
+    last_port: {type: integer, minimum: 0, maximum: 65535, nullable: true, description: 'The last port of a range of up to 1024 ports. The default, 0, opens a single port.'}
+    max_connections: {type: integer, minimum: 0, maximum: 1000000, nullable: true, description: 'The maximum number of TCP connections or UDP sessions on each node. The default, 0, means no limit for TCP and 10,000 sessions for UDP.'}
+    max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, nullable: true, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
+    port: {type: integer, minimum: 1, maximum: 65535, example: "5432", nullable: true, description: 'The port to listen on, or the first port of a range.'}
+    protocol: {type: string, enum: [tcp, udp], nullable: true, description: The transport protocol. The default is tcp.}
+    proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
+    responses: {type: integer, minimum: -1, maximum: 1000, nullable: true, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
+    retries: {type: integer, minimum: 0, maximum: 10, nullable: true, description: The number of other backends to try if a backend cannot be reached. The default is 2.}
+    same_port: {type: boolean, nullable: true, description: 'Whether to connect to backends on the port that the client used, instead of the port in the backend''s address.'}
+    sni: {type: array, items: {type: string}, maxItems: 1000, example: [db.example.com], nullable: true, description: 'The TLS server names to match, each an exact name or *.suffix. A stream without sni and alpn gets the connections that no other stream on the port matches.'}
+    split: {type: array, items: {$ref: '#/components/schemas/Share'}, nullable: true, description: Several pools that share the connections by weight. Use it instead of backend_pool.}
+    split_by: {type: string, enum: ["", random, client_ip], nullable: true, description: How connections are assigned to the pools of a split. The default is random.}
+    starttls: {type: string, enum: ["", postgres], nullable: true, description: The protocol that clients speak before they start TLS. Empty means that clients start with TLS or do not use it.}
+    terminate_tls: {type: boolean, nullable: true, description: 'Whether to decrypt connections with the cluster''s certificates. By default, TLS is passed through to the backend.'}
+    timeouts: {allOf: [{$ref: '#/components/schemas/StreamTimeoutsInput'}], nullable: true}
+StreamTimeouts:
+  type: object
+  description: Holds the timeouts of a Stream.
+  required: [connect, idle]
+  additionalProperties: false
+  properties:
+    connect: {allOf: [{$ref: '#/components/schemas/Duration'}], description: The timeout for a TCP connection to one backend. The default is 2s.}
+    idle: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'The maximum time without data in either direction. The default is 1h for TCP and 1m for UDP. For TCP, 0s means no limit.'}
+StreamTimeoutsInput:
+  type: object
+  description: Holds the timeouts of a Stream.
+  additionalProperties: false
+  properties:
+    connect: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: The timeout for a TCP connection to one backend. The default is 2s.}
+    idle: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'The maximum time without data in either direction. The default is 1h for TCP and 1m for UDP. For TCP, 0s means no limit.'}
 Summary:
   type: object
   description: Holds the traffic counters of the cluster, or of one node, backend, pool or route.

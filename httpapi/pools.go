@@ -7,7 +7,7 @@ import (
 
 func pools() resource {
 	return resource{
-		kind: state.KindPool, path: "/pools", read: viewer(), write: operator(), config: true, readOnly: readOnlyFields("secret_set", "discovery"),
+		kind: state.KindPool, path: "/pools", read: viewer(), write: operator(), config: true, readOnly: readOnlyFields("secret_set", "discovery", "stream_check"),
 		object:   func(c *converter, o state.Object) any { return c.pool(o.(*state.Pool)) },
 		fromSpec: func(s state.Spec) any { return poolResponse(&state.Pool{PoolSpec: *s.(*state.PoolSpec)}) },
 	}
@@ -15,6 +15,7 @@ func pools() resource {
 
 func (c *converter) pool(p *state.Pool) api.Pool {
 	out := poolResponse(p)
+	out.StreamCheck = string(c.v.StreamChecks()[p.ID])
 	d := p.Discovery
 	if d == nil {
 		return out
@@ -44,12 +45,13 @@ func poolResponse(p *state.Pool) api.Pool {
 			Type: string(h.Type), Method: h.Method, Path: h.Path, Host: h.Host, Statuses: h.Statuses,
 			Interval: h.Interval.String(), Timeout: h.Timeout.String(), Rise: h.Rise, Fall: h.Fall, Service: h.Service,
 			Port: h.Port, Headers: headersResponse(h.Headers), Body: h.Body, DrainStatuses: h.DrainStatuses, DrainHeader: h.DrainHeader,
+			TLS: h.TLS, Send: h.Send, Expect: h.Expect, User: h.User,
 		},
 		OnEmpty: string(p.OnEmpty), Initial: string(p.Initial), TLS: tlsResponse(p.TLS),
 		SlowStart: p.SlowStart.String(), MaxConnections: p.MaxConnections, Queue: queueResponse(p.Queue), Retry: retryResponse(p.Retry),
 		Outlier: outlierResponse(p.Outlier), Sticky: stickyResponse(p.Sticky), ProxyProtocol: proxyProtocolResponse(p.ProxyProtocol),
 		BBB:      poolBBBResponse(p.BBB),
-		Fallback: p.Fallback, SecretSet: h.Authorization != "",
+		Fallback: p.Fallback, CloseOnDown: p.CloseOnDown, SecretSet: h.Authorization != "",
 		Answers: string(p.Answers), KeepAlive: keepAliveResponse(p.KeepAlive), RequestBuffer: api.RequestBuffer{Size: p.RequestBuffer.Size},
 		Discover:    api.Discover(p.Discover),
 		CreateIndex: p.CreateIndex, ModifyIndex: p.ModifyIndex,

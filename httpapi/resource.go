@@ -58,6 +58,8 @@ func resourceOf(k state.Kind) resource {
 		return issuers()
 	case state.KindListener:
 		return listeners()
+	case state.KindStream:
+		return streamResource()
 	}
 	return resource{}
 }

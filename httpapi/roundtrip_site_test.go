@@ -146,6 +146,7 @@ func apiTypesOf(t *testing.T, k state.Kind) apiTypes {
 		state.KindZone:        typesOf[api.ZoneInput, api.Zone](),
 		state.KindIssuer:      typesOf[api.IssuerInput, api.Issuer](),
 		state.KindListener:    typesOf[api.ListenerInput, api.Listener](),
+		state.KindStream:      typesOf[api.StreamInput, api.Stream](),
 	}[k]
 	if !ok {
 		t.Fatalf("apiTypesOf lacks the kind %s", k)

@@ -25,6 +25,7 @@ const (
 	KindZone        Kind = "zone"
 	KindIssuer      Kind = "issuer"
 	KindListener    Kind = "listener"
+	KindStream      Kind = "stream"
 )
 
 // kindRow describes a kind. All other kind-specific behavior is in methods; see [Spec].
@@ -51,6 +52,7 @@ var kinds = []kindRow{
 	{KindZone, 80, 4, func() Spec { return &ZoneSpec{TTL: unset, Answers: unset} }, func() Object { return &Zone{} }},
 	{KindIssuer, 7, 4, func() Spec { return &IssuerSpec{} }, func() Object { return &Issuer{} }},
 	{KindListener, 15, 5, func() Spec { return &ListenerSpec{} }, func() Object { return &Listener{} }},
+	{KindStream, 55, 5, newStreamSpec, func() Object { return &Stream{} }},
 }
 
 // unset marks an omitted number in a field where zero is a meaningful value. Normalize replaces it with the default.

@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ type HealthCheck struct {
 	Type     CheckType `json:"type"`
 	Method   string    `json:"method"`   // for HTTP checks: GET or HEAD
 	Path     string    `json:"path"`     // for HTTP checks: the path and query
-	Host     string    `json:"host"`     // for HTTP checks: the Host header and TLS server name; defaults to the backend's host
+	Host     string    `json:"host"`     // for HTTP checks: the Host header and TLS server name; for DNS checks: the name to query
 	Statuses string    `json:"statuses"` // for HTTP checks: passing statuses, such as "200-399,401"; defaults to any below 500
 	Interval Duration  `json:"interval"`
 	Timeout  Duration  `json:"timeout"`
@@ -45,6 +46,7 @@ type HealthCheck struct {
 	Fall     int       `json:"fall"`             // consecutive failures before a node reports the backend as down
 	Service  string    `json:"service,omitzero"` // for gRPC checks: the service name; empty checks the whole server
 	Probe
+	ServiceProbe
 }
 
 // CheckType is the protocol of a health check.
@@ -144,6 +146,9 @@ type PoolSpec struct {
 	Discover Discover `json:"discover,omitzero" since:"4"`
 
 	Type PoolType `json:"type,omitzero" since:"4"` // see [PoolSpec.IsBBB]
+
+	// CloseOnDown closes the stream connections and UDP sessions of a backend when the cluster votes the backend down.
+	CloseOnDown bool `json:"close_on_down,omitzero" since:"5"`
 }
 
 // Pool is a stored pool.
@@ -166,9 +171,9 @@ func (s *PoolSpec) SetID(id string) { s.ID = id }
 func (p *Pool) Spec() Spec { s := p.PoolSpec; return &s }
 
 // Inherit implements [Spec]. It keeps the health check's Authorization secret, which API responses omit, as long as the
-// check still uses HTTP.
+// type of the check stays the same.
 func (s *PoolSpec) Inherit(old Object) {
-	if p, ok := old.(*Pool); ok && s.Health.Authorization == "" && cmp.Or(s.Health.Type, s.defaultCheck()) == CheckHTTP {
+	if p, ok := old.(*Pool); ok && s.Health.Authorization == "" && cmp.Or(s.Health.Type, s.defaultCheck()) == p.Health.Type {
 		s.Health.Authorization = p.Health.Authorization
 	}
 }
@@ -226,7 +231,7 @@ func (s *PoolSpec) Validate() []FieldError {
 }
 
 func (c *checks) health(h HealthCheck) {
-	oneOf(c, "/health/type", h.Type, []CheckType{CheckHTTP, CheckTCP, CheckGRPC, CheckBBB, CheckNone})
+	oneOf(c, "/health/type", h.Type, append(firstChecks(), serviceChecks()...))
 	if len(h.Service) > maxPattern || strings.ContainsFunc(h.Service, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 		c.add("/health/service", "must be at most %d bytes without control characters", maxPattern)
 	} else if h.Service != "" && h.Type != CheckGRPC {
@@ -247,6 +252,7 @@ func (c *checks) health(h HealthCheck) {
 	c.between("/health/rise", h.Rise, 1, maxRiseFall)
 	c.between("/health/fall", h.Fall, 1, maxRiseFall)
 	c.probe(h)
+	c.serviceProbe(h)
 }
 
 func (c *checks) hash(pointer string, h HashKey) {
@@ -298,7 +304,7 @@ func (s *PoolSpec) checkRefs(a *applier) *Refusal {
 // delete removes the pool's backends. Unless the deletion is forced, it fails if other objects refer to the pool.
 // Backends found by DNS discovery do not block the deletion.
 func (p *Pool) delete(a *applier, op Op) (*OpResult, *Refusal) {
-	refs := append(a.poolRefs(p), a.fallbackRefs(p.ID)...)
+	refs := slices.Concat(a.poolRefs(p), a.fallbackRefs(p.ID), a.streamRefs(p.ID))
 	if len(refs) > 0 && !op.Force {
 		return nil, &Refusal{
 			Code: CodeInUse, Refs: refs,

@@ -71,7 +71,7 @@ func (c *checks) probe(h HealthCheck) {
 		set  bool
 	}{
 		{"headers", len(h.Headers) > 0},
-		{"authorization", h.Authorization != ""},
+		{"authorization", h.Authorization != "" && h.Type != CheckRedis},
 		{"body", h.Body != ""},
 		{"drain_statuses", h.DrainStatuses != ""},
 		{"drain_header", h.DrainHeader != ""},

@@ -23,18 +23,23 @@ func poolResource() *resource {
 			{flag: "hash-source", path: "hash.source", usage: "hash input for consistent_hash: client_ip, header, cookie, query or path"},
 			{flag: "hash-name", path: "hash.name", usage: "name of the header, cookie or query parameter to hash"},
 			{flag: "protocol", path: "protocol", usage: "protocol to backends: auto, http1, h2 or h2c"},
-			{flag: "health-type", path: "health.type", usage: "health check type: http, tcp, grpc, bbb or none"},
+			{flag: "health-type", path: "health.type", usage: "health check type: http, tcp, udp, grpc, postgres, mysql, redis, dns, bbb or none"},
 			{flag: "health-service", path: "health.service", usage: "service name for gRPC health checks (default: the whole server)"},
 			{flag: "health-method", path: "health.method", usage: "health check method: GET or HEAD"},
 			{flag: "health-path", path: "health.path", usage: "health check path and query"},
-			{flag: "health-host", path: "health.host", usage: "Host header for health checks"},
+			{flag: "health-host", path: "health.host", usage: "Host header and TLS server name for health checks, or the name that a dns check queries"},
 			{flag: "health-port", path: "health.port", typ: numberField, usage: "health check port; 0 uses the backend's port"},
 			{flag: "health-header", path: "health.headers", typ: pairsField, usage: "header for health checks, as Name=value; repeatable, replaces all headers"},
-			{flag: "health-authorization", path: "health.authorization", usage: "Authorization header for health checks, such as 'Bearer abc'; never shown"},
+			{flag: "health-authorization", path: "health.authorization", usage: "Authorization header for health checks, such as 'Bearer abc', or the Redis password; never shown"},
 			{flag: "health-body", path: "health.body", usage: "text that the health check response must contain"},
 			{flag: "health-drain-statuses", path: "health.drain_statuses", usage: "health check status codes that mean the backend wants no new requests, such as 404"},
 			{flag: "health-drain-header", path: "health.drain_header", usage: "health check response header that means the backend wants no new requests, as 'Name' or 'Name: value'"},
 			{flag: "health-statuses", path: "health.statuses", usage: "status codes that pass the health check, such as 200-399,401 (default: any below 500)"},
+			{flag: "health-tls", path: "health.tls", typ: toggleField, usage: "use TLS for health checks even if the backend's address is not an https URL"},
+			{flag: "health-send", path: "health.send", usage: `data that a tcp or udp check sends, such as 'PING\r\n'; \xHH is any byte`},
+			{flag: "health-expect", path: "health.expect", usage: "data that the response to a tcp or udp check must contain; for redis, text in INFO replication, such as role:master"},
+			{flag: "health-user", path: "health.user", usage: "user for postgres, mysql and redis checks"},
+			{flag: "close-on-down", path: "close_on_down", typ: toggleField, usage: "close a backend's stream connections when the backend is voted down"},
 			{flag: "interval", path: "health.interval", usage: "time between health checks, such as 2s"},
 			{flag: "health-timeout", path: "health.timeout", usage: "health check timeout, such as 1s"},
 			{flag: "rise", path: "health.rise", typ: numberField, usage: "consecutive passed checks before a node reports the backend up"},
@@ -100,7 +105,7 @@ func poolColumns(*app) []column[api.Pool] {
 	return []column[api.Pool]{
 		{head: "ID", cell: func(p api.Pool) string { return p.ID }},
 		{head: "ALGORITHM", cell: func(p api.Pool) string { return p.Algorithm + hashText(p.Algorithm, p.Hash) }},
-		{head: "HEALTH", cell: func(p api.Pool) string { return healthText(p.Health) }},
+		{head: "HEALTH", cell: func(p api.Pool) string { return healthText(p) }},
 		{head: "INTERVAL", cell: func(p api.Pool) string { return p.Health.Interval }},
 		{head: "ON-EMPTY", cell: func(p api.Pool) string { return p.OnEmpty }},
 		{head: "TIMEOUT", cell: func(p api.Pool) string { return p.Health.Timeout }, wide: true},
@@ -152,7 +157,11 @@ func hashText(algorithm string, h api.HashKey) string {
 	return " (" + h.Source + " " + h.Name + ")"
 }
 
-func healthText(h api.HealthCheck) string {
+func healthText(p api.Pool) string {
+	h := p.Health
+	if p.StreamCheck != "" {
+		return p.StreamCheck + " (default for streams)"
+	}
 	if h.Type == "http" {
 		return h.Method + " " + h.Path
 	}
@@ -164,13 +173,13 @@ func describePool(a *app, p api.Pool) {
 		{"Pool", p.ID},
 		{"Algorithm", p.Algorithm + hashText(p.Algorithm, p.Hash)},
 		{"Protocol", p.Protocol},
-		{"Health", healthText(p.Health)},
+		{"Health", healthText(p)},
 	}
 	if p.Health.Type != "none" {
 		facts = append(facts, fact{"Probes", fmt.Sprintf("every %s, timeout %s; %d passes = up, %d failures = down",
 			p.Health.Interval, p.Health.Timeout, p.Health.Rise, p.Health.Fall)})
 	}
-	if p.Health.Type == "http" {
+	if p.Health.Type == "http" && p.StreamCheck == "" {
 		facts = append(facts, fact{"Passes", firstOf(p.Health.Statuses, "any status below 500")}, fact{"Probed host", p.Health.Host})
 	}
 	facts = append(facts, probeFacts(p)...)
@@ -223,10 +232,24 @@ func probeFacts(p api.Pool) []fact {
 	if p.SecretSet {
 		sent = append(sent, "Authorization (not shown)")
 	}
+	if h.Send != "" {
+		sent = append(sent, h.Send)
+	}
 	port := ""
 	if h.Port != 0 {
 		port = strconv.Itoa(h.Port)
 	}
 	drain := strings.Join(slices.DeleteFunc([]string{h.DrainStatuses, h.DrainHeader}, func(s string) bool { return s == "" }), " or ")
-	return []fact{{"Probed port", port}, {"Probes send", strings.Join(sent, ", ")}, {"Body contains", h.Body}, {"Drain signal", drain}}
+	facts := []fact{{"Probed port", port}, {"Probes send", strings.Join(sent, ", ")}, {"Body contains", h.Body}, {"Drain signal", drain}}
+	add := func(used bool, name, text string) {
+		if used {
+			facts = append(facts, fact{name, text})
+		}
+	}
+	add(h.TLS, "Probes use", "TLS")
+	add(h.Expect != "", "Response contains", h.Expect)
+	add(h.User != "", "Probed user", h.User)
+	add(h.Type == "dns", "Probed name", firstOf(h.Host, "."))
+	add(p.CloseOnDown, "When down", "close stream connections")
+	return facts
 }

@@ -36,6 +36,7 @@ func Samples(t testing.TB) map[state.Kind]Sample {
 		state.KindZone:        {`{"update":{"server":"ns1.example.com","key":"lbnode","secret":"aHVzaC1odXNoLWh1c2g="}}`, `{"ttl":"30s"}`, "aHVzaC1odXNoLWh1c2g="},
 		state.KindIssuer:      {`{"directory":"https://127.0.0.1:1/dir","eab":{"kid":"k","hmac_key":"aHVzaC1odXNoLWh1c2g"}}`, `{"email":"ops@example.com"}`, "aHVzaC1odXNoLWh1c2g"},
 		state.KindListener:    {`{"port":8443,"protocol":"https"}`, `{"hosts":["a.example.org"]}`, ""},
+		state.KindStream:      {`{"port":5432,"backend_pool":"default"}`, `{"retries":1}`, ""},
 		state.KindSettings:    {`{"fence_after":"5s"}`, `{"fence_after":"6s"}`, ""},
 	}
 }

@@ -19,7 +19,7 @@ import { data, draw, redraw, start } from './store.js';
 const view = (name, title, show, kind) => ({ name, title, show, kind });
 const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(kind, id) : list(kind)), kind);
 const menu = {
-  '': [view('overview', 'Overview', overview), ofKind('backend'), ofKind('pool'), ofKind('route'), ofKind('frontend'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
+  '': [view('overview', 'Overview', overview), ofKind('backend'), ofKind('pool'), ofKind('route'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
   'TLS and network': [ofKind('listener'), ofKind('certificate'), ofKind('issuer'), ofKind('network'), ofKind('vip'), ofKind('zone')],
   BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', () => list('callback'))],
   Cluster: [ofKind('token'), view('settings', 'Settings', settings), view('files', 'Import and backup', files)],

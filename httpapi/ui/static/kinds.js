@@ -60,6 +60,11 @@ export const kinds = {
     title: 'Listeners', first: ['port', 'protocol', 'id'], none: 'A listener opens an HTTP or HTTPS port on every node, in addition to the ports in the node’s own settings.',
     columns: [name('listener', 'Listener'), text('text', 'Address', '25%', 'wide mono'), state, text('detail', 'Hosts', '25%')],
   },
+  stream: {
+    title: 'Streams', first: ['id', 'port', 'protocol', 'backend_pool'], none: 'A stream forwards the TCP connections or UDP datagrams of a port to a pool.',
+    columns: [name('stream', 'Stream'), text('text', 'Address', '20%', 'wide mono'), text('detail', 'TLS names', '18%', 'wider'),
+      column(null, 'Goes to', '14%', 'wide', (r) => r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)])), state],
+  },
   network: {
     title: 'Networks', first: ['id', 'description', 'addresses'], none: 'A network is a named list of addresses that routes and frontends allow or deny.',
     columns: [name('network', 'Network'), text('text', 'Addresses', null, 'mono'), text('detail', 'Description', '25%'), figure('number', 'Entries', 'wide', (r) => count(r.number))],

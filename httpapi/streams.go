@@ -1,0 +1,65 @@
+package httpapi
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+// streamResource returns the resource for streams. Tokens that are bound to pools cannot write streams, because a stream opens
+// a port on every node and can take TLS connections away from other pools.
+func streamResource() resource {
+	return resource{
+		kind: state.KindStream, path: "/streams", read: viewer(), write: operator(), config: true, readOnly: readOnlyFields("node_states"),
+		object: func(c *converter, o state.Object) any { return c.s.streamWithStates(o.(*state.Stream)) },
+		fromSpec: func(s state.Spec) any {
+			return streamResponse(&state.Stream{StreamSpec: *s.(*state.StreamSpec)}, nil)
+		},
+	}
+}
+
+func (s *Server) streamWithStates(o *state.Stream) api.Stream {
+	return streamResponse(o, s.cfg.Ports.Nodes("stream/"+o.ID, o.ModifyIndex))
+}
+
+func streamResponse(s *state.Stream, nodes []api.PortState) api.Stream {
+	out := api.Stream{
+		ID: s.ID, Protocol: string(s.Protocol), Address: s.Address, Port: s.Port, LastPort: s.LastPort, SamePort: s.SamePort,
+		SNI: orEmptyList(s.SNI), ALPN: orEmptyList(s.ALPN), StartTLS: string(s.StartTLS), TerminateTLS: s.TerminateTLS,
+		BackendPool: s.BackendPool, Split: make([]api.Share, len(s.Split)), SplitBy: cmp.Or(s.SplitBy, state.SplitRandom),
+		Algorithm: string(s.Algorithm), Retries: s.Retries,
+		Access: accessResponse(s.Access), ProxyProtocolFrom: orEmptyList(s.ProxyProtocolFrom),
+		MaxConnections: s.MaxConnections, MaxConnectionsPerClient: s.MaxConnectionsPerClient,
+		Timeouts:  api.StreamTimeouts{Connect: s.Timeouts.Connect.String(), Idle: s.Timeouts.Idle.String()},
+		Responses: s.Responses, NodeStates: append([]api.PortState{}, nodes...), CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,
+	}
+	for i, share := range s.Split {
+		out.Split[i] = api.Share(share)
+	}
+	return out
+}
+
+// stream fills in a stream's row of the dashboard.
+func (m *rowMaker) stream(r *row, o *state.Stream) {
+	s := m.c.s.streamWithStates(o)
+	r.Text, r.Detail, r.Pools = s.Protocol+"://"+s.HostPort(), strings.Join(slices.Concat(s.SNI, s.ALPN), ", "), o.Pools()
+	r.setState(toneOK, api.PortListening)
+	for _, id := range r.Pools {
+		if f := m.poolFacts(id); f.Usable == 0 && f.Fallback == "" {
+			r.setState(toneBad, "no backend")
+			r.Why = "pool " + id + " has no usable backend"
+		}
+	}
+	for _, n := range s.NodeStates {
+		if n.State == api.PortFailed {
+			r.setState(toneBad, n.State)
+			r.Why = n.Node + ": " + n.Why
+			return
+		} else if n.State == api.PortPending && r.Why == "" {
+			r.setState(toneWarn, n.State)
+		}
+	}
+}

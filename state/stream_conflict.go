@@ -1,0 +1,76 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+)
+
+// PortConflicts returns the reasons why a stream or listener cannot share its port with the other objects in v. Apply
+// does not check this, because only the final state of a transaction counts: two streams may swap their ports. If
+// concurrent changes create a conflict anyway, the stream with the lowest id gets the traffic.
+func (v *View) PortConflicts(o Object) []FieldError {
+	var c checks
+	switch o := o.(type) {
+	case *Stream:
+		for other := range v.Streams() {
+			if other.ID != o.ID {
+				c.streamConflict(o, other)
+			}
+		}
+		for l := range v.Listeners() {
+			if why := listenerConflict(o, l); why != "" {
+				c.add("/port", "listener %q serves %s on port %d, and %s; use another port", l.ID, l.Protocol, l.Port, why)
+			}
+		}
+	case *Listener:
+		for s := range v.Streams() {
+			if why := listenerConflict(s, o); why != "" {
+				c.add("/port", "stream %q uses port %d, and %s; use another port", s.ID, o.Port, why)
+			}
+		}
+	}
+	return c.errs
+}
+
+// HasPort reports whether port is one of the stream's ports.
+func (s *StreamSpec) HasPort(port int) bool {
+	first, last := s.Ports()
+	return first <= port && port <= last
+}
+
+// CanShareHTTPS reports whether the stream can share a port with the node's own HTTPS.
+func (s *StreamSpec) CanShareHTTPS() bool { return s.MatchesHello() && s.StartTLS == "" }
+
+// streamConflict adds an error if s and other would claim the same traffic. A stream with an address takes precedence
+// over a stream on all addresses, so those two do not conflict.
+func (c *checks) streamConflict(s, other *Stream) {
+	port := max(s.Port, other.Port)
+	if s.Protocol != other.Protocol || s.Address != other.Address || !s.HasPort(port) || !other.HasPort(port) {
+		return
+	}
+	used := fmt.Sprintf("stream %q already uses %s port %d", other.ID, s.Protocol, port)
+	switch {
+	case s.Protocol == StreamUDP:
+		c.add("/port", "%s; use another port or address", used)
+	case !s.MatchesHello() && !other.MatchesHello():
+		c.add("/port", "%s; use another port or address, or set sni to share the port", used)
+	case s.StartTLS != other.StartTLS:
+		c.add("/starttls", "%s with starttls %q; streams that share a port need the same value", used, other.StartTLS)
+	case matchAlike(s.SNI, other.SNI) && matchAlike(s.ALPN, other.ALPN):
+		c.add("/sni", "%s for the same server name and protocol; change sni or alpn in one of the streams", used)
+	}
+}
+
+// matchAlike reports whether two lists are both empty or have an entry in common.
+func matchAlike(a, b []string) bool {
+	return len(a)+len(b) == 0 || slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}
+
+// listenerConflict returns the rule that keeps s and l from sharing a port, or "" if they do not conflict.
+func listenerConflict(s *Stream, l *Listener) string {
+	apart := s.Address != "" && l.Address != "" && s.Address != l.Address
+	if s.Protocol != StreamTCP || apart || !s.HasPort(l.Port) || l.Protocol == ListenHTTPS && s.CanShareHTTPS() {
+		return ""
+	}
+	return "a stream can share a port only with https, and only if it sets sni or alpn without starttls"
+}
