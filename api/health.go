@@ -17,6 +17,21 @@ type ServiceHealth struct {
 	Node     string    `json:"node"`     // The responding node.
 	Findings []Finding `json:"findings"` // The findings, most severe first.
 	Missing  []string  `json:"missing"`  // Nodes that did not respond. Their traffic is not included.
+	// How to add a node to the cluster. Omitted if the responding node has not joined a cluster.
+	Join *Join `json:"join,omitempty"`
+}
+
+// Join describes how another node joins the cluster.
+type Join struct {
+	// The responding node's cluster address, which is the value of --join.
+	Address string `json:"address"`
+	// Whether the address is a loopback address, which other hosts cannot reach.
+	Loopback bool `json:"loopback"`
+	// The steps to take before running the command.
+	Text string `json:"text"`
+	// The command to run on the new host. NEW_HOST_IP stands for that host's IP address. If loopback is true,
+	// THIS_HOST_IP stands for the IP address of the responding node's host.
+	Command string `json:"command"`
 }
 
 // Finding is one item in the service health report: a problem that needs attention, or an informational note.

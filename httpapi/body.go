@@ -8,6 +8,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -77,7 +78,7 @@ func (c *call) noBody() error {
 
 // decodeSpec decodes a JSON object or merge patch into spec. Its results are the same as those of [strictjson.Decode].
 func decodeSpec(body []byte, spec state.Spec, opt strictjson.Options) (map[string]json.RawMessage, error) {
-	opt.MaxEntries = state.MaxEntries
+	opt.MaxEntries, opt.Ignored = state.MaxEntries, append(slices.Clip(opt.Ignored), memberWarnings)
 	return strictjson.Decode(asciiHosts(spec.Kind(), body), spec, opt)
 }
 

@@ -44,6 +44,11 @@ func getExplain(c *call) (response, error) {
 	nodes = append([]api.NodeExplanation{}, nodes...)
 	for i := range nodes {
 		nodes[i].Notes = append(slices.Clip(nodes[i].Notes), notes...)
+		if p := nodes[i].Pool; p != nil && len(p.Backends) == 0 {
+			if hint := strayBackendHint(c.s.cfg.Store.View(), p.ID); hint != "" {
+				nodes[i].Notes = append(nodes[i].Notes, hint)
+			}
+		}
 	}
 	return response{body: api.Explanation{Request: q, Agree: agree(nodes), Nodes: nodes, Missing: orEmptyList(missing)}}, nil
 }

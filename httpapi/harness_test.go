@@ -177,7 +177,7 @@ func (r reply) want(status int) reply {
 // into decodes the response body into v.
 func (r reply) into(v any) reply {
 	r.t.Helper()
-	d := json.NewDecoder(strings.NewReader(r.body))
+	d := json.NewDecoder(strings.NewReader(withoutWarnings(r.body)))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
 		r.t.Fatalf("%s: decode %s: %v", r.name, r.body, err)

@@ -30,7 +30,9 @@ func getHealth(c *call) (response, error) {
 		f.VIPs = append(f.VIPs, vipResponse(o.(*state.VIP), c.s.cfg.VIPs.Nodes(o.(*state.VIP))))
 	}
 	f.Impaired = c.s.cfg.VIPs.Impaired()
+	f.Labels = backendLabels(v)
 	out := diagnose.Of(f)
+	out.Join = c.joinCommand(f)
 	out.Missing = orEmptyList(missing)
 	return response{body: out, view: v}, nil
 }
@@ -104,6 +106,9 @@ func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 				f.Failing = append(f.Failing, failingBackend(b, rt))
 			}
 		}
+		if f.Backends == 0 && len(f.Routes) > 0 && len(routes[state.DefaultPool]) == 0 {
+			f.StrayBackend = strayBackend(v, p.ID)
+		}
 		f.Backups = f.Backups && f.Usable > 0
 		f.Panics = f.Usable == 0 && len(f.Failing) > 0 && p.Panics()
 		at[p.ID] = len(out)
@@ -131,4 +136,15 @@ func failingBackend(b *state.Backend, rt state.Availability) diagnose.Failing {
 		return diagnose.Failing{ID: b.ID, Text: cmp.Or(rt.LastError, "its requests are failing"), Since: rt.EjectedAt.UTC()}
 	}
 	return diagnose.Failing{ID: b.ID, Text: rt.VetoReason, Since: rt.VetoSince.UTC()}
+}
+
+// backendLabels returns the names to show for the backends that have generated IDs, by backend ID.
+func backendLabels(v *state.View) map[string]string {
+	labels := map[string]string{}
+	for b := range v.Backends() {
+		if state.IsGeneratedID(b.ID) {
+			labels[b.ID] = state.BackendLabel(b.ID, b.Address)
+		}
+	}
+	return labels
 }

@@ -784,6 +784,16 @@ IssuerPatch:
     hosts: {type: boolean, nullable: true, description: Whether to also issue certificates automatically for route and frontend hosts that have no certificate.}
     id: {type: string, nullable: true, description: A short name that other objects and commands use for the issuer.}
     profile: {type: string, nullable: true, description: 'The name of the certificate profile to request. If empty, the CA''s default is used.'}
+Join:
+  type: object
+  description: Describes how another node joins the cluster.
+  required: [address, command, loopback, text]
+  additionalProperties: false
+  properties:
+    address: {type: string, description: 'The responding node''s cluster address, which is the value of --join.'}
+    command: {type: string, description: 'The command to run on the new host. NEW_HOST_IP stands for that host''s IP address. If loopback is true, THIS_HOST_IP stands for the IP address of the responding node''s host.'}
+    loopback: {type: boolean, description: 'Whether the address is a loopback address, which other hosts cannot reach.'}
+    text: {type: string, description: The steps to take before running the command.}
 KeepAlive:
   type: object
   description: Limits how long HTTP/1.1 connections to backends are reused. Nodes also detect a backend's own idle timeout and stay below it.
@@ -1560,6 +1570,7 @@ ServiceHealth:
   additionalProperties: false
   properties:
     findings: {type: array, items: {$ref: '#/components/schemas/Finding'}, description: 'The findings, most severe first.'}
+    join: {allOf: [{$ref: '#/components/schemas/Join'}], description: How to add a node to the cluster. Omitted if the responding node has not joined a cluster.}
     level: {type: string, enum: [ok, warning, critical]}
     missing: {type: array, items: {type: string}, description: Nodes that did not respond. Their traffic is not included.}
     node: {type: string, description: The responding node.}

@@ -7,7 +7,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// documentWarnings adds the Warning header to the successful responses of every write.
+// documentWarnings adds the Warning header and the warnings member to the successful responses of every write.
 func documentWarnings(doc map[string]any, endpoints []endpoint) {
 	for _, e := range endpoints {
 		if e.method == http.MethodGet {
@@ -17,7 +17,20 @@ func documentWarnings(doc map[string]any, endpoints []endpoint) {
 		for status := range responses {
 			if headers := member(member(responses, status), "headers"); headers != nil && strings.HasPrefix(status, "2") {
 				headers[api.HeaderWarning] = map[string]any{"$ref": "#/components/headers/Warning"}
+				documentWarningsMember(doc, member(member(member(member(responses, status), "content"), api.ContentJSON), "schema"))
 			}
+		}
+	}
+}
+
+// documentWarningsMember adds the warnings member to the object schema that a response refers to.
+func documentWarningsMember(doc, response map[string]any) {
+	ref, _ := response["$ref"].(string)
+	schema := member(member(member(doc, "components"), "schemas"), strings.TrimPrefix(ref, "#/components/schemas/"))
+	if properties := member(schema, "properties"); properties != nil {
+		properties[memberWarnings] = map[string]any{
+			"type": "array", "items": map[string]any{"type": "string"}, "readOnly": true,
+			"description": "The texts of the Warning headers. Present only in the response to a write that has warnings, and ignored in requests.",
 		}
 	}
 }

@@ -61,6 +61,22 @@ func (o *output) value(v any) {
 	}
 }
 
+// appendMember adds a member to the JSON object that was just written. It does nothing if that value is not an object.
+func (o *output) appendMember(name string, texts []string) {
+	rest, ok := bytes.CutSuffix(o.buf.Bytes(), []byte("}")) // the closing brace is still buffered, because value flushes before it writes
+	if !ok || o.err != nil {
+		return
+	}
+	o.buf.Truncate(len(rest))
+	if !bytes.HasSuffix(rest, []byte("{")) {
+		o.text(",")
+	}
+	o.value(name)
+	o.text(":")
+	o.value(texts)
+	o.text("}")
+}
+
 // listOf streams a JSON array, converting each element as it is written.
 func listOf[T any](all []T, convert func(T) any) streamed {
 	return func(o *output) {

@@ -14,6 +14,10 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
+// memberWarnings is the member of a response body that repeats the Warning headers. Requests may contain it, so that a
+// client can send a response back, and it is ignored there.
+const memberWarnings = "warnings"
+
 // response is the result of a successful handler.
 type response struct {
 	status      int         // 0 means 200
@@ -21,7 +25,7 @@ type response struct {
 	view        *state.View // the view that the body was read from; nil means the current view
 	contentType string      // empty means JSON
 	header      http.Header
-	stream      func() // if set, called after the headers are sent to write events instead of body
+	stream      func()   // if set, called after the headers are sent to write events instead of body
 }
 
 // writeResponse writes a response to the client. All responses go through it, including errors.
@@ -45,6 +49,9 @@ func (s *Server) writeResponse(w http.ResponseWriter, r *http.Request, a respons
 		out.buf = *bytes.NewBuffer(b)
 	} else {
 		out.value(a.body)
+		if warnings := api.Warnings(a.header); len(warnings) > 0 {
+			out.appendMember(memberWarnings, warnings)
+		}
 		out.text("\n") // a trailing newline is friendlier in a terminal
 	}
 	switch out.end(); {

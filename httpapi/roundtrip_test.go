@@ -98,7 +98,7 @@ func checkBackup(s *site, _ apitest.Configuration) {
 	want, bbb := s.specs(), bbbDataOf(s.store.View())
 	file := s.ok(http.MethodGet, "/snapshot", "")
 	var result api.RestoreResult
-	s.decode(s.ok(http.MethodPut, "/snapshot", file), &result)
+	s.decode(withoutWarnings(s.ok(http.MethodPut, "/snapshot", file)), &result)
 	wantEqual(s.t, "changes by a restore of the current state", []api.ObjectChange{}, result.Objects)
 	wantEqual(s.t, "BigBlueButton after that restore", bbb, bbbDataOf(s.store.View()))
 
@@ -139,7 +139,7 @@ func checkExport(s *site, config apitest.Configuration) {
 
 	for format, document := range map[string]string{"JSON": exported, "YAML": string(fromYAML), "the dashboard's YAML": fromPage} {
 		var result api.ApplyResult
-		s.decode(s.ok(http.MethodPost, "/apply?prune=true&dry_run=true", document), &result)
+		s.decode(withoutWarnings(s.ok(http.MethodPost, "/apply?prune=true&dry_run=true", document)), &result)
 		wantEqual(s.t, "changes by applying "+format, []api.ObjectChange{}, result.Objects)
 
 		// An export omits secrets, tokens and uploaded certificates, so the operator has to supply them.

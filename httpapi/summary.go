@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -43,7 +44,7 @@ func summaryOf(ch *state.Change, objects []api.ObjectChange) string {
 // describeChange describes the change to one object. If values is set, it includes old and new field values that are
 // short enough.
 func describeChange(o api.ObjectChange, values bool) string {
-	name := o.Kind + " " + o.ID
+	name := o.Kind + " " + changeLabel(o)
 	if o.Effect != api.EffectUpdated {
 		return o.Effect + " " + name
 	}
@@ -60,6 +61,12 @@ func describeChange(o api.ObjectChange, values bool) string {
 	var out []string
 	for _, f := range o.Fields[:min(len(o.Fields), most)] {
 		text := strings.NewReplacer("/", ".", "~1", "/", "~0", "~").Replace(f[1:])
+		if o.Kind == string(state.KindRoute) && (f == "/split" || f == "/backend_pool") && slices.Contains(o.Fields, "/split") {
+			if f == "/split" { // this entry also covers a change to backend_pool
+				out = append(out, "split "+sharesText(o.Before)+" -> "+sharesText(o.After))
+			}
+			continue
+		}
 		if from, to := shortValue(was[f]), shortValue(is[f]); from != "" && to != "" {
 			text += " " + from + " -> " + to
 		} else {
@@ -72,6 +79,32 @@ func describeChange(o api.ObjectChange, values bool) string {
 		s += fmt.Sprintf(" and %d more", more)
 	}
 	return s
+}
+
+// changeLabel returns the name of a changed object. It includes the address of a backend with a generated ID.
+func changeLabel(o api.ObjectChange) string {
+	if o.Kind != string(state.KindBackend) || !state.IsGeneratedID(o.ID) {
+		return o.ID
+	}
+	doc := o.After
+	if doc == nil {
+		doc = o.Before
+	}
+	address, _ := flatten(doc)["/address"].(string)
+	return state.BackendLabel(o.ID, address)
+}
+
+// sharesText returns the pools and weights of a route's split, or the route's only pool. route is the route's API JSON.
+func sharesText(route json.RawMessage) string {
+	var r api.Route
+	if json.Unmarshal(route, &r) != nil || len(r.Split) == 0 {
+		return cmp.Or(r.BackendPool, "none")
+	}
+	parts := make([]string, len(r.Split))
+	for i, s := range r.Split {
+		parts[i] = fmt.Sprintf("%s=%d", cmp.Or(s.Pool, "respond"), s.Weight)
+	}
+	return strings.Join(parts, " ")
 }
 
 // adminStateVerb returns the verb for a change to a backend's admin_state, such as "disabled", or "" if there is none.

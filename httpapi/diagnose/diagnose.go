@@ -27,6 +27,7 @@ type Facts struct {
 	Backups      map[string]api.BackupStatus // by node ID
 	KeyFailures  map[string][]KeyFailure     // by node ID
 	Pending      []api.Pending
+	Labels       map[string]string // the names to show for backends with generated IDs, by backend ID
 	Impaired     map[string]string // why a node is cut off from backends or clients, by node ID
 }
 
@@ -44,6 +45,8 @@ type Pool struct {
 
 	Traffic        Traffic
 	BackendTraffic map[string]Traffic // by backend ID, for usable backends that had requests
+
+	StrayBackend string // the ID or address of a backend in the default pool that probably belongs in this empty pool
 
 	Discovers           bool   // the pool uses DNS discovery
 	DiscoveryError      string // why DNS discovery is failing; empty if it works
@@ -240,15 +243,18 @@ func (f Facts) pools() (out []api.Finding) {
 			continue
 		case p.Backends == 0:
 			o.Level, o.Code, o.Text, o.Fix = api.LevelCritical, "pool_empty", fmt.Sprintf("pool %s has no backends, but %s", p.ID, serves), "run `lbctl add backend ADDRESS --pool "+p.ID+"`"
+			if p.StrayBackend != "" {
+				o.Fix = fmt.Sprintf("backend %s is in pool default; move it with `lbctl set backend %[1]s --pool %s`, or %s", p.StrayBackend, p.ID, o.Fix)
+			}
 			if p.Discovers {
 				o.Fix = "run `lbctl show pool " + p.ID + "` for details"
 			}
 		case p.Usable == 0 && p.Panics && len(p.Routes) > 0:
-			o.Level, o.Code, o.Text = api.LevelCritical, "pool_failing", fmt.Sprintf("all backends in pool %s are down, but lbnode still tries them (on_empty is panic)%s", p.ID, firstFailure(p.Failing))
+			o.Level, o.Code, o.Text = api.LevelCritical, "pool_failing", fmt.Sprintf("all backends in pool %s are down, but lbnode still tries them (on_empty is panic)%s", p.ID, f.firstFailure(p.Failing))
 		case p.Usable == 0 && len(p.Routes) > 0:
-			o.Level, o.Code, o.Text = api.LevelCritical, "pool_unusable", fmt.Sprintf("pool %s has no usable backend%s; %s", p.ID, firstFailure(p.Failing), serves)
+			o.Level, o.Code, o.Text = api.LevelCritical, "pool_unusable", fmt.Sprintf("pool %s has no usable backend%s; %s", p.ID, f.firstFailure(p.Failing), serves)
 		case len(p.Failing) > 0:
-			o.Level, o.Code, o.Text = api.LevelWarning, "backends_failing", fmt.Sprintf("%d of %s in pool %s %s%s", len(p.Failing), count(p.Backends, "backend"), p.ID, verb, firstFailure(p.Failing))
+			o.Level, o.Code, o.Text = api.LevelWarning, "backends_failing", fmt.Sprintf("%d of %s in pool %s %s%s", len(p.Failing), count(p.Backends, "backend"), p.ID, verb, f.firstFailure(p.Failing))
 		case p.Backups:
 			o.Level, o.Code, o.Text = api.LevelWarning, "pool_on_backups", fmt.Sprintf("pool %s has only backup backends left", p.ID)
 		default:
@@ -260,16 +266,19 @@ func (f Facts) pools() (out []api.Finding) {
 }
 
 // firstFailure returns a message suffix with the first failing backend and its error.
-func firstFailure(all []Failing) string {
+func (f Facts) firstFailure(all []Failing) string {
 	if len(all) == 0 {
 		return ""
 	}
-	text := ": " + all[0].ID
+	text := ": " + f.label(all[0].ID)
 	if all[0].Text != "" {
 		text += ", " + all[0].Text
 	}
 	return text
 }
+
+// label returns the name to show for a backend.
+func (f Facts) label(id string) string { return cmp.Or(f.Labels[id], id) }
 
 // latestFailure returns when the most recent of the failures began, or nil if that is unknown.
 func latestFailure(all []Failing) *time.Time {

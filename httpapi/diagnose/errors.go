@@ -64,9 +64,13 @@ func (t Traffic) Errors(kind string) (ErrorRate, bool) {
 func (f Facts) errors() (out []api.Finding) {
 	add := func(kind, id string, t Traffic, fix string) {
 		if e, ok := t.Errors(kind); ok {
+			name := id
+			if kind == "backend" {
+				name = f.label(id)
+			}
 			out = append(out, api.Finding{
 				Level: e.Level, Code: "errors", Kind: kind, ID: id, Fix: fix,
-				Text: fmt.Sprintf("%.0f %% of the requests to %s %s failed in %s (%d of %d)", e.Percent(), kind, id, e.Period, e.Failed, e.Requests),
+				Text: fmt.Sprintf("%.0f %% of the requests to %s %s failed in %s (%d of %d)", e.Percent(), kind, name, e.Period, e.Failed, e.Requests),
 			})
 		}
 	}

@@ -1,0 +1,48 @@
+package httpapi
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+)
+
+// joinCommand returns the instructions for adding a node. It returns nil if this node has not joined a cluster.
+func (c *call) joinCommand(f diagnose.Facts) *api.Join {
+	self := slices.IndexFunc(f.Nodes, func(n api.Node) bool { return n.Self })
+	if self < 0 || f.Cluster.ID == "" {
+		return nil
+	}
+	_, keyless := c.s.cfg.Backups.Box()
+	return joinOf(f.Nodes[self], keyless)
+}
+
+// joinOf returns the instructions for joining through node n. keyless reports whether the cluster runs without a key.
+func joinOf(n api.Node, keyless bool) *api.Join {
+	host, port, err := net.SplitHostPort(n.Address)
+	if err != nil {
+		return nil
+	}
+	ip, _ := netip.ParseAddr(host) // a host name yields the zero address, which is not a loopback address
+	j := &api.Join{Address: n.Address, Loopback: ip.Unmap().IsLoopback() || host == "localhost"}
+	target, security := n.Address, "--cluster-key-file cluster.key"
+	switch {
+	case j.Loopback:
+		target = "THIS_HOST_IP:" + port
+		key := ""
+		if keyless {
+			key = " and --cluster-key-file cluster.key (create it with `lbnode keygen > cluster.key`)"
+		}
+		j.Text = fmt.Sprintf("Other hosts cannot join, because %s listens on %s. To add a node, restart %[1]s with --cluster-addr %[3]s%[4]s, copy the cluster key to the new host, and run there:",
+			n.ID, n.Address, target, key)
+	case keyless:
+		j.Text, security = "To add a node, run on the new host:", "--insecure"
+	default:
+		j.Text = "To add a node, copy the cluster key to the new host and run there:"
+	}
+	j.Command = fmt.Sprintf("lbnode --join %s --cluster-addr NEW_HOST_IP:%s %s", target, port, security)
+	return j
+}
