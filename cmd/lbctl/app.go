@@ -47,6 +47,9 @@ type app struct {
 	timeout   time.Duration
 	json, dry bool
 
+	confirmWithin time.Duration // time after which the cluster rolls back an unconfirmed "set"; 0 means never
+
+	args   []string           // the command line, with the flags last
 	cmd    *cobra.Command     // the command that ran; nil before execution
 	client *client.Client     // created on first use; see connect
 	cancel context.CancelFunc // cancels the command's context; nil until the flags are parsed
@@ -55,7 +58,8 @@ type app struct {
 // run executes one command line and returns the exit code.
 func (a *app) run(ctx context.Context, args []string) int {
 	root := a.root()
-	root.SetArgs(append([]string{}, arrange(root, args)...)) // pass a non-nil slice, or cobra would fall back to os.Args
+	a.args = append([]string{}, arrange(root, args)...)
+	root.SetArgs(a.args) // pass a non-nil slice, or cobra would fall back to os.Args
 	if completing(args) {
 		a.addCompletions(root)
 	}
@@ -93,6 +97,11 @@ Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 conflict, 5 not au
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		Args:              cobra.ArbitraryArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if !completing(a.args) {
+				if err := a.checkRepeatedFlags(cmd, a.args); err != nil {
+					return err
+				}
+			}
 			if err := a.checkFlags(); err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ could lock you out. The rollback does not undo other changes made in the meantim
 	prune := cmd.Flags().Bool("prune", false, "delete objects that are missing from the document's lists")
 	within := new(time.Duration)
 	if !plan {
-		cmd.Flags().DurationVar(within, "confirm-within", 0, "roll the change back after this time unless \"lbctl confirm\" is run; 1s to 24h")
+		confirmFlag(cmd, within)
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if len(*files) == 0 {

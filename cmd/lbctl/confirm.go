@@ -1,17 +1,73 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/state"
 )
+
+// confirmFlag adds the --confirm-within flag to cmd.
+func confirmFlag(cmd *cobra.Command, within *time.Duration) {
+	cmd.Flags().DurationVar(within, "confirm-within", 0, "roll the change back after this time unless \"lbctl confirm\" is run; 1s to 24h")
+}
+
+// sendPatch applies a merge patch and returns the resulting object. With --confirm-within it sends a transaction,
+// because PATCH has no such parameter, and also returns the transaction's result.
+func (a *app) sendPatch(ctx context.Context, n *resource, id string, doc map[string]any) (resp *client.Response, txn api.TxnResult, err error) {
+	path := client.Path(n.path, id)
+	if n.name == string(state.KindSettings) {
+		path = client.Path(n.path)
+	}
+	if a.confirmWithin == 0 {
+		resp, err = a.send(ctx, http.MethodPatch, path, doc)
+		return resp, txn, err
+	}
+	op := api.TxnOp{Op: string(state.VerbPatch), Kind: n.name, ID: id}
+	op.IfMatch, a.ifMatch = a.ifMatch, 0 // a transaction has its condition in the operation, not in a header
+	if op.Value, err = json.Marshal(doc); err != nil {
+		return nil, txn, fmt.Errorf("encode the request: %w", err)
+	}
+	body, err := json.Marshal(api.TxnInput{Ops: []api.TxnOp{op}})
+	if err != nil {
+		return nil, txn, fmt.Errorf("encode the request: %w", err)
+	}
+	resp, err = a.do(ctx, client.Request{Method: http.MethodPost, Path: "/txn", Query: url.Values{"confirm_within": {a.confirmWithin.String()}}, Body: body})
+	if err != nil {
+		return nil, txn, withObjectPointers(err)
+	}
+	if txn, err = client.Decode[api.TxnResult](resp); err != nil {
+		return nil, txn, err
+	}
+	if resp, err = a.get(ctx, path, url.Values{"min_index": {strconv.FormatUint(txn.Index, 10)}}); err != nil {
+		a.printConfirmHint(txn.Index, txn.ConfirmBy) // the change is in effect, even though the object cannot be read
+	}
+	return resp, txn, err
+}
+
+// withObjectPointers rewrites the field errors of a transaction with one operation so that they refer to the object's
+// fields, which lbctl then reports by flag name.
+func withObjectPointers(err error) error {
+	var remote *client.Error
+	if errors.As(err, &remote) {
+		for i, e := range remote.Problem.Errors {
+			remote.Problem.Errors[i].Pointer = strings.TrimPrefix(strings.TrimPrefix(e.Pointer, "/ops/0"), "/value")
+		}
+	}
+	return err
+}
 
 // printConfirmHint prints the command that confirms a pending change, and its deadline.
 func (a *app) printConfirmHint(index uint64, by *time.Time) {
@@ -24,7 +80,11 @@ func (a *app) printConfirmHint(index uint64, by *time.Time) {
 	} else if a.api != "" {
 		command += " --api " + sanitize(a.api)
 	}
-	fmt.Fprintf(a.stdout, "The change will be rolled back at %s (in %s) unless you run:\n\n  %s confirm %d\n\n", by.In(a.now().Location()).Format("15:04:05"), short(max(by.Sub(a.now()), 0)), command, index)
+	w := io.Writer(a.stdout)
+	if a.output == formatJSON || a.output == formatYAML || a.output == formatName {
+		w = a.stderr
+	}
+	fmt.Fprintf(w, "The change will be rolled back at %s (in %s) unless you run:\n\n  %s confirm %d\n\n", by.In(a.now().Location()).Format("15:04:05"), short(max(by.Sub(a.now()), 0)), command, index)
 }
 
 func (a *app) confirmCmd() *cobra.Command {

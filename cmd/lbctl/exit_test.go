@@ -40,7 +40,7 @@ func TestExitCodes(t *testing.T) {
 		{"missing object", "lbctl enable backend", nil, exitUsage, "requires ID|ADDRESS"},
 		{"too many objects", "lbctl set backend b1 b2 --weight 1", nil, exitUsage, `also got "b2"`},
 		{"add without address", "lbctl add backend --weight 1", nil, exitUsage, "requires ADDRESS"},
-		{"add two", "lbctl add backend a:1 b:2", nil, exitUsage, `also got "b:2"`},
+		{"add two", "lbctl add pool a b", nil, exitUsage, `also got "b"`},
 		{"pool without id", "lbctl add pool", nil, exitUsage, "requires ID"},
 		{"frontend without anything", "lbctl add frontend --tag a", nil, exitUsage, "requires ID|KEY"},
 		{"nothing to set", "lbctl set backend b1", nil, exitUsage, "at least one field to set"},

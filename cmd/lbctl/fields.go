@@ -81,6 +81,7 @@ func (a *app) document(cmd *cobra.Command, n *resource) (doc map[string]any, fro
 			return nil, from, err
 		}
 	}
+	delete(doc, "warnings") // -j may contain the response to an earlier write
 	if n.translate != nil {
 		from.renamed = n.translate(doc)
 	}
@@ -122,6 +123,7 @@ func (a *app) value(cmd *cobra.Command, fd field) (any, error) {
 		return shares(cmd, fd.flag)
 	case pairsField:
 		pairs, err := f.GetStringArray(fd.flag)
+		a.warnRepeatedNames(fd.flag, pairs)
 		m := map[string]any{}
 		for _, p := range pairs {
 			k, v, found := strings.Cut(p, "=")
@@ -161,6 +163,7 @@ func (a *app) value(cmd *cobra.Command, fd field) (any, error) {
 // pages reads the error pages given as NAME=FILE pairs. An empty FILE removes the page.
 func (a *app) pages(cmd *cobra.Command, flag string) (any, error) {
 	pairs, _ := cmd.Flags().GetStringArray(flag) // cannot fail: the flag is registered
+	a.warnRepeatedNames(flag, pairs)
 	out := map[string]any{}
 	for _, p := range pairs {
 		name, path, ok := strings.Cut(p, "=")

@@ -39,19 +39,19 @@ func (a *app) showHealth(cmd *cobra.Command, verbose bool) error {
 	if err != nil {
 		return err
 	}
-	lines := healthLines(health)
+	lines, addresses := healthLines(health), a.backendAddresses(cmd.Context(), sortedKeys(health))
 	switch a.output {
 	case formatName:
 		for _, l := range lines {
 			fmt.Fprintln(a.stdout, sanitize(l.id))
 		}
 	case formatTable, formatWide:
-		a.printHealth(lines, verbose || a.output == formatWide)
+		a.printHealth(lines, addresses, verbose || a.output == formatWide)
 	default:
 		fmt.Fprintln(a.stdout, healthSummary(lines))
 		if len(lines) > 0 {
 			fmt.Fprintln(a.stdout)
-			a.printHealth(lines, verbose)
+			a.printHealth(lines, addresses, verbose)
 		}
 	}
 	return nil
@@ -114,7 +114,7 @@ func healthSummary(lines []healthLine) string {
 	return strings.Join(parts, ", ") + "."
 }
 
-func (a *app) printHealth(lines []healthLine, verbose bool) {
+func (a *app) printHealth(lines []healthLine, addresses map[string]string, verbose bool) {
 	rows := [][]string{{"BACKEND", "HEALTH", "SINCE", "WHY"}}
 	if verbose {
 		rows = [][]string{{"BACKEND", "NODE", "HEALTH", "SINCE", "IN-FLIGHT", "LATENCY", "WHY"}}
@@ -140,7 +140,7 @@ func (a *app) printHealth(lines []healthLine, verbose bool) {
 			rows = append(rows, []string{sanitize(l.id), sanitize(o.Node), sanitize(o.Status), since, fmt.Sprint(o.InFlight), shortLatency(o.LatencyMS), firstOf(sanitize(o.Error), "-")})
 		}
 	}
-	a.stdout.table(rows)
+	a.stdout.table(withAddresses(rows, addresses))
 }
 
 // emitDocument prints a response body as JSON or YAML.

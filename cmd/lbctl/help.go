@@ -26,13 +26,16 @@ func eachCommand(cmd *cobra.Command, f func(*cobra.Command)) {
 // section is a heading in the help. names lists the commands, or the flag name prefixes, that appear under it.
 type section struct{ title, names string }
 
+// commandSections groups the top-level commands by task. Every command must be listed.
 func commandSections() []section {
 	return []section{
-		{"Inspect", "status show top explain watch history"},
+		{"Publish sites", "expose unexpose deploy"},
+		{"Inspect", "status show top tail explain watch history"},
 		{"Change", "add set delete enable disable maintenance rollback move renew"},
 		{"Configuration files", "example export plan apply confirm import"},
 		{"Cluster administration", "cluster node token snapshot"},
 		{"BigBlueButton", "end callback"},
+		{"Tools", "context hash keygen completion version"},
 	}
 }
 
@@ -57,10 +60,14 @@ func flagSections() []section {
 const manyFlags = 25
 
 // printUsage prints the part of the help below a command's description. On a terminal it groups commands and flags into
-// sections, and lists the global flags only in lbctl --help. Otherwise it uses cobra's layout, which programs parse.
+// sections, and lists the global flags only in lbctl --help. Otherwise it uses cobra's layout, which programs parse,
+// after an index of the commands by task.
 func (a *app) printUsage(cmd *cobra.Command) error {
 	t := a.terminal()
 	if t == nil {
+		if !cmd.HasParent() {
+			fmt.Fprintln(cmd.OutOrStderr(), taskIndex(cmd))
+		}
 		return new(cobra.Command).UsageFunc()(cmd)
 	}
 	use := cmd.UseLine()
@@ -84,6 +91,22 @@ func (a *app) printUsage(cmd *cobra.Command) error {
 	return nil
 }
 
+// taskIndex lists the names of the top-level commands, one task per line.
+func taskIndex(root *cobra.Command) string {
+	var rows [][]string
+	for _, s := range commandSections() {
+		names := slices.DeleteFunc(strings.Fields(s.names), func(name string) bool {
+			return !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == name })
+		})
+		if len(names) > 0 {
+			rows = append(rows, []string{"  " + s.title + ":", strings.Join(names, ", ")})
+		}
+	}
+	var b strings.Builder
+	printRows(&b, rows)
+	return "Commands by task:\n" + b.String()
+}
+
 func commandsHelp(cmd *cobra.Command) string {
 	left := map[string]*cobra.Command{}
 	for _, c := range cmd.Commands() {
@@ -94,7 +117,7 @@ func commandsHelp(cmd *cobra.Command) string {
 	all := strings.Join(sortedKeys(left), " ")
 	sections := []section{{"Commands", all}}
 	if !cmd.HasParent() {
-		sections = append(commandSections(), section{"Other commands", all})
+		sections = commandSections()
 	}
 	var b strings.Builder
 	for _, s := range sections {

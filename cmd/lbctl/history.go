@@ -163,7 +163,7 @@ func printObjectChanges(w *printer, objects []api.ObjectChange) error {
 		if effect != o.Effect {
 			how = " (drains, then is removed)"
 		}
-		fmt.Fprintln(w, w.paint(style[effect], sanitize(fmt.Sprintf("%s %s %s%s", firstOf(sign[effect], "?"), o.Kind, o.ID, how))))
+		fmt.Fprintln(w, w.paint(style[effect], sanitize(fmt.Sprintf("%s %s %s%s", firstOf(sign[effect], "?"), o.Kind, changeLabel(o), how))))
 		before, err := decodeObject(o.Before)
 		if err != nil {
 			return err
@@ -319,16 +319,18 @@ func (a *app) printRollback(ctx context.Context, index string, out api.RollbackR
 	}
 	fmt.Fprintf(a.stdout, "rolled back change %s as change %d\n", sanitize(index), out.Index)
 	change, _ := fetch[api.Change](ctx, a, client.Path("history", strconv.FormatUint(out.Index, 10)), nil) // ignore the error: the history entry only adds detail to the output
-	draining := map[string]bool{}
+	draining, labels := map[string]bool{}, map[string]string{}
 	for _, o := range change.Objects {
 		draining[o.Kind+"/"+o.ID] = outcomeOf(o) != o.Effect
+		labels[o.Kind+"/"+o.ID] = changeLabel(o)
 	}
 	for _, o := range out.Ops {
+		label := sanitize(firstOf(labels[o.Kind+"/"+o.ID], o.ID))
 		if draining[o.Kind+"/"+o.ID] {
-			fmt.Fprintf(a.stdout, "  backend %s drains, then is removed\n", sanitize(o.ID))
+			fmt.Fprintf(a.stdout, "  backend %s drains, then is removed\n", label)
 			continue
 		}
-		fmt.Fprintf(a.stdout, "  %s %s %s\n", sanitize(o.Effect), sanitize(o.Kind), sanitize(o.ID))
+		fmt.Fprintf(a.stdout, "  %s %s %s\n", sanitize(o.Effect), sanitize(o.Kind), label)
 	}
 	for _, ref := range out.Kept {
 		fmt.Fprintf(a.stdout, "  kept %s: it still has a draining backend\n", sanitize(ref))

@@ -71,7 +71,7 @@ func TestManual(t *testing.T) {
 		{line: `lbctl --api https://api.bbb.example.org show backends`, stdout: "  Host:\t https://node22.bbb.example.org/bigbluebutton/api/\n  Settings:\t {\"tags\":[\"bbb_25\"]}\n  NodeState:\t init\t  AdminState:\t ready\n"},
 		{
 			line:   `lbctl --api https://api.bbb.example.org set frontend -j ' {"tags":["bbb_28"]}' https://node22.bbb.example.org/bigbluebutton/api/`,
-			stdout: "updated backend: 65959a9d-0d1d-476b-ad7a-f665feb63d01\n", stderr: "setting its tags",
+			stdout: "updated backend: 65959a9d-0d1d-476b-ad7a-f665feb63d01 (https://node22.", stderr: "setting its tags",
 			check: func() bool {
 				return cmp.Equal(one("node22").Tags, []string{"bbb_28"}) && w.store.View().Len(state.KindFrontend) == 0
 			},

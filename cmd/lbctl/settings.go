@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/http"
 	"reflect"
 	"strconv"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/state"
 )
 
 // settingsResource describes the cluster-wide settings, a singleton that supports only show and set.
@@ -46,6 +46,7 @@ func (a *app) setSettingsCmd() *cobra.Command {
 	n := settingsResource()
 	cmd := &cobra.Command{Use: "settings", Short: "Change the cluster-wide settings", Args: noArgs}
 	register(cmd, "set", n.fields)
+	confirmFlag(cmd, &a.confirmWithin)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		doc, _, err := a.document(cmd, n)
 		if err != nil {
@@ -63,7 +64,7 @@ func (a *app) setSettingsCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		resp, err := a.send(ctx, http.MethodPatch, "/settings", doc)
+		resp, txn, err := a.sendPatch(ctx, n, state.SettingsID, doc)
 		if err != nil {
 			return err
 		}
@@ -74,6 +75,7 @@ func (a *app) setSettingsCmd() *cobra.Command {
 		if was.ModifyIndex == now.ModifyIndex {
 			return a.unchanged(n, resp.Body, "no changes: settings")
 		}
+		defer a.printConfirmHint(txn.Index, txn.ConfirmBy)
 		return a.result(n, resp.Body, "updated settings")
 	}
 	return cmd

@@ -61,6 +61,9 @@ func (a *app) show(cmd *cobra.Command, n *resource, refs []string) error {
 		if string(resp.Body) == "[]" && a.output == "" {
 			a.noteEmpty(cmd, n)
 		}
+		if n.name == "backend" && a.output == "" && a.terminal() != nil {
+			return a.printBackendsForTerminal(cmd.Context(), resp.Body)
+		}
 		if n.overview != nil && (a.output == "" || a.output == formatTable || a.output == formatWide) {
 			return n.overview(cmd.Context(), a, resp.Body)
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,13 +31,13 @@ func (a *app) showStatsCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		a.printStats(st)
+		a.printStats(st, a.backendAddresses(cmd.Context(), sortedKeys(st.Backends)))
 		return nil
 	}
 	return cmd
 }
 
-func (a *app) printStats(st api.Stats) {
+func (a *app) printStats(st api.Stats, addresses map[string]string) {
 	w := a.stdout
 	if a.output == formatName {
 		for _, id := range sortedKeys(st.Backends) {
@@ -62,7 +63,11 @@ func (a *app) printStats(st api.Stats) {
 			fmt.Fprintln(w)
 		}
 		first = false
-		printTable(w, statColumns(part.head, part.sums), sortedKeys(part.sums), a.output == formatWide)
+		cols := statColumns(part.head, part.sums)
+		if part.head == "BACKEND" && addresses != nil {
+			cols = slices.Insert(cols, 1, column[string]{head: "ADDRESS", cell: func(id string) string { return addresses[id] }})
+		}
+		printTable(w, cols, sortedKeys(part.sums), a.output == formatWide)
 	}
 }
 

@@ -64,6 +64,9 @@ func (a *app) printService(h api.ServiceHealth) {
 			fmt.Fprintf(a.stdout, "%-9s %s\n", "", sanitize(f.Fix))
 		}
 	}
+	if j := h.Join; j != nil {
+		fmt.Fprintf(a.stdout, "\n%s\n  %s\n", sanitize(j.Text), sanitize(j.Command))
+	}
 	if len(h.Missing) > 0 {
 		fmt.Fprintf(a.stdout, "\nTraffic on %s is not included: no response.\n", sanitize(strings.Join(h.Missing, ", ")))
 	}

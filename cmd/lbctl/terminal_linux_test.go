@@ -207,3 +207,15 @@ func TestTerminal_helpHasSections(t *testing.T) {
 	w.onTerminal(100, "lbctl --help").until("Cluster administration:")
 	w.onTerminal(100, "lbctl add pool --help").until("Health checks:")
 }
+
+func TestTerminal_backendList(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must("lbctl add backend a:1 --id web")
+	w.must("lbctl add pool rooms --type bbb")
+	w.must("lbctl add backend https://b.example.org/api/ --id conference --pool rooms --secret s")
+	tt := w.onTerminal(200, "lbctl show backends --color never")
+	if code := tt.end(); code != exitDone || !strings.Contains(tt.screen, "\nweb  a:1 ") || !strings.Contains(tt.screen, "\nconference\r\n  Host:") || strings.Count(tt.screen, "MC/AC/R") != 1 {
+		t.Errorf("exit %d; the terminal shows %q, want a table row for web and a block for conference", code, tt.screen)
+	}
+}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/state"
 )
 
 // frameTimeout is the timeout for the requests of "lbctl top" that an unresponsive node could stall. List requests can
@@ -266,6 +267,7 @@ func rounded(duration string) string {
 }
 
 func (t *top) backendColumns(fr *frame) []column[api.Backend] {
+	generated := fr != nil && slices.ContainsFunc(fr.backends, func(b api.Backend) bool { return state.IsGeneratedID(b.ID) })
 	return []column[api.Backend]{
 		{head: "BACKEND", cell: func(b api.Backend) string { return b.ID }},
 		{head: "POOL", cell: func(b api.Backend) string { return b.Pool }},
@@ -282,7 +284,7 @@ func (t *top) backendColumns(fr *frame) []column[api.Backend] {
 		{head: "P95", cell: func(b api.Backend) string { return milli(fr.stats.Backends[b.ID].P95LatencyMS) }},
 		{head: "LATENCY", cell: func(b api.Backend) string { return milli(b.LatencyMS) }},
 		{head: "WEIGHT", cell: func(b api.Backend) string { return strconv.Itoa(b.Weight) }},
-		{head: "ADDRESS", cell: func(b api.Backend) string { return b.Address }, wide: true},
+		{head: "ADDRESS", cell: func(b api.Backend) string { return b.Address }, wide: !generated},
 		{head: "WHY", cell: whyText},
 	}
 }

@@ -44,6 +44,7 @@ type wait struct {
 }
 
 type target struct {
+	label string // the backend's name in messages
 	id    string
 	index uint64 // log index of the change
 }
@@ -100,7 +101,7 @@ func (a *app) waitFor(ctx context.Context, n *resource, w wait, sent error) erro
 		case len(pending) == 0:
 			if a.output == "" {
 				for _, t := range w.targets {
-					fmt.Fprintf(a.stdout, "backend %s is %s\n", t.id, reachedText(w.goal))
+					fmt.Fprintf(a.stdout, "backend %s is %s\n", sanitize(t.label), reachedText(w.goal))
 				}
 			}
 			if exitCode(sent) == exitUnchanged {
@@ -223,7 +224,7 @@ func (a *app) progress(pending []target, last map[string]string, elapsed time.Du
 		if i > 0 {
 			line += " · "
 		}
-		line += t.id + ": " + firstOf(last[t.id], "no response")
+		line += sanitize(firstOf(t.label, t.id)) + ": " + firstOf(last[t.id], "no response")
 	}
 	if line != "" {
 		if elapsed >= time.Second {
@@ -248,7 +249,7 @@ func (a *app) incomplete(ctx context.Context, g goal, pending []target, last map
 	}
 	for _, t := range pending {
 		a.notef("%s: backend %s is not yet %s: %s; %s, and `lbctl show backend %s` shows the progress",
-			why, t.id, reachedText(g), sanitize(firstOf(last[t.id], "no node responded")), next, t.id)
+			why, sanitize(t.label), reachedText(g), sanitize(firstOf(last[t.id], "no node responded")), next, t.id)
 	}
 	return errIncomplete
 }

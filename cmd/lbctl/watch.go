@@ -12,6 +12,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/state"
 )
 
 // noOverallTimeout is the annotation of commands with no overall time limit, such as watch. Their individual requests still time
@@ -163,7 +164,7 @@ func (w *watcher) printState(s api.BackendState) bool {
 	if was == "" && s.Verdict == "unknown" { // the backend is new, and the event for its creation was already printed
 		return false
 	}
-	text := "backend " + s.ID + ": "
+	text := "backend " + state.BackendLabel(s.ID, s.Address) + ": "
 	if was != "" {
 		text += was + " -> "
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -17,6 +18,9 @@ func (a *app) addCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "add", Aliases: []string{"a", "create"}, Short: "Create an object", Args: cobra.ArbitraryArgs, RunE: requireSubcommand}
 	for _, n := range a.resources() {
 		sub := n.command("Create "+n.withArticle(), n.args)
+		if n.name == "backend" {
+			sub.Use += "..."
+		}
 		register(sub, "add", n.fields)
 		n.settleFlag(sub)
 		sub.RunE = func(cmd *cobra.Command, args []string) error { return a.add(cmd, n, args) }
@@ -26,12 +30,15 @@ func (a *app) addCmd() *cobra.Command {
 }
 
 func (a *app) add(cmd *cobra.Command, n *resource, args []string) error {
-	if len(args) > 1 {
+	if len(args) > 1 && n.name != "backend" {
 		return usagef("%s accepts one %s, but also got %q", cmd.CommandPath(), n.args, args[1])
 	}
 	doc, _, err := a.document(cmd, n)
 	if err != nil {
 		return err
+	}
+	if len(args) > 1 {
+		return a.addSeveral(cmd.Context(), n, doc, args)
 	}
 	if len(args) == 1 {
 		if err := n.place(doc, args[0]); err != nil {
@@ -42,6 +49,23 @@ func (a *app) add(cmd *cobra.Command, n *resource, args []string) error {
 	}
 	id, _ := doc["id"].(string)
 	return a.waitIfRequested(cmd, n, id, a.create(cmd.Context(), n, doc))
+}
+
+// addSeveral creates one object per argument, each with the fields in doc.
+func (a *app) addSeveral(ctx context.Context, n *resource, doc map[string]any, args []string) error {
+	if doc["id"] != nil {
+		return usagef("an id names one %s, but %d were given; omit the id, or add them one at a time", n.name, len(args))
+	}
+	if err := a.checkSingleObjectFlags(args); err != nil {
+		return err
+	}
+	return each(args, func(arg string) error {
+		one := maps.Clone(doc)
+		if err := n.place(one, arg); err != nil {
+			return err
+		}
+		return a.create(ctx, n, one)
+	})
 }
 
 // settleFlag adds the --wait flag to cmd if this kind of object takes time to become ready after a write.
@@ -69,6 +93,9 @@ func (n *resource) needsArg(doc map[string]any) bool {
 }
 
 func (a *app) create(ctx context.Context, n *resource, doc map[string]any) error {
+	if a.confirmWithin != 0 {
+		return usagef("--confirm-within requires an existing %s; create it with `lbctl add %s`", n.name, n.name)
+	}
 	resp, err := a.send(ctx, http.MethodPost, client.Path(n.path), doc)
 	if err != nil {
 		return err
@@ -78,13 +105,16 @@ func (a *app) create(ctx context.Context, n *resource, doc map[string]any) error
 		return err
 	}
 	if resp.Status != http.StatusCreated {
-		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s already exists with these settings", n.name, h.ID))
+		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s already exists with these settings", n.name, h.label()))
 	}
 	text := fmt.Sprintf("created %s: %s", n.name, h.ID)
 	if more := firstOf(h.Address, h.Key); more != "" && more != h.ID {
 		text += " " + more
 	}
-	return a.result(n, resp.Body, text)
+	if err := a.result(n, resp.Body, text); err != nil {
+		return err
+	}
+	return a.printShares(n, doc, resp)
 }
 
 // unchanged prints the result of a write that changed nothing and returns errUnchanged.
@@ -104,6 +134,7 @@ func (a *app) setCmd() *cobra.Command {
 		register(sub, "set", n.fields)
 		n.settleFlag(sub)
 		a.matchFlag(sub)
+		confirmFlag(sub, &a.confirmWithin)
 		sub.RunE = func(cmd *cobra.Command, args []string) error { return a.set(cmd, n, args[0]) }
 		cmd.AddCommand(sub)
 	}
@@ -128,7 +159,10 @@ func (a *app) set(cmd *cobra.Command, n *resource, ref string) error {
 		return usagef("%s requires at least one field to set, as a flag or with -j; see --help", cmd.CommandPath())
 	}
 	ctx := cmd.Context()
-	_, before, err := n.lookup(ctx, a, ref)
+	stored, before, err := n.lookup(ctx, a, ref)
+	if err == nil && n.name == "route" {
+		err = replaceDestination(doc, stored)
+	}
 	switch {
 	case errors.Is(err, client.ErrNotFound) && n.name == "frontend":
 		return a.setMissingFrontend(ctx, n, ref, doc, from.renamed && !from.flags && len(doc) == 1)
@@ -142,7 +176,7 @@ func (a *app) set(cmd *cobra.Command, n *resource, ref string) error {
 
 // patch applies doc as a merge patch to the object described by before.
 func (a *app) patch(ctx context.Context, n *resource, before objectMeta, doc map[string]any) error {
-	resp, err := a.send(ctx, http.MethodPatch, client.Path(n.path, before.ID), doc)
+	resp, txn, err := a.sendPatch(ctx, n, before.ID, doc)
 	if err != nil {
 		return err
 	}
@@ -151,9 +185,13 @@ func (a *app) patch(ctx context.Context, n *resource, before objectMeta, doc map
 		return err
 	}
 	if after.ModifyIndex == before.ModifyIndex {
-		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s", n.name, after.ID))
+		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s", n.name, after.label()))
 	}
-	return a.result(n, resp.Body, fmt.Sprintf("updated %s: %s", n.name, after.ID))
+	defer a.printConfirmHint(txn.Index, txn.ConfirmBy)
+	if err := a.result(n, resp.Body, fmt.Sprintf("updated %s: %s", n.name, after.label())); err != nil {
+		return err
+	}
+	return a.printShares(n, doc, resp)
 }
 
 func (a *app) deleteCmd() *cobra.Command {
@@ -225,14 +263,14 @@ func (a *app) removeOne(ctx context.Context, n *resource, ref string, query url.
 	if err != nil {
 		return target{}, err
 	}
-	t := target{id: before.ID, index: resp.Index()}
+	t := target{id: before.ID, label: before.label(), index: resp.Index()}
 	switch {
 	case resp.Status != http.StatusAccepted:
-		return t, a.result(n, nil, fmt.Sprintf("deleted %s: %s", n.name, before.ID))
+		return t, a.result(n, nil, fmt.Sprintf("deleted %s: %s", n.name, before.label()))
 	case before.AdminState == "decommissioned" && len(query) == 0:
-		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s is already marked for decommissioning", n.name, before.ID))
+		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s is already marked for decommissioning", n.name, before.label()))
 	}
-	return t, a.result(n, resp.Body, fmt.Sprintf("%s marked for decommissioning: %s (it is removed when its requests have finished)", n.name, before.ID))
+	return t, a.result(n, resp.Body, fmt.Sprintf("%s marked for decommissioning: %s (it is removed when its requests have finished)", n.name, before.label()))
 }
 
 // matchFlag adds --if-match, which makes a write conditional on the object's modify_index.
@@ -324,11 +362,11 @@ func (a *app) switchOne(ctx context.Context, n *resource, ref string, goal goal,
 	if err != nil {
 		return target{}, err
 	}
-	t := target{id: after.ID, index: resp.Index()}
+	t := target{id: after.ID, label: after.label(), index: resp.Index()}
 	if after.ModifyIndex == before.ModifyIndex {
-		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: backend %s is already %sd", after.ID, verb))
+		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: backend %s is already %sd", after.label(), verb))
 	}
-	text := fmt.Sprintf("%sd backend: %s", verb, after.ID)
+	text := fmt.Sprintf("%sd backend: %s", verb, after.label())
 	if goal == goalIdle && after.InFlight > 0 {
 		text += fmt.Sprintf(" (%s in flight)", count(int(after.InFlight), "request"))
 	}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+)
+
+// replaceDestination extends a route patch so that a new split replaces the stored pool, and a new pool replaces the
+// stored split. The API rejects a route that has both.
+func replaceDestination(doc map[string]any, stored *client.Response) error {
+	r, err := client.Decode[api.Route](stored)
+	if err != nil {
+		return err
+	}
+	if split, _ := doc["split"].([]any); len(split) > 0 && r.BackendPool != "" {
+		put(doc, []string{"backend_pool"}, nil)
+	}
+	if pool, _ := doc["backend_pool"].(string); pool != "" && len(r.Split) > 0 && put(doc, []string{"split"}, nil) {
+		put(doc, []string{"split_by"}, nil)
+	}
+	return nil
+}
+
+// printShares prints the percentage of a route's requests that each pool gets. It prints nothing unless doc, the request
+// that wrote the route, affects the route's split.
+func (a *app) printShares(n *resource, doc map[string]any, written *client.Response) error {
+	if _, ok := doc["split"]; !ok || n.name != "route" || a.output != "" {
+		return nil
+	}
+	r, err := client.Decode[api.Route](written)
+	if err != nil {
+		return err
+	}
+	split, total := r.Split, 0
+	if len(split) == 0 && r.BackendPool != "" {
+		split = []api.Share{{Pool: r.BackendPool, Weight: 1}}
+	}
+	for _, s := range split {
+		total += s.Weight
+	}
+	var rows [][]string
+	for _, s := range split {
+		percent := strconv.FormatFloat(100*float64(s.Weight)/float64(max(total, 1)), 'f', 2, 64)
+		percent = strings.TrimSuffix(strings.TrimRight(percent, "0"), ".")
+		rows = append(rows, []string{"  " + sanitize(firstOf(s.Pool, "(fixed response)")), fmt.Sprintf("%3s%%", percent)})
+	}
+	printRows(a.stdout, rows)
+	return nil
+}
