@@ -46,6 +46,7 @@ func (buf *bodyBuffer) start(rest []byte) bool {
 		e.client.connection().bufferedBodies++
 	}
 	if buf.hasEnough(rest) {
+		buf.endScan()
 		return false
 	}
 	buf.filling = true
@@ -89,6 +90,13 @@ func (buf *bodyBuffer) hasEnough(b []byte) bool {
 	return why != http1.More // a malformed body is reported when it is forwarded
 }
 
+// endScan resets the chunk parser that hasEnough has advanced, so that the body is forwarded from its start.
+func (buf *bodyBuffer) endScan() {
+	if e := buf.ex; e.req.body == http1.ByChunks {
+		e.reqChunks.Reset(&e.loop.limits.Head)
+	}
+}
+
 // armTimer starts the timeout for the next piece of the request body.
 func (buf *bodyBuffer) armTimer() {
 	l, e := buf.ex.loop, buf.ex
@@ -123,9 +131,7 @@ func (c *client) readBufferedBody() bool {
 	e.buffer.filling = false
 	e.req.endWait()
 	c.timer.deadline = 0
-	if e.req.body == http1.ByChunks {
-		e.reqChunks.Reset(&c.loop.limits.Head)
-	}
+	e.buffer.endScan()
 	c.resumeInput(e.forward(b, false))
 	return false
 }

@@ -49,6 +49,8 @@ func testRequestBuffer(t *testing.T, mk New) {
 		// The connection stays usable, also for a body that arrives with its head.
 		c.send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nok").want(200, "2 <nil>")
 		<-heads
+		c.send("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n").want(200, "2 <nil>")
+		<-heads
 	}
 	// A body larger than the buffer is forwarded before it is complete.
 	c := w.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n" + strings.Repeat("x", 70_000))
