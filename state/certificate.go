@@ -197,6 +197,7 @@ func (s *CertificateSpec) checkRefs(a *applier) *Refusal {
 		switch issuer, ok := a.t.get(KindIssuer, id).(*Issuer); {
 		case !ok:
 			c.add(fmt.Sprintf("/issuers/%d", i), "there is no issuer %q; add it first", id)
+		case issuer.IsLocal():
 		case wild && issuer.Challenge != ChallengeDNS:
 			c.add(fmt.Sprintf("/issuers/%d", i), "issuer %q has the challenge %s, and names with * need dns-01", id, issuer.Challenge)
 		case address && issuer.Challenge == ChallengeDNS: // RFC 8738 does not allow dns-01 for IP addresses

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// IssuerSpec is the configuration of an ACME certificate authority (RFC 8555).
+// IssuerSpec is the configuration of an ACME certificate authority (RFC 8555) or a local CA.
 type IssuerSpec struct {
 	ID        string    `json:"id"`
-	Directory string    `json:"directory"` // an https URL, or a key of [Directories]
+	Directory string    `json:"directory"` // an https URL, a key of [Directories], or [DirectoryLocal]
 	Email     string    `json:"email"`     // optional contact address for the CA
 	CA        string    `json:"ca"`        // PEM roots for verifying the ACME server; defaults to the system roots
 	Profile   string    `json:"profile"`   // certificate profile offered by the CA; empty for its default
@@ -22,8 +22,8 @@ type IssuerSpec struct {
 	EAB       IssuerEAB `json:"eab,omitzero"`
 	DNS       IssuerDNS `json:"dns,omitzero"`
 	Hosts     bool      `json:"hosts,omitempty"` // automatically obtain certificates for route and frontend hosts that lack one
-	// AccountKey is the ACME account key in PEM, encrypted with the cluster key. The leader generates a key if it is
-	// empty.
+	// AccountKey is the ACME account key, or the signing key of a local CA, in PEM and encrypted with the cluster key.
+	// The leader generates a key if the field is empty.
 	AccountKey string `json:"account_key"`
 }
 
@@ -133,8 +133,8 @@ func (s *IssuerSpec) Normalize() {
 func (s *IssuerSpec) Validate() []FieldError {
 	var c checks
 	c.id("/id", s.ID)
-	if u, err := url.Parse(s.Directory); Directories()[s.Directory] == "" && (err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil) {
-		c.add("/directory", "must be the https URL of an ACME directory, or one of %s, got %q", strings.Join(sortedKeys(Directories()), ", "), s.Directory)
+	if u, err := url.Parse(s.Directory); Directories()[s.Directory] == "" && !s.IsLocal() && (err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil) {
+		c.add("/directory", "must be the https URL of an ACME directory, or one of %s, local, got %q", strings.Join(sortedKeys(Directories()), ", "), s.Directory)
 	}
 	if local, domain, ok := strings.Cut(s.Email, "@"); s.Email != "" && (!ok || local == "" || len(s.Email) > maxDescription || checkHost(domain) != nil || strings.ContainsAny(local, " ,:?\"<>")) {
 		c.add("/email", "must be a single email address such as ops@example.com, got %q", s.Email)
@@ -188,8 +188,12 @@ func (c *checks) issuerDNS(s *IssuerSpec) {
 	}
 }
 
-func (s *IssuerSpec) stored(_ *applier, stamp Stamp, _ Object) Object {
-	return &Issuer{IssuerSpec: *s, Stamp: stamp}
+func (s *IssuerSpec) stored(_ *applier, stamp Stamp, old Object) Object {
+	out := &Issuer{IssuerSpec: *s, Stamp: stamp}
+	if s.AccountKey == "" && holdsRoot(old) { // neither a patch nor a rollback may remove the key of a local CA
+		out.AccountKey = old.(*Issuer).AccountKey
+	}
+	return out
 }
 
 // check rejects an EAB or TSIG key without a secret. Validate cannot do this, because the secret may be inherited from
@@ -245,7 +249,7 @@ func (i *Issuer) delete(a *applier, op Op) (*OpResult, *Refusal) {
 		}
 	}
 	if len(refs) == 0 {
-		return nil, nil
+		return nil, i.protectRoot(op)
 	}
 	return nil, &Refusal{Code: CodeInUse, Refs: refs, Message: fmt.Sprintf("issuer %q renews %s; change them first", i.ID, summarizeRefs(refs))}
 }

@@ -15,7 +15,7 @@ func TestIssuer_refuses(t *testing.T) {
 	t.Parallel()
 	const dir = `"directory":"https://ca.example.com/dir"`
 	for value, want := range map[string]string{
-		`{}`:                                     `/directory must be the https URL of an ACME directory, or one of google, letsencrypt, letsencrypt-staging, zerossl, got ""`,
+		`{}`:                                     `/directory must be the https URL of an ACME directory, or one of google, letsencrypt, letsencrypt-staging, zerossl, local, got ""`,
 		`{"directory":"http://ca.example.com/"}`: `/directory must be the https URL`,
 
 		`{` + dir + `,"email":"ops"}`:             `/email must be a single email address such as ops@example.com, got "ops"`,

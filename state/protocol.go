@@ -61,6 +61,8 @@ func newerValues() map[string]uint8 {
 		"route.redirect.host={host}":             4,
 		"route.redirect.host={host_without_www}": 4,
 		"route.redirect.host={subdomain}":        4,
+
+		"issuer.directory=local": 5,
 	}
 	for _, v := range newVariables() {
 		out["route.request_headers={"+string(v)+"}"], out["route.response_headers={"+string(v)+"}"] = 4, 4

@@ -54,6 +54,7 @@ func says(t *testing.T) map[string]bool {
 		out["route.redirect.host={"+string(v)+"}"] = true
 	}
 	out["route.rate_limit.per="+PerUser] = true // a keyword in a free-form field
+	out["issuer.directory="+DirectoryLocal] = true
 	for _, v := range newVariables() {
 		out["route.request_headers={"+string(v)+"}"], out["route.response_headers={"+string(v)+"}"] = true, true
 	}

@@ -11,7 +11,7 @@ import (
 type Undoing struct {
 	Ops     []Op     // ordered so that each operation's dependencies exist
 	Changed []string // objects modified since the change, as kind/id; if there are any, the undo requires force
-	Kept    []string // pools that are kept because their backends are still draining
+	Kept    []string // local CAs, and pools whose backends are still draining
 }
 
 // Undo returns a plan for undoing ch on v. If force is true, later modifications are overwritten. Operations that
@@ -232,8 +232,8 @@ func (r *reverter) remove(o ObjectChange, cur Object) {
 }
 
 // planRemoval plans the deletion of an object that was created by the change being undone. A pool is kept if the undo
-// drains its backends. Any other object that cannot be deleted is still planned for deletion, so that Apply reports the
-// conflict. A [Reversal] must succeed, so it keeps such an object instead.
+// drains its backends, and a local CA is always kept. Any other object that cannot be deleted is still planned for
+// deletion, so that Apply reports the conflict. A [Reversal] must succeed, so it keeps such an object instead.
 func (r *reverter) planRemoval(o ObjectChange, cur Object) {
 	if b, ok := cur.(*Backend); ok {
 		r.plan.drained[b.Pool] = true
@@ -243,7 +243,7 @@ func (r *reverter) planRemoval(o ObjectChange, cur Object) {
 		return
 	}
 	op := Op{Verb: VerbDelete, Kind: o.Kind, ID: o.ID}
-	if _, refusal := r.delete(op, cur); refusal != nil && r.repairs != nil {
+	if _, refusal := r.delete(op, cur); refusal != nil && (r.repairs != nil || holdsRoot(cur)) {
 		r.kept = append(r.kept, string(o.Kind)+"/"+o.ID)
 		return
 	}

@@ -1,4 +1,4 @@
-// Package acme obtains and renews certificates from ACME CAs (RFC 8555).
+// Package acme obtains and renews certificates from ACME CAs (RFC 8555) and from local CAs.
 //
 // [Leader] runs on the cluster leader and orders every certificate in the replicated state that has issuers. It commits
 // an order's progress to the state before each step, so a new leader can resume the order. The challenge tokens are in

@@ -8,9 +8,8 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
-	"fmt"
 
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
 )
@@ -47,27 +46,5 @@ func openKey(box *seal.Keyring, id, sealed string) (crypto.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseKey(text)
-}
-
-// parseKey parses a PEM private key in SEC 1, PKCS #1 or PKCS #8 form.
-func parseKey(text []byte) (crypto.Signer, error) {
-	b, _ := pem.Decode(text)
-	if b == nil {
-		return nil, errors.New("the key is not in PEM format")
-	}
-	if key, err := x509.ParseECPrivateKey(b.Bytes); err == nil {
-		return key, nil
-	}
-	if key, err := x509.ParsePKCS1PrivateKey(b.Bytes); err == nil {
-		return key, nil
-	}
-	key, err := x509.ParsePKCS8PrivateKey(b.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("the key cannot be read: %w", err)
-	}
-	if s, ok := key.(crypto.Signer); ok {
-		return s, nil
-	}
-	return nil, fmt.Errorf("a key of type %T cannot sign", key)
+	return tlsstore.ParseKey(text)
 }

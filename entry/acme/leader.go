@@ -99,6 +99,7 @@ func (l *Leader) Lead(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	work.Go(func() { l.coverHostsLoop(ctx) })
+	work.Go(func() { l.createLocalKeys(ctx) })
 	views, done := l.cfg.Store.Watch(ctx), make(chan jobResult)
 	running, visits := map[string]job{}, map[string]jobResult{}
 	timer := time.NewTimer(0)
@@ -216,7 +217,7 @@ func (l *Leader) checkRenewalWindow(ctx context.Context, c *state.Certificate, l
 	}
 	issuer, ok := l.cfg.Store.View().Issuer(id)
 	next := time.Now().Add(windowPause)
-	if !ok || leaf == nil {
+	if !ok || leaf == nil || issuer.IsLocal() {
 		if leaf != nil && f.state.Due.IsZero() {
 			f.state.Due = renewAt(leaf, rand.Float64())
 			_ = f.commit(ctx, nil) // on error, the next check retries

@@ -144,6 +144,9 @@ func local(err error) error {
 
 // obtain gets the certificate from one issuer, resuming an unfinished order if there is one.
 func (f *issuanceRun) obtain(ctx context.Context, issuer *state.Issuer) error {
+	if issuer.IsLocal() {
+		return f.signLocally(ctx, issuer)
+	}
 	timeout := orderTimeout + time.Duration(issuer.DNS.Wait)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -354,7 +357,7 @@ func (f *issuanceRun) finish(ctx context.Context, s *session, order ca.Order, ke
 	if err != nil {
 		return err
 	}
-	return f.install(ctx, s, chains[0], key)
+	return f.install(ctx, s.issuer, chains[0], key)
 }
 
 // pollOrder fetches the order again for as long as it has the given status.
@@ -383,7 +386,7 @@ func newCSR(names []string) *x509.CertificateRequest {
 	return out
 }
 
-func (f *issuanceRun) install(ctx context.Context, s *session, chain ca.Certificate, key crypto.Signer) error {
+func (f *issuanceRun) install(ctx context.Context, issuer *state.Issuer, chain ca.Certificate, key crypto.Signer) error {
 	text, err := encodeKey(key)
 	if err != nil {
 		return local(err)
@@ -400,10 +403,10 @@ func (f *issuanceRun) install(ctx context.Context, s *session, chain ca.Certific
 	if chain.RenewalInfo != nil && chain.RenewalInfo.HasWindow() {
 		due = chain.RenewalInfo.SelectedTime
 	}
-	if directoryChanged(f.l.cfg.Store.View(), s.issuer) { // do not store a certificate from the old CA as if the new CA had issued it
+	if directoryChanged(f.l.cfg.Store.View(), issuer) { // do not store a certificate from the old CA as if the new CA had issued it
 		return errChanged
 	}
 	due, f.recheck = firstRenewal(pair.Leaf, due, time.Now())
-	f.state = state.IssuanceState{Due: due, Issuer: s.issuer.ID, Refusals: activeRefusals(f.state.Refusals, time.Now())}
+	f.state = state.IssuanceState{Due: due, Issuer: issuer.ID, Refusals: activeRefusals(f.state.Refusals, time.Now())}
 	return local(f.commit(ctx, &state.IssuanceChange{Certificate: strings.TrimSpace(string(chain.ChainPEM)), PrivateKey: sealed, Until: pair.Leaf.NotAfter.UTC()}))
 }

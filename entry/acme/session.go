@@ -2,7 +2,6 @@ package acme
 
 import (
 	"context"
-	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,6 +14,7 @@ import (
 
 	ca "github.com/mholt/acmez/v3/acme"
 
+	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
 )
@@ -50,7 +50,11 @@ func (s *session) close() { s.HTTPClient.CloseIdleConnections() }
 
 // login looks up the ACME account for the issuer's key, and registers the account if it does not exist.
 func (l *Leader) login(ctx context.Context, s *session) error {
-	key, err := l.accountKey(ctx, s.issuer)
+	text, err := l.issuerKey(ctx, s.issuer)
+	if err != nil {
+		return local(err)
+	}
+	key, err := tlsstore.ParseKey(text)
 	if err != nil {
 		return local(err)
 	}
@@ -80,8 +84,8 @@ func (l *Leader) login(ctx context.Context, s *session) error {
 	return nil
 }
 
-// accountKey returns the issuer's ACME account key, generating and committing it on first use.
-func (l *Leader) accountKey(ctx context.Context, issuer *state.Issuer) (crypto.Signer, error) {
+// issuerKey returns the issuer's private key in PEM format, generating and committing it on first use.
+func (l *Leader) issuerKey(ctx context.Context, issuer *state.Issuer) ([]byte, error) {
 	purpose := seal.Purpose(string(state.KindIssuer), issuer.ID, "account_key")
 	if issuer.AccountKey == "" {
 		key, err := newKey(state.KeyECDSA)
@@ -93,7 +97,7 @@ func (l *Leader) accountKey(ctx context.Context, issuer *state.Issuer) (crypto.S
 			return nil, err
 		}
 		if _, err := l.do(ctx, state.Command{Accounts: []state.AccountChange{{ID: issuer.ID, Key: sealed}}}); err != nil {
-			return nil, err
+			return nil, local(err)
 		}
 		now, ok := l.cfg.Store.View().Issuer(issuer.ID)
 		if !ok || now.AccountKey == "" {
@@ -105,7 +109,7 @@ func (l *Leader) accountKey(ctx context.Context, issuer *state.Issuer) (crypto.S
 	if err != nil {
 		return nil, fmt.Errorf("decrypt the issuer's account key: %w", err)
 	}
-	return parseKey(text)
+	return text, nil
 }
 
 // rateLimitTransport is an http.RoundTripper that records the Retry-After time of 429 and 503 responses.

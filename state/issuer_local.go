@@ -1,0 +1,31 @@
+package state
+
+import "fmt"
+
+// DirectoryLocal is the directory of an issuer that signs certificates with its own key instead of using ACME.
+const DirectoryLocal = "local"
+
+// IsLocal reports whether the issuer is a local CA, whose signing key is AccountKey.
+func (s *IssuerSpec) IsLocal() bool { return s.Directory == DirectoryLocal }
+
+func (s *IssuerSpec) newValues(protocol uint8) []FieldError {
+	if s.IsLocal() && protocol < 5 {
+		return []FieldError{{"/directory", `can be "local" only if all nodes run version 0.3.0 or later`}}
+	}
+	return nil
+}
+
+// holdsRoot reports whether o is a local CA with a key. Clients may trust the root certificate of that key.
+func holdsRoot(o Object) bool {
+	i, ok := o.(*Issuer)
+	return ok && i.IsLocal() && i.AccountKey != ""
+}
+
+// protectRoot rejects the deletion of a local CA unless it is forced.
+func (i *Issuer) protectRoot(op Op) *Refusal {
+	if !holdsRoot(i) || op.Force {
+		return nil
+	}
+	return &Refusal{Code: CodeInUse, Message: fmt.Sprintf(
+		"issuer %q is a local CA, and clients that trust its root would not trust a new one; to delete it anyway, run `lbctl delete issuer %s --force`", i.ID, i.ID)}
+}
