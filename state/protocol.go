@@ -64,6 +64,9 @@ func newerValues() map[string]uint8 {
 
 		"issuer.directory=local": 5,
 	}
+	for _, t := range serviceChecks() {
+		out["pool.health.type="+string(t)] = 5
+	}
 	for _, v := range newVariables() {
 		out["route.request_headers={"+string(v)+"}"], out["route.response_headers={"+string(v)+"}"] = 4, 4
 	}
