@@ -50,6 +50,7 @@ var rules = map[string]rule{
 	"proxy/http1":             {},
 	"proxy/gzip":              {others: []string{"github.com/klauspost/compress"}},
 	"proxy/http2":             {ours: []string{"proxy/http1"}},
+	"proxy/preamble":          {others: []string{"golang.org/x/crypto"}},
 	"proxy/proxyproto":        {},
 	"proxy/ports":             {ours: []string{"state", "internal/listen"}},
 	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
