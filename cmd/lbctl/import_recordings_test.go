@@ -50,7 +50,7 @@ func TestImportB3scale_recordings(t *testing.T) {
 	imports("--dry", second, 0, "3 updated", first)
 	imports("", second, 0, "1 unpublished because b3scale no longer has them", second+gone)
 	w.must(`lbctl set pool bbb --watching=false`)
-	imports("", first, 0, "kept 2 recordings more hidden", "a=unpublished b=unpublished c=protected d=public"+gone)
+	imports("", first, 0, "kept the stricter visibility of 2 recordings", "a=unpublished b=unpublished c=protected d=public"+gone)
 	imports("--replace-recordings", first, 0, "3 updated", first)
 
 	many := first

@@ -263,7 +263,7 @@ func TestAgent_saysThatTheLoadIsNotKnown(t *testing.T) {
 	for range 3 {
 		_ = a.reportOnce(t.Context())
 	}
-	if got := log.String(); strings.Count(got, "cannot read the load") != 1 || !strings.Contains(got, "0,4") {
+	if got := log.String(); strings.Count(got, "cannot read the server's load") != 1 || !strings.Contains(got, "0,4") {
 		t.Errorf("the log says %s", got)
 	}
 	answer.Store("0.4")
