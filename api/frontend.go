@@ -17,11 +17,47 @@ type Frontend struct {
 	Maintenance Maintenance `json:"maintenance"`
 	ClientAuth  ClientAuth  `json:"client_auth"`
 	RateLimit   *RateLimit  `json:"rate_limit"` // A rate limit shared by all requests to the frontend's hosts. Null means no limit.
+	HTTPS       HTTPS       `json:"https"`
 
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 
 	Actions []RouteAction `json:"actions"` // A read-only summary of the frontend's actions, such as authentication and rate limits.
+}
+
+// HTTPS moves the clients of a frontend to HTTPS.
+type HTTPS struct {
+	// Whether to redirect plain HTTP requests to HTTPS, with status 308, before routing and authentication.
+	Redirect bool `json:"redirect"`
+	// The port to redirect to. The default, 0, uses the node's HTTPS port, or 443 if the client reached the node
+	// through a port mapping.
+	Port int  `json:"port" min:"0" max:"65535"`
+	HSTS HSTS `json:"hsts"`
+}
+
+// HSTS adds a Strict-Transport-Security header to HTTPS responses, so that browsers stop using plain HTTP for the host.
+type HSTS struct {
+	// How long browsers remember the header, such as 8760h for a year. The default, 0s, sends no header.
+	MaxAge string `json:"max_age" ref:"Duration"`
+	// Whether the header also applies to all subdomains of the host.
+	IncludeSubdomains bool `json:"include_subdomains"`
+	// Whether browser vendors may add the host to their preload lists. It requires include_subdomains and a max_age of
+	// at least 8760h.
+	Preload bool `json:"preload"`
+}
+
+// HTTPSInput is the writable form of [HTTPS].
+type HTTPSInput struct {
+	Redirect bool       `json:"redirect,omitempty"`
+	Port     int        `json:"port,omitempty"`
+	HSTS     *HSTSInput `json:"hsts,omitempty"`
+}
+
+// HSTSInput is the writable form of [HSTS].
+type HSTSInput struct {
+	MaxAge            string `json:"max_age,omitempty"`
+	IncludeSubdomains bool   `json:"include_subdomains,omitempty"`
+	Preload           bool   `json:"preload,omitempty"`
 }
 
 // ClientAuth requests a certificate from clients in the TLS handshake for the frontend's hosts.
@@ -55,4 +91,5 @@ type FrontendInput struct {
 	Maintenance *MaintenanceInput `json:"maintenance,omitempty"`
 	ClientAuth  *ClientAuthInput  `json:"client_auth,omitempty"`
 	RateLimit   *RateLimitInput   `json:"rate_limit,omitempty" nullable:"true"`
+	HTTPS       *HTTPSInput       `json:"https,omitempty"`
 }

@@ -50,8 +50,11 @@ type RouteAction struct {
 
 // Match selects the requests of a route. An empty field matches everything.
 type Match struct {
-	// A host such as www.example.org or *.example.org. Empty matches any host.
+	// A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its
+	// first entry.
 	Host string `json:"host"`
+	// Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.
+	Hosts []string `json:"hosts"`
 	// The path to match, as a prefix unless path_type is exact or regex. The default is /.
 	Path string `json:"path"`
 	// How path is compared. The default, prefix, matches whole segments: /users matches /users/7 but not /users2.
@@ -65,6 +68,9 @@ type Match struct {
 	Query map[string]string `json:"query"`
 	// The scheme that the client used, or that a trusted proxy reports. Empty matches both.
 	Scheme string `json:"scheme" enum:",http,https"`
+	// The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network's ID. Other clients go to
+	// the next matching route. Empty matches any client.
+	Clients []string `json:"clients"`
 }
 
 // Timeouts limit the phases of a request. Each timeout can be up to 24h.
@@ -118,12 +124,14 @@ type RouteInput struct {
 // MatchInput is the writable form of [Match].
 type MatchInput struct {
 	Host     string            `json:"host,omitempty"`
+	Hosts    []string          `json:"hosts,omitempty"`
 	Path     string            `json:"path,omitempty"`
 	PathType string            `json:"path_type,omitempty" enum:"-"`
 	Method   string            `json:"method,omitempty"`
 	Headers  map[string]string `json:"headers,omitempty"`
 	Query    map[string]string `json:"query,omitempty"`
 	Scheme   string            `json:"scheme,omitempty" enum:"-"`
+	Clients  []string          `json:"clients,omitempty"`
 }
 
 // TimeoutsInput is the writable form of [Timeouts].

@@ -221,7 +221,7 @@ func (m *rowMaker) pool(r *row, p *state.Pool) {
 func (m *rowMaker) route(r *row, o *state.Route) {
 	a := routeResponse(o, m.c.now())
 	r.Pools = o.Pools()
-	host := a.Match.Host
+	host := strings.Join(o.Match.AllHosts(), ",")
 	if a.Match.Scheme != "" {
 		host = a.Match.Scheme + "://" + cmp.Or(host, "*")
 	}
@@ -234,6 +234,9 @@ func (m *rowMaker) route(r *row, o *state.Route) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Match.Headers)) {
 		r.Text += " " + name + ": " + a.Match.Headers[name]
+	}
+	if len(a.Match.Clients) > 0 {
+		r.Text += " from " + strings.Join(a.Match.Clients, ",")
 	}
 	var does []string
 	for _, action := range a.Actions {

@@ -23,6 +23,7 @@ func frontendResponse(f *state.Frontend, now time.Time) api.Frontend {
 		BBB: frontendBBBResponse(f.BBB), BBBSecrets: len(f.BBB.Secrets),
 		Access: accessResponse(f.Access), Auth: authResponse(f.Auth), ErrorPages: errorPagesResponse(f.ErrorPages), Maintenance: maintenanceResponse(f.Maintenance, now),
 		ClientAuth:  clientAuthResponse(f.ClientAuth),
+		HTTPS:       httpsResponse(f.HTTPS),
 		Actions:     actionsResponse(f.Actions(), f.Maintenance, now),
 		CreateIndex: f.CreateIndex, ModifyIndex: f.ModifyIndex,
 	}
@@ -31,6 +32,10 @@ func frontendResponse(f *state.Frontend, now time.Time) api.Frontend {
 		out.RateLimit = &l
 	}
 	return out
+}
+
+func httpsResponse(h state.HTTPS) api.HTTPS {
+	return api.HTTPS{Redirect: h.Redirect, Port: h.Port, HSTS: api.HSTS{MaxAge: h.HSTS.MaxAge.String(), IncludeSubdomains: h.HSTS.IncludeSubdomains, Preload: h.HSTS.Preload}}
 }
 
 func clientAuthResponse(a state.ClientAuth) api.ClientAuth {

@@ -33,7 +33,10 @@ func routeResponse(r *state.Route, now time.Time) api.Route {
 	m := r.Match
 	out := api.Route{
 		ID: r.ID, Priority: r.Priority, BackendPool: r.BackendPool, Algorithm: string(r.Algorithm), Hash: hashResponse(r.Hash), Retries: r.Retries,
-		Match: api.Match{Host: m.Host, Path: m.Path, PathType: string(m.PathType), Method: m.Method, Headers: orEmptyMap(m.Headers), Query: orEmptyMap(m.Query), Scheme: m.Scheme},
+		Match: api.Match{
+			Host: m.Host, Hosts: orEmptyList(m.Hosts), Clients: orEmptyList(m.Clients),
+			Path: m.Path, PathType: string(m.PathType), Method: m.Method, Headers: orEmptyMap(m.Headers), Query: orEmptyMap(m.Query), Scheme: m.Scheme,
+		},
 		Timeouts: api.Timeouts{
 			Connect: r.Timeouts.Connect.String(), FirstByte: r.Timeouts.FirstByte.String(),
 			Total: r.Timeouts.Total.String(), Idle: r.Timeouts.Idle.String(), UpgradedIdle: r.Timeouts.UpgradedIdle.String(),

@@ -175,6 +175,7 @@ func (a *adviser) route(r *state.Route) {
 	a.checkSpoofableIdentity(r)
 	a.checkDuplicateMatch(r)
 	a.checkScheme(r)
+	a.checkLostConditions(r)
 	a.addCostlyExpressions(r)
 	a.checkCompressTypes(r)
 	for method := range strings.SplitSeq(r.Match.Method, ",") {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"net/url"
@@ -84,7 +85,11 @@ func (a *adviser) checkSignInLoop(r *state.Route) {
 	}
 	base, _, _ := strings.Cut(r.Auth.Forward.SignInURL, "?")
 	u, err := url.Parse(base)
-	if err != nil || u.Host != "" && !strings.EqualFold(u.Hostname(), r.Match.Host) {
+	if err != nil {
+		return
+	}
+	host := cmp.Or(strings.ToLower(u.Hostname()), r.Match.Host)
+	if u.Host != "" && !slices.Contains(r.Match.AllHosts(), host) {
 		return
 	}
 	page, prefix := path.Join("/", u.Path), strings.TrimSuffix(r.Match.Path, "/")
@@ -93,7 +98,7 @@ func (a *adviser) checkSignInLoop(r *state.Route) {
 	}
 	for p := page; p != "/" && p != prefix; p = path.Dir(p) {
 		for _, spelling := range []string{p, p + "/"} {
-			for other := range a.after.RoutesAt(state.Match{Host: r.Match.Host, Path: spelling}) {
+			for other := range a.after.RoutesAt(state.Match{Host: host, Path: spelling}) {
 				if !other.Auth.Asks() {
 					return
 				}
@@ -126,7 +131,7 @@ func (c *call) adviseMasks(ops []state.Op) {
 func entriesOf(op state.Op) []string {
 	switch {
 	case op.Kind == state.KindNetwork:
-	case bytes.Contains(op.Value, []byte(`"access"`)) || bytes.Contains(op.Value, []byte(`"maintenance"`)):
+	case bytes.Contains(op.Value, []byte(`"access"`)) || bytes.Contains(op.Value, []byte(`"maintenance"`)) || bytes.Contains(op.Value, []byte(`clients"`)):
 	default:
 		return nil
 	}

@@ -27,16 +27,22 @@ func (a *adviser) checkEmptiedPool(pool string) {
 
 // checkDuplicateMatch warns if another route has the same match, because one of the two then gets no requests.
 func (a *adviser) checkDuplicateMatch(r *state.Route) {
-	for o := range a.after.RoutesAt(r.Match) {
-		if o.ID == r.ID || !reflect.DeepEqual(o.Match, r.Match) {
-			continue
+	for _, m := range r.Match.PerHost() {
+		for o := range a.after.RoutesAt(m) {
+			if o.ID == r.ID || !slices.ContainsFunc(o.Match.PerHost(), func(other state.Match) bool { return reflect.DeepEqual(other, m) }) {
+				continue
+			}
+			first, second := r.ID, o.ID
+			if o.Priority > r.Priority || o.Priority == r.Priority && o.ID < r.ID {
+				first, second = second, first
+			}
+			where := ""
+			if len(r.Match.Hosts)+len(o.Match.Hosts) > 0 {
+				where = " for " + m.Host
+			}
+			a.add("routes %q and %q match the same requests%s, so %q gets all of them and %q gets none; change a match or delete one route", min(r.ID, o.ID), max(r.ID, o.ID), where, first, second)
+			return
 		}
-		first, second := r.ID, o.ID
-		if o.Priority > r.Priority || o.Priority == r.Priority && o.ID < r.ID {
-			first, second = second, first
-		}
-		a.add("routes %q and %q match the same requests, so %q gets all of them and %q gets none; change a match or delete one route", min(r.ID, o.ID), max(r.ID, o.ID), first, second)
-		return
 	}
 }
 

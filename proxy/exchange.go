@@ -61,13 +61,16 @@ func (p *Proxy) match(x *Exchange, t *route.Table, r *route.Request) *Refusal {
 	case err == nil:
 	case errors.Is(err, route.ErrNoRoute):
 		x.Site = t.Site(r.Host) // the frontend may have an error page for 404
-		return refuseNoRoute
+		return p.unrouted(x.Site, r, refuseNoRoute)
 	case errors.Is(err, route.ErrLoop):
-		return refuseLoop
+		return p.unrouted(t.Site(r.Host), r, refuseLoop)
 	case errors.Is(err, route.ErrAmbiguous):
-		return refuseAmbiguous
+		return p.unrouted(t.Site(r.Host), r, refuseAmbiguous)
 	default:
-		return refuseBadPath
+		return p.unrouted(t.Site(r.Host), r, refuseBadPath)
+	}
+	if m.Site != nil && mustRedirect(&m, r) {
+		return p.redirectToHTTPS(m.Site.HTTPS, r)
 	}
 	x.Match, x.key, x.retriesLeft = m, m.Target.Key(r), m.Target.Retries
 	x.inspectRequest(r)

@@ -122,6 +122,7 @@ type Proxy struct {
 	applied      appliedIndex
 	buffered     atomic.Int64 // bytes of memory reserved for buffering bodies; see ReserveBody
 	tokens       atomic.Pointer[challenges]
+	ports        atomic.Pointer[ports] // nil before SetListeners
 
 	mu         sync.Mutex // guards the fields below
 	compiler   *route.Compiler

@@ -191,7 +191,7 @@ func (r *Redirect) normalize() {
 	r.Scheme, r.Host = strings.ToLower(r.Scheme), strings.ToLower(r.Host)
 }
 
-func (r *Redirect) check(c *checks, _ string, s *RouteSpec) { c.redirect(*r, s.Match.Host) }
+func (r *Redirect) check(c *checks, _ string, s *RouteSpec) { c.redirect(*r, s.Match.allWildcards()) }
 
 func (r *Redirect) text(*RouteSpec) string {
 	if r.Status == 0 {
@@ -464,7 +464,7 @@ func (c *checks) replacement(r Rewrite) {
 	}
 }
 
-func (c *checks) redirect(r Redirect, pattern string) {
+func (c *checks) redirect(r Redirect, wildcard bool) {
 	if r == (Redirect{}) {
 		return
 	}
@@ -474,7 +474,7 @@ func (c *checks) redirect(r Redirect, pattern string) {
 	if r.Scheme != "" {
 		oneOf(c, "/redirect/scheme", r.Scheme, []string{"http", "https"})
 	}
-	c.redirectHost(r, pattern)
+	c.redirectHost(r, wildcard)
 	if r.Path != "" {
 		parts, err := ParseTemplate(r.Path)
 		bare := ""
@@ -535,8 +535,8 @@ func (s *RouteSpec) variables(f func(at string, v Variable)) {
 	}
 }
 
-// redirectHost validates the host and port of a redirect. The pattern is the route's match.host.
-func (c *checks) redirectHost(r Redirect, pattern string) {
+// redirectHost validates the host and port of a redirect. wildcard reports whether all of the route's hosts are wildcards.
+func (c *checks) redirectHost(r Redirect, wildcard bool) {
 	c.between("/redirect/port", r.Port, 0, 65535)
 	if r.Host == "" {
 		return
@@ -558,7 +558,7 @@ func (c *checks) redirectHost(r Redirect, pattern string) {
 		c.add("/redirect/host", "must contain at most one variable, got %q", r.Host)
 	case !validAuthority(bare):
 		c.add("/redirect/host", "must be a host with an optional port, got %q", r.Host)
-	case Names(parts, VarSubdomain) && !strings.HasPrefix(pattern, "*."):
+	case Names(parts, VarSubdomain) && !wildcard:
 		c.add("/redirect/host", "uses {%s}, which requires a wildcard match.host such as *.old.example", VarSubdomain)
 	case hasPort && r.Port != 0:
 		c.add("/redirect/port", "is %d, but redirect.host already has port %s; remove one of them", r.Port, port)

@@ -231,7 +231,7 @@ func specForOp(op Op, old Object) (Spec, *Refusal) {
 	raw, base := op.Value, old
 	if op.Verb == VerbPatch {
 		base = nil // do not inherit fields from old, so that null in a patch resets a field
-		merged, err := mergePatch(old.Spec(), op.Value)
+		merged, err := mergePatch(patchTarget(old, op.Value), op.Value)
 		if err != nil {
 			return nil, &Refusal{Code: CodeInvalid, Message: "the patch cannot be merged", Errors: []FieldError{{Message: err.Error()}}}
 		}

@@ -23,10 +23,11 @@ type FrontendSpec struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil if maintenance is off
 	ClientAuth  ClientAuth   `json:"client_auth,omitzero" since:"4"`
 	RateLimit   *RateLimit   `json:"rate_limit,omitempty" since:"4"` // shared by all routes of the frontend; nil means no limit
+	HTTPS       HTTPS        `json:"https,omitzero" since:"5"`
 }
 
 func (s *FrontendSpec) actions() []namedAction {
-	return []namedAction{{"/access", &s.Access}, {"/auth", &s.Auth}, {"/error_pages", &s.ErrorPages}, {"/maintenance", maintenanceAction{&s.Maintenance}}, {"/client_auth", &s.ClientAuth}, {"/rate_limit", frontendRateLimit{s}}}
+	return []namedAction{{"/access", &s.Access}, {"/auth", &s.Auth}, {"/error_pages", &s.ErrorPages}, {"/maintenance", maintenanceAction{&s.Maintenance}}, {"/client_auth", &s.ClientAuth}, {"/rate_limit", frontendRateLimit{s}}, {"/https", &s.HTTPS}}
 }
 
 // frontendRateLimit adapts a frontend's rate limit to the action interface.

@@ -40,10 +40,10 @@ func indexKeys(o Object) (keys []string) {
 		add(backendsByPool, o.Pool)
 		add(backendsByAddress, addressKey(o.Address))
 	case *Route:
-		term := matchTerm(o.Match)
-		add(routesByMatch, term)
+		terms := matchTerms(o.Match)
+		add(routesByMatch, terms...)
 		if o.Guarded() {
-			add(guardedRoutesByMatch, term)
+			add(guardedRoutesByMatch, terms...)
 			add(routesByAllowed, o.Access.AllowedNetworks()...)
 		}
 		add(routesByPool, o.Pools()...)
@@ -129,7 +129,7 @@ func (v *View) PoolRoutesWithAuth(pool string) iter.Seq[*Route] {
 	return indexed[*Route](v, KindRoute, authRoutesByPool+pool+"\x00")
 }
 
-// RoutesAt yields, in id order, the routes that have the same host and path as m. It may also yield a few routes that
+// RoutesAt yields, in id order, the routes that have m's path and first host. It may also yield a few routes that
 // do not.
 func (v *View) RoutesAt(m Match) iter.Seq[*Route] {
 	return indexed[*Route](v, KindRoute, routesByMatch+matchTerm(m)+"\x00")

@@ -9,8 +9,15 @@ import (
 
 // matchTerm returns the key under which a route is indexed: its host spelled backward, a space, and the literal prefix
 // of its path. With this layout, all subdomains of a domain and all paths below a prefix form a contiguous key range.
-
 func matchTerm(m Match) string { return reversedHost(m.Host) + " " + spanOf(m).stem }
+
+// matchTerms returns the index key for each of the hosts of m.
+func matchTerms(m Match) (terms []string) {
+	for _, one := range m.PerHost() {
+		terms = append(terms, matchTerm(one))
+	}
+	return terms
+}
 
 func reversedHost(host string) string {
 	b := []byte(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
@@ -68,6 +75,26 @@ func (v *View) GuardedRoutesOverlapping(m Match) iter.Seq[*Route] {
 }
 
 func (v *View) overlapping(letter string, m Match) iter.Seq[*Route] {
+	return func(yield func(*Route) bool) {
+		seen := map[*Route]bool{}
+		for _, one := range m.PerHost() {
+			for r := range v.overlappingHost(letter, one) {
+				if len(m.Hosts)+len(r.Match.Hosts) > 0 { // only a list of hosts can cause duplicates
+					if seen[r] {
+						continue
+					}
+					seen[r] = true
+				}
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// overlappingHost is like overlapping for a Match with one host. It may yield a route once for each of the route's hosts.
+func (v *View) overlappingHost(letter string, m Match) iter.Seq[*Route] {
 	host, s := reversedHost(m.Host), spanOf(m)
 	return func(yield func(*Route) bool) {
 		found := func(key string) bool {

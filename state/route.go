@@ -26,6 +26,10 @@ type Match struct {
 	Query    map[string]string `json:"query"`   // same syntax as Headers
 	// Scheme is "http" or "https": the scheme that the client used, or that a trusted proxy reports.
 	Scheme string `json:"scheme,omitempty" since:"5"`
+	// Hosts lists the hosts of a route that has more than one. Host is then the first of them. See [Match.AllHosts].
+	Hosts []string `json:"hosts,omitempty" since:"5"`
+	// Clients lists client addresses in the syntax of [Access].
+	Clients []string `json:"clients,omitempty" since:"5"`
 }
 
 // Timeouts limits the phases of a request. Zero means no timeout unless stated otherwise.
@@ -99,7 +103,8 @@ func (s *RouteSpec) Inherit(old Object) {
 // Normalize implements [Spec].
 func (s *RouteSpec) Normalize() {
 	m := &s.Match
-	m.Host = strings.ToLower(strings.TrimSpace(m.Host))
+	m.normalizeHosts()
+	m.Clients = canonicalAddresses(m.Clients)
 	m.Scheme = strings.ToLower(strings.TrimSpace(m.Scheme))
 	setDefault(&m.Path, "/")
 	setDefault(&m.PathType, PathPrefix)
@@ -153,9 +158,8 @@ func (s *RouteSpec) Validate() []FieldError {
 }
 
 func (c *checks) match(m Match) {
-	if m.Host != "" && !validHostPattern(m.Host, true) {
-		c.add("/match/host", "must be a host name without a port, or a wildcard such as *.example.com, got %q", m.Host)
-	}
+	c.matchHosts(m)
+	c.addresses(m.clientList())
 	if m.Scheme != "" && m.Scheme != "http" && m.Scheme != "https" {
 		c.add("/match/scheme", "must be http or https, or omitted to match both, got %q", m.Scheme)
 	}
@@ -209,7 +213,7 @@ func (s *RouteSpec) stored(a *applier, stamp Stamp, _ Object) Object {
 }
 
 func (s *RouteSpec) accessLists() []accessList {
-	return append(s.Access.lists(), s.Maintenance.lists()...)
+	return append(append(s.Access.lists(), s.Maintenance.lists()...), s.Match.clientList())
 }
 
 // Networks returns the ids of the networks that the route refers to.

@@ -20,6 +20,7 @@ type field struct {
 	typ        fieldType
 	usage      string
 	only       string // restricts the flag to this verb; "" means both add and set
+	single     string // for a list, the dotted path of the field that takes a single value instead
 }
 
 type fieldType int
@@ -62,6 +63,9 @@ func register(cmd *cobra.Command, verb string, fields []field) {
 			f.Bool(fd.flag, false, fd.usage)
 		}
 		f.Lookup(fd.flag).Annotations = map[string][]string{setsField: {pointer(fd.path)}}
+		if fd.single != "" {
+			f.Lookup(fd.flag).Annotations[setsField] = []string{pointer(fd.single), pointer(fd.path)}
+		}
 	}
 	f.StringP("opts", "j", "", "fields as a JSON object, @FILE, or - for standard input; null resets a field to its default")
 }
@@ -95,6 +99,9 @@ func (a *app) document(cmd *cobra.Command, n *resource) (doc map[string]any, fro
 		v, err := a.value(cmd, fd)
 		if err != nil {
 			return nil, from, err
+		}
+		if list, ok := v.([]string); ok && fd.single != "" && len(list) <= 1 {
+			fd.path, v = fd.single, strings.Join(list, "")
 		}
 		if !put(doc, strings.Split(fd.path, "."), v) {
 			return nil, from, usagef("--%s and -j both set %s", fd.flag, pointer(fd.path))

@@ -49,6 +49,7 @@ func flagSections() []section {
 		{"Splitting and mirroring", "split mirror"},
 		{"Rewrites and headers", "strip- replace-prefix rewrite- set-re add-re remove-re"},
 		{"Redirects", "redirect"},
+		{"HTTPS", "https- hsts"},
 		{"Rate limits", "rate-"},
 		{"Access", "allow deny auth- jw key-header keys-file users-file realm client-c"},
 		{"Compression and error pages", "compress error-page replace-errors"},

@@ -148,10 +148,11 @@ func formatFieldError(cmd *cobra.Command, e api.FieldError) string {
 	inJSON := cmd.Flags().Changed("opts")
 	var best *pflag.Flag
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		at := firstOf(f.Annotations[setsField]...)
-		within, above := strings.HasPrefix(e.Pointer+"/", at+"/"), strings.HasPrefix(at, e.Pointer+"/")
-		if at != "" && e.Pointer != "" && (f.Changed && (within || above && best == nil) || within && best == nil && !inJSON) {
-			best = f
+		for _, at := range f.Annotations[setsField] {
+			within, above := strings.HasPrefix(e.Pointer+"/", at+"/"), strings.HasPrefix(at, e.Pointer+"/")
+			if at != "" && e.Pointer != "" && (f.Changed && (within || above && best == nil) || within && best == nil && !inJSON) {
+				best = f
+			}
 		}
 	})
 	switch {

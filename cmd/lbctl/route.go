@@ -15,7 +15,8 @@ func routeResource() *resource {
 		fields: append([]field{
 			{flag: "id", path: "id", usage: "route id; generated if omitted", only: "add"},
 			{flag: "scheme", path: "match.scheme", usage: "scheme to match: http or https (default both)"},
-			{flag: "host", path: "match.host", usage: "host name or *.suffix to match (default any)"},
+			{flag: "host", path: "match.hosts", single: "match.host", typ: listField, usage: "host name or *.suffix to match; repeatable, replaces the whole list (default any)"},
+			{flag: "client", path: "match.clients", typ: listField, usage: "client address, network or @NAME to match; repeatable, replaces the whole list (default any)"},
 			{flag: "path", path: "match.path", usage: "path to match (default /)"},
 			{flag: "path-type", path: "match.path_type", usage: "how to match the path: prefix (whole segments), exact or regex (default prefix)"},
 			{flag: "method", path: "match.method", usage: "comma-separated methods to match (default any)"},
@@ -121,7 +122,7 @@ func routeColumns(*app) []column[api.Route] {
 
 // hostText returns the route's host, preceded by its scheme if it has one.
 func hostText(r api.Route) string {
-	host := firstOf(r.Match.Host, "*")
+	host := firstOf(strings.Join(r.Match.Hosts, ","), r.Match.Host, "*")
 	if r.Match.Scheme != "" {
 		return r.Match.Scheme + "://" + host
 	}
@@ -155,7 +156,8 @@ func describeRoute(a *app, r api.Route) {
 		{"Priority", strconv.Itoa(r.Priority)},
 		{"Method", firstOf(r.Match.Method, "any")},
 		{"Scheme", r.Match.Scheme},
-		{"Host", firstOf(r.Match.Host, "any")},
+		{"Host", firstOf(strings.Join(r.Match.Hosts, ", "), r.Match.Host, "any")},
+		{"Clients", strings.Join(r.Match.Clients, ", ")},
 		{"Path", r.Match.Path + " (" + r.Match.PathType + ")"},
 		{"Headers", pairsText(r.Match.Headers)},
 		{"Query", pairsText(r.Match.Query)},

@@ -63,7 +63,9 @@ func hostsOf(v *state.View) map[string]bool {
 		}
 	}
 	for r := range v.Routes() {
-		add(r.Match.Host)
+		for _, h := range r.Match.AllHosts() {
+			add(h)
+		}
 	}
 	for f := range v.Frontends() {
 		for _, h := range f.Hosts {

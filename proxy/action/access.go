@@ -49,6 +49,12 @@ func (e *Env) compileAddressSet(entries []string) addressSet {
 	return out
 }
 
+// AddressMatcher returns a function that reports whether an address is among the entries, which are IP addresses, CIDR
+// blocks or named networks.
+func (e *Env) AddressMatcher(entries []string) func(netip.Addr) bool {
+	return e.compileAddressSet(entries).has
+}
+
 func (p addressSet) has(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	for _, l := range p {

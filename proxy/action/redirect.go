@@ -2,6 +2,7 @@ package action
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,7 +28,7 @@ type redirectHost struct {
 	before, after string         // literal text around the variable
 	variable      state.Variable // variable in the host template, if any; an empty template keeps the request's host
 	port          string         // if empty, the request's port is kept unless the scheme changes or the host is fixed
-	parent        string         // the suffix after "*" in the route's match.host
+	parents       []string       // the suffix after "*" in each of the route's hosts, longest first
 }
 
 func compileRedirect(spec *state.RouteSpec, _ Action, _ *Env) Action {
@@ -36,7 +37,7 @@ func compileRedirect(spec *state.RouteSpec, _ Action, _ *Env) Action {
 		return nil
 	}
 	return &Redirect{
-		Status: r.Status, scheme: r.Scheme, host: compileRedirectHost(r, spec.Match.Host), path: compileTemplate(r.Path), stripQuery: r.StripQuery,
+		Status: r.Status, scheme: r.Scheme, host: compileRedirectHost(r, spec.Match.AllHosts()), path: compileTemplate(r.Path), stripQuery: r.StripQuery,
 		matchesPath: pathMatcher(spec.Match),
 		// If the redirect changes only the scheme and the route has a pool, the client must match the same route again,
 		// so keep the original path.
@@ -44,9 +45,13 @@ func compileRedirect(spec *state.RouteSpec, _ Action, _ *Env) Action {
 	}
 }
 
-func compileRedirectHost(r state.Redirect, pattern string) redirectHost {
+func compileRedirectHost(r state.Redirect, patterns []string) redirectHost {
 	parts, _ := state.ParseHostTemplate(r.Host) // validated when the route was stored
-	h := redirectHost{parent: strings.TrimPrefix(pattern, "*")}
+	var h redirectHost
+	for _, pattern := range patterns {
+		h.parents = append(h.parents, strings.TrimPrefix(pattern, "*"))
+	}
+	slices.SortFunc(h.parents, func(a, b string) int { return len(b) - len(a) })
 	for _, p := range parts {
 		switch {
 		case p.Var != "":
@@ -168,7 +173,10 @@ func (h *redirectHost) name(asked string) string {
 	case state.VarBareHost:
 		lower = strings.TrimPrefix(lower, "www.")
 	case state.VarSubdomain:
-		lower = strings.TrimSuffix(strings.TrimSuffix(lower, "."), h.parent)
+		lower = strings.TrimSuffix(lower, ".")
+		if i := slices.IndexFunc(h.parents, func(parent string) bool { return strings.HasSuffix(lower, parent) }); i >= 0 {
+			lower = strings.TrimSuffix(lower, h.parents[i])
+		}
 	}
 	return h.before + lower + h.after
 }

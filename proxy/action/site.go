@@ -1,6 +1,8 @@
 package action
 
 import (
+	"slices"
+
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/state"
 )
@@ -14,6 +16,7 @@ type Site struct {
 	Before, Auth, After []Step
 	Pages               *reply.Pages // error pages, or nil
 	Clients             *ClientAuth  // nil if no client certificate is requested
+	HTTPS               *HTTPS       // nil if the frontend has neither an HTTPS redirect nor HSTS
 }
 
 // CompileSite returns the Site for a frontend and the cluster settings, or nil if they have no actions. f is nil for
@@ -43,9 +46,11 @@ func CompileSite(f *state.FrontendSpec, s *state.SettingsSpec, env *Env) *Site {
 		}
 		add(&out.Auth, "auth", "auth", compileAuth(r, nil, env))
 		add(&out.After, "rate_limit", "", compileUserLimit(&limited, nil, env))
+		out.HTTPS = compileHTTPS(f.HTTPS)
+		add(&out.After, "https", "", out.HTTPS.responseAction())
 		out.Pages = reply.NewPages(f.ErrorPages.Pages, f.ErrorPages.BackendErrors)
 	}
-	if out.Before == nil && out.Auth == nil && out.After == nil && out.Pages == nil {
+	if out.Before == nil && out.Auth == nil && out.After == nil && out.Pages == nil && out.HTTPS == nil {
 		return nil
 	}
 	return out
@@ -71,6 +76,11 @@ func (s *Site) Step(p *Plan, i int) *Step {
 
 // Yields reports whether the step is a frontend default that the route overrides with its own action.
 func (s *Step) Yields(p *Plan) bool { return s.unless != "" && p.action(s.unless) != nil }
+
+// Authenticates reports whether the site or the route with plan p asks clients for credentials. p may be nil.
+func (s *Site) Authenticates(p *Plan) bool {
+	return p.action("auth") != nil || slices.ContainsFunc(s.Auth, func(step Step) bool { return !step.Yields(p) })
+}
 
 // Describe returns human-readable descriptions of the site's actions that apply to a route. s and p may be nil.
 func (s *Site) Describe(p *Plan) (out []state.RouteAction) {

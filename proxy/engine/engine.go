@@ -114,6 +114,7 @@ func (e *Engine) Start() error {
 		return err
 	}
 	e.started = true
+	e.cfg.Proxy.SetListeners(e.plainAddrs, addrsOf(e.tlsListeners))
 	e.logSocketBackEnd()
 	for _, l := range e.loops {
 		go l.run() // shutdown waits for this goroutine through l.done

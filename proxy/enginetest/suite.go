@@ -133,6 +133,8 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"plain_http", testPlainHTTP},
 		{"forwarded_proto", testForwardedProto},
 		{"match_scheme", testMatchScheme},
+		{"match_clients", testMatchClients},
+		{"frontend_https", testFrontendHTTPS},
 		{"evasion", testEvasion},
 		{"auth", testAuth},
 		{"lookalike_headers", testLookalikeHeaders},

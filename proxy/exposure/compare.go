@@ -15,7 +15,7 @@ func Compare(ctx context.Context, before, after *state.View, limit int) (finding
 	if !before.HasGuardedRoutes() && !before.HasGuardedFrontends() && !after.HasGuardedRoutes() && !after.HasGuardedFrontends() {
 		return nil, true
 	}
-	rules := rules{}
+	rules := newRules()
 	c := &comparison{
 		before: newConfig(before, rules), after: newConfig(after, rules), rules: rules,
 		done: ctx.Done(), limit: limit, verdicts: map[guardPair]weakness{}, found: map[findingKey]*Finding{},
@@ -27,7 +27,7 @@ func Compare(ctx context.Context, before, after *state.View, limit int) (finding
 		c.compareHost(host)
 	}
 	for _, id := range c.changedRoutes(networks) {
-		c.compareRoute(id)
+		c.compareRoutes(c.before.routes(id), c.after.routes(id))
 	}
 	return c.findings, !c.stopped
 }
@@ -66,9 +66,6 @@ func (c *comparison) proceed() bool {
 // given networks.
 func (c *comparison) changedHosts(networks []string) []string {
 	before, after := c.before.view, c.after.view
-	if !before.HasGuardedFrontends() && !after.HasGuardedFrontends() {
-		return nil
-	}
 	ids := after.Changed(before, state.KindFrontend)
 	if len(networks) > 0 {
 		for f := range after.Frontends() {
@@ -111,6 +108,13 @@ func wholeHost(host string) *state.Route {
 func (c *comparison) compareHost(pattern string) {
 	host, site := sampleHost(pattern), wholeHost(pattern)
 	was, is := c.before.frontend(host), c.after.frontend(host)
+	if redirectsToHTTPS(was) && !redirectsToHTTPS(is) {
+		for r := range c.after.guardedOverlapping(site.Match) {
+			if r.Match.Scheme == "https" && c.proceed() {
+				c.checkPlainHTTP(r)
+			}
+		}
+	}
 	for _, g := range guards() {
 		old, now := c.before.guard(g, nil, was), c.after.guard(g, nil, is)
 		if c.weakness(old, now) != notWeaker {
@@ -129,12 +133,32 @@ func (c *comparison) compareHost(pattern string) {
 	}
 }
 
-// compareRoute checks whether adding, changing or deleting a route exposes any requests.
-func (c *comparison) compareRoute(id string) {
-	was, existed := c.before.view.Route(id)
-	is, exists := c.after.view.Route(id)
-	existed = existed && (was.Guarded() || !alwaysRedirects(was))
-	exists = exists && !alwaysRedirects(is)
+// compareRoutes compares the per-host copies of a route before and after the change.
+func (c *comparison) compareRoutes(before, after []*state.Route) {
+	onHost := func(routes []*state.Route, host string) *state.Route {
+		if i := slices.IndexFunc(routes, func(r *state.Route) bool { return r.Match.Host == host }); i >= 0 {
+			return routes[i]
+		}
+		return nil
+	}
+	for _, is := range after {
+		was := onHost(before, is.Match.Host)
+		if was == nil && len(before) > 0 {
+			was = before[0] // a new host is compared with the route's previous first host
+		}
+		c.compareRoute(was, is)
+	}
+	for _, was := range before {
+		if onHost(after, was.Match.Host) == nil {
+			c.compareRoute(was, nil)
+		}
+	}
+}
+
+// compareRoute checks whether adding, changing or deleting a route exposes any requests. Either route may be nil.
+func (c *comparison) compareRoute(was, is *state.Route) {
+	existed := was != nil && (was.Guarded() || !alwaysRedirects(was))
+	exists := is != nil && !alwaysRedirects(is)
 	moved := !existed || !exists || was.Priority != is.Priority || !reflect.DeepEqual(was.Match, is.Match) ||
 		was.Redirect != is.Redirect || is.Redirect.Status != 0 && was.Guarded() != is.Guarded()
 	if exists && c.proceed() {
@@ -163,16 +187,16 @@ func (c *comparison) compareRoute(id string) {
 }
 
 // checkPlainHTTP looks for another route that exposes r's pool over plain HTTP, where r is a protected HTTPS-only
-// route. A redirect to HTTPS in front of such a route does not count as protection, because it could be deleted later
+// route. Another route that redirects to HTTPS does not count as protection, because it could be deleted later
 // without a warning.
 func (c *comparison) checkPlainHTTP(r *state.Route) {
-	for _, w := range c.rules.witnesses(r, r) {
+	for _, w := range c.witnesses(r, r) {
 		w.Host, w.HTTPS = sampleHost(r.Match.Host), false
 		now := c.after.protector(w)
 		if now.route == nil || !sharePool(r, now.route) {
 			continue
 		}
-		if _, redirected := redirect(now.route, w); redirected {
+		if _, redirected := redirect(now.route, w); redirected || redirectsToHTTPS(now.frontend) {
 			continue
 		}
 		for _, g := range []Guard{Access, Auth} {
@@ -192,7 +216,7 @@ func (c *comparison) checkNewHost(was, is *state.Route) {
 	left := c.after.frontend(sampleHost(was.Match.Host))
 	for _, g := range guards() {
 		if want := c.after.guard(g, is, left); want.owner != nil && want.owner.Kind() == state.KindFrontend {
-			c.expect(want, sampleHost(is.Match.Host), c.rules.witnesses(is, is), is)
+			c.expect(want, sampleHost(is.Match.Host), c.witnesses(is, is), is)
 		}
 	}
 }
@@ -217,7 +241,7 @@ func (c *comparison) rivals(r *state.Route, other *config, includeOpen bool) ite
 	if includeOpen || c.hostsWeakened {
 		return other.overlapping(r.Match)
 	}
-	return other.view.GuardedRoutesOverlapping(r.Match)
+	return other.guardedOverlapping(r.Match)
 }
 
 // probeRivals examines the requests that match both r and one of the overlapping routes in rivals. own is the
@@ -229,7 +253,7 @@ func (c *comparison) probeRivals(r *state.Route, rivals iter.Seq[*state.Route], 
 		}
 		// Skip an overlapping route that is unchanged and takes precedence over r, because it serves the shared
 		// requests both before and after the change.
-		if same, _ := own.view.Route(rival.ID); same != rival || !c.rules.of(rival).Precedes(c.rules.of(r)) {
+		if !slices.Contains(own.routes(rival.ID), rival) || !c.rules.of(rival).Precedes(c.rules.of(r)) {
 			c.probe(r, rival)
 		}
 	}
@@ -242,7 +266,7 @@ func (c *comparison) probe(a, b *state.Route) (found []*Finding) {
 	if !ok {
 		return nil
 	}
-	witnesses := c.rules.witnesses(a, b)
+	witnesses := c.witnesses(a, b)
 	if len(witnesses) == 0 {
 		return nil
 	}
@@ -283,13 +307,13 @@ func (c *comparison) hostsWithin(pattern string) []string {
 
 // checkNewFrontendGuard reports the routes whose own protection settings override a frontend's new, stricter settings.
 func (c *comparison) checkNewFrontendGuard(site *state.Route, want guard) {
-	for r := range c.after.view.GuardedRoutesOverlapping(site.Match) {
+	for r := range c.after.guardedOverlapping(site.Match) {
 		if !c.proceed() {
 			return
 		}
 		pattern, ok := narrowerHost(site.Match.Host, r.Match.Host)
 		if host := sampleHost(pattern); ok && c.after.frontend(host) == want.owner {
-			c.expect(want, host, c.rules.witnesses(site, r), r)
+			c.expect(want, host, c.witnesses(site, r), r)
 		}
 	}
 }
@@ -304,13 +328,13 @@ func (c *comparison) checkNewRouteGuard(r *state.Route, want guard) {
 			return
 		}
 		pattern, ok := narrowerHost(r.Match.Host, rival.Match.Host)
-		if !ok || rival == r || !c.rules.of(rival).Precedes(c.rules.of(r)) || pattern != r.Match.Host && !sharePool(r, rival) {
+		if !ok || rival.ID == r.ID || !c.rules.of(rival).Precedes(c.rules.of(r)) || pattern != r.Match.Host && !sharePool(r, rival) {
 			continue
 		}
 		if witnesses == nil {
-			witnesses = c.rules.witnesses(r, r)
+			witnesses = c.witnesses(r, r)
 		}
-		if host := sampleHost(pattern); c.rules.coversAll(rival, host, witnesses) {
+		if host := sampleHost(pattern); c.after.coversAll(rival, host, witnesses) {
 			c.expect(want, host, witnesses, rival)
 		}
 	}

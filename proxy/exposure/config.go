@@ -13,15 +13,54 @@ import (
 
 // rules caches the compiled match conditions of routes. The old and new configurations share one cache, because an
 // unchanged route has the same pointer in both.
-type rules map[*state.Route]route.Rule
+type rules struct {
+	compiled map[*state.Route]route.Rule
+	copies   map[*state.Route][]*state.Route // results of perHost
+}
+
+func newRules() rules {
+	return rules{compiled: map[*state.Route]route.Rule{}, copies: map[*state.Route][]*state.Route{}}
+}
 
 func (all rules) of(r *state.Route) route.Rule {
-	rule, ok := all[r]
+	rule, ok := all.compiled[r]
 	if !ok {
 		rule = route.NewRule(r)
-		all[r] = rule
+		all.compiled[r] = rule
 	}
 	return rule
+}
+
+// perHost returns a copy of r for each of its hosts, or r itself if it has at most one host. The rest of this package
+// examines only routes with a single host. Repeated calls return the same pointers. r may be nil.
+func (all rules) perHost(r *state.Route) []*state.Route {
+	if r == nil {
+		return nil
+	}
+	if len(r.Match.Hosts) == 0 {
+		return []*state.Route{r}
+	}
+	if all.copies[r] == nil {
+		for _, m := range r.Match.PerHost() {
+			one := *r
+			one.Match = m
+			all.copies[r] = append(all.copies[r], &one)
+		}
+	}
+	return all.copies[r]
+}
+
+// eachHost yields the result of perHost for each of the routes.
+func (all rules) eachHost(routes iter.Seq[*state.Route]) iter.Seq[*state.Route] {
+	return func(yield func(*state.Route) bool) {
+		for r := range routes {
+			for _, one := range all.perHost(r) {
+				if !yield(one) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // config looks up the route and frontend for a request in one version of the configuration. It compiles routes lazily.
@@ -68,11 +107,28 @@ func (c *config) resolve(w witness, eligible func(*state.Route) bool) outcome {
 		c.last = candidates{w.Host, w.Path, slices.Collect(c.overlapping(state.Match{Host: w.Host, Path: w.Path, PathType: state.PathExact}))}
 	}
 	for _, r := range c.last.routes {
-		if rule := c.rules.of(r); rule.Matches(&w.Request) && (best == nil || rule.Precedes(c.rules.of(best))) && eligible(r) {
+		if rule := c.rules.of(r); rule.Matches(&w.Request) && c.matchesClient(r, w) && (best == nil || rule.Precedes(c.rules.of(best))) && eligible(r) {
 			best = r
 		}
 	}
 	return outcome{best, c.frontend(w.Host)}
+}
+
+func (c *config) matchesClient(r *state.Route, w witness) bool {
+	return len(r.Match.Clients) == 0 || c.addresses(r.Match.Clients).contains(w.Client)
+}
+
+// routes returns the per-host copies of the route with the given ID, or nil if there is no such route.
+func (c *config) routes(id string) []*state.Route {
+	if r, ok := c.view.Route(id); ok {
+		return c.rules.perHost(r)
+	}
+	return nil
+}
+
+// guardedOverlapping yields the routes with their own access list or auth that may share requests with m.
+func (c *config) guardedOverlapping(m state.Match) iter.Seq[*state.Route] {
+	return c.rules.eachHost(c.view.GuardedRoutesOverlapping(m))
 }
 
 // serve routes a sample request, following one redirect, and returns the final request with its route and frontend. The
@@ -80,6 +136,7 @@ func (c *config) resolve(w witness, eligible func(*state.Route) bool) outcome {
 // client.
 func (c *config) serve(w witness) (witness, outcome, bool) {
 	for range 2 {
+		w.HTTPS = w.HTTPS || redirectsToHTTPS(c.frontend(w.Host))
 		out := c.resolve(w, func(*state.Route) bool { return true })
 		if out.route == nil {
 			break
@@ -92,6 +149,8 @@ func (c *config) serve(w witness) (witness, outcome, bool) {
 	}
 	return w, outcome{}, false
 }
+
+func redirectsToHTTPS(f *state.Frontend) bool { return f != nil && f.HTTPS.Redirect }
 
 // redirect returns the request that a client sends next if r redirects w.
 func redirect(r *state.Route, w witness) (witness, bool) {
@@ -123,7 +182,7 @@ func (c *config) overlapping(m state.Match) iter.Seq[*state.Route] {
 		}
 	}
 	return func(yield func(*state.Route) bool) {
-		for r := range c.view.RoutesOverlapping(m) {
+		for r := range c.rules.eachHost(c.view.RoutesOverlapping(m)) {
 			if !yield(r) {
 				return
 			}

@@ -8,7 +8,7 @@
 //
 // A witness is the most general request that two matches share, so a third route takes it only by covering all the requests
 // that they share. The search is therefore complete for hosts, prefixes, exact paths, schemes, methods and literal header
-// or query values. Regular expressions are sampled, which can miss a loss but never invents one.
+// or query values. Regular expressions and client networks are sampled, which can miss a loss but never invents one.
 //
 // An edit of a guard in place, such as one more user or allowed address, is not a loss unless it opens the guard to everyone.
 // A guard that takes the place of another object's guard must admit no additional clients.

@@ -131,6 +131,15 @@ func TestCompare(t *testing.T) {
 		{"a route loses its host", "", `patch route machines {"match":{"host":null}}`, []string{`client_auth of frontend "machines" does not protect requests such as https://\*/`}},
 		{"a route moves within its frontend", "", `patch route intern {"match":{"host":"empty.test"}}`, nil},
 		{"a route leaves its frontend with the same guard", "", `patch route intern {"match":{"host":"new.test"},OFFICE}`, nil},
+		{"a second host bypasses a guard", "", `put route x {"match":{"hosts":["x.test","shop.test"],"path":"/admin/x"}}`, []string{`route "admin" .*https://shop.test/admin/x: route "x"`}},
+		{"a protected route gains a host", "", `patch route admin {"match":{"hosts":["x.test","shop.test"]}}`, nil},
+		{"a protected route loses its second host", `patch route admin {"match":{"hosts":["x.test","shop.test"]}}`, `patch route admin {"match":{"host":"x.test"}}`, []string{`shop.test/admin: route "shop" now`}},
+		{"a route outranks the second host of a guard", `patch route admin {"match":{"hosts":["x.test","shop.test"]}}`, `put route x {"match":{"host":"shop.test","path":"/admin/x"}}`, []string{`shop.test/admin/x`}},
+		{"a route gains a host outside its frontend", "", `patch route intern {"match":{"hosts":["intern.test","new.test"]}}`, []string{`frontend "intern" does not protect requests such as https://new.test/`}},
+		{"a guard is limited to some clients", "", `patch route admin {"match":{"clients":["@office"]}}`, []string{`https://shop.test/admin: route "shop" now`}},
+		{"some clients bypass a guard", "", `put route x {"match":{"host":"shop.test","path":"/admin","clients":["@office"]}}`, []string{`https://shop.test/admin from 10.0.0.0: route "x"`}},
+		{"a guard for HTTPS only on a frontend that redirects", `put frontend shop {"hosts":["shop.test"],"https":{"redirect":true}}`, `patch route admin {"match":{"scheme":"https"}}`, nil},
+		{"a frontend stops redirecting", `put frontend shop {"hosts":["shop.test"],"https":{"redirect":true}}` + "\n" + `patch route admin {"match":{"scheme":"https"}}`, `patch frontend shop {"https":null}`, []string{`http://shop.test/admin: it matches only HTTPS`}},
 		{"another pool", "", `patch route admin {"backend_pool":"other"}`, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
@@ -41,6 +42,9 @@ func (w witness) String() string {
 	if w.Method != http.MethodGet && w.Method != otherMethod {
 		text = w.Method + " " + text
 	}
+	if w.Client.IsValid() {
+		text += " from " + w.Client.String()
+	}
 	if f, ok := w.Header.(*fields); ok { // omit the values, which may be secret
 		text += " with the header " + strings.Join(slices.Sorted(maps.Keys(f.Header)), " and ")
 	}
@@ -66,8 +70,12 @@ func narrowerHost(a, b string) (pattern string, overlap bool) {
 }
 
 // witnesses returns sample requests, without a host, that both routes may match. The simplest request comes first.
-func (all rules) witnesses(a, b *state.Route) (out []witness) {
-	var base route.Request
+func (c *comparison) witnesses(a, b *state.Route) (out []witness) {
+	client, ok := c.sharedClient(a, b)
+	if !ok {
+		return nil
+	}
+	base := route.Request{Client: client}
 	if h := sampleValues(a.Match.Headers, b.Match.Headers); len(h) > 0 {
 		f := &fields{http.Header{}}
 		for name, values := range h {
@@ -76,7 +84,7 @@ func (all rules) witnesses(a, b *state.Route) (out []witness) {
 		base.Header = f
 	}
 	base.Query = sampleValues(a.Match.Query, b.Match.Query).Encode()
-	for _, base.Path = range all.sharedPaths(a, b) {
+	for _, base.Path = range c.rules.sharedPaths(a, b) {
 		for _, base.Method = range shared(a.Match.Method, b.Match.Method, http.MethodGet, http.MethodPost, otherMethod) {
 			for _, scheme := range shared(a.Match.Scheme, b.Match.Scheme, "https", "http") {
 				base.HTTPS = scheme == "https"
@@ -87,11 +95,25 @@ func (all rules) witnesses(a, b *state.Route) (out []witness) {
 	return out
 }
 
+// sharedClient returns a client address that both routes match, and whether there is such an address. If neither route
+// has match.clients, it returns the zero Addr, which stands for an address that no route mentions.
+func (c *comparison) sharedClient(a, b *state.Route) (netip.Addr, bool) {
+	if len(a.Match.Clients)+len(b.Match.Clients) == 0 {
+		return netip.Addr{}, true
+	}
+	for _, p := range slices.Concat(c.after.addresses(a.Match.Clients), c.after.addresses(b.Match.Clients)) {
+		if w := (witness{route.Request{Client: p.Addr()}}); c.after.matchesClient(a, w) && c.after.matchesClient(b, w) {
+			return p.Addr(), true
+		}
+	}
+	return netip.Addr{}, false
+}
+
 // coversAll reports whether r matches all of the sample requests for the given host, ignoring their scheme.
-func (all rules) coversAll(r *state.Route, host string, witnesses []witness) bool {
+func (c *config) coversAll(r *state.Route, host string, witnesses []witness) bool {
 	return !slices.ContainsFunc(witnesses, func(w witness) bool {
 		w.Host, w.HTTPS = host, r.Match.Scheme == "https"
-		return !all.of(r).Matches(&w.Request)
+		return !c.rules.of(r).Matches(&w.Request) || !c.matchesClient(r, w)
 	})
 }
 

@@ -128,7 +128,8 @@ func (c *Compiler) build(v *state.View) *Table {
 func (c *Compiler) sortedRules(v *state.View) []*rule {
 	rules := make([]*rule, 0, len(c.rules))
 	for r := range v.Routes() {
-		rules = append(rules, c.rules[r.ID])
+		first := c.rules[r.ID]
+		rules = append(append(rules, first), first.further...)
 	}
 	for _, r := range c.builtIns {
 		rules = append(rules, c.rules[r.ID])
@@ -177,20 +178,19 @@ func (c *Compiler) revise(v *state.View, routes []routeChange, pools map[string]
 // place updates the entries of the changed routes. It returns false if no free rank is left for one of them.
 func (c *Compiler) place(t *edit, v *state.View, routes []routeChange) bool {
 	for _, r := range routes {
-		var had uint64
-		if r.old != nil {
-			old, _ := t.entries.Last(func(e *entry) bool { return compareRules(e.rule, r.old) <= 0 })
-			had = old.rank
+		had := map[string]uint64{} // the previous rank for each host
+		for _, rule := range r.old.perHost() {
+			old, _ := t.entries.Last(func(e *entry) bool { return compareRules(e.rule, rule) <= 0 })
+			had[rule.host] = old.rank
 			t.drop(old)
 		}
-		if r.new == nil {
-			continue
+		for _, rule := range r.new.perHost() {
+			rank, ok := t.rankFor(rule, had[rule.host])
+			if !ok {
+				return false
+			}
+			c.enter(t, v, rule, rank)
 		}
-		rank, ok := t.rankFor(r.new, had)
-		if !ok {
-			return false
-		}
-		c.enter(t, v, r.new, rank)
 	}
 	return true
 }
@@ -319,6 +319,10 @@ func (c *Compiler) recompileRule(old *rule, r *state.Route) routeChange {
 	next := newRule(r)
 	c.addAuthPool(&r.Auth)
 	next.plan = action.Compile(&r.RouteSpec, old.planOrNil(), &c.env)
+	if len(r.Match.Clients) > 0 {
+		next.client = c.env.AddressMatcher(r.Match.Clients)
+	}
+	next.addFurtherHosts()
 	c.rules[r.ID] = next
 	if len(r.Networks()) > 0 {
 		c.usesNetworks[r.ID] = true

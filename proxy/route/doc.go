@@ -9,9 +9,9 @@
 // If several routes match, these criteria decide in order:
 //
 //  1. higher priority
-//  2. host: exact, then *.suffix by length, then any
+//  2. host: exact, then *.suffix by length, then any; for a route with several hosts, the pattern that matches counts
 //  3. path: exact, then regex by length of the expression, then prefix by length
-//  4. a route with a scheme before one without
+//  4. a route with clients before one without, then a route with a scheme before one without
 //  5. a route with methods before one without
 //  6. more header and query conditions
 //  7. an operator's route before a built-in route (see [state.View.BuiltInRoutes])

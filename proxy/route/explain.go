@@ -11,7 +11,7 @@ import (
 
 // Clause is one condition of a route, evaluated against a request.
 type Clause struct {
-	Name  string // "scheme", "host", "path", "method", "header NAME" or "query NAME"
+	Name  string // "scheme", "host", "client", "path", "method", "header NAME" or "query NAME"
 	Want  string // the value that the route requires
 	Got   string // the request's value; empty if missing
 	Holds bool
@@ -67,10 +67,14 @@ func (t *Table) NearMisses(r *Request, taken string, limit int) []NearMiss {
 	order := func(a, b scored) int {
 		return cmp.Or(cmp.Compare(a.fails, b.fails), cmp.Compare(b.holds, a.holds), cmp.Compare(b.common, a.common))
 	}
+	seen := map[string]bool{taken: true} // a route has one entry per host
 	for _, e := range t.entries.Ascend(0) {
 		rule := e.rule
-		if rule.route.ID == taken {
+		if seen[rule.route.ID] {
 			continue
+		}
+		if len(rule.route.Match.Hosts) > 0 {
+			seen[rule.route.ID] = true
 		}
 		s := scored{miss: NearMiss{RouteID: rule.route.ID, Priority: rule.route.Priority, Clauses: rule.clauses(r, host, clean)}}
 		for _, p := range s.miss.Clauses {
@@ -82,8 +86,8 @@ func (t *Table) NearMisses(r *Request, taken string, limit int) []NearMiss {
 			}
 		}
 		s.common = common(rule.path, clean)
-		onlyScheme := s.fails == 1 && !rule.matchesScheme(r)
-		if s.fails > 0 && s.holds == 0 && s.common < 2 && !onlyScheme {
+		onlyOrigin := s.fails == 1 && (!rule.matchesScheme(r) || !rule.matchesClient(r))
+		if s.fails > 0 && s.holds == 0 && s.common < 2 && !onlyOrigin {
 			continue
 		}
 		s.miss.Outranked = s.fails == 0
@@ -125,7 +129,14 @@ func (c *rule) clauses(r *Request, host, path string) (out []Clause) {
 		add("scheme", m.Scheme, r.scheme(), c.matchesScheme(r))
 	}
 	if m.Host != "" {
-		add("host", m.Host, host, c.matchesHost(host))
+		add("host", strings.Join(m.AllHosts(), ", "), host, slices.ContainsFunc(m.AllHosts(), func(pattern string) bool {
+			one := *c
+			one.setHost(pattern)
+			return one.matchesHost(host)
+		}))
+	}
+	if c.client != nil {
+		add("client", strings.Join(m.Clients, ", "), r.Client.String(), c.matchesClient(r))
 	}
 	add("path", fmt.Sprintf("%s (%s)", m.Path, cmp.Or(string(m.PathType), string(state.PathPrefix))), path, c.matchesPath(path))
 	if c.method != nil {

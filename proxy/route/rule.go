@@ -1,6 +1,8 @@
 package route
 
 import (
+	"cmp"
+	"net/netip"
 	"net/textproto"
 	"regexp"
 	"slices"
@@ -22,7 +24,11 @@ type rule struct {
 	method []string // nil matches any method
 	header []condition
 	query  []condition
-	plan   *action.Plan // nil if the route has no actions
+	client func(netip.Addr) bool // nil matches any client
+	plan   *action.Plan          // nil if the route has no actions
+	// further holds a copy of the rule for each of the route's hosts after the first. Each copy has its own rank, because
+	// precedence depends on the host pattern.
+	further []*rule
 }
 
 // planOrNil returns the rule's actions. c may be nil.
@@ -44,12 +50,6 @@ type condition struct {
 func newRule(r *state.Route) *rule {
 	m := r.Match
 	c := &rule{route: r, path: m.Path, scheme: m.Scheme}
-	switch suffix, wild := strings.CutPrefix(m.Host, "*."); {
-	case wild:
-		c.host, c.wild = "."+normalHost(suffix), true
-	case m.Host != "":
-		c.host = normalHost(m.Host)
-	}
 	if m.PathType == state.PathRegex {
 		c.re = anchored(m.Path)
 		c.path, _ = regexp.MustCompile(m.Path).LiteralPrefix()
@@ -61,8 +61,37 @@ func newRule(r *state.Route) *rule {
 	}
 	c.header = conditions(m.Headers, textproto.CanonicalMIMEHeaderKey)
 	c.query = conditions(m.Query, func(s string) string { return s })
-	c.order = c.sortKey()
+	c.setHost(m.Host)
 	return c
+}
+
+// setHost sets the rule's host pattern, and the sort key that depends on it.
+func (c *rule) setHost(pattern string) {
+	c.host, c.wild = normalHost(pattern), false
+	if suffix, wild := strings.CutPrefix(pattern, "*."); wild {
+		c.host, c.wild = "."+normalHost(suffix), true
+	}
+	c.order = c.sortKey()
+}
+
+// addFurtherHosts fills c.further. The rest of the rule must be complete.
+func (c *rule) addFurtherHosts() {
+	for _, pattern := range c.route.Match.Hosts {
+		next := *c
+		next.further = nil
+		next.setHost(pattern)
+		if !slices.ContainsFunc(c.perHost(), func(r *rule) bool { return r.host == next.host }) { // "a." and "a" are the same host
+			c.further = append(c.further, &next)
+		}
+	}
+}
+
+// perHost returns the rules for all of the route's hosts, or nil if c is nil.
+func (c *rule) perHost() []*rule {
+	if c == nil {
+		return nil
+	}
+	return append([]*rule{c}, c.further...)
 }
 
 // anchored compiles an already validated regular expression so that it must match the whole string. A dot also matches
@@ -104,11 +133,11 @@ func compareRules(a, b *rule) int {
 	if a.order != b.order {
 		return slices.Compare(a.order[:], b.order[:])
 	}
-	return strings.Compare(a.route.ID, b.route.ID)
+	return cmp.Or(strings.Compare(a.route.ID, b.route.ID), strings.Compare(a.host, b.host))
 }
 
 // sortKey determines a rule's precedence, with the route id breaking ties. Smaller keys win.
-type sortKey [9]int32
+type sortKey [10]int32
 
 func (c *rule) sortKey() sortKey {
 	pathRank, hostRank := 0, 2
@@ -127,7 +156,7 @@ func (c *rule) sortKey() sortKey {
 	var key sortKey
 	for i, n := range [...]int{
 		c.route.Priority, hostRank, len(c.host), pathRank, len(c.route.Match.Path),
-		min(len(c.scheme), 1), min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
+		min(len(c.route.Match.Clients), 1), min(len(c.scheme), 1), min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
 	} {
 		key[i] = int32(-n)
 	}
@@ -144,7 +173,7 @@ func builtInRank(r *state.Route) int {
 
 // accepts checks all conditions except the host and path prefix, which the table lookup has already checked.
 func (c *rule) accepts(r *Request, path string) bool {
-	if !c.matchesScheme(r) || !c.matchesMethod(r.Method) {
+	if !c.matchesScheme(r) || !c.matchesMethod(r.Method) || !c.matchesClient(r) {
 		return false
 	}
 	for i := range c.header {
@@ -162,8 +191,10 @@ func (c *rule) accepts(r *Request, path string) bool {
 
 // isBare reports whether the rule matches on host and path prefix alone, so that the call to accepts can be skipped.
 func (c *rule) isBare() bool {
-	return c.scheme == "" && c.method == nil && len(c.header)+len(c.query) == 0 && c.re == nil
+	return c.scheme == "" && c.method == nil && len(c.header)+len(c.query) == 0 && c.re == nil && c.client == nil
 }
+
+func (c *rule) matchesClient(r *Request) bool { return c.client == nil || c.client(r.Client) }
 
 func (c *rule) matchesScheme(r *Request) bool { return c.scheme == "" || c.scheme == r.scheme() }
 

@@ -6,7 +6,8 @@ import "github.com/lbnode/lbnode/state"
 // the proxy would, without compiling a whole routing table.
 type Rule struct{ c *rule }
 
-// NewRule compiles the match conditions of a stored route.
+// NewRule compiles the match conditions of a stored route, except match.clients. A route with several hosts needs one Rule
+// per host; see [state.Match.PerHost].
 func NewRule(r *state.Route) Rule { return Rule{newRule(r)} }
 
 // Matches reports whether the route matches r. The host of r must be in the form that [NormalHost] returns, and its path must

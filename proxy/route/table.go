@@ -170,7 +170,7 @@ func (t *Target) Count(k stats.Kind) {
 	t.slot.Total().Count(k)
 }
 
-// Len returns the number of routes.
+// Len returns the number of routes. A route counts once for each of its hosts.
 func (t *Table) Len() int { return t.entries.Len() }
 
 // Match routes a request, or returns ErrNoRoute, ErrBadPath, ErrAmbiguous or ErrLoop. It allocates only for unusual

@@ -17,6 +17,7 @@ const sections = [
   ['Redirect', 'send the client elsewhere'],
   ['Request headers', 'sent to backends'],
   ['Response headers', 'sent to clients'],
+  ['HTTPS', 'redirect from HTTP, HSTS'],
   ['Access', 'allow or deny addresses'],
   ['Auth', 'passwords, API keys, tokens, single sign-on'],
   ['Client auth', 'client certificates'],
