@@ -8,6 +8,11 @@ type Auth struct {
 	JWT       *JWTAuth     `json:"jwt" inline:"true"`
 	Forward   *ForwardAuth `json:"forward" inline:"true"`
 	Preflight bool         `json:"preflight"` // Whether CORS preflight requests pass without authentication.
+	// The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network's ID. Responses omit an
+	// empty list.
+	TrustedClients *[]string `json:"trusted_clients,omitempty"`
+	// Whether the route needs no login even if its frontend has auth. It is valid only on routes.
+	None bool `json:"none"`
 }
 
 // JWTAuth accepts JSON Web Tokens that an issuer has signed.
@@ -86,11 +91,30 @@ type Account struct {
 
 // AuthInput is the writable form of [Auth].
 type AuthInput struct {
-	Basic     *BasicAuthInput   `json:"basic,omitempty"`
-	Keys      *KeyAuthInput     `json:"keys,omitempty"`
-	JWT       *JWTAuthInput     `json:"jwt,omitempty"`
-	Forward   *ForwardAuthInput `json:"forward,omitempty"`
-	Preflight bool              `json:"preflight,omitempty"`
+	Basic          *BasicAuthInput   `json:"basic,omitempty"`
+	Keys           *KeyAuthInput     `json:"keys,omitempty"`
+	JWT            *JWTAuthInput     `json:"jwt,omitempty"`
+	Forward        *ForwardAuthInput `json:"forward,omitempty"`
+	Preflight      bool              `json:"preflight,omitempty"`
+	TrustedClients *[]string         `json:"trusted_clients,omitempty"`
+	None           bool              `json:"none,omitempty"`
+	// In a patch, users and keys to add. An account with the same name is replaced. Unlike replacing the whole list,
+	// this preserves concurrent changes.
+	Add *AccountsInput `json:"add,omitempty"`
+	// In a patch, users and keys to remove. An unknown name is an error.
+	Remove *AccountNamesInput `json:"remove,omitempty"`
+}
+
+// AccountsInput lists users and API keys to add.
+type AccountsInput struct {
+	Users []UserInput `json:"users,omitempty" inline:"true" max:"1000"` // Users with their password hashes.
+	Keys  []KeyInput  `json:"keys,omitempty" inline:"true" max:"1000"`  // API keys with their hashes.
+}
+
+// AccountNamesInput lists users and API keys to remove.
+type AccountNamesInput struct {
+	Users []string `json:"users,omitempty" max:"1000"` // The names of users.
+	Keys  []string `json:"keys,omitempty" max:"1000"`  // The names of API keys.
 }
 
 // ForwardAuthInput is the writable form of [ForwardAuth].

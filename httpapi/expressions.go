@@ -32,6 +32,7 @@ func expressionsOf(v *state.View, id string) routeExpressions {
 	}
 	e := routeExpressions{r.Match, r.Rewrite}
 	e.Match.Headers, e.Match.Query = maps.Clone(r.Match.Headers), maps.Clone(r.Match.Query)
+	e.Match.Hosts, e.Match.Clients = nil, nil // decoding a patch into e must not overwrite the stored lists
 	return e
 }
 

@@ -306,7 +306,7 @@ func TestRoute(t *testing.T) {
 	var got, again api.Route
 	h.do(http.MethodPost, "/routes", seedRoute).want(http.StatusCreated).into(&got)
 	want := api.Route{
-		ID: got.ID, Match: api.Match{Path: "/users", PathType: "prefix", Method: "GET", Headers: map[string]string{}, Query: map[string]string{}},
+		ID: got.ID, Match: api.Match{Hosts: []string{}, Clients: []string{}, Path: "/users", PathType: "prefix", Method: "GET", Headers: map[string]string{}, Query: map[string]string{}},
 		Listeners: []string{}, BackendPool: "users-service", Algorithm: "least_connections", Timeouts: api.Timeouts{Connect: "2s", FirstByte: "0s", Total: "0s", Idle: "0s", UpgradedIdle: "0s", Body: "0s", Write: "0s"}, Retries: 2,
 		RequestHeaders: noHeaderOps, ResponseHeaders: noHeaderOps, Rewrite: api.Rewrite{Host: "preserve"}, Split: []api.Share{}, SplitBy: "random",
 		Mirror: api.Mirror{Percent: 100}, RateLimit: api.RateLimit{Per: "route", Status: 429}, Access: api.Access{Allow: []string{}, Deny: []string{}},
@@ -384,6 +384,7 @@ func TestFrontend(t *testing.T) {
 	none := map[string]string{}
 	want.Access, want.Actions = api.Access{Allow: []string{}, Deny: []string{}}, []api.RouteAction{}
 	want.ErrorPages, want.Maintenance = api.ErrorPages{Pages: none}, api.Maintenance{Allow: []string{}}
+	want.HTTPS.HSTS.MaxAge = "0s"
 	want.BBB = api.FrontendBBB{CreateDefault: none, CreateOverride: none, JoinDefault: none, JoinOverride: none, MaxDuration: "0s"}
 	if diff := cmp.Diff(want, got); diff != "" || !uuidV4.MatchString(got.ID) {
 		t.Errorf("POST /frontends, id %s (-want +got)\n%s", got.ID, diff)

@@ -21,6 +21,20 @@ Account:
   additionalProperties: false
   properties:
     name: {type: string}
+AccountNamesInput:
+  type: object
+  description: Lists users and API keys to remove.
+  additionalProperties: false
+  properties:
+    keys: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The names of API keys.}
+    users: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The names of users.}
+AccountsInput:
+  type: object
+  description: Lists users and API keys to add.
+  additionalProperties: false
+  properties:
+    keys: {type: array, items: {type: object, description: A named API key., required: [name], additionalProperties: false, properties: {hash: {type: string, description: 'The key''s hash: "sha256:" followed by 64 hex digits. If omitted, the stored hash is kept.'}, name: {type: string, maxLength: 256}}}, maxItems: 1000, nullable: true, description: API keys with their hashes.}
+    users: {type: array, items: {type: object, description: A user with a password., required: [name], additionalProperties: false, properties: {name: {type: string, maxLength: 256}, password_hash: {type: string, description: 'A bcrypt or argon2id hash, for example from htpasswd -B. If omitted, the stored hash is kept.'}}}, maxItems: 1000, nullable: true, description: Users with their password hashes.}
 ApplyInput:
   type: object
   description: The body of POST /apply. It lists the desired objects in the same form as PUT, each with its ID. If a secret or admin_state is omitted, the stored value is kept; the exception is a deleted backend that is still draining, which becomes ready again. With the prune parameter, an empty list deletes all objects of that kind, and an omitted (nil) list deletes none.
@@ -53,24 +67,30 @@ ApplyResult:
 Auth:
   type: object
   description: Specifies how clients authenticate. A request is accepted if any one method succeeds. A method that is null is disabled.
-  required: [basic, forward, jwt, keys, preflight]
+  required: [basic, forward, jwt, keys, none, preflight]
   additionalProperties: false
   properties:
     basic: {type: object, nullable: true, description: Accepts user names and passwords., required: [realm, users], additionalProperties: false, properties: {realm: {type: string, description: The realm in the WWW-Authenticate header. The default is the route's ID.}, users: {type: array, items: {$ref: '#/components/schemas/Account'}, description: The users who may authenticate. Only password hashes are stored.}}}
     forward: {type: object, nullable: true, description: 'Asks another service to authorize requests that have no password, key or token.', required: [copy_headers, path, pool, sign_in_url, timeout], additionalProperties: false, properties: {copy_headers: {type: array, items: {type: string}, description: Headers to copy from the authorization service's response to the backend request. Clients cannot set these headers. The first header identifies the user.}, path: {type: string, description: 'The path to request from the authorization service, with an optional query. The default is /.'}, pool: {type: string, description: 'The pool of the authorization service, such as Authelia.'}, sign_in_url: {type: string, description: 'A URL or path to redirect to when the service responds with 401, such as /oauth2/start?rd={url}. {url} is the URL that the client requested. Clients that ask for JSON still get the 401.'}, timeout: {type: string, description: 'The timeout for authorization, including retries, from 10ms to 1m. The default is 10s.'}}}
     jwt: {type: object, nullable: true, description: Accepts JSON Web Tokens that an issuer has signed., required: [audience, ca, claim_headers, claims, cookie, header, issuer, jwks_url, query, user_claim], additionalProperties: false, properties: {audience: {type: array, items: {type: string}, description: The aud claim must contain one of these values. Empty accepts any audience.}, ca: {type: string, description: 'The CA certificates that verify the server at jwks_url, as PEM. If empty, the system''s roots are used.'}, claim_headers: {type: object, description: 'Headers to add to the backend request. Each key is a header name, and its value names the claim to send.', additionalProperties: {type: string}}, claims: {type: object, description: 'The claims that a token must have, by name. Each claim must equal or contain the given value; * accepts any value. A name may be a path, such as realm_access.roles. If only a required scope or scp claim is not met, the response is 403.', additionalProperties: {type: string}}, cookie: {type: string, description: The name of a cookie that may carry the JWT instead of the header.}, header: {type: string, description: 'The request header that carries the token. The default is Authorization, with the Bearer scheme.'}, issuer: {type: string, description: The required iss claim. Empty accepts any issuer.}, jwks_url: {type: string, description: The URL of the issuer's public keys (JWKS). Each node fetches the keys itself.}, query: {type: string, description: 'A query parameter that may carry the token instead of the header. lbnode never logs it, but backends receive it.'}, user_claim: {type: string, description: The claim that identifies the user. The default is sub.}}}
     keys: {type: object, nullable: true, description: Accepts API keys in a header., required: [header, keys], additionalProperties: false, properties: {header: {type: string, description: The header with the key. The default is X-Api-Key.}, keys: {type: array, items: {$ref: '#/components/schemas/Account'}, description: The accepted keys. Only their hashes are stored.}}}
+    none: {type: boolean, description: Whether the route needs no login even if its frontend has auth. It is valid only on routes.}
     preflight: {type: boolean, description: Whether CORS preflight requests pass without authentication.}
+    trusted_clients: {type: array, items: {type: string}, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID. Responses omit an empty list.'}
 AuthInput:
   type: object
   description: Specifies how clients authenticate. A request is accepted if any one method succeeds. A method that is null is disabled.
   additionalProperties: false
   properties:
+    add: {allOf: [{$ref: '#/components/schemas/AccountsInput'}], nullable: true, description: 'In a patch, users and keys to add. An account with the same name is replaced. Unlike replacing the whole list, this preserves concurrent changes.'}
     basic: {type: object, nullable: true, description: Accepts user names and passwords., additionalProperties: false, properties: {realm: {type: string, nullable: true, description: The realm in the WWW-Authenticate header. The default is the route's ID.}, users: {type: array, items: {type: object, description: A user with a password., required: [name], additionalProperties: false, properties: {name: {type: string, maxLength: 256}, password_hash: {type: string, description: 'A bcrypt or argon2id hash, for example from htpasswd -B. If omitted, the stored hash is kept.'}}}, minItems: 1, maxItems: 1000, description: The users who may authenticate. Only password hashes are stored.}}}
     forward: {type: object, nullable: true, description: 'Asks another service to authorize requests that have no password, key or token.', required: [pool], additionalProperties: false, properties: {copy_headers: {type: array, items: {type: string}, maxItems: 32, nullable: true, description: Headers to copy from the authorization service's response to the backend request. Clients cannot set these headers. The first header identifies the user.}, path: {type: string, nullable: true, description: 'The path to request from the authorization service, with an optional query. The default is /.'}, pool: {type: string, description: 'The pool of the authorization service, such as Authelia.'}, sign_in_url: {type: string, nullable: true, description: 'A URL or path to redirect to when the service responds with 401, such as /oauth2/start?rd={url}. {url} is the URL that the client requested. Clients that ask for JSON still get the 401.'}, timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'The timeout for authorization, including retries, from 10ms to 1m. The default is 10s.'}}}
     jwt: {type: object, nullable: true, description: Accepts JSON Web Tokens that an issuer has signed., required: [jwks_url], additionalProperties: false, properties: {audience: {type: array, items: {type: string}, maxItems: 32, nullable: true, description: The aud claim must contain one of these values. Empty accepts any audience.}, ca: {type: string, nullable: true, description: 'The CA certificates that verify the server at jwks_url, as PEM. If empty, the system''s roots are used.'}, claim_headers: {type: object, nullable: true, description: 'Headers to add to the backend request. Each key is a header name, and its value names the claim to send.', additionalProperties: {type: string, nullable: true}}, claims: {type: object, nullable: true, description: 'The claims that a token must have, by name. Each claim must equal or contain the given value; * accepts any value. A name may be a path, such as realm_access.roles. If only a required scope or scp claim is not met, the response is 403.', additionalProperties: {type: string, nullable: true}}, cookie: {type: string, nullable: true, description: The name of a cookie that may carry the JWT instead of the header.}, header: {type: string, nullable: true, description: 'The request header that carries the token. The default is Authorization, with the Bearer scheme.'}, issuer: {type: string, nullable: true, description: The required iss claim. Empty accepts any issuer.}, jwks_url: {type: string, description: The URL of the issuer's public keys (JWKS). Each node fetches the keys itself.}, query: {type: string, nullable: true, description: 'A query parameter that may carry the token instead of the header. lbnode never logs it, but backends receive it.'}, user_claim: {type: string, nullable: true, description: The claim that identifies the user. The default is sub.}}}
     keys: {type: object, nullable: true, description: Accepts API keys in a header., additionalProperties: false, properties: {header: {type: string, nullable: true, description: The header with the key. The default is X-Api-Key.}, keys: {type: array, items: {type: object, description: A named API key., required: [name], additionalProperties: false, properties: {hash: {type: string, description: 'The key''s hash: "sha256:" followed by 64 hex digits. If omitted, the stored hash is kept.'}, name: {type: string, maxLength: 256}}}, minItems: 1, maxItems: 1000, description: The accepted keys. Only their hashes are stored.}}}
+    none: {type: boolean, nullable: true, description: Whether the route needs no login even if its frontend has auth. It is valid only on routes.}
     preflight: {type: boolean, nullable: true, description: Whether CORS preflight requests pass without authentication.}
+    remove: {allOf: [{$ref: '#/components/schemas/AccountNamesInput'}], nullable: true, description: 'In a patch, users and keys to remove. An unknown name is an error.'}
+    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID. Responses omit an empty list.'}
 Backend:
   type: object
   description: A destination server, with its configuration, its health, and the reasons why it is or is not routable.
@@ -533,7 +553,7 @@ Forecast:
 Frontend:
   type: object
   description: A site or tenant. Its settings apply to all requests for its hosts, but a route's own access or auth takes precedence. Its secret is never shown.
-  required: [access, actions, auth, bbb, bbb_secrets, client_auth, create_index, error_pages, hosts, id, key, maintenance, modify_index, rate_limit, required_tags, secret_set]
+  required: [access, actions, auth, bbb, bbb_secrets, client_auth, create_index, error_pages, hosts, https, id, key, maintenance, modify_index, rate_limit, required_tags, secret_set]
   additionalProperties: false
   properties:
     access: {$ref: '#/components/schemas/Access'}
@@ -545,6 +565,7 @@ Frontend:
     create_index: {type: integer, format: int64, minimum: 0}
     error_pages: {$ref: '#/components/schemas/ErrorPages'}
     hosts: {type: array, items: {type: string}, description: 'The host names of the site, such as www.example.org or *.example.org. At most 64.'}
+    https: {$ref: '#/components/schemas/HTTPS'}
     id: {$ref: '#/components/schemas/ObjectID'}
     key: {type: string, description: The key of a BigBlueButton tenant. It is part of the tenant's API URL.}
     maintenance: {$ref: '#/components/schemas/Maintenance'}
@@ -600,6 +621,7 @@ FrontendInput:
     client_auth: {$ref: '#/components/schemas/ClientAuthInput'}
     error_pages: {$ref: '#/components/schemas/ErrorPagesInput'}
     hosts: {type: array, items: {type: string}, description: 'The host names of the site, such as www.example.org or *.example.org. At most 64.'}
+    https: {$ref: '#/components/schemas/HTTPSInput'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: A short name that other objects and commands use for the frontend.}
     key: {type: string, description: The key of a BigBlueButton tenant. It is part of the tenant's API URL.}
     maintenance: {$ref: '#/components/schemas/MaintenanceInput'}
@@ -616,12 +638,47 @@ FrontendPatch:
     client_auth: {allOf: [{$ref: '#/components/schemas/ClientAuthInput'}], nullable: true}
     error_pages: {allOf: [{$ref: '#/components/schemas/ErrorPagesInput'}], nullable: true}
     hosts: {type: array, items: {type: string}, nullable: true, description: 'The host names of the site, such as www.example.org or *.example.org. At most 64.'}
+    https: {allOf: [{$ref: '#/components/schemas/HTTPSInput'}], nullable: true}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: A short name that other objects and commands use for the frontend.}
     key: {type: string, nullable: true, description: The key of a BigBlueButton tenant. It is part of the tenant's API URL.}
     maintenance: {allOf: [{$ref: '#/components/schemas/MaintenanceInput'}], nullable: true}
     rate_limit: {allOf: [{$ref: '#/components/schemas/RateLimitInput'}], nullable: true, description: A rate limit shared by all requests to the frontend's hosts. Null means no limit.}
     required_tags: {type: array, items: {type: string}, nullable: true, description: Only backends with all of these tags are used.}
     secret: {type: string, nullable: true, writeOnly: true, description: The secret with which a BigBlueButton tenant signs its calls. A PUT that omits it keeps the stored secret.}
+HSTS:
+  type: object
+  description: Adds a Strict-Transport-Security header to HTTPS responses, so that browsers stop using plain HTTP for the host.
+  required: [include_subdomains, max_age, preload]
+  additionalProperties: false
+  properties:
+    include_subdomains: {type: boolean, description: Whether the header also applies to all subdomains of the host.}
+    max_age: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long browsers remember the header, such as 8760h for a year. The default, 0s, sends no header.'}
+    preload: {type: boolean, description: Whether browser vendors may add the host to their preload lists. It requires include_subdomains and a max_age of at least 8760h.}
+HSTSInput:
+  type: object
+  description: Adds a Strict-Transport-Security header to HTTPS responses, so that browsers stop using plain HTTP for the host.
+  additionalProperties: false
+  properties:
+    include_subdomains: {type: boolean, nullable: true, description: Whether the header also applies to all subdomains of the host.}
+    max_age: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long browsers remember the header, such as 8760h for a year. The default, 0s, sends no header.'}
+    preload: {type: boolean, nullable: true, description: Whether browser vendors may add the host to their preload lists. It requires include_subdomains and a max_age of at least 8760h.}
+HTTPS:
+  type: object
+  description: Moves the clients of a frontend to HTTPS.
+  required: [hsts, port, redirect]
+  additionalProperties: false
+  properties:
+    hsts: {$ref: '#/components/schemas/HSTS'}
+    port: {type: integer, minimum: 0, maximum: 65535, description: 'The port to redirect to. The default, 0, uses the node''s HTTPS port, or 443 if the client reached the node through a port mapping.'}
+    redirect: {type: boolean, description: 'Whether to redirect plain HTTP requests to HTTPS, with status 308, before routing and authentication.'}
+HTTPSInput:
+  type: object
+  description: Moves the clients of a frontend to HTTPS.
+  additionalProperties: false
+  properties:
+    hsts: {allOf: [{$ref: '#/components/schemas/HSTSInput'}], nullable: true}
+    port: {type: integer, minimum: 0, maximum: 65535, nullable: true, description: 'The port to redirect to. The default, 0, uses the node''s HTTPS port, or 443 if the client reached the node through a port mapping.'}
+    redirect: {type: boolean, nullable: true, description: 'Whether to redirect plain HTTP requests to HTTPS, with status 308, before routing and authentication.'}
 HashKey:
   type: object
   description: Selects the part of a request that consistent_hash hashes.
@@ -902,11 +959,13 @@ MaintenanceInput:
 Match:
   type: object
   description: Selects the requests of a route. An empty field matches everything.
-  required: [headers, host, method, path, path_type, query, scheme]
+  required: [clients, headers, host, hosts, method, path, path_type, query, scheme]
   additionalProperties: false
   properties:
+    clients: {type: array, items: {type: string}, description: 'The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
     headers: {type: object, description: 'Headers that the request must have, by name. An empty value matches any value, and a leading ~ starts a regular expression.', additionalProperties: {type: string}}
-    host: {type: string, description: A host such as www.example.org or *.example.org. Empty matches any host.}
+    host: {type: string, description: 'A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its first entry.'}
+    hosts: {type: array, items: {type: string}, description: 'Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.'}
     method: {type: string, description: 'One method, or several separated by commas. Empty matches any method.'}
     path: {type: string, description: 'The path to match, as a prefix unless path_type is exact or regex. The default is /.'}
     path_type: {type: string, enum: [prefix, exact, regex], description: 'How path is compared. The default, prefix, matches whole segments: /users matches /users/7 but not /users2.'}
@@ -917,8 +976,10 @@ MatchInput:
   description: Selects the requests of a route. An empty field matches everything.
   additionalProperties: false
   properties:
+    clients: {type: array, items: {type: string}, nullable: true, description: 'The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
     headers: {type: object, nullable: true, description: 'Headers that the request must have, by name. An empty value matches any value, and a leading ~ starts a regular expression.', additionalProperties: {type: string, nullable: true}}
-    host: {type: string, nullable: true, description: A host such as www.example.org or *.example.org. Empty matches any host.}
+    host: {type: string, nullable: true, description: 'A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its first entry.'}
+    hosts: {type: array, items: {type: string}, nullable: true, description: 'Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.'}
     method: {type: string, nullable: true, description: 'One method, or several separated by commas. Empty matches any method.'}
     path: {type: string, nullable: true, description: 'The path to match, as a prefix unless path_type is exact or regex. The default is /.'}
     path_type: {type: string, nullable: true, description: 'How path is compared. The default, prefix, matches whole segments: /users matches /users/7 but not /users2.'}

@@ -32,6 +32,9 @@ func summaryOf(ch *state.Change, objects []api.ObjectChange) string {
 		did = append(did, describeChange(o, len(objects) == 1))
 	}
 	s := strings.Join(did, ", ")
+	if len(ch.Objects) == 1 {
+		s += describeAccounts(ch.Objects[0])
+	}
 	if more := len(ch.Objects) - maxSummaryObjects; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
 	}
@@ -39,6 +42,22 @@ func summaryOf(ch *state.Change, objects []api.ObjectChange) string {
 		return part + ": " + s
 	}
 	return s
+}
+
+// describeAccounts names the users and API keys that an update has added, changed or removed, or returns "".
+func describeAccounts(o state.ObjectChange) string {
+	const most = 4
+	if o.Before == nil || o.After == nil || o.Kind != state.KindRoute && o.Kind != state.KindFrontend {
+		return ""
+	}
+	changes := state.AccountChanges(storedSpec(o.Kind, o.Before), storedSpec(o.Kind, o.After))
+	if more := len(changes) - most; more > 0 {
+		changes = append(changes[:most], fmt.Sprintf("and %d more", more))
+	}
+	if len(changes) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(changes, ", ") + ")"
 }
 
 // describeChange describes the change to one object. If values is set, it includes old and new field values that are

@@ -176,6 +176,7 @@ func (a *adviser) route(r *state.Route) {
 	a.checkDuplicateMatch(r)
 	a.checkScheme(r)
 	a.checkLostConditions(r)
+	a.checkOpenRoute(r)
 	a.addCostlyExpressions(r)
 	a.checkCompressTypes(r)
 	for method := range strings.SplitSeq(r.Match.Method, ",") {

@@ -46,8 +46,16 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 	if x.Site != nil && x.Site.Clients != nil {
 		s.q.Link, s.q.ClientAuthFor = c.Link, x.ClientAuthFor
 	}
+	if s.IsOpen() {
+		s.q.RequiresLogin = x.requiresLoginAt
+	}
 	s.prepareHooks()
 	return s.runSteps()
+}
+
+func (x *Exchange) requiresLoginAt(parts action.Parts, path string) bool {
+	r, ok := parts.(*route.Request)
+	return !ok || x.RequiresLoginAt(r, path)
 }
 
 // beginActions sets x.actions for a routed request and returns it.
@@ -219,6 +227,7 @@ func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scra
 		r.Host = []byte(host)
 	}
 	s.Request.PurgeLookalikes(wireFields{&r.Head})
+	s.site.PurgeIdentity(wireFields{&r.Head})
 	s.setCertHeaders(wireFields{&r.Head})
 	s.q.SetHeaders(wireFields{&r.Head})
 	if s.Request != nil {

@@ -71,7 +71,7 @@ func mustRedirect(m *route.Match, r *route.Request) bool {
 	if r.HTTPS || m.Site.HTTPS == nil || !m.Site.HTTPS.Redirect {
 		return false
 	}
-	return !isChallenge(r) || m.Site.Authenticates(m.Target.Actions)
+	return !isChallenge(r) || m.Site.RequiresLogin(m.Target.Actions)
 }
 
 // isChallenge reports whether r has the exact form of an ACME HTTP-01 request, whose token is base64url (RFC 8555 §8.3).

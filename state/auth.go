@@ -24,6 +24,14 @@ type Auth struct {
 	Forward *ForwardAuth `json:"forward,omitempty"` // tried last
 	// Preflight exempts CORS preflight requests, which never carry credentials.
 	Preflight bool `json:"preflight,omitempty"`
+	// TrustedClients lists the client addresses that need no credentials, in the syntax of [Access].
+	TrustedClients []string `json:"trusted_clients,omitempty" since:"5"`
+	// None exempts a route from its frontend's authentication. It excludes all methods.
+	None bool `json:"none,omitempty" since:"5"`
+
+	// Add and Remove edit single accounts. Normalize merges them into Basic and Keys, so they are never stored.
+	Add    *Accounts     `json:"add,omitempty" since:"5"`
+	Remove *AccountNames `json:"remove,omitempty" since:"5"`
 }
 
 // BasicAuth configures HTTP Basic authentication (RFC 7617).
@@ -78,6 +86,9 @@ func (a *Auth) clone() {
 	if a.Forward != nil {
 		f := *a.Forward
 		a.Forward = &f
+	}
+	if a.Add != nil {
+		a.Add = &Accounts{Users: slices.Clone(a.Add.Users), Keys: slices.Clone(a.Add.Keys)}
 	}
 	if a.JWT != nil {
 		j := *a.JWT
@@ -164,12 +175,20 @@ func (s *RouteSpec) checkUser(a *applier) *Refusal {
 
 // secret returns the secret field that holds the account hashes, and reports whether there are any accounts.
 func (a *Auth) secret() (f SecretField, ok bool) {
-	if !a.hasAccounts() {
+	if !a.hasAccounts() && a.Add == nil {
 		return f, false
 	}
 	a.clone()
 	f = SecretField{Name: "auth", Pointer: "/auth"}
 	a.eachHash(func(_, _ string, hash *string) { f.Texts = append(f.Texts, hash) })
+	if add := a.Add; add != nil { // only a spec that has not been normalized has Add
+		for i := range add.Users {
+			f.Texts = append(f.Texts, &add.Users[i].PasswordHash)
+		}
+		for i := range add.Keys {
+			f.Texts = append(f.Texts, &add.Keys[i].Hash)
+		}
+	}
 	return f, true
 }
 
@@ -183,6 +202,8 @@ func (s *RouteSpec) SecretFields() []SecretField {
 
 func (a *Auth) normalize() {
 	a.clone()
+	a.applyEdits()
+	a.TrustedClients = canonicalAddresses(a.TrustedClients)
 	if k := a.Keys; k != nil {
 		if strings.EqualFold(k.Header, DefaultKeyHeader) {
 			k.Header = ""
@@ -200,6 +221,8 @@ func (a *Auth) normalize() {
 }
 
 func (a *Auth) check(c *checks, at string, _ *RouteSpec) {
+	a.checkExemptions(c, at)
+	a.checkEdits(c, at)
 	if a.Preflight && !a.Asks() {
 		c.add(at+"/preflight", "requires an authentication method: basic, keys, jwt or forward")
 	}
@@ -270,6 +293,9 @@ func (c *checks) accounts(at string, names []string, not string) {
 }
 
 func (a *Auth) text(r *RouteSpec) string {
+	if a.None {
+		return "none, even if the frontend requires a login"
+	}
 	var ways []string
 	if b := a.Basic; b != nil {
 		ways = append(ways, fmt.Sprintf("a password for %q (%s)", b.RealmOf(r.ID), countOf(len(b.Users), "user")))
@@ -302,6 +328,9 @@ func (a *Auth) text(r *RouteSpec) string {
 	}
 	if a.Preflight {
 		text += ", except for CORS preflights"
+	}
+	if len(a.TrustedClients) > 0 {
+		text += ", except from " + summarizeList(a.TrustedClients)
 	}
 	return text
 }

@@ -92,10 +92,18 @@ func (a *Auth) Identity() []string {
 // IdentityHeaders returns the names of all request headers that tell backends which user the route authenticated. These
 // are the headers from [Auth.Identity], plus those that the route sets from the {user} variable.
 func (s *RouteSpec) IdentityHeaders() []string {
+	if !s.Auth.Asks() {
+		return nil
+	}
+	return s.UserHeaders()
+}
+
+// UserHeaders is like [RouteSpec.IdentityHeaders], but also counts the {user} variable if only the frontend authenticates.
+func (s *RouteSpec) UserHeaders() []string {
 	out := s.Auth.Identity()
 	for _, headers := range []map[string]string{s.RequestHeaders.Set, s.RequestHeaders.Add} {
 		for _, name := range sortedKeys(headers) {
-			if parts, _ := ParseTemplate(headers[name]); s.Auth.Asks() && Names(parts, VarUser) { // the template has already been validated
+			if parts, _ := ParseTemplate(headers[name]); Names(parts, VarUser) { // the template has already been validated
 				out = append(out, name)
 			}
 		}

@@ -158,6 +158,9 @@ func (s *FrontendSpec) Validate() []FieldError {
 	}
 	c.tags("/required_tags", s.RequiredTags)
 	c.frontendBBB(s.BBB)
+	if s.Auth.None {
+		c.add("/auth/none", "applies only to routes; to turn off the frontend's login, set auth to null")
+	}
 	for _, a := range s.actions() {
 		a.check(&c, a.at, s.AsRoute())
 	}

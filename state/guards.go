@@ -5,16 +5,18 @@ import "iter"
 // Restricts reports whether the access list has any entries.
 func (a *Access) Restricts() bool { return len(a.Allow)+len(a.Deny) > 0 }
 
-// AllowedNetworks returns the ids of the networks in the allow list.
-func (a *Access) AllowedNetworks() []string { return networksOf([]accessList{{entries: a.Allow}}) }
+// AllowedNetworks returns the ids of the networks in access.allow and auth.trusted_clients.
+func (s *RouteSpec) AllowedNetworks() []string {
+	return networksOf([]accessList{{entries: s.Access.Allow}, s.Auth.trustedList()})
+}
 
-// RoutesAllowing yields the routes that have a network in their allow list.
+// RoutesAllowing yields the routes that have a network in access.allow or auth.trusted_clients.
 func (v *View) RoutesAllowing(network string) iter.Seq[*Route] {
 	return indexed[*Route](v, KindRoute, routesByAllowed+network+"\x00")
 }
 
-// Guarded reports whether the route has its own access list or authentication.
-func (s *RouteSpec) Guarded() bool { return s.Access.Restricts() || s.Auth.Asks() }
+// Guarded reports whether the route has its own access list or auth setting, which includes auth.none.
+func (s *RouteSpec) Guarded() bool { return s.Access.Restricts() || s.Auth.Asks() || s.Auth.None }
 
 // Required reports whether clients must present a certificate.
 func (a *ClientAuth) Required() bool { return a.CA != "" && a.Mode != CertificateOptional }
@@ -27,4 +29,9 @@ func (v *View) HasGuardedFrontends() bool { return v.index.has(guardedFrontends)
 
 func (s *FrontendSpec) guarded() bool {
 	return s.Access.Restricts() || s.Auth.Asks() || s.ClientAuth.Required()
+}
+
+// RewritesPrefix reports whether the route strips or replaces a path prefix.
+func (s *RouteSpec) RewritesPrefix() bool {
+	return s.Rewrite.StripPrefix != "" || s.Rewrite.ReplacePrefix != ""
 }

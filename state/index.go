@@ -25,7 +25,9 @@ const (
 
 	guardedRoutesByMatch = "g" // like routesByMatch, but only routes with an access list or authentication
 	guardedFrontends     = "s" // index of the frontends that restrict access; see HasGuardedFrontends
-	routesByAllowed      = "n" // index of routes by each named network in access.allow
+	routesByAllowed      = "n" // index of routes by each named network in access.allow or auth.trusted_clients
+	openRoutesByPool     = "o" // like routesByPool, but only routes with auth.none
+	rewritersByPool      = "w" // like routesByPool, but only routes that strip or replace a prefix
 )
 
 // indexKeys returns the index keys of an object, or nil if o is nil.
@@ -44,11 +46,17 @@ func indexKeys(o Object) (keys []string) {
 		add(routesByMatch, terms...)
 		if o.Guarded() {
 			add(guardedRoutesByMatch, terms...)
-			add(routesByAllowed, o.Access.AllowedNetworks()...)
+			add(routesByAllowed, o.AllowedNetworks()...)
 		}
 		add(routesByPool, o.Pools()...)
 		if o.Auth.Asks() {
 			add(authRoutesByPool, o.Pools()...)
+		}
+		if o.RewritesPrefix() {
+			add(rewritersByPool, o.Destinations()...)
+		}
+		if o.Auth.None {
+			add(openRoutesByPool, o.Pools()...)
 		}
 	case *Frontend:
 		add(frontendsByHost, o.Hosts...)
@@ -127,6 +135,16 @@ func (v *View) PoolRoutes(pool string) iter.Seq[*Route] {
 // PoolRoutesWithAuth yields the routes that refer to a pool and require authentication.
 func (v *View) PoolRoutesWithAuth(pool string) iter.Seq[*Route] {
 	return indexed[*Route](v, KindRoute, authRoutesByPool+pool+"\x00")
+}
+
+// PoolOpenRoutes yields the routes that refer to a pool and have auth.none.
+func (v *View) PoolOpenRoutes(pool string) iter.Seq[*Route] {
+	return indexed[*Route](v, KindRoute, openRoutesByPool+pool+"\x00")
+}
+
+// PoolRewriters yields the routes that forward to a pool and strip or replace a path prefix.
+func (v *View) PoolRewriters(pool string) iter.Seq[*Route] {
+	return indexed[*Route](v, KindRoute, rewritersByPool+pool+"\x00")
 }
 
 // RoutesAt yields, in id order, the routes that have m's path and first host. It may also yield a few routes that

@@ -213,7 +213,7 @@ func (s *RouteSpec) stored(a *applier, stamp Stamp, _ Object) Object {
 }
 
 func (s *RouteSpec) accessLists() []accessList {
-	return append(append(s.Access.lists(), s.Maintenance.lists()...), s.Match.clientList())
+	return append(append(s.Access.lists(), s.Maintenance.lists()...), s.Match.clientList(), s.Auth.trustedList())
 }
 
 // Networks returns the ids of the networks that the route refers to.

@@ -169,7 +169,7 @@ func (a *applier) outOfScope(op Op, old Object, next Spec) *Refusal {
 			return &Refusal{Code: CodeForbidden, Message: fmt.Sprintf("the token may change only backends and routes of %s; %s %q is of pool %q", bound, op.Kind, op.ID, p)}
 		}
 	}
-	return nil
+	return a.checkScopedExemption(old, next)
 }
 
 // checkOpen rejects an unauthenticated command if the cluster has API tokens. Apply must check this, because the node

@@ -106,7 +106,8 @@ Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 conflict, 5 not au
 				return err
 			}
 			var ctx context.Context
-			if cmd.Annotations[noOverallTimeout] != "" && !cmd.Flags().Changed("timeout") {
+			prompts := cmd.Flags().Changed("add-user")
+			if (cmd.Annotations[noOverallTimeout] != "" || prompts) && !cmd.Flags().Changed("timeout") {
 				ctx, a.cancel = context.WithCancel(cmd.Context())
 			} else {
 				ctx, a.cancel = context.WithTimeout(cmd.Context(), a.timeout)

@@ -37,6 +37,8 @@ const (
 	linesField             // the path of a text file with one entry per line
 	usersField             // the path of an htpasswd file
 	keysField              // the path of a file of API key names and hashes
+	newUserField           // NAME or NAME:HASH of a user
+	newKeyField            // NAME or NAME:HASH of an API key
 	pagesField             // NAME=PATH of an HTML page; repeatable
 )
 
@@ -49,7 +51,7 @@ func register(cmd *cobra.Command, verb string, fields []field) {
 			continue
 		}
 		switch fd.typ {
-		case textField, fileField, linesField, usersField, keysField:
+		case textField, fileField, linesField, usersField, keysField, newUserField, newKeyField:
 			f.String(fd.flag, "", fd.usage)
 		case numberField:
 			f.Int(fd.flag, 0, fd.usage)
@@ -157,6 +159,12 @@ func (a *app) value(cmd *cobra.Command, fd field) (any, error) {
 	case usersField:
 		path, _ := f.GetString(fd.flag) // cannot fail: the flag is registered
 		return a.accounts(fd.flag, path, "password_hash", checkPassword)
+	case newUserField:
+		arg, _ := f.GetString(fd.flag)
+		return a.newUser(cmd, arg)
+	case newKeyField:
+		arg, _ := f.GetString(fd.flag)
+		return a.newKey(arg)
 	case pagesField:
 		return a.pages(cmd, fd.flag)
 	case keysField:

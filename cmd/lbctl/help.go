@@ -51,7 +51,7 @@ func flagSections() []section {
 		{"Redirects", "redirect"},
 		{"HTTPS", "https- hsts"},
 		{"Rate limits", "rate-"},
-		{"Access", "allow deny auth- jw key-header keys-file users-file realm client-c"},
+		{"Access", "allow deny auth- jw key-header keys-file users-file add-user remove-user add-key remove-key realm client-c"},
 		{"Compression and error pages", "compress error-page replace-errors"},
 		{"BigBlueButton", "young- watching exclusive poll move-after"},
 	}

@@ -1,6 +1,10 @@
 package apitest
 
-import "github.com/lbnode/lbnode/state"
+import (
+	"strings"
+
+	"github.com/lbnode/lbnode/state"
+)
 
 // seeds returns the objects that [Generate] starts from, by kind. A seed needs only the fields that generic values
 // cannot fill: required fields, references, addresses that a node connects to, and one of each set of mutually
@@ -12,7 +16,7 @@ func seeds() map[state.Kind][]string {
 	const (
 		accounts = `"basic":{"users":[{"name":"ann","password_hash":"$secret"},{"name":"007","password_hash":"$secret"}]},` +
 			`"keys":{"keys":[{"name":"ci","hash":"$secret"}]}`
-		auth        = `"auth":{` + accounts + `,"jwt":{"jwks_url":"https://$server/jwks","ca":"$ca"},"forward":{"pool":"pool-1"}}`
+		auth        = `"auth":{` + accounts + `,"jwt":{"jwks_url":"https://$server/jwks","ca":"$ca"},"forward":{"pool":"pool-1"},"trusted_clients":["192.0.2.0/24"]}`
 		maintenance = `"maintenance":{"on":true}`
 		limit       = `"rate_limit":{"requests_per_second":5}`
 	)
@@ -44,14 +48,14 @@ func seeds() map[state.Kind][]string {
 			`{"address":"https://$server/stopped","pool":"pool-1","admin_state":"stopped","drain":{"deadline":"$time"}}`,
 		},
 		state.KindRoute: {
-			`{"backend_pool":"pool-0","match":{"path":"/app"},"mirror":{"pool":"pool-1"},"access":{"allow":["@network-0"]},` + auth + `,` + limit + `}`,
+			`{"backend_pool":"pool-0","match":{"path":"/app","hosts":["app.example.org","www.example.org"],"clients":["@network-0"]},"mirror":{"pool":"pool-1"},"access":{"allow":["@network-0"]},` + auth + `,` + limit + `}`,
 			`{"split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"cookie:side","rewrite":{"regex":"^/(a+)"},` + maintenance + `}`,
 			`{"redirect":{"status":308,"path":"/new"}}`,
 			`{"backend_pool":"pool-0","match":{"path":"/old"},"rewrite":{"strip_prefix":"/old"},"algorithm":"consistent_hash","hash":{"source":"cookie","name":"user"}}`,
-			`{"backend_pool":"pool-1","match":{"path":"/v1"},"listeners":["listener-0"],"rewrite":{"replace_prefix":"/v2"}}`,
+			`{"backend_pool":"pool-1","match":{"path":"/v1"},"listeners":["listener-0"],"rewrite":{"replace_prefix":"/v2"},"auth":{"none":true}}`,
 		},
 		state.KindFrontend: {
-			`{"hosts":["app.example.org"],"key":"app","client_auth":{"ca":"$ca"},` + auth + `,` + limit + `,` + maintenance + `}`,
+			`{"hosts":["app.example.org"],"key":"app","https":{"hsts":{"max_age":"8760h0m0s","include_subdomains":true,"preload":true}},"client_auth":{"ca":"$ca"},` + auth + `,` + limit + `,` + maintenance + `}`,
 			`{"hosts":["bbb.example.org"],"key":"uni","bbb":{"default_presentation":{"url":"https://$server/slides.pdf"}}}`,
 		},
 		state.KindToken: {`{"role":"admin"}`, `{"role":"operator","pools":["pool-0"]}`},
@@ -63,13 +67,13 @@ func seeds() map[state.Kind][]string {
 	}
 }
 
-// InputOnly reports whether a field changes other fields and is never stored itself.
+// InputOnly reports whether a field is never stored, because it changes other fields or is invalid for the kind.
 func (f Field) InputOnly() bool {
 	switch f.Name {
-	case "network.add", "network.remove", "route.maintenance.for", "frontend.maintenance.for", "settings.maintenance.for":
+	case "frontend.auth.none", "network.add", "network.remove", "route.maintenance.for", "frontend.maintenance.for", "settings.maintenance.for":
 		return true
 	}
-	return false
+	return strings.Contains(f.Name, ".auth.add.") || strings.Contains(f.Name, ".auth.remove.")
 }
 
 // ReadOnly reports whether only the cluster sets a field.

@@ -106,6 +106,9 @@ type Request struct {
 	Link          Link          // nil for plaintext connections
 	// ClientAuthFor returns the client certificate policy for a TLS server name, or nil. Only [ClientAuth] uses it.
 	ClientAuthFor func(serverName string) *ClientAuth
+	// RequiresLogin reports whether the request would need a login if it had the given path. It is set only for a route
+	// with auth.none.
+	RequiresLogin func(r Parts, path string) bool
 }
 
 // Parts provides access to the headers and hash keys of a request.

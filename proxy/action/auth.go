@@ -25,7 +25,8 @@ type auth struct {
 	keys           map[[sha256.Size]byte]string // maps the hash of an API key to the key's name
 	field          string                       // canonical name of the header that carries API keys
 	refusal        *reply.Refusal
-	allowPreflight bool // accept CORS preflight requests without credentials
+	allowPreflight bool       // accept CORS preflight requests without credentials
+	trusted        addressSet // the clients that need no credentials
 	logins         *Logins
 	tokens         *tokens  // nil if JWTs are not accepted
 	forward        *forward // consulted after all other methods; may be nil
@@ -38,10 +39,13 @@ type account struct {
 }
 
 func compileAuth(r *state.RouteSpec, _ Action, env *Env) Action {
+	if r.Auth.None {
+		return open{}
+	}
 	if !r.Auth.Asks() {
 		return nil
 	}
-	a := &auth{allowPreflight: r.Auth.Preflight, logins: env.Logins, owned: r.Auth.Identity()}
+	a := &auth{allowPreflight: r.Auth.Preflight, logins: env.Logins, owned: r.Auth.Identity(), trusted: env.compileAddressSet(r.Auth.TrustedClients)}
 	if f := r.Auth.Forward; f != nil {
 		a.forward = &forward{ForwardAuth: f, ask: env.Ask}
 	}
@@ -87,6 +91,12 @@ func quoted(s string) string { return `"` + strings.NewReplacer(`\`, `\\`, `"`, 
 // Do implements [Action].
 func (a *auth) Do(q *Request) *reply.Refusal {
 	q.Owned = a.owned
+	if a.trusted != nil && a.trusted.has(q.Client) {
+		if q.Dry {
+			q.Notes = append(q.Notes, "the client is in auth.trusted_clients, so it needs no credentials")
+		}
+		return nil
+	}
 	if a.keys != nil {
 		if name, ok := a.byKey(q); ok {
 			q.User = name

@@ -29,7 +29,8 @@ type Plan struct {
 	Host    string       // Host header for the backend: a literal, state.HostBackend, or "" to leave it unchanged
 	Pages   *reply.Pages // error pages, or nil
 
-	beforeAuth int // number of Actions that run before authentication
+	beforeAuth int  // number of Actions that run before authentication
+	open       bool // the route has auth.none
 }
 
 // Compile returns the Plan of a route, or nil if the route has no actions. prev is the route's previous Plan, or nil.
@@ -39,6 +40,7 @@ func Compile(r *state.RouteSpec, prev *Plan, env *Env) *Plan {
 		Request: compileHeaders(r.RequestHeaders),
 		Host:    r.Rewrite.Host, Pages: reply.NewPages(r.ErrorPages.Pages, r.ErrorPages.BackendErrors),
 	}
+	s.open = r.Auth.None
 	s.Actions, s.beforeAuth = compileActions(r, prev, env)
 	if s.Actions == nil && s.Request == nil && s.Host == "" && s.Pages == nil {
 		return nil

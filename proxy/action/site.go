@@ -1,8 +1,6 @@
 package action
 
 import (
-	"slices"
-
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/state"
 )
@@ -17,6 +15,9 @@ type Site struct {
 	Pages               *reply.Pages // error pages, or nil
 	Clients             *ClientAuth  // nil if no client certificate is requested
 	HTTPS               *HTTPS       // nil if the frontend has neither an HTTPS redirect nor HSTS
+
+	hasLogin bool
+	identity []string // the headers that the frontend's authentication sets
 }
 
 // CompileSite returns the Site for a frontend and the cluster settings, or nil if they have no actions. f is nil for
@@ -46,6 +47,7 @@ func CompileSite(f *state.FrontendSpec, s *state.SettingsSpec, env *Env) *Site {
 		}
 		add(&out.Auth, "auth", "auth", compileAuth(r, nil, env))
 		add(&out.After, "rate_limit", "", compileUserLimit(&limited, nil, env))
+		out.hasLogin, out.identity = f.Auth.Asks(), f.Auth.Identity()
 		out.HTTPS = compileHTTPS(f.HTTPS)
 		add(&out.After, "https", "", out.HTTPS.responseAction())
 		out.Pages = reply.NewPages(f.ErrorPages.Pages, f.ErrorPages.BackendErrors)
@@ -77,9 +79,14 @@ func (s *Site) Step(p *Plan, i int) *Step {
 // Yields reports whether the step is a frontend default that the route overrides with its own action.
 func (s *Step) Yields(p *Plan) bool { return s.unless != "" && p.action(s.unless) != nil }
 
-// Authenticates reports whether the site or the route with plan p asks clients for credentials. p may be nil.
-func (s *Site) Authenticates(p *Plan) bool {
-	return p.action("auth") != nil || slices.ContainsFunc(s.Auth, func(step Step) bool { return !step.Yields(p) })
+// PurgeIdentity removes the headers that the frontend's authentication sets, so that a client cannot forge them on a route
+// that replaces that authentication. s may be nil.
+func (s *Site) PurgeIdentity(f Fields) {
+	if s != nil {
+		for _, name := range s.identity {
+			f.Purge(name)
+		}
+	}
 }
 
 // Describe returns human-readable descriptions of the site's actions that apply to a route. s and p may be nil.

@@ -135,6 +135,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"match_scheme", testMatchScheme},
 		{"match_clients", testMatchClients},
 		{"frontend_https", testFrontendHTTPS},
+		{"exempt_identity", testExemptIdentity},
 		{"evasion", testEvasion},
 		{"auth", testAuth},
 		{"lookalike_headers", testLookalikeHeaders},

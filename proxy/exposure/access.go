@@ -96,8 +96,12 @@ func (f filter) admitsMore(old filter) bool {
 
 // allowsFamily reports whether g's allow list covers every IPv4 address or, if ipv4 is false, every IPv6 address.
 func (g guard) allowsFamily(ipv4 bool) bool {
-	allow := g.config.addresses(g.access.Allow)
-	return len(g.access.Allow) == 0 || !anyAddress(func(a netip.Addr) bool { return a.Is4() == ipv4 && !allow.contains(a) }, allow)
+	return len(g.access.Allow) == 0 || g.config.addresses(g.access.Allow).hasFamily(ipv4)
+}
+
+// hasFamily reports whether l covers every IPv4 address or, if ipv4 is false, every IPv6 address.
+func (l addresses) hasFamily(ipv4 bool) bool {
+	return !anyAddress(func(a netip.Addr) bool { return a.Is4() == ipv4 && !l.contains(a) }, l)
 }
 
 // rejectsAll reports whether an access guard admits no address.

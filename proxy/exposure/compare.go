@@ -69,7 +69,7 @@ func (c *comparison) changedHosts(networks []string) []string {
 	ids := after.Changed(before, state.KindFrontend)
 	if len(networks) > 0 {
 		for f := range after.Frontends() {
-			if slices.ContainsFunc(f.Access.AllowedNetworks(), func(id string) bool { return slices.Contains(networks, id) }) {
+			if slices.ContainsFunc(f.AsRoute().AllowedNetworks(), func(id string) bool { return slices.Contains(networks, id) }) {
 				ids = append(ids, f.ID)
 			}
 		}
@@ -172,6 +172,9 @@ func (c *comparison) compareRoute(was, is *state.Route) {
 			}
 		}
 	}
+	if exists && (moved || was.Rewrite != is.Rewrite || !slices.Equal(was.Destinations(), is.Destinations()) || c.guardsDiffer(was, is)) {
+		c.checkRewrites(is)
+	}
 	if moved && exists {
 		c.probeRivals(is, c.rivals(is, c.before, is.Guarded() && c.before.view.HasGuardedFrontends()), c.after)
 	}
@@ -231,7 +234,16 @@ func alwaysRedirects(r *state.Route) bool {
 func (c *comparison) mayBeWeaker(was, is *state.Route) bool {
 	return slices.ContainsFunc([]Guard{Access, Auth}, func(g Guard) bool {
 		old, now := c.before.guard(g, was, nil), c.after.guard(g, is, nil)
-		return old.owner == nil && now.owner != nil && c.before.view.HasGuardedFrontends() || c.weakness(old, now) != notWeaker
+		replacesFrontend := old.owner == nil && now.owner != nil || is.Auth.None && !was.Auth.None
+		return replacesFrontend && c.before.view.HasGuardedFrontends() || c.weakness(old, now) != notWeaker
+	})
+}
+
+// guardsDiffer reports whether a route edit has made the route's access list or authentication weaker or stricter.
+func (c *comparison) guardsDiffer(was, is *state.Route) bool {
+	return slices.ContainsFunc([]Guard{Access, Auth}, func(g Guard) bool {
+		old, now := c.before.guard(g, was, nil), c.after.guard(g, is, nil)
+		return c.weakness(old, now) != notWeaker || c.weakness(now, old) != notWeaker
 	})
 }
 
@@ -357,12 +369,21 @@ func (c *comparison) expect(want guard, host string, witnesses []witness, by *st
 	}
 }
 
+// opensOnePath reports whether r is a deliberate exception to a frontend's login: it has auth.none, a host, and a path
+// other than the whole site.
+func opensOnePath(r *state.Route) bool {
+	if r == nil || !r.Auth.None || r.Match.Host == "" {
+		return false
+	}
+	return r.Match.PathType != state.PathPrefix || r.Match.Path != "/"
+}
+
 // judge compares the protection that a request should have (want) with that of the route and frontend that it now
 // matches. It returns a finding if the protection is weaker, and nil otherwise.
 func (c *comparison) judge(want guard, now outcome) *Finding {
 	got := c.after.guard(want.kind, now.route, now.frontend)
 	why := c.weakness(want, got)
-	if why == notWeaker {
+	if why == notWeaker || want.kind == Auth && want.owner.Kind() == state.KindFrontend && opensOnePath(now.route) {
 		return nil
 	}
 	f := newFinding(want, got, now, why)

@@ -140,6 +140,22 @@ func TestCompare(t *testing.T) {
 		{"some clients bypass a guard", "", `put route x {"match":{"host":"shop.test","path":"/admin","clients":["@office"]}}`, []string{`https://shop.test/admin from 10.0.0.0: route "x"`}},
 		{"a guard for HTTPS only on a frontend that redirects", `put frontend shop {"hosts":["shop.test"],"https":{"redirect":true}}`, `patch route admin {"match":{"scheme":"https"}}`, nil},
 		{"a frontend stops redirecting", `put frontend shop {"hosts":["shop.test"],"https":{"redirect":true}}` + "\n" + `patch route admin {"match":{"scheme":"https"}}`, `patch frontend shop {"https":null}`, []string{`http://shop.test/admin: it matches only HTTPS`}},
+		{"one open path on a frontend", "", `put route x {"match":{"host":"a.corp.test","path":"/health"},"auth":{"none":true}}`, nil},
+		{"a whole host is opened", "", `patch route corp {"auth":{"none":true}}`, []string{`auth of frontend "corp" .*: route "corp" has auth.none`}},
+		{"a path is opened on all hosts", "", `put route x {"priority":1,"match":{"path":"/health"},"auth":{"none":true}}`, []string{`corp.test/health: route "x" has auth.none`, `access list of route "forum"`}},
+		{"an open route below a protected route", "", `put route x {"match":{"host":"shop.test","path":"/admin/x"},"auth":{"none":true}}`, []string{`auth of route "admin"`}},
+		{"a network is trusted", "", `patch route admin {"auth":{"trusted_clients":["@office"]}}`, nil},
+		{"a trusted network grows to every address", `patch frontend corp {"auth":{"trusted_clients":["@blocked"]}}`, `patch network blocked {"add":["::/0"]}`, []string{`trusted_clients now contains every address`}},
+		{"a route trusts more clients than its frontend", `patch route corp {ALICE}`, `patch route corp {"auth":{"trusted_clients":["::/0"]}}`, []string{`trusted_clients now contains every address`}},
+		{"a more specific route trusts clients", "", `put route x {"match":{"host":"shop.test","path":"/admin/x"},ALICE}` + "\n" + `patch route x {"auth":{"trusted_clients":["10.0.0.1"]}}`, []string{`admits other clients`}},
+		{"a stripped prefix reaches guarded paths", "", `put route x {"match":{"host":"shop.test","path":"/v1"},"rewrite":{"strip_prefix":"/v1"}}`, []string{
+			`auth of route "admin" does not protect requests such as https://shop.test/v1/admin: route "x" rewrites them`, `route "stats" .*/v1/stats`,
+		}},
+		{"a stripped prefix with another pool", "", `put route x {"match":{"host":"shop.test","path":"/v1"},"rewrite":{"strip_prefix":"/v1"},"backend_pool":"other"}`, nil},
+		{"a replaced prefix next to guarded paths", "", `put route x {"match":{"host":"shop.test","path":"/v1"},"rewrite":{"replace_prefix":"/v2"}}`, nil},
+		{"a new guard behind a replaced prefix", `put route x {"match":{"host":"shop.test","path":"/v1"},"rewrite":{"replace_prefix":"/v2"}}`, `put route y {"match":{"host":"shop.test","path":"/v2/y"},BOB}`, []string{
+			`auth of route "y" does not protect requests such as https://shop.test/v1/y`,
+		}},
 		{"another pool", "", `patch route admin {"backend_pool":"other"}`, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -29,7 +29,7 @@ type Finding struct {
 func newFinding(want, got guard, now outcome, why weakness) *Finding {
 	f := &Finding{Guard: want.kind, Owner: want.owner, why: why}
 	switch {
-	case want.owner.Kind() == state.KindRoute || sameObject(got.owner, now.route):
+	case want.owner.Kind() == state.KindRoute || sameObject(got.owner, now.route) || want.kind == Auth && now.route != nil && now.route.Auth.None:
 		f.By = now.route
 	case now.frontend != nil:
 		f.By = now.frontend
@@ -100,10 +100,14 @@ func (f *Finding) explain() (cause, fix string) {
 		return f.explainEdit()
 	case f.why == httpsOnly:
 		return "it matches only HTTPS, and " + by + " serves HTTP requests unless they are redirected", "remove match.scheme from " + name(f.Owner)
+	case f.why == rewritten:
+		return by + " rewrites them to a protected path of the same pool", fmt.Sprintf("give %s the same %s, or add a protected route for these requests", by, noun)
 	case !byRoute:
 		return fmt.Sprintf("the host now belongs to %s, which inherits nothing from other frontends", by), fmt.Sprintf("give %s the same %s", by, noun)
 	case f.Owner.Kind() == state.KindFrontend && f.Guard == Access:
 		return fmt.Sprintf("the access list of %s replaces it and admits more clients", by), "repeat the frontend's allow and deny entries in the route, or remove the route's list"
+	case f.Owner.Kind() == state.KindFrontend && r.Auth.None:
+		return by + " has auth.none", "limit " + by + " to the hosts and paths that need no login"
 	case f.Owner.Kind() == state.KindFrontend:
 		return fmt.Sprintf("the auth of %s replaces it and admits other clients", by), "remove the route's auth"
 	case r.Redirect.Scheme == "https" && r.Match.Scheme == "":
@@ -128,6 +132,8 @@ func (f *Finding) explainEdit() (cause, fix string) {
 	switch {
 	case f.why == allowsEveryone:
 		return "it now allows every address", "restore the allow list"
+	case f.why == trustsEveryone:
+		return "auth.trusted_clients now contains every address", "limit auth.trusted_clients to your own networks"
 	case f.why == denyListDropped:
 		return "its deny list was replaced", "list the old deny entries together with the new ones"
 	case f.why == passesPreflight:

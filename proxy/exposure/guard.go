@@ -41,6 +41,7 @@ func (c *config) guard(kind Guard, r *state.Route, f *state.Frontend) guard {
 		g.owner, g.access = f, &f.Access
 	case kind == Auth && r != nil && r.Auth.Asks():
 		g.owner, g.auth = r, &r.Auth
+	case kind == Auth && r != nil && r.Auth.None: // no authentication applies
 	case kind == Auth && f != nil && f.Auth.Asks():
 		g.owner, g.auth = f, &f.Auth
 	case kind == ClientAuth && f != nil && f.ClientAuth.Required():
@@ -64,6 +65,8 @@ const (
 	denyListDropped
 	passesPreflight
 	httpsOnly
+	trustsEveryone
+	rewritten
 )
 
 type guardPair struct{ was, is guard }
@@ -93,10 +96,23 @@ func compareGuards(was, is guard) weakness {
 		return missing
 	case was.kind == Auth && is.auth.Preflight && !was.auth.Preflight:
 		return passesPreflight
+	case was.kind == Auth && edited && trustsNewFamily(was, is):
+		return trustsEveryone
+	case was.kind == Auth && !edited && is.trusted().admitsMore(was.trusted()):
+		return admitsOthers
 	case !edited && (was.kind == Auth && !includesAuth(was.auth, is.auth) || was.ca != is.ca):
 		return admitsOthers
 	}
 	return notWeaker
+}
+
+// trusted returns the filter that admits the trusted clients of an auth guard.
+func (g guard) trusted() filter { return filter{allow: g.config.addresses(g.auth.TrustedClients)} }
+
+// trustsNewFamily reports whether an auth guard has begun to trust every IPv4 or every IPv6 address.
+func trustsNewFamily(was, is guard) bool {
+	before, after := was.trusted().allow, is.trusted().allow
+	return after.hasFamily(true) && !before.hasFamily(true) || after.hasFamily(false) && !before.hasFamily(false)
 }
 
 // includesAuth reports whether a accepts every client that b accepts. Accounts are compared by name.

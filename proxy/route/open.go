@@ -1,0 +1,22 @@
+package route
+
+import (
+	"slices"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// RequiresLoginAt reports whether a client that asked for path instead of r.Path would need a login to reach the matched
+// pool. An open route uses it to check its rewritten path. An ambiguous path counts as protected.
+func (m *Match) RequiresLoginAt(r *Request, path string) bool {
+	direct, host := *r, normalHost(r.Host)
+	direct.Path = path
+	if taken, err := m.table.findUnusual(r, host); err == nil && taken != nil && taken.rule.route.Match.PathType == state.PathExact {
+		return false // the operator has chosen the only path that the route can reach
+	}
+	e, err := m.table.findUnusual(&direct, host)
+	if err != nil {
+		return err != ErrNoRoute //nolint:errorlint // findUnusual does not wrap errors
+	}
+	return e != nil && m.Site.RequiresLogin(e.rule.plan) && slices.Contains(e.rule.route.Destinations(), m.First())
+}
