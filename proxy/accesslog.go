@@ -32,6 +32,7 @@ type Entry struct {
 	Route, Pool        string // ids; empty if the request was not routed
 	Backend, Address   string // id and address of the last backend tried
 	Frontend           string
+	Stream             string        // id of the stream; empty for an HTTP request
 	User               string        // the authenticated user, if any
 	Attempts           int           // number of backends tried, including retries
 	Upstream           time.Duration // duration of the last attempt

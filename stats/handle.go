@@ -180,6 +180,17 @@ func (h *Handle) Add(o Outcome) {
 	}
 }
 
+// AddBytes counts bytes of a connection that is still open. shard has the same meaning as [Outcome.Shard].
+func (h *Handle) AddBytes(shard int, in, out uint64) {
+	s := &h.shards[h.pick(shard)]
+	if in > 0 {
+		s.bytesIn.Add(in)
+	}
+	if out > 0 {
+		s.bytesOut.Add(out)
+	}
+}
+
 // loadOrNew returns the value of p, and allocates it on first use.
 func loadOrNew[T any](p *atomic.Pointer[T]) *T {
 	if p.Load() == nil {

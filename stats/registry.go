@@ -18,6 +18,7 @@ type Scope string
 const (
 	Total   Scope = "total"   // the whole node; the ID is ""
 	Route   Scope = "route"   // one route
+	Stream  Scope = "stream"  // one stream, whose connections count as requests
 	Backend Scope = "backend" // one backend
 )
 
@@ -142,7 +143,7 @@ type entry struct {
 	slot *Slot
 }
 
-// sorted returns the total, then the routes, then the backends, each sorted by ID. The result is cached and must not be
+// sorted returns the total, then the streams, the routes and the backends, each sorted by ID. The result is cached and must not be
 // modified.
 func (r *Registry) sorted() []entry {
 	r.mu.Lock()
@@ -180,7 +181,7 @@ func (r *Registry) Handles(s Scope) iter.Seq2[string, *Handle] {
 	}
 }
 
-// All yields a copy of every series in use: the total, then the routes, then the backends, each sorted by ID. Each
+// All yields a copy of every series in use: the total, then the streams, the routes and the backends, each sorted by ID. Each
 // series is copied as it is yielded, and no lock is held in the meantime.
 func (r *Registry) All() iter.Seq2[Key, Series] {
 	return func(yield func(Key, Series) bool) {
@@ -202,6 +203,11 @@ func (r *Registry) Snapshot(node string) Snapshot {
 			s.Total = v
 		case Route:
 			s.Routes[k.ID] = v
+		case Stream:
+			if s.Streams == nil {
+				s.Streams = map[string]Series{}
+			}
+			s.Streams[k.ID] = v
 		case Backend:
 			s.Backends[k.ID] = v
 		}

@@ -10,8 +10,9 @@ import (
 type Snapshot struct {
 	Nodes    []string          `json:"nodes"` // sorted IDs of the nodes that are included
 	Total    Series            `json:"total"`
-	Routes   map[string]Series `json:"routes"`   // by route ID
-	Backends map[string]Series `json:"backends"` // by backend ID
+	Routes   map[string]Series `json:"routes"`            // by route ID
+	Backends map[string]Series `json:"backends"`          // by backend ID
+	Streams  map[string]Series `json:"streams,omitempty"` // by stream ID; nil if there are none
 }
 
 // Series holds the counters of one handle, or their sum over several nodes.
@@ -70,12 +71,16 @@ func (s Series) Merge(o Series) Series {
 func (s Snapshot) Merge(o Snapshot) Snapshot {
 	nodes := slices.Concat(s.Nodes, o.Nodes)
 	slices.Sort(nodes)
-	return Snapshot{
+	m := Snapshot{
 		Nodes:    slices.Compact(nodes),
 		Total:    s.Total.Merge(o.Total),
 		Routes:   mergeMaps(s.Routes, o.Routes),
 		Backends: mergeMaps(s.Backends, o.Backends),
 	}
+	if len(s.Streams)+len(o.Streams) > 0 {
+		m.Streams = mergeMaps(s.Streams, o.Streams)
+	}
+	return m
 }
 
 func mergeMaps(a, b map[string]Series) map[string]Series {

@@ -41,6 +41,9 @@ func appendEntry(dst []byte, node string, e *proxy.Entry) []byte {
 	dst = appendString(dst, "trace_id", e.TraceID)
 	dst = appendString(dst, "user", e.User)
 	dst = appendString(dst, "error", e.Error)
+	if e.Stream != "" {
+		dst = appendString(dst, "stream", e.Stream)
+	}
 	return append(dst, "}\n"...)
 }
 

@@ -115,8 +115,10 @@ type Table struct {
 	noFrontend frontend                  // used for hosts that match no frontend
 	entries    btree.Map[uint64, *entry] // all entries, keyed by rank
 	balancers  []*balancer
-	services   map[string]*Target // forward-auth targets, keyed by pool id
-	tags       []string           // the distinct sets of tags that frontends require, each joined by NUL
+	services   map[string]*Target       // forward-auth targets, keyed by pool id
+	streams    map[string]*Stream       // keyed by id
+	ports      map[netip.AddrPort]*Port // TCP streams by local address; the zero IP address stands for all addresses
+	tags       []string                 // the distinct sets of tags that frontends require, each joined by NUL
 }
 
 type frontend struct {

@@ -1,0 +1,56 @@
+package route
+
+import (
+	"net/netip"
+	"sync"
+
+	"github.com/lbnode/lbnode/proxy/action"
+)
+
+// StreamLoad counts the open connections of a stream on this node, in total and per client. It is safe for concurrent
+// use.
+type StreamLoad struct {
+	mu      sync.Mutex // guards the fields below; held only briefly, so event loops may lock it
+	total   int
+	clients map[string]int // keyed by action.ClientKey
+}
+
+// Admission is the result of [StreamLoad.Acquire].
+type Admission uint8
+
+// The results of [StreamLoad.Acquire].
+const (
+	Admitted   Admission = iota
+	StreamFull           // the stream has reached its connection limit
+	ClientFull           // the client has reached its connection limit
+)
+
+// Acquire counts a new connection, unless it would exceed a limit. A limit of 0 means no limit. If the result is
+// Admitted, the caller must call Release exactly once.
+func (l *StreamLoad) Acquire(client netip.Addr, limit, clientLimit int) Admission {
+	key := action.ClientKey(client)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case clientLimit > 0 && l.clients[key] >= clientLimit:
+		return ClientFull
+	case limit > 0 && l.total >= limit:
+		return StreamFull
+	case l.clients == nil:
+		l.clients = map[string]int{}
+	}
+	l.total++
+	l.clients[key]++ // count the client even without a limit, because a limit may be set later
+	return Admitted
+}
+
+// Release records that a connection has closed.
+func (l *StreamLoad) Release(client netip.Addr) {
+	key := action.ClientKey(client)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	if l.clients[key]--; l.clients[key] == 0 {
+		delete(l.clients, key)
+	}
+}

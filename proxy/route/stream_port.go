@@ -1,0 +1,192 @@
+package route
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/proxy/preamble"
+	"github.com/lbnode/lbnode/state"
+)
+
+// Port holds the TCP streams of one local address and port. It is immutable.
+type Port struct {
+	// Inspects reports whether the client's first messages must be read before a connection can be relayed.
+	Inspects bool
+	StartTLS state.StartTLS
+	// Default is the stream without sni and alpn, or nil.
+	Default *Stream
+
+	streams []*Stream
+	byName  map[string][]*Stream // streams that match on the ClientHello, by sni entry; the key is "" if they have none
+}
+
+// Connection holds the attributes of a TCP connection that streams match on.
+type Connection struct {
+	Client netip.Addr
+	Local  netip.AddrPort
+	Hello  *preamble.Hello // nil if the client has not sent a ClientHello
+	// HTTPS reports whether the port also serves HTTPS, which then gets the connections that no stream matches.
+	HTTPS bool
+}
+
+// addPorts indexes TCP streams by address and port. The streams must be sorted by id, which breaks ties.
+func (t *Table) addPorts(streams []*Stream) {
+	for _, s := range streams {
+		for n, last := s.Spec.Ports(); n <= last; n++ {
+			at := netip.AddrPortFrom(s.Spec.IP(), uint16(n))
+			if t.ports[at] == nil {
+				t.ports[at] = &Port{StartTLS: s.Spec.StartTLS}
+			}
+			t.ports[at].add(s)
+		}
+	}
+	// An address also serves the streams that listen on all addresses, unless it has a default stream of its own. That
+	// stream's server may speak first, so its clients must not have to wait for a ClientHello.
+	for at, p := range t.ports {
+		if all := t.ports[netip.AddrPortFrom(netip.Addr{}, at.Port())]; all != nil && all != p && p.Default == nil {
+			for _, s := range all.streams {
+				p.add(s)
+			}
+		}
+	}
+}
+
+func (p *Port) add(s *Stream) {
+	p.streams = append(p.streams, s)
+	p.StartTLS = cmp.Or(p.StartTLS, s.Spec.StartTLS)
+	if !s.Spec.MatchesHello() {
+		p.Default = cmp.Or(p.Default, s)
+		p.Inspects = p.Inspects || p.Default.Spec.TerminateTLS
+		return
+	}
+	if p.Inspects = true; p.byName == nil {
+		p.byName = map[string][]*Stream{}
+	}
+	names := s.Spec.SNI
+	if len(names) == 0 {
+		names = []string{""}
+	}
+	for _, name := range names {
+		list := p.byName[name]
+		at := len(list)
+		if len(s.Spec.ALPN) > 0 { // a stream with alpn takes precedence over a stream without it
+			if i := slices.IndexFunc(list, func(o *Stream) bool { return len(o.Spec.ALPN) == 0 }); i >= 0 {
+				at = i
+			}
+		}
+		p.byName[name] = slices.Insert(list, at, s)
+	}
+}
+
+// Port returns the TCP streams that accept connections on a local address, or nil if there are none.
+func (t *Table) Port(local netip.AddrPort) *Port {
+	if p := t.ports[local]; p != nil {
+		return p
+	}
+	return t.ports[netip.AddrPortFrom(netip.Addr{}, local.Port())]
+}
+
+// MatchStream routes a TCP connection. It returns nil if no stream matches.
+//
+// An exact server name takes precedence over a wildcard, and a longer wildcard over a shorter one. On an HTTPS port,
+// frontends and routes compete for the name by the same rule, so that a wildcard stream cannot take a protected site's
+// traffic by accident. A stream wins a tie, unless the frontend authenticates its clients.
+func (t *Table) MatchStream(c *Connection) *StreamMatch {
+	p := t.Port(c.Local)
+	if p == nil {
+		return nil
+	}
+	if c.Hello != nil && p.byName != nil {
+		if m := t.matchHello(p, c); m != nil {
+			return m
+		}
+	}
+	if p.Default == nil || c.HTTPS {
+		return nil
+	}
+	return t.MatchClient(p.Default, c.Client)
+}
+
+func (t *Table) matchHello(p *Port, c *Connection) *StreamMatch {
+	claimed := false // a frontend or route has a stronger claim to the name than the remaining streams
+	for pattern := range patternsOf(c.Hello.ServerName) {
+		f, hasFrontend, hasRoute := t.hostPattern(pattern)
+		claimed = claimed || c.HTTPS && hasFrontend && f.site.Authenticates()
+		for _, s := range p.byName[pattern] {
+			if c.HTTPS && !s.Spec.CanShareHTTPS() {
+				continue
+			}
+			if claimed && s.carriesHTTP() || len(s.Spec.ALPN) > 0 && !slices.ContainsFunc(s.Spec.ALPN, c.Hello.Offers) {
+				continue
+			}
+			m := t.MatchClient(s, c.Client)
+			if c.HTTPS && s.filter.Empty() { // like a route, a stream without an access list inherits the frontend's
+				f := t.frontend(c.Hello.ServerName)
+				m.Frontend, m.Denied = f.id, !f.site.Filter().Admits(c.Client)
+			}
+			return m
+		}
+		claimed = claimed || c.HTTPS && (hasFrontend || hasRoute)
+	}
+	return nil
+}
+
+// hostPattern looks up the frontend and the routes that are configured for exactly this host name or wildcard.
+func (t *Table) hostPattern(pattern string) (f frontend, hasFrontend, hasRoute bool) {
+	if suffix, wild := strings.CutPrefix(pattern, "*"); wild {
+		f, hasFrontend = t.wildcards[suffix]
+		return f, hasFrontend, t.suffix[suffix] != nil
+	}
+	f, hasFrontend = t.frontends[pattern]
+	return f, hasFrontend, t.exact[pattern] != nil
+}
+
+// patternsOf yields the patterns that match a server name, most specific first. The last pattern is "", which stands for
+// any name.
+func patternsOf(name string) iter.Seq[string] {
+	const maxName = 253 // a longer name is invalid, and building its patterns would take quadratic time
+	return func(yield func(string) bool) {
+		if len(name) > maxName {
+			name = ""
+		}
+		if name != "" && !yield(name) {
+			return
+		}
+		for i := range len(name) {
+			if name[i] == '.' && !yield("*"+name[i:]) {
+				return
+			}
+		}
+		yield("")
+	}
+}
+
+// PreviewStream is like MatchStream, for explanations. It also matches UDP streams. If the connection's local IP address
+// is unknown and no stream on all addresses matches, it tries the streams on specific addresses.
+func (t *Table) PreviewStream(c *Connection, udp bool) *StreamMatch {
+	if !udp {
+		if m := t.MatchStream(c); m != nil || c.Local.Addr().IsValid() {
+			return m
+		}
+	}
+	var best *StreamMatch
+	for _, id := range slices.Sorted(maps.Keys(t.streams)) {
+		s, port := t.streams[id], int(c.Local.Port())
+		first, last := s.Spec.Ports()
+		switch ip := s.Spec.IP(); {
+		case port < first || port > last || udp != (s.Spec.Protocol == state.StreamUDP):
+		case ip.IsValid() && c.Local.Addr().IsValid() && ip != c.Local.Addr():
+		case !udp && best == nil:
+			at := *c
+			at.Local = netip.AddrPortFrom(ip, c.Local.Port())
+			best = t.MatchStream(&at)
+		case udp && (best == nil || ip == c.Local.Addr()):
+			best = t.MatchClient(s, c.Client)
+		}
+	}
+	return best
+}

@@ -1,0 +1,143 @@
+package proxy
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/proxy/preamble"
+	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
+)
+
+// This file routes and admits the connections of streams. A rejected connection gets no response. The status of its
+// Refusal only selects the class under which it is counted.
+
+// StatusRelayed is the status under which a connection that reached a backend is counted, like an upgraded HTTP
+// connection.
+const StatusRelayed = 101
+
+var (
+	// RefuseNoStream is the Refusal for a connection that no stream matches.
+	RefuseNoStream = refusal(404, "no_stream", "no stream matches this connection", stats.NoRoute, true)
+	// RefuseNotTLS is the Refusal for a plaintext connection to a stream that terminates TLS.
+	RefuseNotTLS = refusal(400, "tls_required", "the stream accepts only TLS connections", stats.BadRequest, true)
+	// RefuseHandshake is the Refusal for a connection whose TLS handshake failed.
+	RefuseHandshake = refusal(400, "handshake_failed", "the TLS handshake with the client failed", stats.BadRequest, true)
+
+	refuseClient     = refusal(403, "access_denied", "connections from this IP address are not allowed", stats.Denied, true)
+	refuseStreamFull = refusal(503, "connection_refused", "the stream is at max_connections", stats.ConnRefused, true)
+	refuseClientFull = refusal(429, "client_connections", "the client is at max_connections_per_client", stats.ClientConns, true)
+)
+
+// StreamPort returns the TCP streams that accept connections on a local address, or nil if there are none.
+func (p *Proxy) StreamPort(local netip.AddrPort) *route.Port {
+	if t := p.table.Load(); t != nil {
+		return t.Port(local)
+	}
+	return nil
+}
+
+// MatchStream routes a TCP connection, and returns nil if no stream matches. It updates no counters.
+func (p *Proxy) MatchStream(c *route.Connection) *route.StreamMatch {
+	if t := p.table.Load(); t != nil {
+		return t.MatchStream(c)
+	}
+	return nil
+}
+
+// IsOwnChallenge reports whether a ClientHello is a CA's TLS-ALPN-01 challenge for one of the cluster's pending orders
+// (RFC 8737). Such a connection takes precedence over all streams. Other challenges are relayed, because a backend may
+// run its own ACME client. IsOwnChallenge may block while the routing table is being compiled.
+func (p *Proxy) IsOwnChallenge(h *preamble.Hello) bool {
+	if h == nil || !slices.Equal(h.Protocols, []string{"acme-tls/1"}) {
+		return false
+	}
+	p.mu.Lock()
+	v := p.tokensView
+	p.mu.Unlock()
+	if v == nil {
+		return false
+	}
+	proves := func(t state.OrderToken) bool {
+		_, err := netip.ParseAddr(t.Name) // the challenge for an IP address uses a reverse DNS name (RFC 8738 §6)
+		return t.Name == h.ServerName || err == nil && strings.HasSuffix(h.ServerName, ".arpa")
+	}
+	for c := range v.Certificates() {
+		if i := c.Issuance; i != nil && i.Order != nil && i.Order.Challenge == state.ChallengeTLS && slices.ContainsFunc(i.Order.Tokens, proves) {
+			return true
+		}
+	}
+	return false
+}
+
+// StreamConn is a TCP connection or UDP session that is counted as open on its stream.
+type StreamConn struct {
+	Stream   *route.Stream
+	Client   netip.Addr
+	admitted bool // the connection counts against the stream's limits
+}
+
+// BeginStream counts a connection as open, applies the stream's access list and limits, and prepares x for
+// [Exchange.Next]. The caller must call [StreamConn.Finish] exactly once, even if BeginStream returns a Refusal.
+func (p *Proxy) BeginStream(x *Exchange, m *route.StreamMatch) (StreamConn, *Refusal) {
+	c, spec := StreamConn{Stream: m.Stream, Client: m.Client}, m.Stream.Spec
+	f := p.matchStream(x, m)
+	x.Target.Stats().Begin(x.Shard)
+	if f != nil {
+		return c, f
+	}
+	limit := spec.MaxConnections
+	if spec.Protocol == state.StreamUDP {
+		limit = spec.MaxSessions()
+	}
+	switch m.Stream.Load.Acquire(m.Client, limit, spec.MaxConnectionsPerClient) {
+	case route.StreamFull:
+		return c, refuseStreamFull
+	case route.ClientFull:
+		return c, refuseClientFull
+	}
+	c.admitted = true
+	return c, nil
+}
+
+// matchStream is the part of BeginStream that updates no counters, so that Explain can use it too.
+func (p *Proxy) matchStream(x *Exchange, m *route.StreamMatch) *Refusal {
+	r := &route.Request{Client: m.Client}
+	x.Match, x.key, x.retriesLeft = m.Match, m.Target.Key(r), m.Target.Retries
+	if x.Reserve() {
+		x.spillIfEmpty(r)
+	}
+	switch {
+	case m.Denied:
+		return refuseClient
+	case p.set.Fenced():
+		return refuseFenced
+	}
+	return nil
+}
+
+// Finish releases the connection's resources and records its outcome in the stream's counters.
+func (c *StreamConn) Finish(x *Exchange, o stats.Outcome) {
+	if c.admitted {
+		c.Stream.Load.Release(c.Client)
+	}
+	x.Finish(o)
+}
+
+// VotedDown returns the backends whose connections must be closed after a change from the view old to the view v. These
+// are the backends that are newly down and whose pool sets close_on_down.
+func VotedDown(old, v *state.View) (ids []string) {
+	for _, id := range v.Changed(old, state.KindBackend) {
+		before, existed := old.Backend(id)
+		b, exists := v.Backend(id)
+		if !existed || !exists || b.Verdict != state.VerdictDown || before.Verdict == state.VerdictDown {
+			continue
+		}
+		if pool, ok := v.Pool(b.Pool); ok && pool.CloseOnDown {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
