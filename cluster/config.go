@@ -57,6 +57,8 @@ type Config struct {
 	// StateProtocol, if set, returns the command protocol version that a joining node must support to read the current
 	// log and snapshots.
 	StateProtocol func() uint8
+	// Added, if set, is called on the leader after it has added a node to the cluster. It may propose commands.
+	Added func(ctx context.Context, id string)
 	// Sealed, if set, lists the objects in this node's state that only key k can decrypt. While any exist, k can be
 	// removed only by force.
 	Sealed func(k transport.Key) []string

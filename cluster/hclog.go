@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -80,9 +81,23 @@ func slogLevel(l hclog.Level) slog.Level {
 	return slog.LevelDebug
 }
 
+// isRoutine reports whether a Raft message describes normal operation and belongs at the debug level.
+func isRoutine(msg string, args []any) bool {
+	switch msg {
+	case "failed to get previous log": // a follower is catching up, or got a commit index before its entries
+		return true
+	case "initial configuration", "pre-vote successful, starting election", "entering leader state": // other log lines report the same events
+		return true
+	case "heartbeat timeout reached, starting election": // a node that has just started has no leader to lose
+		i := slices.Index(args, any("last-leader-id"))
+		return i >= 0 && i+1 < len(args) && fmt.Sprint(args[i+1]) == ""
+	}
+	return false
+}
+
 func (h *hclogger) emit(level slog.Level, msg string, args []any) {
 	ctx := context.Background()
-	if msg == "failed to get previous log" { // normal when a follower is catching up or gets a commit index before its entries
+	if isRoutine(msg, args) {
 		level = slog.LevelDebug
 	}
 	if !h.log.Enabled(ctx, level) {

@@ -45,3 +45,15 @@ func TestHCLog_repeats(t *testing.T) {
 		t.Errorf("three terms, each in five attempts:\n%s", got)
 	}
 }
+
+// A node's first election is routine, but the loss of a leader is worth a warning.
+func TestHCLog_firstElection(t *testing.T) {
+	t.Parallel()
+	for _, leader := range []string{"", "n2"} {
+		var out logBuffer
+		newHCLog(slog.New(slog.NewTextHandler(&out, nil))).Warn("heartbeat timeout reached, starting election", "last-leader-addr", "", "last-leader-id", leader)
+		if got := out.String(); strings.Contains(got, "WARN") != (leader != "") {
+			t.Errorf("with last leader %q, the log is %q", leader, got)
+		}
+	}
+}

@@ -356,9 +356,15 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 		return refuse("node %s did not complete the first step of the join handshake", req.ID)
 	}
 	n.log.Info("adding a node", "node", req.ID, "addr", req.Addr, "non_voter", req.NonVoter)
-	return resp, n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
+	if err := n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
 		return r.AddNonvoter(raft.ServerID(req.ID), raft.ServerAddress(req.Addr), prev, limit)
-	})
+	}); err != nil {
+		return resp, err
+	}
+	if n.cfg.Added != nil {
+		n.cfg.Added(ctx, req.ID)
+	}
+	return resp, nil
 }
 
 // recordMembers remembers the index of the last configuration that lists each node. It is called for every committed

@@ -129,7 +129,7 @@ func (n *Node) buildCluster() error {
 		NodeID: n.cfg.Name, DataDir: n.cfg.DataDir, Addr: n.cfg.ClusterAddr, Advertise: n.cfg.AdvertiseAddr,
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, NonVoter: n.cfg.NonVoter,
 		Keys: keys, Meta: n.meta(), FSM: n.fsm, InitCommand: initCommand, Logger: n.log, Timing: n.opts.Timing,
-		Reserve: n.cfg.DiskReserve, Essential: isEssential, CommandProtocol: state.Requires,
+		Reserve: n.cfg.DiskReserve, Essential: isEssential, CommandProtocol: state.Requires, Added: n.recordJoin,
 		Sealed:        func(k transport.Key) []string { return fsm.SealedWith(n.fsm.View(), k[:]) },
 		StateProtocol: func() uint8 { return n.fsm.View().Protocol() },
 	})
