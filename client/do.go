@@ -89,6 +89,7 @@ func (k *call) round(ctx context.Context) (_ *Response, again bool) {
 	order := k.c.nodesFrom(int(k.c.current.Load()))
 	nodes := len(order) // the original count; nodes that are slow to connect are appended to order for a retry
 	k.last, k.noReply, k.pause = nil, nil, 0
+	started := time.Now()
 	for i := 0; i < len(order); i++ {
 		at := order[i]
 		attempt, stop := k.c.fallback(ctx, order[min(i+1, nodes):nodes])
@@ -109,6 +110,11 @@ func (k *call) round(ctx context.Context) (_ *Response, again bool) {
 	}
 	if k.pause == 0 {
 		k.pause = retryPause
+	}
+	// So far, the write is known not to have been applied. If the deadline interrupted another round, the outcome would
+	// be unknown instead.
+	if deadline, ok := ctx.Deadline(); ok && k.r.isWrite() && !k.maybeApplied && time.Until(deadline) < k.pause+time.Since(started) {
+		return nil, false
 	}
 	return nil, again && time.Since(k.began)+k.pause <= k.c.cfg.LeaderWait
 }
