@@ -126,6 +126,19 @@ type ApplyInput struct {
 	Certificates []json.RawMessage `json:"certificates,omitzero"`
 	// The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.
 	Settings json.RawMessage `json:"settings,omitempty"`
+	// The certificates that were uploaded with their private keys. A certificate is created or replaced only if secrets
+	// contains its certificate and key.
+	UploadedCertificates []UploadedCertificate `json:"uploaded_certificates,omitzero"`
+	// The secrets that an export omits, by name, such as frontend/shop/secret. Responses name the missing secrets.
+	Secrets map[string]string `json:"secrets,omitzero" secret:"true"`
+}
+
+// UploadedCertificate stands for an uploaded certificate in an export. The certificate and its key are the secrets
+// certificate/ID/certificate and certificate/ID/private_key.
+type UploadedCertificate struct {
+	ID string `json:"id"`
+	// Additional host names to serve the certificate for.
+	Hosts []string `json:"hosts,omitempty"`
 }
 
 // ApplyResult is the response of POST /apply.
@@ -140,6 +153,8 @@ type ApplyResult struct {
 	// Pools that were not pruned because they still contain backends that are draining or are not listed in the
 	// request. Each entry is kind/id.
 	Kept []string `json:"kept"`
+	// The names of optional secrets that the exported objects had, but that are neither stored nor supplied.
+	MissingSecrets []string `json:"missing_secrets,omitempty"`
 	// When the change will be rolled back unless it is confirmed. Null if it needs no confirmation.
 	ConfirmBy *time.Time `json:"confirm_by"`
 }

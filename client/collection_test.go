@@ -25,6 +25,10 @@ func everySection(t *testing.T) (in api.ApplyInput) {
 			*p = json.RawMessage(`{}`)
 		case *[]json.RawMessage:
 			*p = []json.RawMessage{json.RawMessage(`{}`)}
+		case *[]api.UploadedCertificate:
+			*p = []api.UploadedCertificate{{ID: "c"}}
+		case *map[string]string:
+			*p = map[string]string{"n": "v"}
 		default:
 			t.Fatalf("ApplyInput.%s is a %s", f.Name, f.Type)
 		}
@@ -86,7 +90,7 @@ func TestCollection_requests(t *testing.T) {
 		{"apply all sections", func(c *Client) error {
 			_, err := c.Apply(ctx, everySection(t), ApplyOptions{Key: "k"})
 			return err
-		}, `POST /apply {"backends":[{}],"pools":[{}],"routes":[{}],"frontends":[{}],"networks":[{}],"vips":[{}],"zones":[{}],"issuers":[{}],"listeners":[{}],"streams":[{}],"certificates":[{}],"settings":{}}  k`},
+		}, `POST /apply {"backends":[{}],"pools":[{}],"routes":[{}],"frontends":[{}],"networks":[{}],"vips":[{}],"zones":[{}],"issuers":[{}],"listeners":[{}],"streams":[{}],"certificates":[{}],"settings":{},"uploaded_certificates":[{"id":"c"}],"secrets":{"n":"v"}}  k`},
 		{"keys", func(c *Client) error { _, err := c.ClusterKeys(ctx); return err }, "GET /cluster/keys "},
 		{"install key", func(c *Client) error { _, err := c.InstallKey(ctx, "", Write{Key: "k"}); return err }, "POST /cluster/keys   k"},
 		{"install a key", func(c *Client) error { _, err := c.InstallKey(ctx, "x=", Write{Key: "k"}); return err }, `POST /cluster/keys {"key":"x="}  k`},

@@ -55,6 +55,10 @@ func applyDocument(c *call) (response, error) {
 	}
 	v := c.latestView()
 	d := planner{c: c, v: v, progress: progress, wanted: map[string]bool{}, pools: map[string]bool{}, specs: map[string]*state.PoolSpec{}, kept: []string{}}
+	d.secrets.given = in.Secrets
+	if err := d.addUploadedCertificates(in.UploadedCertificates); err != nil { // pools may refer to these certificates
+		return response{}, err
+	}
 	wanted := sections(in)
 	for _, res := range wanted {
 		if err := d.addSection(res); err != nil {
@@ -63,6 +67,10 @@ func applyDocument(c *call) (response, error) {
 	}
 	if len(d.errs) > 0 {
 		return response{}, d.errs
+	}
+	missing, err := d.checkSecrets()
+	if err != nil {
+		return response{}, err
 	}
 	if err := c.checkExpressions(d.ops, d.value); err != nil {
 		return response{}, err
@@ -73,7 +81,7 @@ func applyDocument(c *call) (response, error) {
 			d.prune(res)
 		}
 	}
-	out := api.ApplyResult{DryRun: dry, Index: v.Index, Kept: d.kept}
+	out := api.ApplyResult{DryRun: dry, Index: v.Index, Kept: d.kept, MissingSecrets: missing}
 	d.refs, d.confirmWithin = append(d.refs, refsOf(d.ops[listed:])...), within
 	return d.execute(out)
 }
@@ -199,6 +207,9 @@ type planner struct {
 	specs  map[string]*state.PoolSpec // the document's pools, by ID
 	kept   []string
 
+	secrets            secretSupply
+	absentCertificates []string // uploaded certificates that are listed, but whose secrets are missing
+
 	progress func(format string, args ...any)
 }
 
@@ -237,6 +248,9 @@ func sections(in api.ApplyInput) []section {
 	var out []section
 	for _, k := range state.KindsInWriteOrder() {
 		res := configResource(k)
+		if k == state.KindIssuer { // only exports have this marker for issuers
+			res.readOnly = append(res.readOnly, "secret_set")
+		}
 		if s, ok := byPath[res.path]; ok && res.config {
 			out = append(out, section{res, s.objects})
 		}
@@ -272,10 +286,11 @@ func (d *planner) addSection(s section) error {
 		bad := func(pointer, message string) {
 			d.errs = append(d.errs, strictjson.Error{Pointer: at + pointer, Message: message})
 		}
+		raw, complete := d.withSecrets(s.kind, raw, at)
 		read := s.decodeWhole(raw)
 		id := cmp.Or(s.singletonID, read.spec.ObjectID())
 		o, errs := read.validate(id)
-		if len(errs) == 0 {
+		if len(errs) == 0 && complete {
 			o.value, errs = d.c.sealSecrets(d.v, s.kind, id, o.value)
 		}
 		for _, e := range errs {
@@ -288,7 +303,7 @@ func (d *planner) addSection(s section) error {
 		}
 		d.wanted[name] = true
 		d.refs = append(d.refs, ref{s.kind, id})
-		if len(errs) == 0 {
+		if len(errs) == 0 && complete {
 			d.addChange(s.resource, id, o, at)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/state"
 )
@@ -24,7 +25,28 @@ func exportDocument(c *call) (response, error) {
 				return
 			}
 		}
+		if uploaded := c.uploadedCertificates(v); len(uploaded) > 0 {
+			yield(sectionUploaded, uploaded)
+		}
 	})}, nil
+}
+
+// sectionUploaded is the key of an export that lists the uploaded certificates.
+const sectionUploaded = "uploaded_certificates"
+
+// uploadedCertificates returns the export's list of uploaded certificates. The list is empty while the nodes run
+// different versions, because the export may be applied through a node of version 0.2.0, which rejects the list.
+func (c *call) uploadedCertificates(v *state.View) (out []api.UploadedCertificate) {
+	members := c.s.cfg.Cluster.Members()
+	if slices.ContainsFunc(members, func(m Member) bool { return m.Version != "" && m.Version != c.s.cfg.Version && !m.Self }) {
+		return nil
+	}
+	for cert := range v.Certificates() {
+		if len(cert.Issuers) == 0 {
+			out = append(out, api.UploadedCertificate{ID: cert.ID, Hosts: cert.Hosts})
+		}
+	}
+	return out
 }
 
 // exportAll returns all objects of this resource in export format, or nil if there are none.
@@ -67,8 +89,18 @@ func dashboardExport(c *call) (response, error) {
 	for _, k := range state.KindsByDependency() {
 		objects = append(objects, configResource(k).exported(v)...)
 	}
+	var uploaded strings.Builder
+	if list := c.uploadedCertificates(v); len(list) > 0 {
+		if err := manifest.WriteYAML(&uploaded, marshalOr(map[string]any{sectionUploaded: list}, nil)); err != nil {
+			return response{}, err
+		}
+		objects = append(objects, nil) // nil stands for the list of uploaded certificates
+	}
 	var last state.Kind
 	parts := listOf(objects, func(o state.Object) any {
+		if o == nil {
+			return uploaded.String()
+		}
 		text, err := configResource(o.Kind()).exportYAML(o)
 		if err != nil {
 			return err
@@ -102,7 +134,8 @@ func isDiscovered(v *state.View, b *state.Backend) bool {
 	return ok && p.Finds(b)
 }
 
-// export returns the shortest JSON that recreates o: its GET response without read-only fields and default values.
+// export returns the shortest JSON that recreates o: its GET response without default values and read-only
+// fields. It keeps the fields that show which secrets are set, so that POST /apply can report missing secrets.
 func (res resource) export(o state.Object) (json.RawMessage, error) {
 	spec, empty := o.Spec(), state.NewSpec(res.kind)
 	empty.Normalize()
@@ -114,7 +147,10 @@ func (res resource) export(o state.Object) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	whole = slices.DeleteFunc(whole, func(m documentField) bool { return slices.Contains(res.readOnly, m.name) })
+	whole = slices.DeleteFunc(whole, func(m documentField) bool { return slices.Contains(res.readOnly, m.name) && !isSecretIndicator(m.name) })
+	if s, ok := spec.(*state.IssuerSpec); ok && s.DNS.Webhook != "" && s.DNS.Secret != "" { // no other field reveals a webhook's token
+		whole = append(whole, documentField{"secret_set", json.RawMessage("true")})
+	}
 	// Some defaults depend on other fields, so check that the short form decodes to the same object. If it does not,
 	// try omitting one nested field at a time, and finally write the object in full.
 	for doc := range whole.without(defaults).variants() {

@@ -1389,7 +1389,7 @@ paths:
       summary: Export the configuration in the format of POST /apply
       description: |
         The export omits default values, secrets, and backends that are being removed. Applying it to a cluster that has the same
-        objects keeps their secrets.
+        objects keeps their secrets. Any other cluster takes them from `secrets`, and names the missing ones.
       parameters:
         - {$ref: "#/components/parameters/MinIndex"}
       responses:

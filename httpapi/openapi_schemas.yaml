@@ -48,8 +48,10 @@ ApplyInput:
     networks: {type: array, items: {type: object}}
     pools: {type: array, items: {type: object}}
     routes: {type: array, items: {type: object}}
+    secrets: {type: object, writeOnly: true, description: 'The secrets that an export omits, by name, such as frontend/shop/secret. Responses name the missing secrets.', additionalProperties: {type: string}}
     settings: {type: object, description: 'The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.'}
     streams: {type: array, items: {type: object}}
+    uploaded_certificates: {type: array, items: {$ref: '#/components/schemas/UploadedCertificate'}, description: The certificates that were uploaded with their private keys. A certificate is created or replaced only if secrets contains its certificate and key.}
     vips: {type: array, items: {type: object}}
     zones: {type: array, items: {type: object}}
 ApplyResult:
@@ -63,6 +65,7 @@ ApplyResult:
     dry_run: {type: boolean}
     index: {type: integer, format: int64, minimum: 0, description: 'The log index of the change. If nothing was applied, this is the log index of the current configuration.'}
     kept: {type: array, items: {type: string}, description: Pools that were not pruned because they still contain backends that are draining or are not listed in the request. Each entry is kind/id.}
+    missing_secrets: {type: array, items: {type: string}, description: 'The names of optional secrets that the exported objects had, but that are neither stored nor supplied.'}
     objects: {type: array, items: {$ref: '#/components/schemas/ObjectChange'}, description: The objects that changed or would change.}
 Auth:
   type: object
@@ -1972,6 +1975,14 @@ TxnResult:
     confirm_by: {type: string, format: date-time, nullable: true, description: When the change will be rolled back unless it is confirmed. Null if it needs no confirmation.}
     index: {type: integer, format: int64, minimum: 0, description: The log index of the transaction.}
     ops: {type: array, items: {$ref: '#/components/schemas/OpResult'}, description: 'The result of each operation, in request order.'}
+UploadedCertificate:
+  type: object
+  description: Stands for an uploaded certificate in an export. The certificate and its key are the secrets certificate/ID/certificate and certificate/ID/private_key.
+  required: [id]
+  additionalProperties: false
+  properties:
+    hosts: {type: array, items: {type: string}, description: Additional host names to serve the certificate for.}
+    id: {type: string}
 VIPState:
   type: object
   description: Describes the most recent move of a virtual IP between nodes.

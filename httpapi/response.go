@@ -25,7 +25,7 @@ type response struct {
 	view        *state.View // the view that the body was read from; nil means the current view
 	contentType string      // empty means JSON
 	header      http.Header
-	stream      func()   // if set, called after the headers are sent to write events instead of body
+	stream      func() // if set, called after the headers are sent to write events instead of body
 }
 
 // writeResponse writes a response to the client. All responses go through it, including errors.

@@ -142,45 +142,22 @@ func checkExport(s *site, config apitest.Configuration) {
 		s.decode(withoutWarnings(s.ok(http.MethodPost, "/apply?prune=true&dry_run=true", document)), &result)
 		wantEqual(s.t, "changes by applying "+format, []api.ObjectChange{}, result.Objects)
 
-		// An export omits secrets, tokens and uploaded certificates, so the operator has to supply them.
 		other, doc := newSite(s.t, 2), apitest.DocOf(json.RawMessage(document))
 		for _, o := range config.Objects {
-			if o.Kind == state.KindToken || o.Body["private_key"] != nil {
+			if o.Kind == state.KindToken { // tokens are not part of an export
 				other.write(o, o.Body.String())
-			} else {
-				addSecrets(s.t, doc, o)
 			}
 		}
-		other.ok(http.MethodPost, "/apply", doc.String())
+		doc["secrets"] = other.wantMissingSecrets(document, s.secrets())
+		var copied api.ApplyResult
+		s.decode(withoutWarnings(other.ok(http.MethodPost, "/apply", doc.String())), &copied)
+		wantEqual(s.t, "missing secrets after supplying them", nil, copied.MissingSecrets)
 		wantEqual(s.t, format+" in another cluster", withoutTokenHashes(s.specs()), withoutTokenHashes(other.specs()))
-	}
-}
 
-// addSecrets copies the secrets of an object, and its URLs with passwords, into an exported document.
-func addSecrets(t *testing.T, export apitest.Doc, o apitest.Object) {
-	t.Helper()
-	if o.Kind == state.KindSettings {
-		export["settings"] = withSecrets(apitest.DocOf(export["settings"]), o)
-		return
+		var again api.ApplyResult
+		s.decode(withoutWarnings(other.ok(http.MethodPost, "/apply", doc.String())), &again)
+		wantEqual(s.t, "changes by applying the same secrets again", []api.ObjectChange{}, again.Objects)
 	}
-	list, _ := export[apitest.PathOf(o.Kind)[1:]].([]any)
-	i := slices.IndexFunc(list, func(e any) bool { return apitest.DocOf(e)["id"] == o.ID })
-	if i < 0 {
-		t.Fatalf("the export lacks %s %s", o.Kind, o.ID)
-	}
-	list[i] = withSecrets(apitest.DocOf(list[i]), o)
-}
-
-func withSecrets(doc apitest.Doc, o apitest.Object) apitest.Doc {
-	for _, f := range apitest.Fields(o.Kind) {
-		if values := o.Body.Get(f); len(values) > 0 && (f.Secret || strings.HasPrefix(fmt.Sprint(values[0]), "https://user:")) {
-			doc = doc.With(f, func() (v any) {
-				v, values = values[0], values[1:]
-				return v
-			})
-		}
-	}
-	return doc
 }
 
 // checkAPITypes checks that the types in package api preserve every field. It creates each object through its input

@@ -101,7 +101,11 @@ are being removed are omitted. Applying the file to the same cluster keeps the e
   lbctl export > lb.yaml
   lbctl apply -f lb.yaml      # changes nothing until you edit the file
 
-To copy the configuration to another cluster with its secrets, use "lbctl snapshot".`,
+On another cluster, apply names every missing secret. Put the secrets in a second file, under the key "secrets":
+
+  lbctl apply -f lb.yaml -f secrets.yaml
+
+To copy a whole cluster, including its secrets and tokens, use "lbctl snapshot".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			resp, err := a.get(cmd.Context(), "/apply", nil)
 			if err != nil {
@@ -135,7 +139,7 @@ func (a *app) readManifest(paths []string) (*manifest.Manifest, error) {
 			sources = append(sources, manifest.Source{Name: file, Text: text})
 		}
 	}
-	schema := manifest.Schema{}
+	schema := manifest.Schema{"secrets": reflect.TypeFor[map[string]string](), "uploaded_certificates": reflect.TypeFor[api.UploadedCertificate]()}
 	for _, n := range append(a.resources(), settingsResource()) {
 		schema[n.path] = n.input
 	}
@@ -226,6 +230,9 @@ func (a *app) printApplyResult(out api.ApplyResult) error {
 	}
 	for _, ref := range out.Kept {
 		fmt.Fprintf(a.stdout, "kept %s: it still has backends that are not listed\n", sanitize(ref))
+	}
+	for _, name := range out.MissingSecrets {
+		fmt.Fprintf(a.stdout, "missing secret: %s\n", sanitize(name))
 	}
 	n := map[string]int{}
 	for _, o := range out.Objects {
