@@ -125,6 +125,8 @@ func (m *rowMaker) object(o state.Object) *row {
 		m.pool(r, o)
 	case *state.Route:
 		m.route(r, o)
+	case *state.Stream:
+		m.stream(r, o)
 	default:
 		m.generic(r, resourceOf(o.Kind()).object(m.convert, o))
 	}

@@ -123,6 +123,8 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 			a.maintenance(o, o.Maintenance)
 		case *state.Backend:
 			a.backend(o)
+		case *state.Stream:
+			a.stream(o)
 		case *state.Pool:
 			a.pool(o)
 		case *state.Certificate:

@@ -35,12 +35,17 @@ func seeds() map[state.Kind][]string {
 		state.KindListener: {
 			`{"address":"127.0.0.1","port":1,"protocol":"https","hosts":["app.example.org"],"certificates":["certificate-0"],"proxy_protocol":["192.0.2.0/24"]}`,
 		},
+		state.KindStream: {
+			`{"address":"127.0.0.1","port":2,"last_port":3,"backend_pool":"pool-0","sni":["db.example.org"],"alpn":["postgresql"],"access":{"allow":["@network-0"]},"proxy_protocol":["192.0.2.0/24"]}`,
+			`{"address":"127.0.0.1","port":2,"protocol":"udp","split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"client_ip"}`,
+		},
 		state.KindPool: {
 			`{"tls":{"ca":"$ca","client_certificate":"certificate-0"},"health":{"type":"http"},"algorithm":"consistent_hash","hash":{"source":"header","name":"X-User"}}`,
 			`{"fallback":"pool-0","health":{"type":"grpc"},"protocol":"h2","sticky":{"cookie":"lb"},"queue":{"size":5},"max_connections":9}`,
 			`{"discover":{"name":"app.example.org","port":$port,"server":"$dns"},"health":{"type":"tcp"}}`,
 			`{"discover":{"srv":"_http._tcp.example.org","server":"$dns"},"health":{"type":"http"}}`,
 			`{"type":"bbb","health":{"type":"bbb"}}`,
+			`{"health":{"type":"redis"}}`,
 		},
 		state.KindBackend: {
 			`{"address":"$server","pool":"pool-0","admin_state":"ready"}`,
