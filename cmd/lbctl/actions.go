@@ -72,6 +72,9 @@ func actionsOf(r api.Route) []state.RouteAction {
 
 // actionFact formats a route action as a labeled line, such as "Rate limit: ...".
 func actionFact(name, text string) fact {
+	if name == "https" {
+		return fact{"HTTPS", text}
+	}
 	name = strings.ReplaceAll(name, "_", " ")
 	return fact{strings.ToUpper(name[:1]) + name[1:], text}
 }

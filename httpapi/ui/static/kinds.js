@@ -25,6 +25,9 @@ const traffic = [
   figure('failed', 'Failed', 'wide', (r) => r.failed && h('span', { class: 'bad', title: `${count(r.failed)} of ${count(r.requests)} in the last minute` }, percent(r.failed / r.requests))),
 ];
 
+// The forms edit the account lists directly, so they omit the fields that add or remove single accounts.
+const accountEdits = ['auth/add/users', 'auth/add/keys', 'auth/remove/users', 'auth/remove/keys'];
+
 // A pageless kind has no detail page, so its row buttons are shown on phones too.
 export const kinds = {
   backend: {
@@ -38,13 +41,13 @@ export const kinds = {
     columns: [name('pool', 'Pool'), state, column('number', 'Usable backends', '170px', 'wide', usable), text('text', 'Algorithm', '140px', 'wider'), ...traffic],
   },
   route: {
-    title: 'Routes', traffic: true, sort: 'number', first: ['match/host', 'match/path', 'backend_pool', 'id'],
+    title: 'Routes', traffic: true, sort: 'number', first: ['match/host', 'match/hosts', 'match/path', 'backend_pool', 'id'], hidden: accountEdits,
     none: 'A route sends requests to a pool. Without one, every request gets 404.',
     columns: [column('number', 'Order', '68px', 'wide sub', (r) => r.number), name('route', 'Route', '13%'), text('text', 'Matches', '24%', 'wide mono'),
       column(null, 'Goes to', '14%', 'wide', (r) => [r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)]), ' ', h('span', { class: 'sub', title: r.detail }, r.detail)]), state, ...traffic.slice(1)],
   },
   frontend: {
-    title: 'Frontends', first: ['id', 'hosts', 'key', 'secret'], none: 'A frontend holds shared settings for a set of hosts, or represents a BigBlueButton tenant.',
+    title: 'Frontends', first: ['id', 'hosts', 'key', 'secret'], hidden: [...accountEdits, 'auth/none'], none: 'A frontend holds shared settings for a set of hosts, or represents a BigBlueButton tenant.',
     columns: [name('frontend', 'Frontend'), state, text('text', 'Hosts', '35%'), text('detail', 'Key', '18%')],
   },
   certificate: {
