@@ -53,7 +53,7 @@ func secretSlots(spec state.Spec, old state.Object, marked secretMarkers) (slots
 			if len(f.Texts) == 1 {
 				slots = append(slots, secretSlot{
 					name: f.Pointer, pointer: f.Pointer, present: *f.Texts[0] != "",
-					expected: marked.SecretSet && isMarkedSecret(f.Pointer), required: requiresSecret(spec, f.Pointer),
+					expected: marked.SecretSet && isMarkedSecret(spec, f.Pointer), required: requiresSecret(spec, f.Pointer),
 				})
 			}
 		}
@@ -67,7 +67,10 @@ func secretSlots(spec state.Spec, old state.Object, marked secretMarkers) (slots
 }
 
 // isMarkedSecret reports whether the secret_set marker refers to the secret at pointer.
-func isMarkedSecret(pointer string) bool {
+func isMarkedSecret(spec state.Spec, pointer string) bool {
+	if s, ok := spec.(*state.IssuerSpec); ok && s.IsLocal() { // without its key, a local CA gets a new root certificate
+		return pointer == "/account_key"
+	}
 	return pointer == "/secret" || pointer == "/health/authorization" || pointer == "/dns/secret"
 }
 

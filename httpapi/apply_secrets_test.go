@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -58,7 +59,7 @@ func (s *site) secrets() map[string]string {
 }
 
 // wantMissingSecrets checks that one attempt to apply an export names exactly the given secrets, and returns them.
-// An issuer's account key is not reported, because the cluster generates a key if none is supplied.
+// An ACME account key is not reported, because a new account works just as well.
 func (s *site) wantMissingSecrets(export string, secrets map[string]string) map[string]string {
 	s.t.Helper()
 	before := s.store.View().Index
@@ -76,7 +77,15 @@ func (s *site) wantMissingSecrets(export string, secrets map[string]string) map[
 		named = append(named, message.ReplaceAllString(e.Message, "$1"))
 	}
 	slices.Sort(named)
-	want := slices.DeleteFunc(slices.Sorted(maps.Keys(secrets)), func(name string) bool { return strings.HasSuffix(name, "/account_key") })
+	var doc struct {
+		Issuers []struct{ ID, Directory string }
+	}
+	must(s.t, json.Unmarshal([]byte(export), &doc))
+	acme := map[string]bool{}
+	for _, i := range doc.Issuers {
+		acme["issuer/"+i.ID+"/account_key"] = i.Directory != state.DirectoryLocal
+	}
+	want := slices.DeleteFunc(slices.Sorted(maps.Keys(secrets)), func(name string) bool { return acme[name] })
 	wantEqual(s.t, "missing secrets", want, named)
 	return secrets
 }

@@ -133,7 +133,7 @@ func dashboardManifest(c *call) (response, error) {
 		return response{}, err
 	}
 	defer func() { <-c.s.largeBody }()
-	schema := manifest.Schema{}
+	schema := manifest.Schema{"secrets": reflect.TypeFor[map[string]string](), sectionUploaded: reflect.TypeFor[api.UploadedCertificate]()}
 	for _, res := range resources() {
 		schema[res.path[1:]] = reflect.TypeOf(state.NewSpec(res.kind)).Elem()
 	}

@@ -148,7 +148,7 @@ func (res resource) export(o state.Object) (json.RawMessage, error) {
 		return nil, err
 	}
 	whole = slices.DeleteFunc(whole, func(m documentField) bool { return slices.Contains(res.readOnly, m.name) && !isSecretIndicator(m.name) })
-	if s, ok := spec.(*state.IssuerSpec); ok && s.DNS.Webhook != "" && s.DNS.Secret != "" { // no other field reveals a webhook's token
+	if s, ok := spec.(*state.IssuerSpec); ok && (s.DNS.Webhook != "" && s.DNS.Secret != "" || s.IsLocal() && s.AccountKey != "") { // issuer responses have no such field
 		whole = append(whole, documentField{"secret_set", json.RawMessage("true")})
 	}
 	// Some defaults depend on other fields, so check that the short form decodes to the same object. If it does not,

@@ -163,7 +163,11 @@ func (a *adviser) route(r *state.Route) {
 		if id == "" || r.Redirect.Status != 0 || a.isUsable(id) {
 			continue
 		}
-		a.add("route %q sends requests to pool %q, which has %s, so they get 503%s", r.ID, id, unusableReason(a.after, id), a.strayBackendHint(id))
+		hint := strayBackendHint(a.after, id)
+		if hint != "" {
+			hint = "; " + hint
+		}
+		a.add("route %q sends requests to pool %q, which has %s, so they get 503%s", r.ID, id, unusableReason(a.after, id), hint)
 	}
 	if pool := r.Auth.Forward; pool != nil && !a.isUsable(pool.Pool) {
 		a.add("route %q uses pool %q for forward authentication, but that pool has %s, so requests get 503", r.ID, pool.Pool, unusableReason(a.after, pool.Pool))
@@ -192,21 +196,6 @@ func (a *adviser) route(r *state.Route) {
 	if hint := literalPath(r.Match); hint != "" {
 		a.add("route %q matches only paths with a literal %s", r.ID, hint)
 	}
-}
-
-// strayBackendHint suggests moving a backend from the default pool to an empty pool, since it was probably added
-// without --pool.
-func (a *adviser) strayBackendHint(pool string) string {
-	p, ok := a.after.Pool(pool)
-	if !ok || unusableReason(a.after, pool) != noBackends {
-		return ""
-	}
-	for b := range a.after.PoolBackends(state.DefaultPool) {
-		if looksLikeBBB(b) == p.IsBBB() {
-			return fmt.Sprintf("; backend %q is in pool %q, and `lbctl set backend %s --pool %s` moves it", b.ID, b.Pool, b.ID, pool)
-		}
-	}
-	return ""
 }
 
 func looksLikeBBB(b *state.Backend) bool { return strings.Contains(b.Address, "/bigbluebutton") }
