@@ -1,9 +1,10 @@
 package api
 
-// Issuer is a CA that issues certificates through ACME (RFC 8555). Its secrets are never shown.
+// Issuer is a CA that issues certificates through ACME (RFC 8555), or a local CA in the cluster. Its secrets are never shown.
 type Issuer struct {
 	ID string `json:"id" ref:"ObjectID"`
-	// The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google.
+	// The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google. The value local
+	// selects a local CA, which signs certificates for any name without a challenge.
 	Directory string `json:"directory" example:"letsencrypt"`
 	// An optional contact address for the CA.
 	Email string `json:"email"`
@@ -20,6 +21,12 @@ type Issuer struct {
 
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
+}
+
+// IssuerRoot is the response of GET /issuers/{id}/root.
+type IssuerRoot struct {
+	Certificate string `json:"certificate"` // The root certificate of the local CA, as PEM.
+	Fingerprint string `json:"fingerprint"` // The SHA-256 hash of the root certificate, in hexadecimal.
 }
 
 // IssuerEAB binds the ACME account to an existing account at the CA.
@@ -57,7 +64,7 @@ type IssuerInput struct {
 	EAB       *IssuerEABInput `json:"eab,omitempty" inline:"true" nullable:"true"`
 	DNS       *IssuerDNSInput `json:"dns,omitempty" inline:"true" nullable:"true"`
 	Hosts     bool            `json:"hosts,omitempty" nullable:"true"`
-	// The private key of an existing account, as PEM. If omitted, the cluster generates a key.
+	// The private key of an existing account or of a new local CA, as PEM. If omitted, the cluster generates a key.
 	AccountKey string `json:"account_key,omitempty" secret:"true" nullable:"true"`
 }
 

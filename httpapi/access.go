@@ -113,6 +113,10 @@ func accessTable() map[string]access {
 		"DELETE /meetings":           operator,
 		"DELETE /meetings/{id}":      operator,
 
+		"POST /expose":          operator,
+		"GET /expose/{host}":    viewer,
+		"DELETE /expose/{host}": operator,
+
 		"POST /txn":                      bound,
 		"GET /apply":                     viewer,
 		"POST /apply":                    bound,

@@ -12,6 +12,9 @@ func (c *call) checkOps(ops []state.Op, pointers []string) error {
 	if err := c.checkPoolRefs(ops); err != nil {
 		return err
 	}
+	if err := c.checkLocalKeys(ops, pointers); err != nil {
+		return err
+	}
 	return c.checkWebhooks(ops, pointers)
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"time"
@@ -45,6 +46,8 @@ type Config struct {
 	Access    Access
 	// KeyFailures asks all nodes which JWT issuers' keys they failed to fetch. The result is keyed by node ID.
 	KeyFailures func(context.Context) map[string][]diagnose.KeyFailure
+	// LookupHost returns the IP addresses of a host name. It is used to check that a site's names point to the cluster.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Room returns an error if the node lacks the memory to process a body of the given size in bytes.
 	Room func(size int) error
 
@@ -67,6 +70,7 @@ func DefaultConfig() Config {
 	return Config{
 		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID, NewRequestID: newTimeUUID,
 		KeyFailures:  func(context.Context) map[string][]diagnose.KeyFailure { return nil },
+		LookupHost:   net.DefaultResolver.LookupHost,
 		Room:         func(int) error { return nil },
 		WriteTimeout: 15 * time.Second, IndexTimeout: api.DefaultReadWait, StatsTimeout: 2 * time.Second, JoinWait: time.Second,
 	}
@@ -104,6 +108,7 @@ func (c Config) Validate() error {
 	need(c.Access.Bootstrap != nil, "Access.Bootstrap")
 	need(c.Access.Limiter != nil, "Access.Limiter")
 	need(c.KeyFailures != nil, "KeyFailures")
+	need(c.LookupHost != nil, "LookupHost")
 	need(c.Room != nil, "Room")
 	need(c.Logger != nil, "Logger")
 	need(c.Now != nil, "Now")

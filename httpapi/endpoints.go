@@ -70,6 +70,7 @@ func (s *Server) endpoints() []endpoint {
 		{method: http.MethodGet, path: "/openapi.json", lenient: true, handle: getOpenAPI},
 	}
 	all = append(all, dashboardEndpoints()...)
+	all = append(all, exposeEndpoints()...)
 	all = append(all, keyEndpoints()...)
 	all = append(all, loadEndpoints()...)
 	all = append(all, callbackEndpoints()...)

@@ -10,6 +10,8 @@ func issuers() resource {
 		kind: state.KindIssuer, path: "/issuers", read: viewer(), write: operator(), config: true, readOnly: readOnlyFields(),
 		object:   func(_ *converter, o state.Object) any { return issuerResponse(o.(*state.Issuer)) },
 		fromSpec: func(s state.Spec) any { return issuerResponse(&state.Issuer{IssuerSpec: *s.(*state.IssuerSpec)}) },
+
+		endpoints: issuerEndpoints,
 	}
 }
 

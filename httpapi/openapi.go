@@ -30,6 +30,9 @@ func openAPIJSON(version string, endpoints []endpoint) ([]byte, error) {
 	if err := documentDashboard(doc); err != nil {
 		return nil, err
 	}
+	if err := documentExpose(doc); err != nil {
+		return nil, err
+	}
 	documentReads(doc, endpoints)
 	documentAccess(doc, endpoints)
 	documentNotes(doc, endpoints)

@@ -523,6 +523,34 @@ Explanation:
     missing: {type: array, items: {type: string}, description: Nodes that did not respond.}
     nodes: {type: array, items: {$ref: '#/components/schemas/NodeExplanation'}, description: 'Each node''s explanation, sorted by node ID.'}
     request: {type: object, description: Describes the HTTP request whose routing is explained., required: [client_ip, headers, method, url], additionalProperties: false, properties: {client_ip: {type: string}, headers: {type: array, items: {type: string}, description: 'Each entry is "Name: value".'}, method: {type: string}, url: {type: string}}}
+ExposeInput:
+  type: object
+  description: 'The body of POST /expose. It describes a site: a frontend, a route, a pool and a certificate that share one ID. If the site exists, omitted fields keep their values.'
+  required: [hosts]
+  additionalProperties: false
+  properties:
+    agree_tos: {type: boolean, description: Whether you accept the CA's terms of service. Required if the request creates an issuer for a public CA.}
+    backends: {type: array, items: {type: string}, maxItems: 256, description: The backends' addresses. Backends that an earlier request listed and this one omits are drained and removed.}
+    email: {type: string, description: The contact address for a public CA. It is used only if the request creates the issuer.}
+    frontend: {type: object, description: 'A merge patch (RFC 7396) for the site''s frontend, which holds logins, access lists and rate limits.'}
+    hosts: {type: array, items: {type: string}, minItems: 1, maxItems: 64, description: 'The site''s host names, wildcards or IP addresses. The first entry names a new site and cannot be removed later.'}
+    https: {type: boolean, description: Whether the site has a certificate and redirects HTTP to HTTPS. The default for a new site is true.}
+    issuer: {type: string, description: 'The ID of the certificate''s issuer. The issuers local, letsencrypt and letsencrypt-staging are created if they do not exist. The default is the local CA for private names, and otherwise the cluster''s public issuer or letsencrypt.'}
+    pool: {type: object, description: A merge patch for the site's pool.}
+    route: {type: object, description: A merge patch for the site's route.}
+ExposeResult:
+  type: object
+  description: The response of POST /expose and DELETE /expose/{host}.
+  required: [applied, dry_run, id, index, kept, objects, url]
+  additionalProperties: false
+  properties:
+    applied: {type: boolean, description: Whether anything was changed.}
+    dry_run: {type: boolean}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The ID of the site''s frontend, route, pool and certificate.'}
+    index: {type: integer, format: int64, minimum: 0, description: 'The log index of the change. If nothing was applied, this is the log index of the current configuration.'}
+    kept: {type: array, items: {type: string}, description: 'Objects that were not removed because they were added by hand or other objects use them, as kind/id.'}
+    objects: {type: array, items: {$ref: '#/components/schemas/ObjectChange'}, description: The objects that changed or would change.}
+    url: {type: string, description: The site's URL. Empty if the site was removed.}
 FieldError:
   type: object
   description: One error in a request.
@@ -782,14 +810,14 @@ InstallKeyInput:
     key: {type: string, writeOnly: true, description: 'A key from `lbnode keygen`. If omitted, the cluster generates one.'}
 Issuer:
   type: object
-  description: A CA that issues certificates through ACME (RFC 8555). Its secrets are never shown.
+  description: A CA that issues certificates through ACME (RFC 8555), or a local CA in the cluster. Its secrets are never shown.
   required: [ca, challenge, create_index, directory, dns, eab, email, hosts, id, modify_index, profile]
   additionalProperties: false
   properties:
     ca: {type: string, description: 'The CA certificates that verify the ACME server, as PEM. If empty, the system''s roots are used.'}
     challenge: {type: string, enum: [http-01, tls-alpn-01, dns-01], description: 'The ACME challenge type. The default is dns-01 if dns is set, and otherwise http-01.'}
     create_index: {type: integer, format: int64, minimum: 0}
-    directory: {type: string, example: letsencrypt, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google.'}
+    directory: {type: string, example: letsencrypt, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google. The value local selects a local CA, which signs certificates for any name without a challenge.'}
     dns: {$ref: '#/components/schemas/IssuerDNS'}
     eab: {$ref: '#/components/schemas/IssuerEAB'}
     email: {type: string, description: An optional contact address for the CA.}
@@ -820,10 +848,10 @@ IssuerInput:
   type: object
   description: The writable form of Issuer. A PUT that omits a secret keeps the stored one. Read-only fields are ignored, and unknown fields are rejected.
   properties:
-    account_key: {type: string, nullable: true, writeOnly: true, description: 'The private key of an existing account, as PEM. If omitted, the cluster generates a key.'}
+    account_key: {type: string, nullable: true, writeOnly: true, description: 'The private key of an existing account or of a new local CA, as PEM. If omitted, the cluster generates a key.'}
     ca: {type: string, nullable: true, description: 'The CA certificates that verify the ACME server, as PEM. If empty, the system''s roots are used.'}
     challenge: {type: string, nullable: true, description: 'The ACME challenge type. The default is dns-01 if dns is set, and otherwise http-01.'}
-    directory: {type: string, example: letsencrypt, nullable: true, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google.'}
+    directory: {type: string, example: letsencrypt, nullable: true, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google. The value local selects a local CA, which signs certificates for any name without a challenge.'}
     dns: {type: object, nullable: true, description: 'Specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.', additionalProperties: false, properties: {algorithm: {type: string, example: hmac-sha256, nullable: true, description: The algorithm of the TSIG key. The default is hmac-sha256.}, key: {type: string, nullable: true, description: 'The name of the TSIG key, as configured on the name server.'}, resolver: {type: string, example: '192.0.2.53:53', nullable: true, description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}, secret: {type: string, nullable: true, writeOnly: true, description: 'The TSIG secret in base64, or the webhook''s bearer token. If omitted, the stored secret is kept. Changing the webhook requires sending the secret again.'}, server: {type: string, example: 'ns1.example.com:53', nullable: true, description: 'The name server that accepts the updates, as host:port.'}, wait: {type: string, example: 5m, nullable: true, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}, webhook: {type: string, nullable: true, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}}}
     eab: {type: object, nullable: true, description: Binds the ACME account to an existing account at the CA., additionalProperties: false, properties: {hmac_key: {type: string, nullable: true, writeOnly: true, description: 'The HMAC key for external account binding, in base64url. If omitted, the stored key is kept.'}, kid: {type: string, nullable: true, description: 'The key ID for external account binding, if the CA requires it.'}}}
     email: {type: string, nullable: true, description: An optional contact address for the CA.}
@@ -834,16 +862,24 @@ IssuerPatch:
   type: object
   additionalProperties: false
   properties:
-    account_key: {type: string, nullable: true, writeOnly: true, description: 'The private key of an existing account, as PEM. If omitted, the cluster generates a key.'}
+    account_key: {type: string, nullable: true, writeOnly: true, description: 'The private key of an existing account or of a new local CA, as PEM. If omitted, the cluster generates a key.'}
     ca: {type: string, nullable: true, description: 'The CA certificates that verify the ACME server, as PEM. If empty, the system''s roots are used.'}
     challenge: {type: string, nullable: true, description: 'The ACME challenge type. The default is dns-01 if dns is set, and otherwise http-01.'}
-    directory: {type: string, example: letsencrypt, nullable: true, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google.'}
+    directory: {type: string, example: letsencrypt, nullable: true, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google. The value local selects a local CA, which signs certificates for any name without a challenge.'}
     dns: {type: object, nullable: true, description: 'Specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.', additionalProperties: false, properties: {algorithm: {type: string, example: hmac-sha256, nullable: true, description: The algorithm of the TSIG key. The default is hmac-sha256.}, key: {type: string, nullable: true, description: 'The name of the TSIG key, as configured on the name server.'}, resolver: {type: string, example: '192.0.2.53:53', nullable: true, description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}, secret: {type: string, nullable: true, writeOnly: true, description: 'The TSIG secret in base64, or the webhook''s bearer token. If omitted, the stored secret is kept. Changing the webhook requires sending the secret again.'}, server: {type: string, example: 'ns1.example.com:53', nullable: true, description: 'The name server that accepts the updates, as host:port.'}, wait: {type: string, example: 5m, nullable: true, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}, webhook: {type: string, nullable: true, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}}}
     eab: {type: object, nullable: true, description: Binds the ACME account to an existing account at the CA., additionalProperties: false, properties: {hmac_key: {type: string, nullable: true, writeOnly: true, description: 'The HMAC key for external account binding, in base64url. If omitted, the stored key is kept.'}, kid: {type: string, nullable: true, description: 'The key ID for external account binding, if the CA requires it.'}}}
     email: {type: string, nullable: true, description: An optional contact address for the CA.}
     hosts: {type: boolean, nullable: true, description: Whether to also issue certificates automatically for route and frontend hosts that have no certificate.}
     id: {type: string, nullable: true, description: A short name that other objects and commands use for the issuer.}
     profile: {type: string, nullable: true, description: 'The name of the certificate profile to request. If empty, the CA''s default is used.'}
+IssuerRoot:
+  type: object
+  description: The response of GET /issuers/{id}/root.
+  required: [certificate, fingerprint]
+  additionalProperties: false
+  properties:
+    certificate: {type: string, description: 'The root certificate of the local CA, as PEM.'}
+    fingerprint: {type: string, description: 'The SHA-256 hash of the root certificate, in hexadecimal.'}
 Join:
   type: object
   description: Describes how another node joins the cluster.
@@ -1684,6 +1720,29 @@ Share:
   properties:
     pool: {type: string}
     weight: {type: integer}
+SiteCheck:
+  type: object
+  description: The state of one thing that a site needs.
+  required: [kind, message, state, subject]
+  additionalProperties: false
+  properties:
+    kind: {type: string, enum: [backend, listener, dns, certificate]}
+    message: {type: string, description: 'A description of the state, with the fix for a warning or failure.'}
+    state: {type: string, enum: [ok, pending, warning, failed]}
+    subject: {type: string, description: 'The backend''s address, the listener''s protocol and port, the host name, or the certificate''s ID.'}
+SiteStatus:
+  type: object
+  description: The response of GET /expose/{host}. It reports whether a site works, and what is missing.
+  required: [checks, hosts, id, issuer, local_ca, ready, url]
+  additionalProperties: false
+  properties:
+    checks: {type: array, items: {$ref: '#/components/schemas/SiteCheck'}}
+    hosts: {type: array, items: {type: string}}
+    id: {$ref: '#/components/schemas/ObjectID'}
+    issuer: {type: string, description: 'The ID of the preferred issuer of the site''s certificate, if any.'}
+    local_ca: {type: boolean, description: 'Whether that issuer is a local CA, whose root certificate clients must trust.'}
+    ready: {type: boolean, description: Whether no check is pending or has failed.}
+    url: {type: string}
 StateCheck:
   type: object
   description: Reports whether all members have the same state. A member with a different state serves a different configuration.

@@ -313,6 +313,10 @@ The rollback is rejected if the same fields were changed again later, unless you
 }
 
 func (a *app) printRollback(ctx context.Context, index string, out api.RollbackResult) {
+	if out.Index == 0 && len(out.Kept) > 0 {
+		fmt.Fprintf(a.stdout, "no changes: a rollback keeps %s; use `lbctl delete` instead\n", sanitize(strings.Join(out.Kept, ", ")))
+		return
+	}
 	if out.Index == 0 {
 		fmt.Fprintf(a.stdout, "no changes: the configuration is already as it was before change %s\n", sanitize(index))
 		return
@@ -333,6 +337,10 @@ func (a *app) printRollback(ctx context.Context, index string, out api.RollbackR
 		fmt.Fprintf(a.stdout, "  %s %s %s\n", sanitize(o.Effect), sanitize(o.Kind), label)
 	}
 	for _, ref := range out.Kept {
-		fmt.Fprintf(a.stdout, "  kept %s: it still has a draining backend\n", sanitize(ref))
+		reason := "it still has a draining backend"
+		if strings.HasPrefix(ref, "issuer/") {
+			reason = "clients may trust this local CA"
+		}
+		fmt.Fprintf(a.stdout, "  kept %s: %s\n", sanitize(ref), reason)
 	}
 }

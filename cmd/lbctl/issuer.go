@@ -1,18 +1,22 @@
 package main
 
 import (
+	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
 )
 
 func issuerResource() *resource {
 	return &resource{
 		name: "issuer", path: "issuers", args: "ID", needs: []string{"id"}, input: reflect.TypeFor[api.IssuerInput](),
 		fields: []field{
-			{flag: "directory", path: "directory", usage: "https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl, google"},
+			{flag: "directory", path: "directory", usage: "https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl, google; local creates a CA in the cluster"},
 			{flag: "email", path: "email", usage: "contact email address for the CA"},
 			{flag: "ca-file", path: "ca", typ: fileField, usage: "PEM file with the CAs used to verify the ACME server (default: the system's CAs)"},
 			{flag: "profile", path: "profile", usage: "certificate profile, as named by the CA"},
@@ -39,10 +43,18 @@ func issuerColumns(*app) []column[api.Issuer] {
 	return []column[api.Issuer]{
 		{head: "ID", cell: func(i api.Issuer) string { return i.ID }},
 		{head: "DIRECTORY", cell: func(i api.Issuer) string { return i.Directory }},
-		{head: "CHALLENGE", cell: func(i api.Issuer) string { return i.Challenge }},
+		{head: "CHALLENGE", cell: func(i api.Issuer) string { return challengeText(i) }},
 		{head: "EMAIL", cell: func(i api.Issuer) string { return i.Email }},
 		{head: "MODIFIED-AT", cell: func(i api.Issuer) string { return strconv.FormatUint(i.ModifyIndex, 10) }, wide: true},
 	}
+}
+
+// challengeText returns the issuer's ACME challenge type. A local CA uses no challenge.
+func challengeText(i api.Issuer) string {
+	if i.Directory == "local" {
+		return "none"
+	}
+	return i.Challenge
 }
 
 func describeIssuer(a *app, i api.Issuer) {
@@ -55,7 +67,7 @@ func describeIssuer(a *app, i api.Issuer) {
 		{"Directory", i.Directory},
 		{"E-mail", i.Email},
 		{"Profile", i.Profile},
-		{"Challenge", i.Challenge},
+		{"Challenge", challengeText(i)},
 		{"Hosts of routes and frontends", yesNo(i.Hosts)},
 		{"EAB key id", i.EAB.KeyID},
 		{"DNS updates", strings.TrimSpace(firstOf(i.DNS.Webhook, i.DNS.Server) + " " + i.DNS.Key)},
@@ -63,4 +75,25 @@ func describeIssuer(a *app, i api.Issuer) {
 		{"DNS wait", wait},
 		{"Modified at", strconv.FormatUint(i.ModifyIndex, 10)},
 	})
+}
+
+func (a *app) showRootCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "root [ISSUER]", Short: "Print the root certificate of a local CA (default: the issuer local)",
+		Args: wantArgs(0, 1, "ISSUER"), ValidArgsFunction: a.completeIDs(issuerResource()),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			resp, err := a.get(cmd.Context(), client.Path("issuers", firstOf(append(args, "local")...), "root"), nil)
+			if err != nil {
+				return err
+			}
+			if a.wantsDocument() {
+				return a.emitDocument(resp.Body)
+			}
+			root, err := client.Decode[api.IssuerRoot](resp)
+			for line := range strings.Lines(root.Certificate) {
+				fmt.Fprintln(a.stdout, sanitize(strings.TrimSpace(line)))
+			}
+			return err
+		},
+	}
 }

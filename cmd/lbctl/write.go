@@ -204,6 +204,9 @@ func (a *app) deleteCmd() *cobra.Command {
 		if n.name == "frontend" {
 			usage = "delete it even if it has meetings, which keep running, or recordings, which are deleted"
 		}
+		if n.name == "issuer" {
+			usage = "delete it even if it is a local CA, whose root certificate clients may trust"
+		}
 		if n.name == "pool" {
 			usage = "delete it even if routes refer to it; its backends are removed immediately"
 		}

@@ -1,0 +1,231 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+)
+
+// exposeResource returns the flags of "lbctl expose". Most are borrowed from the objects that make up a site.
+func exposeResource() *resource {
+	n := &resource{name: "site", input: reflect.TypeFor[api.ExposeInput](), fields: []field{
+		{flag: "issuer", path: "issuer", usage: "issuer of the certificate: local, letsencrypt or an issuer's id (default: local for private names such as *.test, otherwise a public CA)"},
+		{flag: "agree-tos", path: "agree_tos", typ: toggleField, usage: "accept the terms of service of Let's Encrypt; needed the first time that it is used"},
+		{flag: "email", path: "email", usage: "contact email address for Let's Encrypt; used the first time only"},
+		{flag: "https", path: "https", typ: toggleField, usage: "get a certificate and redirect HTTP to HTTPS; --https=false serves plain HTTP (default true for a new site)"},
+	}}
+	for _, from := range []struct {
+		*resource
+		names string // the top-level JSON fields whose flags are borrowed
+	}{
+		{frontendResource(), "access auth rate_limit error_pages https"},
+		{routeResource(), "timeouts request_headers response_headers compress max_body cors"},
+		{poolResource(), "algorithm protocol health sticky tls"},
+	} {
+		for _, f := range from.fields {
+			name, _, _ := strings.Cut(f.path, ".")
+			taken := slices.ContainsFunc(n.fields, func(other field) bool { return other.flag == f.flag })
+			if slices.Contains(strings.Fields(from.names), name) && f.only != "add" && !taken {
+				f.path, f.only = from.name+"."+f.path, ""
+				n.fields = append(n.fields, f)
+			}
+		}
+	}
+	return n
+}
+
+func (a *app) exposeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "expose HOST[,HOST...] [BACKEND...]",
+		Short: "Put a site online with HTTPS, or update it",
+		Long: `Expose creates a site in one change: a frontend that redirects to HTTPS, a route, a pool with the backends, and a
+certificate. All four get the id site-HOST. If necessary, it also adds an issuer and listeners for ports 80 and 443.
+
+Run it again to change the hosts, backends or settings. Backends that are no longer listed drain. Settings that you
+omit are kept, and so are the backends if you list none. Logins and limits apply to all routes of the site's hosts.
+
+The command waits up to two minutes for the site to work. If something is missing, it says what, and exits with 7.`,
+		Args:              wantArgs(1, -1, "HOST"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations:       map[string]string{noOverallTimeout: "true"},
+	}
+	n := exposeResource()
+	dry := cmd.Flags().Bool("dry-run", false, "show the changes without making them")
+	wait := cmd.Flags().Bool("wait", true, "wait until the backends are healthy and the certificate is issued")
+	register(cmd, "expose", n.fields)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		doc, _, err := a.document(cmd, n)
+		if err != nil {
+			return err
+		}
+		if !put(doc, []string{"hosts"}, strings.Split(args[0], ",")) || len(args) > 1 && !put(doc, []string{"backends"}, splitCommas(args[1:])) {
+			return usagef("-j must not set hosts or backends; give them as arguments")
+		}
+		out, err := a.expose(cmd.Context(), doc, *dry)
+		if err != nil {
+			return err
+		}
+		if err := a.printSiteChange(out); err != nil {
+			return err
+		}
+		var status *api.SiteStatus
+		if *wait && !*dry {
+			status, err = a.awaitSite(cmd.Context(), out)
+		} else if !a.wantsDocument() && !*dry {
+			fmt.Fprintln(a.stdout, sanitize(out.URL))
+		}
+		return errors.Join(a.emitSite(out, status), err)
+	}
+	return cmd
+}
+
+func splitCommas(args []string) []string { return strings.Split(strings.Join(args, ","), ",") }
+
+func dryRunQuery(dry bool) url.Values {
+	if dry {
+		return url.Values{"dry_run": {"true"}}
+	}
+	return nil
+}
+
+// expose sends a site's description. If the CA needs consent and standard input is a terminal, it asks and tries again.
+func (a *app) expose(ctx context.Context, doc map[string]any, dry bool) (api.ExposeResult, error) {
+	body, err := json.Marshal(doc)
+	if err != nil {
+		return api.ExposeResult{}, fmt.Errorf("encode the request: %w", err)
+	}
+	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/expose", Query: dryRunQuery(dry), Body: body})
+	if err == nil {
+		return client.Decode[api.ExposeResult](resp)
+	}
+	p, _ := problemOf(err)
+	if _, answered := doc["agree_tos"]; answered || !slices.ContainsFunc(p.Errors, func(e api.FieldError) bool { return e.Pointer == "/agree_tos" }) {
+		return api.ExposeResult{}, err
+	}
+	if !dry { // a dry run does not contact the CA, so it needs no consent
+		if in, ok := a.stdin.(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
+			return api.ExposeResult{}, &hintedError{err, "add --agree-tos --email ADDRESS, or use --issuer local"}
+		}
+		if err := a.askConsent(ctx, doc); err != nil {
+			return api.ExposeResult{}, err
+		}
+	}
+	doc["agree_tos"] = true
+	return a.expose(ctx, doc, dry)
+}
+
+// askConsent asks the user to accept the CA's terms of service, and stores the user's email address in doc.
+func (a *app) askConsent(ctx context.Context, doc map[string]any) error {
+	in := bufio.NewReader(a.stdin)
+	prompt := func(question string) string {
+		fmt.Fprint(a.stderr, question)
+		lines := make(chan string, 1)
+		go func() { // if there is no input, this goroutine ends with the process
+			line, _ := in.ReadString('\n') // a read error counts as an empty answer
+			lines <- strings.TrimSpace(line)
+		}()
+		select {
+		case line := <-lines:
+			return line
+		case <-ctx.Done():
+			return ""
+		}
+	}
+	answer := strings.ToLower(prompt("The certificate will come from Let's Encrypt.\nDo you accept its terms of service (https://letsencrypt.org/repository/)? [y/N] "))
+	if answer != "y" && answer != "yes" {
+		return errors.New("the terms were not accepted, so nothing was changed; use --issuer to choose another CA")
+	}
+	if doc["email"] == nil {
+		doc["email"] = prompt("Email address for the CA (optional): ")
+	}
+	return ctx.Err()
+}
+
+func (a *app) unexposeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "unexpose HOST",
+		Short: "Remove a site that expose created",
+		Long: `Unexpose removes a site with all of its hosts in one change, which lbctl rollback can undo. Issuers, listeners and
+objects that something else uses are kept. To remove only one host, run lbctl expose without that host.`,
+		Args:              wantArgs(1, 1, "HOST"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	dry := cmd.Flags().Bool("dry-run", false, "show the changes without making them")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		host, _, _ := strings.Cut(args[0], ",") // accept the list that was given to expose
+		resp, err := a.do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: client.Path("expose", host), Query: dryRunQuery(*dry)})
+		if err != nil {
+			return err
+		}
+		out, err := client.Decode[api.ExposeResult](resp)
+		if err != nil {
+			return err
+		}
+		return errors.Join(a.printSiteChange(out), a.emitSite(out, nil))
+	}
+	return cmd
+}
+
+func (a *app) wantsDocument() bool { return a.output == formatJSON || a.output == formatYAML }
+
+// emitSite prints the change and the site's status, if there is one, for -o json and -o yaml.
+func (a *app) emitSite(out api.ExposeResult, status *api.SiteStatus) error {
+	if !a.wantsDocument() {
+		return nil
+	}
+	body, err := json.Marshal(struct {
+		api.ExposeResult
+		Status *api.SiteStatus `json:"status,omitempty"`
+	}{out, status})
+	if err != nil {
+		return fmt.Errorf("encode the result: %w", err)
+	}
+	return a.emitDocument(body)
+}
+
+// printSiteChange prints the changed objects as text. A dry run also shows their fields.
+func (a *app) printSiteChange(out api.ExposeResult) error {
+	if a.wantsDocument() {
+		return nil
+	}
+	if out.DryRun {
+		if err := printObjectChanges(a.stdout, out.Objects); err != nil {
+			return err
+		}
+	}
+	for _, o := range out.Objects {
+		switch {
+		case out.DryRun:
+		case outcomeOf(o) != o.Effect && outcomeOf(o) == api.EffectDeleted:
+			fmt.Fprintf(a.stdout, "draining %s %s\n", sanitize(o.Kind), sanitize(o.ID))
+		default:
+			fmt.Fprintf(a.stdout, "%s %s %s\n", sanitize(o.Effect), sanitize(o.Kind), sanitize(o.ID))
+		}
+	}
+	for _, ref := range out.Kept {
+		fmt.Fprintf(a.stdout, "kept %s: it was added by hand, or something else uses it\n", sanitize(strings.Replace(ref, "/", " ", 1)))
+	}
+	switch {
+	case len(out.Objects) == 0:
+		fmt.Fprintln(a.stdout, "no changes: the site is up to date")
+	case out.DryRun:
+		fmt.Fprintln(a.stdout, "dry run: nothing was changed")
+	default:
+		fmt.Fprintf(a.stdout, "applied as change %d; undo it with `lbctl rollback %d`\n", out.Index, out.Index)
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/gorilla/mux"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/strictjson"
+	"github.com/lbnode/lbnode/state"
+)
+
+func exposeEndpoints() []endpoint {
+	return []endpoint{
+		{method: http.MethodPost, path: "/expose", params: []string{paramDryRun}, handle: expose},
+		{method: http.MethodGet, path: "/expose/{host}", params: []string{paramMinIndex}, handle: getSiteStatus},
+		{method: http.MethodDelete, path: "/expose/{host}", params: []string{paramDryRun}, handle: unexpose},
+	}
+}
+
+// expose handles POST /expose. It creates or updates a site in a single change.
+func expose(c *call) (response, error) {
+	dry, err := c.params.flag(paramDryRun)
+	if err != nil {
+		return response{}, err
+	}
+	body, err := c.readBody()
+	if err != nil {
+		return response{}, err
+	}
+	var in api.ExposeInput
+	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil {
+		return response{}, err
+	}
+	v := c.latestView()
+	own := c.s.cfg.Ports.Served(c.s.cfg.NodeID)
+	if own == nil { // without the node's ports, the plan could add listeners that the site does not need
+		return response{}, &failure{status: http.StatusServiceUnavailable, code: api.CodeBusy, retryAfter: time.Second, detail: "this node is still starting; nothing was changed, try again"}
+	}
+	plan, err := planSite(v, in, *own, c.now())
+	if err != nil {
+		return response{}, err
+	}
+	out, next, err := c.commitSite(plan, "expose", dry)
+	if err != nil {
+		return response{}, err
+	}
+	if f, ok := next.Frontend(plan.id); ok {
+		out.URL = siteURL(next, f, c.ownPorts())
+	}
+	if !dry {
+		c.retryOrder(next, plan.id)
+	}
+	return response{body: out}, nil
+}
+
+// unexpose handles DELETE /expose/{host}.
+func unexpose(c *call) (response, error) {
+	dry, err := c.params.flag(paramDryRun)
+	if err != nil {
+		return response{}, err
+	}
+	if err := c.noBody(); err != nil {
+		return response{}, err
+	}
+	v := c.latestView()
+	f, err := c.targetSite(v)
+	if err != nil {
+		ch, ok := c.priorChange(v)
+		if !ok || dry {
+			return response{}, err
+		}
+		for _, o := range ch.Objects { // this request is a retry, and its first attempt removed the site
+			if o.Kind == state.KindFrontend && o.After == nil {
+				out, _, err := c.commitSite(&sitePlan{v: v, id: o.ID}, "unexpose", dry)
+				return response{body: out}, err
+			}
+		}
+		return response{}, err
+	}
+	if host, primary := c.pathHost(), primaryHost(f); host != primary && host != f.ID {
+		return response{}, inUse("frontend/"+f.ID, "%s is part of the site %s; unexpose %s to remove the whole site, or expose the site again without %s", host, primary, primary, host)
+	}
+	plan, err := planSiteRemoval(v, f)
+	if err != nil {
+		return response{}, err
+	}
+	out, _, err := c.commitSite(plan, "unexpose", dry)
+	return response{body: out}, err
+}
+
+// pathHost returns the host or site ID in the request's path.
+func (c *call) pathHost() string {
+	host := mux.Vars(c.r)["host"]
+	if unescaped, err := url.PathUnescape(host); err == nil { // the router has already rejected malformed escapes
+		host = unescaped
+	}
+	return normalizeSiteHost(host)
+}
+
+// targetSite returns the frontend of the site that the request's path names by one of its hosts or by its ID.
+func (c *call) targetSite(v *state.View) (*state.Frontend, error) {
+	host := c.pathHost()
+	f := frontendOfHost(v, host)
+	if f == nil {
+		f, _ = v.Frontend(host)
+	}
+	switch {
+	case f == nil:
+		return nil, &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: fmt.Sprintf("there is no site with the host %q", host)}
+	case primaryHost(f) == "":
+		return nil, &failure{
+			status: http.StatusNotFound, code: api.CodeNotFound,
+			detail: fmt.Sprintf("%s belongs to frontend %q, which `lbctl expose` did not create; use `lbctl set` or `lbctl delete` instead", host, f.ID),
+		}
+	}
+	return f, nil
+}
+
+// ownPorts returns the addresses on which this node accepts clients.
+func (c *call) ownPorts() api.Served {
+	if served := c.s.cfg.Ports.Served(c.s.cfg.NodeID); served != nil {
+		return *served
+	}
+	return api.Served{}
+}
+
+// commitSite validates a plan and, unless dry is set, commits it as one command. It returns the resulting view. part
+// names the change in the history.
+func (c *call) commitSite(p *sitePlan, part string, dry bool) (api.ExposeResult, *state.View, error) {
+	out := api.ExposeResult{ID: p.id, DryRun: dry, Index: p.v.Index, Objects: []api.ObjectChange{}, Kept: orEmptyList(p.kept)}
+	b, err := c.siteBatch(p)
+	if err != nil {
+		return out, nil, err
+	}
+	next, res := state.Apply(p.v, p.v.Index+1, p.v.Term, trialCommand(b.ops, c.now()))
+	if res.Refusal != nil {
+		return out, nil, b.locateRefusal(res.Refusal)
+	}
+	changes := changesOf(next, res)
+	switch prior, retried := c.priorChange(p.v); {
+	case dry:
+		c.advise(p.v, next, refsOf(b.ops))
+	case retried && len(changes) == 0:
+		out.Applied, out.Index, changes = true, prior.Index, prior.Objects
+	case len(changes) > 0:
+		if res, err = c.propose(b, part); err != nil {
+			return out, nil, err
+		}
+		out.Applied, out.Index, next = true, res.Index, c.s.cfg.Store.View()
+	}
+	forms := defaultForms{}
+	for _, o := range changes {
+		out.Objects = append(out.Objects, forms.change(o))
+	}
+	return out, next, nil
+}
+
+// siteBatch validates the operations of a plan like those of a transaction, and encrypts their secrets.
+func (c *call) siteBatch(p *sitePlan) (*batch, error) {
+	b, errs := &batch{}, strictjson.Errors(nil)
+	for i, op := range p.ops {
+		found := b.add(p.v, op.TxnOp, "")
+		if len(found) == 0 {
+			b.at[i], b.value[i] = op.pointer, op.pointer
+			b.ops[i].Value, found = c.sealSecrets(p.v, b.ops[i].Kind, op.ID, b.ops[i].Value)
+		}
+		for _, e := range found {
+			errs = append(errs, strictjson.Error{Pointer: op.locate(e.Pointer), Message: e.Message})
+		}
+		if len(errs) > 0 {
+			return nil, errs
+		}
+	}
+	if err := c.checkExpressions(b.ops, b.value); err != nil {
+		return nil, err
+	}
+	if err := c.checkOps(b.ops, b.value); err != nil {
+		return nil, err
+	}
+	return b, c.checkFallbacks(b.ops, b.value)
+}
+
+// retryOrder asks the leader to order a failing certificate again now, because an operator who repeats the request has
+// probably fixed the cause. The leader still observes the CA's rate limits.
+func (c *call) retryOrder(v *state.View, id string) {
+	cert, ok := v.Certificate(id)
+	if !ok || cert.Issuance == nil || !cert.Issuance.Failing() || cert.Issuance.Order != nil {
+		return
+	}
+	ch := state.IssuanceChange{ID: id, Was: cert.Issuance.Epoch, IssuanceState: cert.Issuance.IssuanceState}
+	ch.Due = c.now().UTC()
+	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.WriteTimeout)
+	defer cancel()
+	if _, err := c.s.cfg.Store.Do(ctx, state.Command{Type: state.TypeStates, Actor: c.actor(), At: c.now(), Certificates: []state.IssuanceChange{ch}}); err != nil {
+		c.warnings.addFirst(fmt.Sprintf("the order of certificate %s could not be restarted: %v; run `lbctl renew certificate %s`", id, err, id))
+	}
+}

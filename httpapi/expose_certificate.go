@@ -1,0 +1,198 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/net/publicsuffix"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/internal/strictjson"
+	"github.com/lbnode/lbnode/state"
+)
+
+const (
+	letsEncrypt        = "letsencrypt"
+	letsEncryptStaging = "letsencrypt-staging"
+	letsEncryptTerms   = "https://letsencrypt.org/repository/"
+)
+
+// isPrivateName reports whether public CAs cannot issue a certificate for a host, because it is not under a public
+// top-level domain or is not a public IP address.
+func isPrivateName(host string) bool {
+	if ip, ok := hostIP(host); ok {
+		return !ip.IsGlobalUnicast() || ip.IsPrivate() || netip.MustParsePrefix("100.64.0.0/10").Contains(ip) // RFC 6598
+	}
+	dot := strings.LastIndexByte(host, '.')
+	if dot < 0 || host[dot:] == ".arpa" || host[dot:] == ".onion" {
+		return true
+	}
+	suffix, listed := publicsuffix.PublicSuffix(host)
+	return !listed && !strings.Contains(suffix, ".") // an unlisted suffix with a dot is a hosting provider's domain
+}
+
+func issuerError(format string, args ...any) error {
+	return strictjson.Errors{{Pointer: "/issuer", Message: fmt.Sprintf(format, args...)}}
+}
+
+// certificateNames returns hosts in the form that certificates use, in which IPv6 addresses have no brackets.
+func certificateNames(hosts []string) []string {
+	out := make([]string, len(hosts))
+	for i, host := range hosts {
+		out[i] = strings.Trim(host, "[]")
+	}
+	return out
+}
+
+// planCertificate makes sure that a certificate covers the site's hosts. It reports whether the CA will connect to port
+// 80.
+func (p *sitePlan) planCertificate(now time.Time) (needsPort80 bool, _ error) {
+	old, exists := p.v.Certificate(p.id)
+	names := certificateNames(p.in.Hosts)
+	if exists && len(old.Issuers) > 0 {
+		names = append(without(old.Names, certificateNames(p.removed)), without(names, old.Names)...)
+	}
+	switch {
+	case exists && len(old.Issuers) == 0 && p.in.Issuer != "":
+		return false, inUse("certificate/"+p.id, "certificate %q was uploaded; delete it first to get one from an issuer", p.id)
+	case exists && len(old.Issuers) == 0:
+		return false, nil
+	case exists && (p.in.Issuer == "" || p.in.Issuer == old.Issuers[0]):
+		if issuer, ok := p.v.Issuer(old.Issuers[0]); ok && !issuer.IsLocal() && p.in.Issuer == "" {
+			if i := slices.IndexFunc(p.added, isPrivateName); i >= 0 {
+				return false, issuerError("must be chosen explicitly, because public CAs cannot sign %s; expose that name as a separate site", p.added[i])
+			}
+		}
+		p.push(api.OpPatch, state.KindCertificate, p.id, fields{"names": names}, "/hosts")
+		return false, nil
+	case p.in.Issuer == "" && !slices.ContainsFunc(names, func(n string) bool { return certificateFor(p.v, n, now) == nil }):
+		return false, nil
+	}
+	issuer, err := p.planIssuer()
+	if err != nil {
+		return false, err
+	}
+	verb := api.OpCreate
+	if exists {
+		verb = api.OpPatch
+	}
+	p.push(verb, state.KindCertificate, p.id, fields{"names": names, "issuers": []string{issuer.ID}}, "/hosts")
+	return !issuer.IsLocal() && issuer.Challenge == state.ChallengeHTTP, nil
+}
+
+// certificateFor returns a certificate for name that is renewed by an issuer or is still valid, or nil.
+func certificateFor(v *state.View, name string, now time.Time) *state.Certificate {
+	_, domain, _ := strings.Cut(name, ".")
+	for c := range v.Certificates() {
+		names := c.Names
+		if len(c.Issuers) == 0 {
+			leaf, err := tlsstore.Leaf([]byte(c.CertificateSpec.Certificate))
+			if err != nil || leaf.NotAfter.Before(now) {
+				continue
+			}
+			names = tlsstore.Names(leaf, c.Hosts)
+		}
+		if slices.Contains(names, name) || slices.Contains(names, "*."+domain) {
+			return c
+		}
+	}
+	return nil
+}
+
+// planIssuer returns the issuer for the site's certificate, and creates the issuer if necessary.
+func (p *sitePlan) planIssuer() (*state.IssuerSpec, error) {
+	id := p.in.Issuer
+	if id == "" {
+		var err error
+		if id, err = defaultIssuer(p.v, p.in.Hosts); err != nil {
+			return nil, err
+		}
+	}
+	spec := &state.IssuerSpec{ID: id, Directory: id, Challenge: state.ChallengeHTTP}
+	old, exists := p.v.Issuer(id)
+	if exists {
+		spec = &old.IssuerSpec
+	} else if id != state.DirectoryLocal && id != letsEncrypt && id != letsEncryptStaging {
+		return nil, issuerError("there is no issuer %q; use local or letsencrypt, or run `lbctl add issuer` first", id)
+	}
+	if problem := cannotIssue(spec, p.in.Hosts); problem != "" {
+		return nil, issuerError("%s", problem)
+	}
+	switch {
+	case exists:
+	case spec.IsLocal():
+		p.push(api.OpCreate, state.KindIssuer, id, fields{"directory": id}, "/issuer")
+	case !p.in.AgreeTOS:
+		return nil, strictjson.Errors{{Pointer: "/agree_tos", Message: "is required to get certificates from Let's Encrypt; read its terms of service at " + letsEncryptTerms}}
+	default:
+		p.push(api.OpCreate, state.KindIssuer, id, fields{"directory": id, "email": p.in.Email}, "/email")
+	}
+	return spec, nil
+}
+
+// cannotIssue explains why an issuer cannot issue a certificate for the hosts, or returns "".
+func cannotIssue(s *state.IssuerSpec, hosts []string) string {
+	for _, host := range hosts {
+		_, isIP := hostIP(host)
+		switch wellKnown := state.Directories()[s.Directory] != ""; {
+		case s.IsLocal():
+		case wellKnown && isPrivateName(host):
+			return fmt.Sprintf("%s is a public CA and cannot sign the private name %s; use the issuer local", s.ID, host)
+		case strings.HasPrefix(host, "*.") && s.Challenge != state.ChallengeDNS:
+			return fmt.Sprintf("%s cannot sign %s, because wildcards need dns-01; add an issuer with --dns-server or --dns-webhook, or use the issuer local", s.ID, host)
+		case isIP && (s.Challenge == state.ChallengeDNS || strings.HasPrefix(s.Directory, letsEncrypt) && s.Profile == ""):
+			return fmt.Sprintf("%s cannot sign the IP address %s; add an issuer with --profile shortlived and http-01, or use the issuer local", s.ID, host)
+		}
+	}
+	return ""
+}
+
+// defaultIssuer returns the ID of the issuer for a site that specifies none. The issuer may not exist yet.
+func defaultIssuer(v *state.View, hosts []string) (string, error) {
+	private := isPrivateName(hosts[0])
+	if i := slices.IndexFunc(hosts, func(h string) bool { return isPrivateName(h) != private }); i >= 0 {
+		return "", issuerError("is required, because public CAs can sign only one of %s and %s; expose them as separate sites, or use the issuer local", hosts[0], hosts[i])
+	}
+	usual := letsEncrypt
+	if private {
+		usual = state.DirectoryLocal
+	}
+	var candidates []string
+	for i := range v.Issuers() {
+		if i.IsLocal() != private || i.Directory == letsEncryptStaging || cannotIssue(&i.IssuerSpec, hosts) != "" {
+			continue
+		}
+		if i.Hosts || i.ID == usual {
+			return i.ID, nil
+		}
+		candidates = append(candidates, i.ID)
+	}
+	switch len(candidates) {
+	case 0:
+		return usual, nil
+	case 1:
+		return candidates[0], nil
+	}
+	return "", issuerError("is required, because there are several issuers; choose one of %s", strings.Join(candidates, ", "))
+}
+
+// removeCertificate deletes the site's certificate, unless it was uploaded or something else depends on it.
+func (p *sitePlan) removeCertificate() {
+	c, ok := p.v.Certificate(p.id)
+	if !ok {
+		return
+	}
+	shared := len(c.Issuers) == 0 || len(without(c.Names, certificateNames(p.frontend.Hosts))) > 0
+	for f := range p.v.Frontends() { // another site may rely on a wildcard in this certificate
+		if f.ID != p.id && p.v.Get(state.KindCertificate, f.ID) == nil {
+			shared = shared || slices.ContainsFunc(f.Hosts, func(h string) bool { return matchesHost(c.Names, h) })
+		}
+	}
+	if shared || !p.optional(func() { p.push(api.OpDelete, state.KindCertificate, p.id, nil, "/https") }) {
+		p.kept = append(p.kept, "certificate/"+p.id)
+	}
+}

@@ -1,0 +1,172 @@
+package httpapi
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+// A site is not a kind of object. It is a frontend, a route, a pool and a certificate whose common ID is derived from
+// one of the frontend's hosts, called the primary host. The IDs are the only record of which objects belong to a site,
+// so a site survives exports and backups, and the way in which IDs are derived must never change.
+
+// maxSiteID limits the length of a site's ID, which leaves room for the suffix of a backend's ID.
+const maxSiteID = 48
+
+// siteID returns the ID of the site with the given primary host, such as site-shop.example.com.
+func siteID(host string) string {
+	name := strings.NewReplacer("*", "_", ":", "-", "[", "", "]", "").Replace(host)
+	return fitID("site-"+name, host, maxSiteID)
+}
+
+// siteBackendID returns the ID of a site's backend, such as site-shop.example.com_10.0.1.15-8080.
+func siteBackendID(site string, a state.Address) string {
+	id := fmt.Sprintf("%s_%s-%d", site, strings.ReplaceAll(a.Host, ":", "-"), a.Port)
+	full := a.Scheme + "://" + a.HostPort() + a.Base
+	if a.Scheme != "http" || a.Base != "" || strings.Contains(a.Host, ":") || state.CheckID(id) != "" {
+		return site + "_" + shortHash(full)
+	}
+	return id
+}
+
+// fitID shortens id to at most limit bytes. A hash of key keeps shortened IDs distinct.
+func fitID(id, key string, limit int) string {
+	if len(id) <= limit {
+		return id
+	}
+	suffix := "-" + shortHash(key)
+	return id[:limit-len(suffix)] + suffix
+}
+
+func shortHash(s string) string {
+	sum := sha256.Sum256([]byte(s))
+	return fmt.Sprintf("%x", sum[:5])
+}
+
+// primaryHost returns the host that f's ID is derived from, or "" if f is not the frontend of a site.
+func primaryHost(f *state.Frontend) string {
+	for _, host := range f.Hosts {
+		if siteID(host) == f.ID {
+			return host
+		}
+	}
+	return ""
+}
+
+// ownsBackend reports whether POST /expose added b to the site, as opposed to an operator or DNS discovery.
+func ownsBackend(site string, b *state.Backend) bool {
+	return b.Pool == site && strings.HasPrefix(b.ID, site+"_")
+}
+
+// frontendOfHost returns the frontend that lists exactly this host, or nil.
+func frontendOfHost(v *state.View, host string) *state.Frontend {
+	for f := range v.Frontends() {
+		if slices.Contains(f.Hosts, host) {
+			return f
+		}
+	}
+	return nil
+}
+
+func normalizeSiteHost(host string) string {
+	host = strings.TrimSuffix(strings.ToLower(asciiAddress(strings.TrimSpace(host))), ".")
+	if ip, ok := hostIP(host); ok {
+		if ip = ip.Unmap(); ip.Is6() {
+			return "[" + ip.String() + "]"
+		}
+		return ip.String()
+	}
+	return host
+}
+
+// hostIP returns the address of a host that is an IP literal, with or without brackets.
+func hostIP(host string) (netip.Addr, bool) {
+	ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
+	return ip, err == nil
+}
+
+// matchesHost reports whether any of the patterns, which are exact or *.suffix, matches host.
+func matchesHost(patterns []string, host string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		return p == host || strings.HasPrefix(p, "*.") && strings.HasSuffix(host, p[1:])
+	})
+}
+
+// sitePort is a port on which a site's hosts are served.
+type sitePort struct {
+	port     int
+	listener *state.Listener // nil if the node's own settings open the port
+}
+
+// sitePorts returns the ports that serve all hosts of a site with the given protocol. The protocol's default port comes
+// first.
+func sitePorts(v *state.View, id string, hosts []string, protocol state.ListenerProtocol, own api.Served) []sitePort {
+	var out []sitePort
+	replicated := map[int]bool{}
+	for l := range v.Listeners() {
+		replicated[l.Port] = true
+		serves := len(l.Hosts) == 0 || !slices.ContainsFunc(hosts, func(h string) bool { return !matchesHost(l.Hosts, h) })
+		if l.Protocol == protocol && serves && (len(l.Certificates) == 0 || slices.Contains(l.Certificates, id)) {
+			out = append(out, sitePort{l.Port, l})
+		}
+	}
+	addresses := own.HTTP
+	if protocol == state.ListenHTTPS {
+		addresses = own.HTTPS
+	}
+	for _, address := range addresses {
+		if port := portNumber(address); port != 0 && !replicated[port] {
+			out, replicated[port] = append(out, sitePort{port: port}), true
+		}
+	}
+	if i := slices.IndexFunc(out, func(p sitePort) bool { return p.port == defaultPort(protocol) }); i > 0 {
+		out[0], out[i] = out[i], out[0]
+	}
+	return out
+}
+
+// portNumber returns the port of a host:port address, or 0 if the address is malformed.
+func portNumber(address string) int {
+	_, text, _ := net.SplitHostPort(address)
+	port, _ := strconv.Atoi(text)
+	return port
+}
+
+func defaultPort(protocol state.ListenerProtocol) int {
+	if protocol == state.ListenHTTPS {
+		return 443
+	}
+	return 80
+}
+
+// usesHTTPS reports whether a site redirects to HTTPS or has its own certificate.
+func usesHTTPS(v *state.View, f *state.Frontend) bool {
+	return f.HTTPS.Redirect || v.Get(state.KindCertificate, f.ID) != nil
+}
+
+// siteURL returns the URL of a site. For a wildcard site, the host is an example that the wildcard matches.
+func siteURL(v *state.View, f *state.Frontend, own api.Served) string {
+	protocol := state.ListenHTTP
+	if usesHTTPS(v, f) {
+		protocol = state.ListenHTTPS
+	}
+	port := defaultPort(protocol)
+	if ports := sitePorts(v, f.ID, f.Hosts, protocol, own); len(ports) > 0 {
+		port = ports[0].port
+	}
+	if protocol == state.ListenHTTPS && f.HTTPS.Port != 0 {
+		port = f.HTTPS.Port
+	}
+	host := strings.Replace(primaryHost(f), "*", "www", 1)
+	if port != defaultPort(protocol) {
+		host += ":" + strconv.Itoa(port)
+	}
+	return fmt.Sprintf("%s://%s/", protocol, host)
+}

@@ -1,0 +1,225 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+const siteLookupTimeout = 2 * time.Second
+
+// getSiteStatus handles GET /expose/{host}.
+func getSiteStatus(c *call) (response, error) {
+	v := c.s.cfg.Store.View()
+	f, err := c.targetSite(v)
+	if err != nil {
+		return response{}, err
+	}
+	out := api.SiteStatus{ID: f.ID, URL: siteURL(v, f, c.ownPorts()), Hosts: f.Hosts}
+	var certificates []api.SiteCheck
+	validated := false // a CA has reached the cluster under all of the site's names
+	if cert, ok := v.Certificate(f.ID); ok && len(cert.Issuers) > 0 {
+		if issuer, ok := v.Issuer(cert.Issuers[0]); ok {
+			out.Issuer, out.LocalCA = issuer.ID, issuer.IsLocal()
+			validated = !issuer.IsLocal() && issuer.Challenge != state.ChallengeDNS && certificateCheck(v, cert, c.now()).State == api.CheckOK
+		}
+	}
+	out.Checks = append(backendChecks(v, f.ID), c.listenerChecks(v, f, state.ListenHTTP)...)
+	if usesHTTPS(v, f) {
+		out.Checks = append(out.Checks, c.listenerChecks(v, f, state.ListenHTTPS)...)
+		certificates = certificateChecks(v, f, c.now())
+	}
+	if !validated {
+		out.Checks = append(out.Checks, c.dnsChecks(v, f.Hosts)...)
+	}
+	out.Checks = append(out.Checks, certificates...)
+	out.Ready = !slices.ContainsFunc(out.Checks, func(k api.SiteCheck) bool { return k.State == api.CheckPending || k.State == api.CheckFailed })
+	return response{body: out, view: v}, nil
+}
+
+func backendChecks(v *state.View, site string) []api.SiteCheck {
+	var out []api.SiteCheck
+	pool, ok := v.Pool(site)
+	for b := range v.PoolBackends(site) {
+		k := api.SiteCheck{Kind: "backend", Subject: b.Address, State: api.CheckOK, Message: "healthy"}
+		switch {
+		case !ok || b.AdminState == state.AdminDecommissioned:
+			continue
+		case b.AdminState != state.AdminReady:
+			k.State, k.Message = api.CheckWarning, fmt.Sprintf("disabled. To use it, run `lbctl enable backend %s`.", b.ID)
+		case pool.Health.Type == state.CheckNone:
+			k.Message = "not checked"
+		case b.Verdict == state.VerdictUnknown:
+			k.State, k.Message = api.CheckPending, "waiting for health checks"
+		case b.Verdict == state.VerdictDown:
+			k.State, k.Message = api.CheckFailed, fmt.Sprintf("%s. %s", strings.TrimSuffix(b.VerdictText, "."), backendFix(b.VerdictText))
+		}
+		out = append(out, k)
+	}
+	if len(out) == 0 {
+		out = append(out, api.SiteCheck{Kind: "backend", Subject: site, State: api.CheckFailed, Message: "the pool has no backends. Run `lbctl expose` again with their addresses."})
+	}
+	return out
+}
+
+// backendFix suggests a fix for a failed health check, given the check's reason.
+func backendFix(reason string) string {
+	switch {
+	case strings.Contains(reason, "refused"):
+		return "Start the server, and make it listen on an address that the nodes can reach."
+	case strings.Contains(reason, "status"):
+		return "Fix the server, or choose another path for the health check with --health-path."
+	case strings.Contains(reason, "certificate"):
+		return "Use --tls-ca-file and --tls-server-name to trust the server's certificate."
+	}
+	return "Check the address, and any firewall between the nodes and the server."
+}
+
+// listenerChecks reports whether the nodes accept the site's clients with a protocol.
+func (c *call) listenerChecks(v *state.View, f *state.Frontend, protocol state.ListenerProtocol) []api.SiteCheck {
+	var out []api.SiteCheck
+	for _, p := range sitePorts(v, f.ID, f.Hosts, protocol, c.ownPorts()) {
+		k := api.SiteCheck{Kind: "listener", Subject: fmt.Sprintf("%s port %d", protocol, p.port), State: api.CheckOK, Message: "listening"}
+		if l := p.listener; l != nil {
+			for _, n := range c.s.cfg.Ports.Nodes("listener/"+l.ID, l.ModifyIndex) {
+				if n.State == api.PortFailed {
+					k.State = api.CheckFailed
+					k.Message = fmt.Sprintf("%s cannot open the port: %s. Fix that, or choose another port with `lbctl set listener %s --port PORT`.", n.Node, strings.TrimSuffix(n.Why, "."), l.ID)
+					break
+				}
+				if n.State == api.PortPending {
+					k.State, k.Message = api.CheckPending, "waiting for "+n.Node
+				}
+			}
+		}
+		out = append(out, k)
+	}
+	if len(out) == 0 {
+		out = append(out, api.SiteCheck{
+			Kind: "listener", Subject: string(protocol), State: api.CheckFailed,
+			Message: fmt.Sprintf("no port serves the site. Open one with `lbctl add listener --port %d`.", defaultPort(protocol)),
+		})
+	}
+	for i := range out { // the site's URL needs only the first port of its own protocol
+		if out[i].State == api.CheckFailed && (i > 0 || protocol == state.ListenHTTP && usesHTTPS(v, f)) {
+			out[i].State = api.CheckWarning
+		}
+	}
+	return out
+}
+
+// certificateChecks reports on the certificates that cover the site's hosts.
+func certificateChecks(v *state.View, f *state.Frontend, now time.Time) []api.SiteCheck {
+	var out []api.SiteCheck
+	own, _ := v.Certificate(f.ID)
+	for _, name := range certificateNames(f.Hosts) {
+		c := own
+		if own == nil || !slices.Contains(own.Names, name) {
+			c = certificateFor(v, name, now)
+		}
+		k := api.SiteCheck{Kind: "certificate", Subject: name, State: api.CheckFailed, Message: "no valid certificate covers this name. Upload one, or run `lbctl expose` with --issuer."}
+		if c != nil {
+			k = certificateCheck(v, c, now)
+		}
+		if !slices.Contains(out, k) {
+			out = append(out, k)
+		}
+	}
+	return out
+}
+
+func certificateCheck(v *state.View, stored *state.Certificate, now time.Time) api.SiteCheck {
+	c := certificateResponse(v, stored, now)
+	k := api.SiteCheck{Kind: "certificate", Subject: c.ID}
+	switch {
+	case c.Status == api.CertificateValid && c.NotAfter != nil:
+		k.State, k.Message = api.CheckOK, fmt.Sprintf("issued by %s, valid until %s", cmp.Or(c.IssuedBy, c.Issuer), c.NotAfter.Format(time.DateOnly))
+	case c.Progress != "" || c.Status == api.CertificatePending:
+		k.State, k.Message = api.CheckPending, cmp.Or(c.Progress, "waiting for the leader")
+	default:
+		k.State, k.Message = api.CheckFailed, cmp.Or(c.LastError, c.Status)
+	}
+	return k
+}
+
+// dnsChecks reports whether the hosts resolve to the cluster. A mismatch is only a warning, because clients may see
+// other DNS records than this node, or reach the cluster through NAT.
+func (c *call) dnsChecks(v *state.View, hosts []string) []api.SiteCheck {
+	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool {
+		_, isIP := hostIP(h)
+		return isIP || strings.HasPrefix(h, "*.") || strings.HasSuffix("."+h, ".localhost")
+	})
+	ctx, cancel := context.WithTimeout(c.r.Context(), siteLookupTimeout)
+	defer cancel()
+	ours, out := c.clusterAddresses(v), make([]api.SiteCheck, len(hosts))
+	var lookups sync.WaitGroup
+	for i, host := range hosts {
+		lookups.Go(func() {
+			found, err := c.s.cfg.LookupHost(ctx, host)
+			out[i] = dnsCheck(host, found, err, ours)
+		})
+	}
+	lookups.Wait()
+	return out
+}
+
+func dnsCheck(host string, found []string, err error, ours []netip.Addr) api.SiteCheck {
+	k := api.SiteCheck{Kind: "dns", Subject: host, State: api.CheckWarning}
+	target := "a node"
+	if i := slices.IndexFunc(ours, netip.Addr.IsGlobalUnicast); i >= 0 {
+		target = ours[i].String()
+	}
+	foreign := slices.DeleteFunc(slices.Clone(found), func(text string) bool {
+		ip, ok := hostIP(text)
+		return ok && slices.Contains(ours, ip.Unmap())
+	})
+	switch lookup := (*net.DNSError)(nil); {
+	case errors.As(err, &lookup) && lookup.IsNotFound:
+		k.Message = fmt.Sprintf("the name does not exist. Add a DNS record that points to %s.", target)
+	case err != nil:
+		k.Message = fmt.Sprintf("the lookup failed: %v. Check that the name points to %s.", err, target)
+	case len(foreign) > 0:
+		k.Message = fmt.Sprintf("the name points to %s, which is not an address of this cluster. Unless that address forwards to the cluster, point the name to %s.", strings.Join(foreign, ", "), target)
+	default:
+		k.State, k.Message = api.CheckOK, "points to "+strings.Join(found, ", ")
+	}
+	return k
+}
+
+// clusterAddresses returns the virtual IPs, followed by the known addresses of the nodes.
+func (c *call) clusterAddresses(v *state.View) []netip.Addr {
+	var texts []string
+	for o := range v.All(state.KindVIP) {
+		texts = append(texts, o.(*state.VIP).Address)
+	}
+	for _, m := range c.s.cfg.Cluster.Members() {
+		if served := c.s.cfg.Ports.Served(m.ID); served != nil {
+			for _, address := range slices.Concat(served.HTTPS, served.HTTP) {
+				host, _, _ := net.SplitHostPort(address) // a malformed address yields "", which is skipped below
+				texts = append(texts, host)
+			}
+		}
+	}
+	local, _ := net.InterfaceAddrs() // on error, the addresses that the nodes report have to suffice
+	for _, a := range local {
+		host, _, _ := strings.Cut(a.String(), "/")
+		texts = append(texts, host)
+	}
+	var out []netip.Addr
+	for _, text := range texts {
+		if ip, ok := hostIP(text); ok {
+			out = append(out, ip.Unmap())
+		}
+	}
+	return out
+}

@@ -1,0 +1,197 @@
+package httpapi_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/state"
+)
+
+// httpOnly is a fake httpapi.Ports for nodes that serve only port 8080 and cannot open any other.
+type httpOnly struct{}
+
+func (httpOnly) Served(string) *api.Served { return &api.Served{HTTP: []string{"192.0.2.1:8080"}} }
+
+func (httpOnly) Nodes(string, uint64) []api.PortState {
+	return []api.PortState{{Node: "n1", State: api.PortFailed, Why: "permission denied"}}
+}
+
+func (h *harness) expose(body string) api.ExposeResult {
+	h.t.Helper()
+	var out api.ExposeResult
+	h.do(http.MethodPost, "/expose", body).want(http.StatusOK).into(&out)
+	return out
+}
+
+func wantChanges(t *testing.T, got api.ExposeResult, want ...string) {
+	t.Helper()
+	if d := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(lines(got.Objects)))); d != "" {
+		t.Error(d)
+	}
+}
+
+const shopSite = `{"hosts":["Shop.test","www.shop.test"],"backends":["10.0.0.1:80","10.0.0.2:80"]}`
+
+func TestExpose_oneChange(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *httpapi.Config) { c.Ports = httpOnly{} })
+	var plan api.ExposeResult
+	h.do(http.MethodPost, "/expose?dry_run=true", shopSite).want(http.StatusOK).into(&plan)
+	got := h.expose(shopSite)
+	wantChanges(t, got, "created issuer/local []", "created listener/http-80 []", "created listener/https-443 []",
+		"created certificate/site-shop.test []", "created pool/site-shop.test []", "created frontend/site-shop.test []", "created route/site-shop.test []",
+		"created backend/site-shop.test_10.0.0.1-80 []", "created backend/site-shop.test_10.0.0.2-80 []")
+	if d := cmp.Diff(plan.Objects, got.Objects); d != "" || plan.Applied || !got.Applied || got.URL != "https://shop.test/" {
+		t.Errorf("planned %+v, applied %+v: %s", plan, got, d)
+	}
+	if again := h.expose(shopSite); again.Applied || h.store.View().Index != got.Index {
+		t.Errorf("the same request again = %+v", again)
+	}
+	h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", got.Index), "").want(http.StatusOK)
+	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute, state.KindCertificate, state.KindListener} {
+		if n := h.store.View().Len(k); n > 0 {
+			t.Errorf("%d objects of kind %s are left after the rollback", n, k)
+		}
+	}
+	h.expose(shopSite)
+	if b := h.backend("site-shop.test_10.0.0.1-80"); b.AdminState != "ready" {
+		t.Errorf("a draining backend that is listed again is %s", b.AdminState)
+	}
+}
+
+func TestExpose_updateKeepsSettings(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(`{"hosts":["shop.test","www.shop.test"],"backends":["10.0.0.1:80","10.0.0.2:80"],
+		"frontend":{"auth":{"keys":{"keys":[{"name":"ci","hash":"sha256:` + strings.Repeat("a", 64) + `"}]}}}}`)
+	h.do(http.MethodPatch, "/routes/site-shop.test", `{"retries":1}`).want(http.StatusOK)
+	h.do(http.MethodPatch, "/frontends/site-shop.test", `{"https":null}`).want(http.StatusOK)
+	h.do(http.MethodPatch, "/backends/site-shop.test_10.0.0.2-80", `{"weight":7,"admin_state":"stopped"}`).want(http.StatusOK)
+	h.do(http.MethodPut, "/backends/mine", `{"address":"10.0.0.9:80","pool":"site-shop.test"}`).want(http.StatusCreated)
+	got := h.expose(`{"hosts":["shop.test"],"backends":["http://10.0.0.2","10.0.0.3:80"],"pool":{"health":{"path":"/up"}}}`)
+	wantChanges(t, got, "updated certificate/site-shop.test [/names]", "updated frontend/site-shop.test [/hosts]", "updated route/site-shop.test [/match/hosts]",
+		"updated pool/site-shop.test [/health/path]", "updated backend/site-shop.test_10.0.0.1-80 [/admin_state]", "created backend/site-shop.test_10.0.0.3-80 []")
+	if f, _ := h.store.View().Frontend("site-shop.test"); !f.Auth.Asks() || !slices.Equal(got.Kept, []string{"backend/mine"}) {
+		t.Errorf("the login is %+v, and %v were kept", f.Auth, got.Kept)
+	}
+	wantChanges(t, h.expose(`{"hosts":["shop.test"],"https":false}`), "deleted certificate/site-shop.test []")
+	wantChanges(t, h.expose(`{"hosts":["shop.test"]}`))
+}
+
+func TestExpose_rejects(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(shopSite)
+	h.expose(`{"hosts":["blog.test"],"backends":["10.0.0.1:80"]}`)
+	h.apply("", `{"frontends":[{"id":"site-a","hosts":["a.test"]}],"routes":[{"id":"b","match":{"host":"b.test"},"backend_pool":"p"},
+		{"id":"api","match":{"host":"www.shop.test","path":"/api"},"backend_pool":"p"},{"id":"site-c.test","match":{"path":"/c"},"backend_pool":"p"}]}`)
+	index := h.store.View().Index
+	for hosts, want := range map[string]string{
+		`"a.test"`: "did not create", `"b.test"`: "already serves", `"c.test"`: "already has it", `"www.shop.test"`: "belongs to the site shop.test",
+		`"shop.test"`: `route "api" also serves`, `"shop.test","blog.test"`: "different sites",
+	} {
+		if p := h.do(http.MethodPost, "/expose", `{"hosts":[`+hosts+`],"backends":["h:1"]}`).problem(http.StatusConflict, api.CodeInUse); !strings.Contains(p.Detail, want) {
+			t.Errorf("%s: %s, want %s", hosts, p.Detail, want)
+		}
+	}
+	for _, tc := range [][3]string{
+		{`"hosts":[]`, "/hosts", "1 to 64"},
+		{`"hosts":["n.test","https://n.test"]`, "/hosts/1", "without a scheme"},
+		{`"hosts":["n.test"]`, "/backends", "at least one"},
+		{`"hosts":["n.test"],"backends":["h:1","h:x"]`, "/backends/1", "port"},
+		{`"hosts":["n.test"],"backends":["h:1"],"route":{"retries":99}`, "/route/retries", "99"},
+		{`"hosts":["blog.test"],"route":{"retries":99}`, "/route/retries", "99"},
+		{`"hosts":["blog.test"],"frontend":{"hosts":["x"]}`, "/frontend/hosts", "omitted"},
+		{`"hosts":["blog.test"],"pool":7`, "/pool", "object"},
+		{`"hosts":["blog.test"],"issuer":"nope"`, "/issuer", "no issuer"},
+		{`"hosts":["blog.test"],"issuer":"letsencrypt"`, "/issuer", "private name"},
+		{`"hosts":["example.com","n.test"]`, "/issuer", "separate sites"},
+		{`"hosts":["*.example.com"]`, "/issuer", "dns-01"},
+		{`"hosts":["example.com"],"backends":["h:1"]`, "/agree_tos", "terms"},
+		{`"hosts":["example.com"],"backends":["h:1"],"agree_tos":true,"email":"x"`, "/email", "email address"},
+	} {
+		h.do(http.MethodPost, "/expose", "{"+tc[0]+"}").want(http.StatusBadRequest).at(tc[1], tc[2])
+	}
+	h.do(http.MethodDelete, "/expose/shop.test", "").problem(http.StatusConflict, api.CodeInUse)
+	h.do(http.MethodDelete, "/expose/a.test", "").problem(http.StatusNotFound, api.CodeNotFound)
+	if h.store.View().Index != index {
+		t.Error("a rejected request reached the log")
+	}
+}
+
+func TestExpose_defaultIssuer(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.apply("", `{"issuers":[{"id":"le","directory":"letsencrypt"},{"id":"try","directory":"letsencrypt-staging"}]}`)
+	for host, want := range map[string]string{
+		"wiki": "local", "a.internal": "local", "a.local": "local", "a.localhost": "local", "a.home.arpa": "local", "a.lan": "local", "*.b.test": "local",
+		"10.0.0.1": "local", "100.64.0.1": "local", "fd00::1": "local", "example.com": "le", "a.co.uk": "le", "a.duckdns.org": "le", "bücher.example.org": "le",
+		strings.Repeat("long", 15) + ".example.com": "le",
+	} {
+		id := h.expose(`{"hosts":["` + host + `"],"backends":["https://[fd00::2]/app"]}`).ID
+		if c, ok := h.store.View().Certificate(id); !ok || c.Issuers[0] != want {
+			t.Errorf("%s: the certificate is %+v, want the issuer %s", host, c, want)
+		}
+	}
+	if id := h.expose(`{"hosts":["x.b.test"],"backends":["h:1"]}`).ID; h.store.View().Get(state.KindCertificate, id) != nil {
+		t.Error("a host that a wildcard covers got its own certificate")
+	}
+}
+
+func TestUnexpose(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(shopSite)
+	h.do(http.MethodDelete, "/expose/www.shop.test", "").problem(http.StatusConflict, api.CodeInUse)
+	var got api.ExposeResult
+	for range 2 { // the second request is a retry
+		h.do(http.MethodDelete, "/expose/shop.test", "", "Idempotency-Key: k").want(http.StatusOK).into(&got)
+		wantChanges(t, got, "deleted certificate/site-shop.test []", "deleted pool/site-shop.test []", "deleted frontend/site-shop.test []", "deleted route/site-shop.test []",
+			"deleted backend/site-shop.test_10.0.0.1-80 []", "deleted backend/site-shop.test_10.0.0.2-80 []")
+	}
+	h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", got.Index), "").want(http.StatusOK)
+	wantChanges(t, h.expose(shopSite))
+	h.do(http.MethodPut, "/routes/other", `{"match":{"host":"other.test"},"backend_pool":"site-shop.test"}`).want(http.StatusCreated)
+	h.do(http.MethodDelete, "/expose/shop.test", "").want(http.StatusOK).into(&got)
+	wantChanges(t, got, "deleted certificate/site-shop.test []", "deleted frontend/site-shop.test []", "deleted route/site-shop.test []")
+	if !slices.Equal(got.Kept, []string{"pool/site-shop.test"}) {
+		t.Errorf("kept %v, want the pool that another route uses", got.Kept)
+	}
+}
+
+func TestSiteStatus(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *httpapi.Config) {
+		c.Ports = httpOnly{}
+		c.LookupHost = func(_ context.Context, host string) ([]string, error) {
+			if ip := map[string]string{"a.test": "192.0.2.1", "b.test": "198.51.100.7"}[host]; ip != "" {
+				return []string{ip}, nil
+			}
+			return nil, &net.DNSError{IsNotFound: true}
+		}
+	})
+	h.expose(`{"hosts":["a.test","b.test","c.test"],"backends":["10.0.0.1:80"]}`)
+	var got api.SiteStatus
+	h.do(http.MethodGet, "/expose/b.test", "").want(http.StatusOK).into(&got)
+	text := fmt.Sprint(got.Checks)
+	for _, want := range []string{
+		"backend 10.0.0.1:80 pending", "https port 443 failed n1 cannot open the port: permission denied", "http port 80 warning", "a.test ok",
+		"b.test warning the name points to 198.51.100.7", "c.test warning the name does not exist. Add a DNS record that points to 192.0.2.1", "certificate site-a.test pending",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the checks lack %q: %s", want, text)
+		}
+	}
+	if got.Ready || !got.LocalCA {
+		t.Errorf("status = %+v", got)
+	}
+}

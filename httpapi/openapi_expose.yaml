@@ -1,0 +1,123 @@
+/expose:
+  post:
+    operationId: expose
+    tags: [changes]
+    summary: Create or update a site in one change
+    description: |
+      A site is a frontend, a route, a pool with backends, and a certificate. The request also creates the issuer and the
+      listeners for ports 80 and 443 if they are needed. The response is 409 if a host belongs to something else.
+    parameters:
+      - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/IdempotencyKey"}
+    requestBody:
+      required: true
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/ExposeInput"}
+    responses:
+      "200":
+        description: The changes that were made, or that a dry run would make
+        headers:
+          X-Request-Id: {$ref: "#/components/headers/RequestId"}
+          X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+          X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+          X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+          X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ExposeResult"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "403": {$ref: "#/components/responses/CrossOrigin"}
+      "404": {$ref: "#/components/responses/NotFound"}
+      "409": {$ref: "#/components/responses/Conflict"}
+      "412": {$ref: "#/components/responses/Mismatch"}
+      "413": {$ref: "#/components/responses/TooLarge"}
+      "415": {$ref: "#/components/responses/MediaType"}
+      "422": {$ref: "#/components/responses/Reused"}
+      "500": {$ref: "#/components/responses/Internal"}
+      "503": {$ref: "#/components/responses/Unavailable"}
+      "504": {$ref: "#/components/responses/Unknown"}
+/expose/{host}:
+  parameters:
+    - {name: host, in: path, required: true, schema: {type: string}, description: "One of the site's hosts, or its ID."}
+  get:
+    operationId: getSiteStatus
+    tags: [changes]
+    summary: Check a site's backends, ports, DNS records and certificate
+    parameters:
+      - {$ref: "#/components/parameters/MinIndex"}
+    responses:
+      "200":
+        description: The state of the site
+        headers:
+          X-Request-Id: {$ref: "#/components/headers/RequestId"}
+          X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+          X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+          X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+          X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/SiteStatus"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "404": {$ref: "#/components/responses/NotFound"}
+      "500": {$ref: "#/components/responses/Internal"}
+      "503": {$ref: "#/components/responses/Unavailable"}
+  delete:
+    operationId: unexpose
+    tags: [changes]
+    summary: Remove a site in one change
+    description: |
+      Issuers and listeners are kept. The response is 409 if the host is not the one that names the site, or if
+      another route serves one of the site's hosts.
+    parameters:
+      - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/IdempotencyKey"}
+    responses:
+      "200":
+        description: The changes that were made, or that a dry run would make
+        headers:
+          X-Request-Id: {$ref: "#/components/headers/RequestId"}
+          X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+          X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+          X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+          X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ExposeResult"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "403": {$ref: "#/components/responses/CrossOrigin"}
+      "404": {$ref: "#/components/responses/NotFound"}
+      "409": {$ref: "#/components/responses/Conflict"}
+      "412": {$ref: "#/components/responses/Mismatch"}
+      "413": {$ref: "#/components/responses/TooLarge"}
+      "415": {$ref: "#/components/responses/MediaType"}
+      "422": {$ref: "#/components/responses/Reused"}
+      "500": {$ref: "#/components/responses/Internal"}
+      "503": {$ref: "#/components/responses/Unavailable"}
+      "504": {$ref: "#/components/responses/Unknown"}
+/issuers/{id}/root:
+  parameters:
+    - {$ref: "#/components/parameters/ID"}
+  get:
+    operationId: getIssuerRoot
+    tags: [access]
+    summary: Show the root certificate of a local CA
+    parameters:
+      - {$ref: "#/components/parameters/MinIndex"}
+    responses:
+      "200":
+        description: The root certificate
+        headers:
+          X-Request-Id: {$ref: "#/components/headers/RequestId"}
+          X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+          X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+          X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+          X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/IssuerRoot"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "404": {$ref: "#/components/responses/NotFound"}
+      "409": {$ref: "#/components/responses/Conflict"}
+      "500": {$ref: "#/components/responses/Internal"}
+      "503": {$ref: "#/components/responses/Unavailable"}
