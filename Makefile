@@ -25,7 +25,7 @@ cross: ## check that the programs compile for macOS and Windows
 	GOOS=darwin GOARCH=arm64 $(GO) build ./cmd/...
 	GOOS=windows GOARCH=amd64 $(GO) build ./cmd/...
 
-run: build ## run three nodes and three sample backends on loopback, with traffic and a live table
+run: build ## run three nodes and sample backends on loopback, with traffic and a live table
 	./bin/lbnode demo
 
 # Each test target can also be run alone. Use make -k to see the failures of all of them.
@@ -81,10 +81,10 @@ fuzz: ## run every fuzz target for FUZZTIME
 docs: ## regenerate the generated pages in docs/
 	GO=$(GO) scripts/docs
 
-packages: ## build deb and rpm packages and container images in dist/ (see docs/guides/install.md)
-	GO=$(GO) scripts/release packages images
+packages: ## build deb and rpm packages and a container image in dist/, for this machine or for ARCHS (see docs/guides/install.md)
+	GO=$(GO) ARCHS="$${ARCHS:-$$($(GO) env GOHOSTARCH)}" scripts/release packages images
 
-release: ## build packages, images, archives and their checksums
+release: ## build packages, images, archives and their checksums for all architectures
 	GO=$(GO) scripts/release
 
 bench: build ## benchmark against other proxies and update docs/performance.md
