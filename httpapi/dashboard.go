@@ -36,6 +36,7 @@ func dashboardEndpoints() []endpoint {
 		{method: http.MethodGet, path: "/dashboard/rows", allowUnjoined: true, params: []string{paramKind, "q", "state", paramPool, "sort", "fold", "except", "offset", paramLimit}, handle: dashboardRows},
 		{method: http.MethodGet, path: "/dashboard/chart", allowUnjoined: true, params: []string{paramKind, paramID, "hour"}, handle: dashboardChart},
 		{method: http.MethodGet, path: "/dashboard/object", params: []string{paramKind, paramID}, handle: dashboardObject},
+		{method: http.MethodGet, path: "/dashboard/path", params: []string{paramKind, paramID}, handle: dashboardPath},
 		{method: http.MethodGet, path: "/dashboard/defaults", allowUnjoined: true, handle: dashboardDefaults},
 		{method: http.MethodPost, path: "/dashboard/preview", params: []string{"of", paramID, paramForce}, handle: dashboardPreview},
 		{method: http.MethodPost, path: "/dashboard/manifest", handle: dashboardManifest},
@@ -73,7 +74,7 @@ func dashboardStatus(c *call) (response, error) {
 	for _, m := range c.s.cfg.Cluster.Members() {
 		nodes = append(nodes, c.nodeResponse(m, st))
 	}
-	counts := map[state.Kind]int{"node": len(nodes)}
+	counts := map[state.Kind]int{"node": len(nodes), "site": len(indexSites(v, nil).all)}
 	for _, res := range resources() {
 		if res.read == viewer() && res.singletonID == "" {
 			counts[res.kind] = v.Len(res.kind)
@@ -86,7 +87,7 @@ func dashboardStatus(c *call) (response, error) {
 	}
 	return response{view: v, body: map[string]any{
 		"health": health, "findings": findings, "problems": problems, "worst": worst, "cluster": c.clusterResponse().body, "nodes": nodes,
-		"pending": pending, "counts": counts, "changed": changed, "now": c.now(), "maintenance": c.inMaintenance(settingsResponse(v.Settings(), c.now()).Maintenance),
+		"bbb": usesBBB(v), "pending": pending, "counts": counts, "changed": changed, "now": c.now(), "maintenance": c.inMaintenance(settingsResponse(v.Settings(), c.now()).Maintenance),
 	}}, nil
 }
 

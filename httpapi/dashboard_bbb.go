@@ -5,7 +5,23 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
 )
+
+// usesBBB reports whether the cluster has any BigBlueButton pool, tenant, meeting, callback or recording.
+func usesBBB(v *state.View) bool {
+	for p := range v.Pools() {
+		if p.IsBBB() {
+			return true
+		}
+	}
+	for f := range v.Frontends() {
+		if len(f.AllSecrets()) > 0 {
+			return true
+		}
+	}
+	return v.LenMeetings()+v.LenCallbacks()+v.LenRecordings() > 0
+}
 
 func (m *rowMaker) meetings() (rows []*row) {
 	for meeting := range m.v.Meetings() {

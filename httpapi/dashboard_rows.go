@@ -26,6 +26,7 @@ const (
 // httpapi/ui/static/kinds.js.
 type row struct {
 	ID      string    `json:"id"`
+	Name    string    `json:"name,omitempty"` // shown instead of an ID that means nothing to the user
 	State   string    `json:"state,omitempty"`
 	Tone    string    `json:"tone,omitempty"`
 	Why     string    `json:"why,omitempty"`
@@ -38,11 +39,11 @@ type row struct {
 
 	Pool    string   `json:"pool,omitempty"`    // backends only
 	Backend string   `json:"backend,omitempty"` // meetings only
-	URL     string   `json:"url,omitempty"`     // callbacks only
+	URL     string   `json:"url,omitempty"`     // callbacks and sites; for nodes, the TLS address
 	Off     bool     `json:"off,omitempty"`     // backends only: true unless admin_state is "ready"
-	Pools   []string `json:"pools,omitempty"`   // routes only
-	Usable  int      `json:"usable,omitempty"`  // pools only: the number of usable backends
-	Failing int      `json:"failing,omitempty"` // pools only: the number of failing backends
+	Pools   []string `json:"pools,omitempty"`   // routes and sites only
+	Usable  int      `json:"usable,omitempty"`  // pools and sites only: the number of usable backends
+	Failing int      `json:"failing,omitempty"` // pools and sites only: the number of failing backends
 	Head    bool     `json:"head,omitempty"`    // the row is a pool heading in the backend table
 	Folded  bool     `json:"folded,omitempty"`  // pool headings only: the pool's backend rows are collapsed
 
@@ -71,6 +72,7 @@ type rowMaker struct {
 	v       *state.View
 	convert *converter
 	pools   map[string]diagnose.Pool // computed on first use
+	missing []string                 // nodes whose traffic is missing from the rows of sites
 }
 
 func newRowMaker(c *call, v *state.View) *rowMaker {
@@ -83,6 +85,8 @@ func (m *rowMaker) all(kind string) (rows []*row, _ error) {
 	switch kind {
 	case "node":
 		return m.nodes(), nil
+	case "site":
+		return newSiteMaker(m).siteRows(), nil
 	case "change":
 		return m.changes(), nil
 	case "meeting":
@@ -135,6 +139,9 @@ func (m *rowMaker) object(o state.Object) *row {
 
 func (m *rowMaker) backend(r *row, b *state.Backend) {
 	r.Pool, r.Text, r.Detail, r.Number, r.Off = b.Pool, b.Address, strings.Join(b.Tags, ", "), b.Weight, b.AdminState != state.AdminReady
+	if state.IsGeneratedID(b.ID) || strings.HasPrefix(b.ID, "site-") && strings.HasPrefix(b.ID, b.Pool+"_") { // POST /expose derives IDs from addresses
+		r.Name = strings.TrimPrefix(b.Address, "http://")
+	}
 	rt := m.c.s.cfg.Runtime.Backend(b.ID).Availability
 	pool, _ := m.v.Pool(b.Pool)
 	against := state.IneligibilityOf(b, pool, rt.Vetoed || rt.Ejected)
@@ -320,6 +327,9 @@ func (m *rowMaker) nodes() (rows []*row) {
 	for _, member := range m.c.s.cfg.Cluster.Members() {
 		n := m.c.nodeResponse(member, st)
 		r := &row{ID: n.ID, Text: n.Proxy, Detail: "voter"}
+		if n.Serves != nil && len(n.Serves.HTTPS) > 0 {
+			r.URL = n.Serves.HTTPS[0]
+		}
 		if n.Leader {
 			r.Detail = "leader"
 		} else if !n.Voter {

@@ -34,7 +34,7 @@ func dashboardRows(c *call) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	out := rowWindow{Total: len(rows), States: map[string]int{}, Missing: orEmptyList(c.addTraffic(kind, rows))}
+	out := rowWindow{Total: len(rows), States: map[string]int{}, Missing: orEmptyList(append(c.addTraffic(kind, rows), maker.missing...))}
 	for _, r := range rows {
 		if out.States[r.State]++; r.severity() > 0 {
 			out.Trouble++
@@ -88,7 +88,7 @@ func rowsBy[T cmp.Ordered](key func(*row) T) func(a, b *row) int {
 // reverses the order.
 func rowOrder(column string) (func(a, b *row) int, error) {
 	orders := map[string]func(a, b *row) int{
-		"id":      rowsBy(func(r *row) string { return r.ID }),
+		"id":      rowsBy(func(r *row) string { return cmp.Or(r.Name, r.ID) }),
 		"pool":    rowsBy(func(r *row) string { return r.Pool }),
 		"backend": rowsBy(func(r *row) string { return r.Backend }),
 		"url":     rowsBy(func(r *row) string { return r.URL }),

@@ -42,9 +42,15 @@ func (c *call) addTraffic(kind string, rows []*row) (missing []string) {
 		return nil
 	}
 	traffic := c.s.recentTraffic(c.r.Context(), scope)
-	peers := map[string][]*row{}
+	traffic.addTo(kind, rows)
+	return traffic.missing
+}
+
+// addTo adds the traffic to rows of one kind, and marks the rows that have too many errors or differ from their peers.
+func (t recentTraffic) addTo(kind string, rows []*row) {
+	scope, peers := timelineScope(kind), map[string][]*row{}
 	for _, r := range rows {
-		if sum, ok := traffic.sample(r.ID); ok {
+		if sum, ok := t.sample(r.ID); ok {
 			r.rowTraffic = rowTrafficOf(&sum)
 			r.markErrors(kind, trafficOf(&sum))
 			peers[r.Pool] = append(peers[r.Pool], r)
@@ -55,7 +61,6 @@ func (c *call) addTraffic(kind string, rows []*row) (missing []string) {
 			markOutliers(group, scope)
 		}
 	}
-	return traffic.missing
 }
 
 // markErrors sets a row's state to "errors" if its error rate is high enough for GET /health to report it. An existing
@@ -127,10 +132,23 @@ func dashboardChart(c *call) (response, error) {
 	}
 	q := timeline.Query{Scope: timelineScope(c.params.get(paramKind)), Chart: true, ID: c.params.get(paramID), Hour: hour}
 	only, step := "", timeline.Step
-	switch q.Scope {
-	case "":
-		return response{}, badParam(paramKind, "must be one of node, pool, route, backend")
-	case stats.Total:
+	switch {
+	case c.params.get(paramKind) == "site":
+		s, err := indexSites(c.s.cfg.Store.View(), nil).findSite(q.ID)
+		if err != nil {
+			return response{}, err
+		}
+		q.Scope, q.ID = stats.Route, ""
+		for i, r := range s.routes {
+			if i == 0 {
+				q.ID = r.ID
+			} else {
+				q.Also = append(q.Also, r.ID)
+			}
+		}
+	case q.Scope == "":
+		return response{}, badParam(paramKind, "must be one of node, site, pool, route, backend")
+	case q.Scope == stats.Total:
 		only, q.ID = q.ID, ""
 	}
 	if hour {

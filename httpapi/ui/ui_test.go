@@ -172,3 +172,21 @@ func TestKinds(t *testing.T) {
 		}
 	}
 }
+
+// TestHelp checks that the pages of the manual that the dashboard links to exist.
+func TestHelp(t *testing.T) {
+	t.Parallel()
+	files := sources(t)
+	pages := regexp.MustCompile(`(?m)(?:^  \w+: |\?\? )'([\w/-]+)'`).FindAllStringSubmatch(files["help.js"], -1)
+	for _, text := range files {
+		pages = append(pages, regexp.MustCompile(`manual\('([\w/-]+)'`).FindAllStringSubmatch(text, -1)...)
+	}
+	if len(pages) < 20 {
+		t.Fatalf("found only %d links; has the format of help.js changed?", len(pages))
+	}
+	for _, m := range pages {
+		if _, err := os.Stat("../../docs/" + m[1] + ".md"); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -11,7 +11,7 @@ func TestDashboard_routeByScheme(t *testing.T) {
 	p.visit("routes")
 	p.click("Add route")
 	p.see("dialog")
-	p.fill("Id", "secure", "Backend pool", "web", "Scheme", "https")
+	p.fill("Id", "secure", "Pool", "web", "Scheme", "https")
 	p.pictures()
 	p.submit("Added route secure")
 	p.see("main", "https://*/")

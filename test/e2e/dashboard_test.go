@@ -22,6 +22,7 @@ import (
 func TestDashboard(t *testing.T) {
 	needChromium(t)
 	t.Run("traffic", dashboardTraffic)
+	t.Run("sites", dashboardSites)
 	t.Run("objects", dashboardObjects)
 	t.Run("large", dashboardLarge)
 	t.Run("cluster", dashboardCluster)
@@ -93,7 +94,7 @@ func dashboardTraffic(t *testing.T) {
 	p.do("Edit", "Saved pool", "/health/interval", "1s", "/health/fall", "2", "/health/authorization", "Bearer x", "Undo it unless I confirm", "within 1 hour")
 	p.do("Confirm", "Confirmed change")
 	p.see("#banners", "!will be rolled back")
-	p.click("Edit", "Reset Health")
+	p.click("Edit", "Reset Health checks")
 	p.fill("Undo it unless I confirm", "within 1 hour")
 	p.submit("Saved pool")
 	n.shows("/pools/web", `"fall":3`, `"secret_set":true`)
@@ -106,15 +107,15 @@ func dashboardTraffic(t *testing.T) {
 	p.do("Start maintenance", "has started", "End automatically after", "10m")
 	n.proxies(503)
 	p.do("End maintenance", "has ended")
-	p.click("Edit", "Add to Basic › Users", "Add to Keys › Keys", "Add to Set")
-	p.fill("Basic › Users 1: Name", "a", "Basic › Users 1: Password", "b", "Keys › Keys 1: Name", "ci", "Keys › Keys 1: Key", "k", "Set 1: Name", "X-A", "Set 1: Value", "1")
+	p.click("Edit", "Add to Users", "Add to API keys", "Add to Set")
+	p.fill("Users 1: Name", "a", "Users 1: Password", "b", "API keys 1: Name", "ci", "API keys 1: Key", "k", "Set 1: Name", "X-A", "Set 1: Value", "1")
 	p.see(".plan", "X-A")
 	p.audit()
 	p.submit("Saved route")
 	n.proxies(401)
 	n.proxies(200, "Authorization", "Basic YTpi")
 	n.proxies(200, "X-Api-Key", "k")
-	p.click("Edit", "Reset Auth")
+	p.click("Edit", "Reset Login")
 	p.submit("Saved route")
 	n.proxies(200)
 
@@ -176,7 +177,7 @@ func dashboardObjects(t *testing.T) {
 		more                     []string
 	}{
 		{"pools", "pool", "Algorithm", "random", nil},
-		{"routes", "route", "Priority", "731", []string{"Backend pool", "web", "/match/path", "/r"}},
+		{"routes", "route", "Priority", "731", []string{"Pool", "web", "/match/path", "/r"}},
 		{"frontends", "frontend", "Hosts", "f.test", []string{"Hosts", "e.test"}},
 		{"networks", "network", "Addresses", "192.0.2.0/24", nil},
 		{"certificates", "certificate", "Hosts", "b.test", []string{"Certificate", leaf.Cert, "Private key", leaf.Key}},
@@ -184,7 +185,7 @@ func dashboardObjects(t *testing.T) {
 		{"zones", "DNS zone", "TTL", "17s", nil},
 		{"vips", "virtual address", "Interface", "absent1", []string{"Address", "192.0.2.9", "Interface", "absent0", "Nodes", "absent"}},
 	}
-	views := strings.Fields("overview backends backends/b1 nodes nodes/n1 history explain meetings callbacks tokens settings files")
+	views := strings.Fields("overview sites sites/* backends backends/b1 nodes nodes/n1 history explain meetings callbacks tokens settings files")
 	for _, k := range kinds {
 		p.visit(k.path)
 		p.click("Add " + k.noun)
@@ -196,6 +197,7 @@ func dashboardObjects(t *testing.T) {
 		views = append(views, k.path, k.path+"/x.test")
 	}
 	p.visit("settings")
+	p.see("body", "!BigBlueButton", "!Meetings")
 	p.do("Edit", "Saved settings", "Public URL", "https://lb.test")
 	n.shows("/settings", "https://lb.test")
 	var settings api.Settings
@@ -294,7 +296,7 @@ func dashboardLarge(t *testing.T) {
 	}
 	p := newTab(t, n.api)
 	p.see(".tally", "2xx")
-	for _, view := range []string{"overview", "pools/pool00", "routes", "backends"} {
+	for _, view := range []string{"overview", "sites/*", "pools/pool00", "routes", "backends"} {
 		p.visit(view)
 		p.until("() => performance.clearResourceTimings()")
 		size, _ := strconv.Atoi(p.until("tab.look"))
@@ -381,7 +383,7 @@ func dashboardCluster(t *testing.T) {
 
 	third.kill()
 	p.visit("overview")
-	p.see("main", third.name+" dead", "Traffic on "+third.name+" is not included", "none can fail")
+	p.see("main", third.name+" dead", "Current traffic on "+third.name+" is not included", "none can fail")
 	other.kill()
 	p.see("body", "The cluster has no leader", "quorum lost")
 	p.visit("pools")
@@ -408,6 +410,7 @@ func dashboardMeetings(t *testing.T) {
 		eventually(t, formTime, "create "+id, func() error { return n.create(id) })
 	}
 	p := newTab(t, n.api)
+	p.see("nav", "BigBlueButton", "Meetings", "Callbacks")
 	p.visit("meetings/forecast")
 	p.see("main", "4 of 4 are kept")
 	p.visit("meetings")
@@ -460,7 +463,7 @@ func dashboardHostile(t *testing.T) {
 	p := newTab(t, site.Listener.Addr().String())
 	p.screen(390, "light")
 	harmless := "document.images.length === 1 && document.scripts.length === 1 && document.title !== 'owned' && document.documentElement.scrollWidth <= innerWidth"
-	for _, view := range []string{"overview", "backends", "backends/victim", "pools/victim", "routes", "routes/victim", "frontends", "history", "nodes/" + url.PathEscape(hostileText), fmt.Sprint("history/", applied.Index)} {
+	for _, view := range []string{"overview", "backends", "backends/victim", "pools/victim", "routes", "routes/victim", "sites", "sites/victim.test", "frontends", "history", "nodes/" + url.PathEscape(hostileText), fmt.Sprint("history/", applied.Index)} {
 		p.visit(view)
 		p.see("main", hostileText)
 		p.holds(harmless)

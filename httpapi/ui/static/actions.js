@@ -14,14 +14,14 @@ const hasMaintenance = (kind) => ['route', 'frontend', 'settings'].includes(kind
 
 // rowActions returns the few actions that fit in a table row.
 export function rowActions(kind, r) {
-  const style = { about: r.id, class: 'quiet' };
+  const style = { about: r.name ?? r.id, class: 'quiet' };
   if (kind === 'meeting') return button('End', () => endMeetings(`meeting ${r.id} of ${r.detail}`, { request: { what: 'endMeeting', values: { id: r.id, frontend: r.detail } } }), style);
   if (kind === 'callback') return callbackActions(r);
   if (kind === 'node') return everydayNodeActions(data.status.nodes.find((n) => n.id === r.id), style);
-  return [kind === 'backend' && switchButton(r, style), button('Edit', () => edit(kind, r.id), style)];
+  return [kind === 'backend' && switchButton(r, style), button('Edit', () => edit(kind, r.id, r.name), style)];
 }
 
-const switchButton = (r, style) => (r.off ? button('Enable', () => enable([r.id]), style) : button('Disable', () => disable([r.id]), style));
+const switchButton = (r, style) => (r.off ? button('Enable', () => enable([r.id], undefined, r.name), style) : button('Disable', () => disable([r.id], undefined, r.name), style));
 
 // bulkActions returns the actions that change several objects in one transaction.
 export const bulkActions = (kind, ids, after) => [
@@ -31,9 +31,9 @@ export const bulkActions = (kind, ids, after) => [
   button('Remove', () => remove(kind, ids, after), { class: 'danger' }),
 ];
 
-// objectActions returns all actions for one object.
-export const objectActions = (kind, o) => [
-  kind === 'backend' && switchButton({ id: o.id, off: o.admin_state !== 'ready' }),
+// objectActions returns all actions for one object. label, if set, names the object instead of its id.
+export const objectActions = (kind, o, label) => [
+  kind === 'backend' && switchButton({ id: o.id, name: label, off: o.admin_state !== 'ready' }),
   hasMaintenance(kind) && (o.maintenance.on ? button('End maintenance', () => endMaintenance(kind, [o.id])) : button('Start maintenance', () => beginMaintenance(kind, [o.id]))),
   kind === 'certificate' && o.issuers.length > 0 && button('Renew', () => propose({
     title: `Renew certificate ${o.id}?`, text: 'A new certificate is ordered now. The current one is served until the new one is issued.', action: 'Renew', done: `Requested a new certificate ${o.id}`, request: { what: 'renew', values: { id: o.id } },
@@ -43,8 +43,8 @@ export const objectActions = (kind, o) => [
     title: `Move ${o.address}?`, text: 'Open connections stay with the current holder until they close.', action: 'Move', done: `Moved ${o.address}`,
     choices: [{ label: 'To node', options: data.status.nodes.filter((n) => n.id !== o.holder).map((n) => [n.id, { to: n.id }]) }], request: (body) => ({ what: 'move', values: { id: o.id }, body }),
   })),
-  kind !== 'settings' && button('Remove', () => remove(kind, [o.id], () => (location.hash = address(kind))), { class: 'danger' }),
-  button('Edit', () => edit(kind, o.id), { class: 'primary' }),
+  kind !== 'settings' && button('Remove', () => remove(kind, [o.id], () => (location.hash = address(kind)), label), { class: 'danger' }),
+  button('Edit', () => edit(kind, o.id, label), { class: 'primary' }),
 ];
 
 function rotate(id) {
@@ -55,13 +55,13 @@ function rotate(id) {
   });
 }
 
-function enable(ids, after) {
-  const name = nameOf('backend', ids);
+function enable(ids, after, label) {
+  const name = nameOf('backend', label ? [label] : ids);
   propose({ title: `Enable ${name}?`, text: 'Traffic resumes as soon as the health check passes.', action: 'Enable', done: `Enabled ${name}`, undo: true, after, request: patchEach('backend', ids, { admin_state: 'ready' }) });
 }
 
-function disable(ids, after) {
-  const name = nameOf('backend', ids);
+function disable(ids, after, label) {
+  const name = nameOf('backend', label ? [label] : ids);
   const closing = (minutes) => minutes && { deadline: new Date(Date.parse(data.status.now) + Date.now() - data.at + minutes * 60_000).toISOString().replace(/\.\d+/, ''), on_deadline: 'close' };
   propose({
     title: `Disable ${name}?`, text: 'No new requests are sent. In-flight requests can finish.', action: 'Disable', done: `Disabled ${name}`, undo: true, drains: ids, after,
@@ -73,8 +73,8 @@ function disable(ids, after) {
   });
 }
 
-function remove(kind, ids, after) {
-  const name = nameOf(kind, ids);
+function remove(kind, ids, after, label) {
+  const name = nameOf(kind, label ? [label] : ids);
   const p = { title: `Remove ${name}?`, text: 'You can undo this from the history.', action: 'Remove', danger: true, done: `Removed ${name}`, undo: true, after };
   let force = false;
   if (kind === 'backend') Object.assign(p, { done: `Removing ${name}`, choices: [{ label: 'When', options: [['after in-flight requests finish', {}], ['immediately', { now: true }]] }] });

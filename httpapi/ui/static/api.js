@@ -9,6 +9,7 @@ const endpoints = {
   rows: 'GET /dashboard/rows?kind&q&state&pool&sort&fold&except&offset&limit',
   chart: 'GET /dashboard/chart?kind&id&hour',
   standing: 'GET /dashboard/object?kind&id',
+  path: 'GET /dashboard/path?kind&id',
   defaults: 'GET /dashboard/defaults',
   preview: 'POST /dashboard/preview?of&id&force',
   manifest: 'POST /dashboard/manifest',

@@ -6,6 +6,7 @@ import { h, show, svg } from './dom.js';
 import { explain } from './explain.js';
 import { files } from './files.js';
 import { capital, clock, count, plural, when } from './format.js';
+import { helpFor } from './help.js';
 import { history, keep, undo, undoRequest } from './history.js';
 import { kinds } from './kinds.js';
 import { meetings } from './meetings.js';
@@ -14,12 +15,13 @@ import { notices } from './notices.js';
 import { list, page, settings } from './objects.js';
 import { overview } from './overview.js';
 import { bar, button, empty, isAdmin, link, may, toneOf } from './parts.js';
+import { sites } from './sites.js';
 import { data, draw, redraw, start } from './store.js';
 
 const view = (name, title, show, kind) => ({ name, title, show, kind });
 const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(kind, id) : list(kind)), kind);
 const menu = {
-  '': [view('overview', 'Overview', overview), ofKind('backend'), ofKind('pool'), ofKind('route'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
+  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('route'), ofKind('pool'), ofKind('backend'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
   'TLS and network': [ofKind('listener'), ofKind('certificate'), ofKind('issuer'), ofKind('network'), ofKind('vip'), ofKind('zone')],
   BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', () => list('callback'))],
   Cluster: [ofKind('token'), view('settings', 'Settings', settings), view('files', 'Import and backup', files)],
@@ -43,7 +45,7 @@ function paint() {
   const part = (name, ...children) => show(document.getElementById(name), children);
   document.title = [health.tone !== 'ok' && health.text, id, here.title, 'lbnode'].filter(Boolean).join(' · ');
   document.body.classList.toggle('menu', menuOpen);
-  part('top', head(health));
+  part('top', head(health, here));
   part('nav', data.status && navigation(here));
   part('banners', banners());
   part('notices', data.status && notices(undoRequest));
@@ -63,7 +65,7 @@ function condition() {
   return { tone: text.startsWith('All is well') ? 'ok' : 'idle', text: text.split(':')[0], title: text };
 }
 
-function head(health) {
+function head(health, here) {
   const { who } = data;
   const cluster = !data.broken && data.status?.cluster;
   const icon = (name, onclick, more, ...shapes) => h('button', { class: 'quiet icon', onclick, 'aria-label': name, title: name, ...more },
@@ -74,6 +76,7 @@ function head(health) {
     h('div', { class: 'buttons' },
       h('span', { class: 'sub wide' }, [cluster && `on ${cluster.node}`, cluster && (cluster.leader ? `leader ${cluster.leader.id}` : 'no leader'), who && !who.open && `${who.actor}, ${who.role}`].filter(Boolean).join(' · ')),
       token.get() && !data.denied && button('Sign out', () => (token.set(''), location.reload()), { class: 'quiet' }),
+      h('a', { class: 'help', href: helpFor(here.name), target: '_blank', rel: 'noopener noreferrer', 'aria-label': `Help for ${here.title}` }, 'Help'),
       icon('Light or dark', switchTheme, {}, svg('circle', { cx: 10, cy: 10, r: 7 }), svg('path', { d: 'M10 3a7 7 0 0 1 0 14z', fill: 'currentColor' })),
       icon('Menu', () => ((menuOpen = !menuOpen), redraw()), { id: 'menu', 'aria-expanded': String(menuOpen) }, svg('path', { d: 'M3 5h14M3 10h14M3 15h14' }))),
   ];
@@ -81,8 +84,9 @@ function head(health) {
 
 function navigation(here) {
   const { counts, worst } = data.status;
-  return Object.entries(menu).map(([group, views]) => [group && h('p', {}, group), views.map((v, i) => (v.kind !== 'token' || isAdmin()) &&
-    h('a', { href: `#${v.name}`, 'aria-current': v === here && 'page', 'aria-keyshortcuts': !group && i + 1, onclick: () => ((menuOpen = false), redraw()) }, v.title,
+  const groups = Object.entries(menu).filter(([group, views]) => group !== 'BigBlueButton' || data.status.bbb || views.includes(here));
+  return groups.map(([group, views]) => [group && h('p', {}, group), views.map((v, i) => (v.kind !== 'token' || isAdmin()) &&
+    h('a', { href: `#${v.name}`, 'aria-current': v === here && 'page', 'aria-keyshortcuts': !group && i < 9 && i + 1, onclick: () => ((menuOpen = false), redraw()) }, v.title,
       worst[v.kind] && h('span', { class: `dot ${toneOf[worst[v.kind]]}`, role: 'img', 'aria-label': worst[v.kind] }), counts[v.kind] > 0 && h('span', { class: 'aside' }, count(counts[v.kind]))))]);
 }
 
@@ -141,7 +145,7 @@ function applyTheme() {
   if (chosen) document.documentElement.dataset.theme = chosen;
 }
 
-// Keyboard shortcuts: 1 to 8 select a view, and / focuses the filter.
+// Keyboard shortcuts: 1 to 9 select a view, and / focuses the filter.
 document.addEventListener('keydown', (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest('input:not([type=checkbox]), textarea, select') || document.querySelector('dialog')) return;
   const chosen = menu[''][Number(event.key) - 1];

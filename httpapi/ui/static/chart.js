@@ -30,7 +30,7 @@ export function charts(kind, id = '') {
   const time = past && cursor !== null && Date.parse(past.end) - cursor * past.step * 1000;
   const change = time && changes.find((c) => Math.abs(Date.parse(c.time) - time) <= past.step * 1000);
   return card('Traffic', [
-    without(past?.missing), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
+    without(past?.missing, 'Current traffic'), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
     h('div', { class: 'chips aside' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
   ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, chartsOf(kind).map((c) => chart(c, past, changes)), answers(past)) : empty(`No traffic in the ${covered(past)}.`));
 }

@@ -36,6 +36,7 @@ export function reveal(title, text, secret) {
 //   choices                      extra controls: a select with [text, values] options, or a named input
 //   unrecorded                   the action is not recorded in the history, so there is no note field
 //   editor                       draws the caller's own controls
+//   names                        labels for the fields that error messages name
 //   insist                       overrides by error code: {action, and extra values to send or a function to run}
 //   send, besides                send replaces call if several requests are needed; besides previews the extra ones
 //   done, undo, after            the success message, whether it offers Undo, and a callback for the response
@@ -107,7 +108,7 @@ async function submit(d) {
   }
   Object.assign(d, { busy: false }).draw();
   const wrong = d.element.querySelector('[aria-invalid]');
-  wrong?.closest('details')?.setAttribute('open', '');
+  for (let section = wrong?.closest('details'); section; section = section.parentElement.closest('details')) section.open = true;
   if (wrong) wrong.focus();
   else showPlan(d);
   refresh();
@@ -116,9 +117,9 @@ async function submit(d) {
 // On a phone the preview is below all fields, so scroll to it.
 const showPlan = (d) => d.element.querySelector('.plan').scrollIntoView({ block: 'nearest' });
 
-function failureText({ failure, sent }) {
+function failureText({ failure, sent, p }) {
   const why = failure.message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
-    .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + pointer.replaceAll('/', ' › '));
+    .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + (p.names?.[pointer] ?? pointer.replaceAll('/', ' › ')));
   if (!sent) return why.replace(/[^?]$/, '$&.');
   return sent.unknown ? `The outcome is unknown: ${why}. It is safe to try again, because the change is applied only once.` : `Nothing was changed: ${why}.`;
 }

@@ -20,11 +20,14 @@ export function differences(objects, max) {
 // reversed returns the inverse of an object's change.
 export const reversed = (o) => ({ ...o, before: o.after, after: o.before, effect: { created: 'deleted', deleted: 'created' }[o.effect] ?? o.effect });
 
+// nameOf returns an object's id, or the address of a backend whose id is a generated UUID.
+const nameOf = (o) => (o.kind === 'backend' && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(o.id) && (o.after ?? o.before)?.address) || o.id;
+
 // For a created or deleted object, only non-default fields are shown.
 function difference(o) {
   const shown = (field) => (o.fields?.some((f) => f.startsWith(`${field}/`)) ? h('ins', {}, 'changed') : values(at(o.before, field), at(o.after, field)));
   return h('div', { class: 'difference', 'data-key': `${o.kind}/${o.id}` },
-    h('p', {}, `${o.kind} `, h('strong', {}, o.id), badge(tones[effectOf(o)], effectOf(o) === o.effect ? o.effect : 'drains, then deleted')),
+    h('p', {}, `${o.kind} `, h('strong', {}, nameOf(o)), badge(tones[effectOf(o)], effectOf(o) === o.effect ? o.effect : 'drains, then deleted')),
     h('dl', {}, (o.effect === 'updated' ? o.fields : o.set).map((field) => h('div', {}, h('dt', {}, field.slice(1).replaceAll('/', ' › ')), h('dd', {}, shown(field))))));
 }
 

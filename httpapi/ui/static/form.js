@@ -4,8 +4,8 @@ import { ask, token } from './api.js';
 import { propose, reveal, trial } from './dialog.js';
 import { h } from './dom.js';
 import { field, withHashes } from './fields.js';
-import { capital, label } from './format.js';
-import { sectionsOf } from './hints.js';
+import { capital } from './format.js';
+import { isEveryday, isUnusedBBB, sectionsOf, titleOf } from './hints.js';
 import { kinds, noun } from './kinds.js';
 import { attempt } from './notices.js';
 import { badge, button } from './parts.js';
@@ -20,7 +20,7 @@ export const add = (kind, draft = {}) => attempt(async () => {
   const pool = { backend: 'pool', route: 'backend_pool' }[kind];
   if (pool && form.pools.length === 1) form.draft[pool] ??= form.pools[0].id;
   open(form, {
-    title: `Add ${noun(kind)}`, action: 'Add', done: (o) => `Added ${noun(kind)} ${o.id}`,
+    title: `Add ${noun(kind)}`, action: 'Add', done: (o) => `Added ${noun(kind)} ${kind === 'backend' && !form.draft.id ? o.address : o.id}`,
     text: [(first || kind !== 'token') && kinds[kind].none, first && 'This tab will use the new token.'],
     request: async () => ({ what: 'create', values: { kinds: `${kind}s` }, body: await withHashes(form.draft, form.hashes) }),
     after: (o) => kind === 'token' && showToken(o, first),
@@ -36,13 +36,13 @@ export function showToken(made, own) {
 }
 
 // edit sends only the changed fields, on condition that the object has not changed since it was read.
-export const edit = (kind, id) => attempt(async () => {
+export const edit = (kind, id, label = id) => attempt(async () => {
   const values = kind === 'settings' ? {} : { kinds: `${kind}s`, id };
   const read = () => ask(kind === 'settings' ? 'settings' : 'get', values);
   let [object] = await Promise.all([read(), model()]);
   const base = nonDefaults(kind, object);
   const form = await newForm(kind, structuredClone(base), true);
-  const name = kind === 'settings' ? kind : `${noun(kind)} ${id}`;
+  const name = kind === 'settings' ? kind : `${noun(kind)} ${label}`;
   open(form, {
     title: `Edit ${name}`, action: 'Save', done: `Saved ${name}`, choices: ['token', 'certificate'].includes(kind) ? [] : [trial],
     insist: { index_mismatch: { action: 'Reapply my edits', run: async () => (object = await read()) } },
@@ -89,8 +89,8 @@ function editor(form, { changed, draw, failure, plan, submitted }) {
   form.changed = (pointer) => (form.touched.add(pointer), changed());
   form.result = plan?.objects.find((o) => o.kind === form.kind)?.after ?? form.result;
   const errorsOf = (f) => (submitted || form.touched.has(f.pointer) ? [...new Set(failure?.errors.filter((e) => fieldOf(form, e) === f).map((e) => e.message))] : []);
-  const controls = (fields, within) => h('div', { class: 'controls' }, fields.map((f) => field(form, f, f.pointer.split('/').slice(f.pointer.startsWith(`/${within}/`) ? 2 : 1).map(label).join(' › '), errorsOf(f))));
-  const first = kinds[form.kind].first.map((name) => form.fields.find((f) => f.pointer === `/${name}`)).filter(Boolean);
+  const controls = (fields, within) => h('div', { class: 'controls' }, fields.map((f) => field(form, f, titleOf(f.pointer, within), errorsOf(f))));
+  const first = kinds[form.kind].first.map((name) => form.fields.find((f) => f.pointer === `/${name}`)).filter((f) => f && !isUnusedBBB(form.kind, f));
   const rest = form.fields.filter((f) => !first.includes(f));
   const group = ({ title, purpose, names, fields }) => {
     const set = fields.filter((f) => !isBlank(at(form.draft, f.pointer))).length;
@@ -101,14 +101,19 @@ function editor(form, { changed, draw, failure, plan, submitted }) {
     };
     return h('details', { 'data-key': `group ${title}` },
       h('summary', {}, title, h('span', { class: 'sub' }, purpose), set > 0 && badge('accent', `${set} set`), fields.some((f) => errorsOf(f).length > 0) && badge('bad', 'invalid')),
-      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about.replaceAll('`', ''))), controls(fields, names.length <= 2 && names[0]), set > 0 && button('Reset', reset, { about: title })));
+      h('div', { 'data-key': form.resets }, fields[0].about && h('p', { class: 'hint' }, capital(fields[0].about.replaceAll('`', ''))), controls(fields, (names.length <= 2 || title === 'Match') && names[0]), set > 0 && button('Reset', reset, { about: title })));
   };
-  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${f.description ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
+  const found = rest.filter((f) => form.search.split(/[\s_-]+/).every((word) => `${f.pointer} ${titleOf(f.pointer)} ${f.description ?? ''} ${Object.keys(f.items?.properties ?? {})}`.toLowerCase().includes(word)));
+  const sections = sectionsOf(form.kind, rest);
+  // The choice is made once, because a section that moved while the user types would lose the focus.
+  form.listed ??= sections.filter((s) => isEveryday(s) || s.fields.some((f) => !isBlank(at(form.draft, f.pointer))) || (s.title === 'BigBlueButton' ? data.status.bbb : sections.length <= 4)).map((s) => s.title);
+  const rare = sections.filter((s) => !form.listed.includes(s.title));
   return [
     controls(first),
     rest.length > 8 && h('input', { type: 'search', 'data-key': 'search', 'aria-label': 'Find a setting', placeholder: 'Find another setting', oninput: (e) => ((form.search = e.target.value.trim().toLowerCase()), draw()), onkeydown: (e) => e.key !== 'Enter' }),
     form.search ? h('div', { 'data-key': 'found' }, found.length > 0 ? controls(found) : h('p', { class: 'hint' }, 'No setting matches.'))
-      : h('div', { 'data-key': 'groups' }, sectionsOf(form.kind, rest).map(group)),
+      : h('div', { 'data-key': 'groups' }, sections.filter((s) => !rare.includes(s)).map(group), rare.length > 0 && h('details', { class: 'rare', 'data-key': 'rare' },
+        h('summary', {}, 'More settings', rare.some((s) => s.fields.some((f) => errorsOf(f).length > 0)) && badge('bad', 'invalid')), rare.map(group))),
     h('datalist', { id: 'pools', 'data-key': 'pools' }, form.pools.map((p) => h('option', { value: p.id }))),
   ];
 }

@@ -51,4 +51,4 @@ export const capital = (text) => text.replace(/^./, (c) => c.toUpperCase());
 const spelled = { bbb: 'BigBlueButton', eab: 'external account', kid: 'key id' };
 
 // label turns a JSON field name into a display label.
-export const label = (name) => capital(name.split('_').map((w) => (/^(tls|ca|dns|ttl|url|jwt|jwks|srv|https|hmac)$/.test(w) ? w.toUpperCase() : spelled[w] ?? w)).join(' '));
+export const label = (name) => capital(name.split('_').map((w) => (/^(tls|ca|dns|ttl|url|jwt|jwks|srv|https|hmac|hsts|cors|ip|sni)$/.test(w) ? w.toUpperCase() : spelled[w] ?? w)).join(' '));

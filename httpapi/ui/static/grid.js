@@ -4,12 +4,13 @@ import { bulkActions, rowActions } from './actions.js';
 import { ask } from './api.js';
 import { h } from './dom.js';
 import { count } from './format.js';
-import { kinds, mayChange, remark, stateOf, usable } from './kinds.js';
+import { kinds, mayChange, usable } from './kinds.js';
 import { attempt } from './notices.js';
 import { button, empty, link, waiting, without } from './parts.js';
 import { data, redraw, use } from './store.js';
 
-const rowHeight = 32; // as in style.css
+const onPhone = () => matchMedia('(max-width: 700px)').matches;
+const rowHeight = () => (onPhone() ? 46 : 32); // as in style.css
 const margin = 15; // rows above and below the screen
 const maxTicked = 1000; // operations of one transaction
 const grids = new Map(); // saved state of each grid, by name
@@ -17,7 +18,7 @@ const grids = new Map(); // saved state of each grid, by name
 // stateOfGrid returns a grid's filter, sort order, collapsed groups and selection.
 export function stateOfGrid(kind, pool = '') {
   const name = `grid-${kind}-${pool}`;
-  const phone = matchMedia('(max-width: 700px)').matches; // on phones, sort problems first
+  const phone = onPhone(); // on phones, sort problems first
   const sort = kind === 'route' && phone ? 'state' : kinds[kind].sort;
   if (!grids.has(name)) grids.set(name, { name, kind, pool, q: '', state: '', sort, grouped: kind === 'backend' && !pool && !phone, fold: 'none', except: new Set(), ticked: new Set(), top: 0 });
   return grids.get(name);
@@ -45,7 +46,7 @@ export function grid(kind, pool) {
   const g = stateOfGrid(kind, pool);
   const slot = use(g.name, 'rows', {
     ...filterOf(g), sort: g.sort, fold: g.grouped && g.fold, except: [...g.except].join(),
-    offset: Math.max(0, Math.floor(g.top / rowHeight / margin) - 1) * margin, limit: Math.ceil(innerHeight / rowHeight) + 3 * margin,
+    offset: Math.max(0, Math.floor(g.top / rowHeight() / margin) - 1) * margin, limit: Math.ceil(innerHeight / rowHeight()) + 3 * margin,
   }, kind === 'change' ? data.status.changed : undefined);
   const part = slot.answer;
   if (!document.getElementById(g.name)) queueMicrotask(() => restoreScroll(g));
@@ -83,9 +84,9 @@ function footer(g, part) {
 }
 
 function columnsOf(g) {
-  const columns = [...kinds[g.kind].columns];
-  if (g.kind === 'backend' && !g.pool && !g.grouped) columns.splice(1, 0, { sort: 'pool', head: 'Pool', width: '10%', class: 'wide', cell: (r) => link('pool', r.pool) });
-  if (g.kind === 'change' || !mayChange(g.kind)) return columns;
+  const columns = kinds[g.kind].columns.filter((c) => !c.bbb || data.status.bbb);
+  if (g.kind === 'backend' && !g.pool && !g.grouped) columns.splice(1, 0, { sort: 'pool', head: 'Pool', width: '9%', class: 'wide', cell: (r) => link('pool', r.pool) });
+  if (g.kind === 'change' || kinds[g.kind].derived || !mayChange(g.kind)) return columns;
   const { pageless } = kinds[g.kind];
   const own = (r) => !r.head && mayChange(g.kind, r);
   const tick = (about, checked, onchange) => h('label', {}, h('input', { type: 'checkbox', checked, onchange }), h('span', { class: 'out' }, `Select ${about}`));
@@ -93,7 +94,7 @@ function columnsOf(g) {
     g.ticked = new Set(g.ticked.size > 0 ? [] : (await ask('rows', { ...filterOf(g), limit: maxTicked })).rows.filter(own).map((r) => r.id));
   });
   return [
-    !pageless && !['node', 'token'].includes(g.kind) && { head: tick('all', g.ticked.size > 0, tickAll), class: 'check', cell: (r) => own(r) && tick(r.id, g.ticked.has(r.id), () => toggle(g.ticked, r.id)) },
+    !pageless && !['node', 'token'].includes(g.kind) && { head: tick('all', g.ticked.size > 0, tickAll), class: 'check', cell: (r) => own(r) && tick(r.name ?? r.id, g.ticked.has(r.id), () => toggle(g.ticked, r.id)) },
     ...columns,
     { head: h('span', { class: 'out' }, 'Actions'), width: { backend: '128px', callback: '112px', node: '190px' }[g.kind] ?? '64px', class: pageless ? 'actions' : 'actions wide', cell: (r) => own(r) && rowActions(g.kind, r) },
   ].filter(Boolean);
@@ -108,7 +109,7 @@ function rows(g, part) {
   };
   const below = part.length - part.offset - part.rows.length;
   return h('div', { id: g.name, 'data-key': 'rows', class: 'viewport', onscroll: (e) => ((g.top = e.target.scrollTop), redraw()) },
-    h('table', { class: 'grid', 'aria-label': kinds[g.kind].title, 'aria-rowcount': part.length + 1, style: `--above:${part.offset * rowHeight}px;--below:${below * rowHeight}px` },
+    h('table', { class: 'grid', 'aria-label': kinds[g.kind].title, 'aria-rowcount': part.length + 1, style: `--above:${part.offset * rowHeight()}px;--below:${below * rowHeight()}px` },
       h('thead', {}, h('tr', { 'aria-rowindex': 1 }, columns.map(head))),
       h('tbody', {}, part.rows.map((r, i) => h('tr', { 'data-key': `${r.head ? 'pool ' : ''}${r.id}${r.backend ? ` of ${r.detail}` : ''}`, 'aria-rowindex': part.offset + i + 2, class: r.head ? 'head' : g.ticked.has(r.id) && 'ticked' },
         columns.map((c) => h('td', { class: c.class }, r.head ? poolCell(g, c, r) : c.cell(r))))))));
@@ -117,13 +118,13 @@ function rows(g, part) {
 function poolCell(g, c, r) {
   if (c.sort === 'id') return [button('', () => toggle(g.except, r.id), { class: 'fold', 'aria-label': `Backends of ${r.id}`, 'aria-expanded': String(!r.folded) }), link('pool', r.id)];
   if (c.sort === 'text') return usable(r);
-  return c.sort === 'state' ? [stateOf(r), h('span', { class: 'sub wide' }, remark(r))] : c.cell(r);
+  return c.cell(r);
 }
 
 // shortGrid shows a few rows with selected columns and no actions.
 export function shortGrid(kind, list, names) {
   const columns = kinds[kind].columns.filter((c) => names.includes(c.sort));
-  return h('table', { class: 'grid', 'aria-label': kinds[kind].title },
+  return h('table', { class: 'grid short', 'aria-label': kinds[kind].title },
     h('thead', {}, h('tr', {}, columns.map((c) => h('th', { scope: 'col', class: c.class, style: c.width && `--width:${c.sort === 'id' ? '24%' : c.width}` }, c.head)))),
     h('tbody', {}, list.map((r) => h('tr', { 'data-key': r.id }, columns.map((c) => h('td', { class: c.class }, c.cell(r)))))));
 }

@@ -2,19 +2,23 @@
 
 import { h } from './dom.js';
 import { ago, count, ms, percent, rate, relative, when } from './format.js';
-import { isAdmin, link, may, meter } from './parts.js';
+import { isAdmin, link, may, meter, outside } from './parts.js';
 
 // sort is the name by which the API sorts a column. The class wide hides a column on phones, and wider also on tablets.
 const column = (sort, head, width, classes, cell) => ({ sort, head, width, class: classes, cell });
 const text = (sort, head, width, classes = 'wide') => column(sort, head, width, classes, (r) => h('span', { title: r[sort] }, r[sort]));
-const figure = (sort, head, classes, cell) => column(sort, head, '76px', `number ${classes}`, (r) => cell(r) || h('span', { class: 'sub' }, '–'));
-const name = (kind, head, width = '18%') => column('id', head, width, 'name', (r) => link(kind, r.id));
+const figure = (sort, head, classes, cell) => column(sort, head, ['p95', 'failed'].includes(sort) ? '76px' : '68px', `number ${classes}`, (r) => cell(r) || h('span', { class: 'sub' }, '–'));
+// Phones have no room for the columns with the address and the failures, so both appear as a second line of other cells.
+const below = (text, tone = 'sub') => text && h('span', { class: `narrow ${tone}` }, text);
+const name = (kind, head, width = '18%') => column('id', head, width, 'name', (r) => [link(kind, r.id, r.name), below(r.name ? r.pool : r.text?.replace(/^http:\/\//, ''))]);
 
 export const stateOf = (r) => r.state && h('span', { class: `state ${r.outlier && r.tone === 'ok' ? 'warn' : r.tone}` }, r.outlier && r.tone === 'ok' ? 'stands out' : r.state);
 export const remark = (r) => (r.tone === 'bad' ? r.why : r.outlier) ?? r.why;
 export const usable = (r) => [meter(['ok', r.usable / r.number], ['bad', r.failing / r.number]), `${count(r.usable ?? 0)} of ${count(r.number)}`];
 
-const state = column('state', 'State', null, 'standing', (r) => [stateOf(r), h('span', { class: 'sub wide', title: remark(r) }, remark(r))]);
+const standing = (r) => [h('div', { class: 'reason' }, stateOf(r), ' ', h('span', { class: 'sub wide', title: remark(r) }, remark(r))), below(r.failed && `${percent(r.failed / r.requests)} errors`, 'bad')];
+
+const state = column('state', 'State', null, 'standing', standing);
 const expires = column('time', 'Expires', '130px', 'wide', (r) => (r.time ? h('time', { title: r.time }, relative(r.time)) : '–'));
 const age = (head) => column('time', head, '120px', 'wide sub', (r) => h('time', { title: r.time }, `${ago(r.time)} ago`));
 const tenant = column('detail', 'Frontend', '13%', 'wide', (r) => link('frontend', r.detail));
@@ -28,12 +32,17 @@ const traffic = [
 // The forms edit the account lists directly, so they omit the fields that add or remove single accounts.
 const accountEdits = ['auth/add/users', 'auth/add/keys', 'auth/remove/users', 'auth/remove/keys'];
 
-// A pageless kind has no detail page, so its row buttons are shown on phones too.
+// A pageless kind has no detail page, so its row buttons are shown on phones too. A derived kind is not stored and cannot be edited.
+// bbb marks the fields and columns that are shown only if the cluster uses BigBlueButton.
 export const kinds = {
+  site: {
+    title: 'Sites', traffic: true, derived: true, sort: 'state', none: 'A site is a host name with its certificate, routes and servers.',
+    columns: [name('site', 'Site', '19%'), column(null, 'URL', '21%', 'wide', (r) => r.url && outside(r.url, r.url)), state, column('number', 'Usable backends', '150px', 'wider', (r) => r.number > 0 && usable(r)), ...traffic.slice(1)],
+  },
   backend: {
     title: 'Backends', traffic: true, sort: 'state', first: ['address', 'pool', 'id', 'weight', 'tags'],
     none: 'A backend is a server that handles requests. Adding the first one also creates its pool.',
-    columns: [name('backend', 'Backend', '16%'), text('text', 'Address', '21%', 'wide mono'), state, figure('number', 'Weight', 'wider', (r) => !r.head && count(r.number)), ...traffic],
+    columns: [name('backend', 'Backend', '13%'), text('text', 'Address', '17%', 'wide mono'), state, figure('number', 'Weight', 'wider', (r) => !r.head && count(r.number)), ...traffic],
   },
   pool: {
     title: 'Pools', traffic: true, sort: 'state', first: ['id', 'algorithm', 'health/type', 'health/path'],
@@ -43,12 +52,12 @@ export const kinds = {
   route: {
     title: 'Routes', traffic: true, sort: 'number', first: ['match/host', 'match/hosts', 'match/path', 'backend_pool', 'id'], hidden: accountEdits,
     none: 'A route sends requests to a pool. Without one, every request gets 404.',
-    columns: [column('number', 'Order', '68px', 'wide sub', (r) => r.number), name('route', 'Route', '13%'), text('text', 'Matches', '24%', 'wide mono'),
-      column(null, 'Goes to', '14%', 'wide', (r) => [r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)]), ' ', h('span', { class: 'sub', title: r.detail }, r.detail)]), state, ...traffic.slice(1)],
+    columns: [column('number', 'Order', '62px', 'wide sub', (r) => r.number), name('route', 'Route', '13%'), text('text', 'Matches', '20%', 'wide mono'),
+      column(null, 'Goes to', '13%', 'wide', (r) => [r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)]), ' ', h('span', { class: 'sub', title: r.detail }, r.detail)]), state, ...traffic.slice(1)],
   },
   frontend: {
-    title: 'Frontends', first: ['id', 'hosts', 'key', 'secret'], hidden: [...accountEdits, 'auth/none'], none: 'A frontend holds shared settings for a set of hosts, or represents a BigBlueButton tenant.',
-    columns: [name('frontend', 'Frontend'), state, text('text', 'Hosts', '35%'), text('detail', 'Key', '18%')],
+    title: 'Frontends', first: ['id', 'hosts', 'key', 'secret'], bbb: ['key', 'secret'], hidden: [...accountEdits, 'auth/none'], none: 'A frontend holds shared settings for a set of hosts, such as a login or the redirect to HTTPS.',
+    columns: [name('frontend', 'Frontend'), state, text('text', 'Hosts', '35%'), { ...text('detail', 'Key', '18%'), bbb: true }],
   },
   certificate: {
     title: 'Certificates', sort: 'state', first: ['id', 'hosts', 'certificate', 'private_key', 'names', 'issuers'], hidden: ['issuer'],
@@ -93,10 +102,10 @@ export const kinds = {
     title: 'Callbacks', pageless: true, sort: 'state', none: 'No BigBlueButton callbacks are queued.',
     columns: [text('text', 'Callback', '15%', 'name'), tenant, text('url', 'Goes to', '22%', 'wider mono'), state, age('Queued'), figure('number', 'Tries', 'wide', (r) => count(r.number))],
   },
-  settings: { title: 'Settings', first: ['fence_after', 'public_url', 'old_secrets_for'], hidden: ['id'] },
+  settings: { title: 'Settings', first: ['fence_after', 'public_url', 'old_secrets_for'], bbb: ['public_url', 'old_secrets_for', 'playback_url', 'player_url'], hidden: ['id'] },
   node: {
     title: 'Nodes', traffic: true,
-    columns: [name('node', 'Node'), state, text('detail', 'Role', '110px', ''), text('text', 'Proxy', '180px', 'wider mono'), ...traffic],
+    columns: [name('node', 'Node', '12%'), state, text('detail', 'Role', '84px'), text('text', 'HTTP', '150px', 'wider mono'), text('url', 'HTTPS', '150px', 'wider mono'), ...traffic],
   },
   change: {
     title: 'History', sort: '-number', none: 'Every change is listed here and can be undone.',

@@ -28,7 +28,8 @@ function node(id) {
     bar(crumbs('node', id), r && [stateOf(r), h('span', { class: 'sub' }, [r.detail, r.outlier, r.why].filter(Boolean).join('; '))], nodeActions(n)),
     charts('node', id),
     card('About', n.self && aside('serves this page'), fieldList([
-      ['Version', n.version || '–'], n.started && ['Started', `${ago(n.started)} ago`], ['Proxy', n.proxy || '–'], ['API', n.api || '–'], ['Cluster address', n.address],
+      ['Version', n.version || '–'], n.started && ['Started', `${ago(n.started)} ago`], ['HTTP', n.serves?.http.join(', ') || n.proxy || '–'], ['HTTPS', n.serves?.https.join(', ') || '–'],
+      ['API', n.api || '–'], ['Cluster address', n.address],
       ['Log', n.lag === null ? 'unknown' : n.lag === 0 ? 'up to date' : `${plural(n.lag, 'entry', 'entries')} behind`], !n.self && n.last_contact && ['Last contact', `${n.last_contact.replace(/\.\d+/, '')} ago`],
     ])),
   ];

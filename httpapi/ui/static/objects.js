@@ -6,8 +6,10 @@ import { h } from './dom.js';
 import { add } from './form.js';
 import { ago, count, label, ms, plural, relative, span, when } from './format.js';
 import { grid, stateOfGrid } from './grid.js';
+import { isUnusedBBB, titleOf } from './hints.js';
 import { kinds, mayChange, noun, stateOf } from './kinds.js';
 import { address, alert, aside, badge, bar, button, card, download, empty, fieldList, link, may, simpleTable, waiting } from './parts.js';
+import { picture } from './path.js';
 import { model, models, nonDefaults } from './schema.js';
 import { data, redraw, use } from './store.js';
 import { at, text } from './values.js';
@@ -32,14 +34,20 @@ export function page(kind, id) {
   const [o, r] = [slot.answer, standing.answer.row];
   const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may([id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
-    bar(crumbs(kind, id), [stateOf(r), ['backend', 'route', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.text)], mayChange(kind, r) && objectActions(kind, o)),
+    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], mayChange(kind, r) && objectActions(kind, o, r.name)),
     (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
+    kind === 'route' && r.pools && routePath(id),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
     members('backend', { pool: id }),
     kinds[kind].traffic && charts(kind, id),
     members('route', { backend_pool: id }),
     h('div', { class: 'columns', 'data-key': 'configuration' }, configuration(kind, o), kinds[kind].traffic && byNode(kind, id)),
   ];
+}
+
+function routePath(id) {
+  const slot = use(`path route ${id}`, 'path', { kind: 'route', id });
+  return card('Pools and backends', null, slot.answer ? picture(slot.answer) : waiting(slot));
 }
 
 export function settings() {
@@ -54,17 +62,18 @@ function configuration(kind, o) {
     return card('Configuration', null, empty('Loading…'));
   }
   const set = nonDefaults(kind, o);
-  const fields = models[kind].fields.filter((f) => f.pointer !== '/id' && at(withDefaults || kind === 'settings' ? o : set, f.pointer) !== undefined);
+  const fields = models[kind].fields.filter((f) => f.pointer !== '/id' && (!isUnusedBBB(kind, f) || at(set, f.pointer) !== undefined) && at(withDefaults || kind === 'settings' ? o : set, f.pointer) !== undefined);
   const value = (f) => {
     const v = at(o, f.pointer);
     if (v && ['pool', 'backend_pool', 'fallback'].includes(f.name)) return link('pool', v);
+    if (f.pointer === '/split' && v?.length > 0) return v.map((share, i) => [i > 0 && ', ', share.pool ? link('pool', share.pool) : 'fixed response', ` (weight ${share.weight})`]);
     if (String(v).startsWith('-----BEGIN')) return button('Download PEM', () => download(`${o.id}-${f.name}.pem`, new Blob([v])));
     return h('span', { class: kind !== 'settings' && at(set, f.pointer) === undefined && 'sub' }, text(v));
   };
   return card('Configuration', aside(
     kind !== 'settings' && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: withDefaults, onchange: () => ((withDefaults = !withDefaults), redraw()) }), 'Show defaults'),
     h('a', { href: '#history', onclick: () => void Object.assign(stateOfGrid('change'), { q: `${kind}/${o.id}`, top: 0 }) }, 'History')),
-  fields.length === 0 ? empty('Everything is at its default.') : fieldList(fields.sort((a, b) => a.pointer.localeCompare(b.pointer)).map((f) => [f.pointer.split('/').slice(1).map(label).join(' › '), [value(f), kind === 'settings' && h('p', { class: 'hint' }, f.description)]])));
+  fields.length === 0 ? empty('Everything is at its default.') : fieldList(fields.sort((a, b) => a.pointer.localeCompare(b.pointer)).map((f) => [titleOf(f.pointer), [value(f), kind === 'settings' && h('p', { class: 'hint' }, f.description)]])));
 }
 
 const reasons = (all) => h('ul', { class: 'list' }, all.map((r) => h('li', {}, h('span', { class: `dot ${r.against ? 'bad' : r.source === 'last_error' ? 'warn' : 'idle'}` }), h('span', { class: 'grow' }, r.text), r.since && aside(ago(r.since)))));
@@ -84,6 +93,8 @@ const about = {
           link('node', o.node), h('span', { class: `state ${{ up: 'ok', down: 'bad' }[o.status] ?? 'idle'}` }, o.status, o.since && ` for ${ago(o.since)}`), (o.status !== 'up' && o.error) || ms(o.latency_ms), count(o.in_flight)]))),
     ];
   },
+  listener: (l) => card('Nodes', null, simpleTable('Nodes', ['Node', 'State', 'Details'], l.node_states.map((n) => [
+    link('node', n.node), h('span', { class: `state ${{ listening: 'ok', failed: 'bad' }[n.state] ?? 'idle'}` }, n.state), n.why || n.address]))),
   pool: (p) => p.discovery && card('Discovery', null, fieldList([['Name', p.discover.srv || p.discover.name], ['State', `${p.discovery.status} ${p.discovery.text}`]])),
   route: (r) => r.actions.length > 0 && card('Actions', null, fieldList(r.actions.map((a) => [label(a.name), a.text]))),
   frontend: (f) => about.route(f),

@@ -2,12 +2,13 @@
 
 import { charts, useChanges } from './chart.js';
 import { h } from './dom.js';
-import { add } from './form.js';
 import { ago, capital, count, plural } from './format.js';
 import { shortGrid, stateOfGrid } from './grid.js';
+import { guide } from './guide.js';
 import { kinds, remark, stateOf } from './kinds.js';
 import { tolerance } from './nodes.js';
-import { aside, button, card, empty, link, may, toneOf, waiting } from './parts.js';
+import { aside, button, card, empty, link, toneOf, waiting } from './parts.js';
+import { siteTiles } from './sites.js';
 import { data, redraw, use } from './store.js';
 
 const shown = 5; // entries of the short lists
@@ -20,8 +21,9 @@ export function overview() {
   };
   return [
     h('h1', { class: 'out' }, 'Overview'),
-    firstSteps(),
+    guide(),
     h('div', { class: 'columns', 'data-key': 'trouble' }, findings(), trouble()),
+    siteTiles(),
     charts('node'),
     h('div', { class: 'columns', 'data-key': 'lists' },
       card('Nodes', aside(tolerance()), top('node', 'state', 9, ['detail'])),
@@ -29,13 +31,6 @@ export function overview() {
       card('Busiest routes', aside(link('route', '', 'All routes')), top('route', '-rps', shown, [])),
       latest()),
   ];
-}
-
-function firstSteps() {
-  const { counts } = data.status;
-  const step = (kind) => h('li', {}, h('span', { class: `dot ${counts[kind] ? 'ok' : 'idle'}` }), h('span', { class: 'grow' }, kinds[kind].none),
-    counts[kind] ? aside('done') : may() && button(`Add ${kind}`, () => add(kind), { class: 'primary' }));
-  return (counts.backend === 0 || counts.route === 0) && card('Two steps to traffic', null, h('ol', { class: 'list' }, step('backend'), step('route')));
 }
 
 // findings lists problems by severity, like lbctl status.
@@ -46,7 +41,7 @@ function findings() {
     total > 3 && aside(`${list.length} of ${count(total)}`, button(allFindings ? 'Fewer' : 'More', () => ((allFindings = !allFindings), redraw()), { class: 'quiet' })),
     h('ul', { class: 'list' }, list.map((f) => h('li', {},
       h('span', { class: `dot ${toneOf[f.level]}`, role: 'img', 'aria-label': f.level }),
-      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, f.fix)),
+      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, f.fix.split('`').map((part, i) => (i % 2 ? h('code', {}, part) : part)))),
       f.since && aside(ago(f.since))))));
 }
 
@@ -57,7 +52,7 @@ function trouble() {
   const all = () => void Object.assign(stateOfGrid('backend'), { state: 'trouble', q: '', top: 0 });
   return groups.size > 0 && card('Backends with problems', aside(h('a', { href: '#backends', onclick: all }, `${count(part.matches)} of ${plural(part.total, 'backend')}`)),
     h('ul', { class: 'list' }, [...groups.values()].slice(0, shown).map((rows) => h('li', {}, stateOf(rows[0]),
-      h('span', { class: 'grow' }, rows.slice(0, 3).map((r, i) => [i > 0 && ', ', link('backend', r.id)]), rows.length > 3 && ` and ${part.matches > part.rows.length ? 'at least ' : ''}${rows.length - 3} more`, h('span', { class: 'sub' }, remark(rows[0])))))));
+      h('span', { class: 'grow' }, rows.slice(0, 3).map((r, i) => [i > 0 && ', ', link('backend', r.id, r.name)]), rows.length > 3 && ` and ${part.matches > part.rows.length ? 'at least ' : ''}${rows.length - 3} more`, h('span', { class: 'sub' }, remark(rows[0])))))));
 }
 
 function latest() {

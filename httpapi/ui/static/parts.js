@@ -61,7 +61,7 @@ export const alert = (tone, text) => h('p', { class: `alert ${tone}`, role: 'ale
 export const waiting = (slot) => empty(slot.failure ? `${capital(slot.failure.message)}.` : 'Loading…');
 
 // without names the nodes whose statistics are missing.
-export const without = (nodes) => nodes?.length > 0 && h('span', { class: 'sub warn' }, `Traffic on ${nodes.join(', ')} is not included: no response.`);
+export const without = (nodes, what = 'Traffic') => nodes?.length > 0 && h('span', { class: 'sub warn' }, `${what} on ${nodes.join(', ')} is not included: no response.`);
 
 // fieldList shows a list of names and values.
 export function fieldList(pairs) {
@@ -77,4 +77,13 @@ export function download(name, blob) {
   const href = URL.createObjectURL(blob);
   h('a', { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+// outside is a link to another site. It opens in a new tab.
+export const outside = (href, text) => h('a', { href: /^https?:/.test(href) && href, target: '_blank', rel: 'noopener noreferrer', class: 'outside' }, text);
+
+// command shows a shell command. Browsers offer the clipboard only on HTTPS and loopback addresses.
+export function command(text) {
+  const copy = ({ target }) => navigator.clipboard.writeText(text).then(() => (target.textContent = 'Copied'), () => getSelection().selectAllChildren(target.previousSibling));
+  return h('div', { class: 'command' }, h('code', {}, text), navigator.clipboard && button('Copy', copy, { class: 'quiet', about: 'the command' }));
 }

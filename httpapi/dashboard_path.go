@@ -1,0 +1,181 @@
+package httpapi
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
+)
+
+// Limits on the size of a path. Objects that need attention are shown first.
+const (
+	maxPathRoutes   = 12
+	maxPathPools    = 8 // per route
+	maxPathBackends = 6 // per pool
+)
+
+// hop is one box in the picture of a request's path.
+type hop struct {
+	row
+	Kind  string `json:"kind,omitempty"` // the box links to the object with this kind and the row's ID, or to the list if the ID is empty
+	Title string `json:"title"`
+	Note  string `json:"note,omitempty"`
+	Label string `json:"label,omitempty"` // the part of the route's requests that a pool gets, such as "10 %" or "mirror"
+	Ends  bool   `json:"ends,omitempty"`  // addresses only: requests do not continue to the routes
+	Next  []*hop `json:"next,omitempty"`
+	More  int    `json:"more,omitempty"` // the number of boxes omitted from Next
+}
+
+// sitePath is the response of GET /dashboard/path. For a route, only Routes and Missing are set.
+type sitePath struct {
+	Row         *row     `json:"row,omitempty"`
+	Command     string   `json:"command,omitempty"`      // a curl command that requests the site
+	LocalIssuer string   `json:"local_issuer,omitempty"` // the ID of the local CA, if it issues the site's certificate
+	Frontend    *hop     `json:"frontend,omitempty"`
+	Addresses   []*hop   `json:"addresses,omitempty"`
+	Routes      []*hop   `json:"routes"`
+	More        int      `json:"more,omitempty"` // the number of omitted routes
+	Missing     []string `json:"missing"`
+}
+
+// dashboardPath returns the objects through which the requests of a site or a route pass, with their traffic.
+func dashboardPath(c *call) (response, error) {
+	v, id := c.s.cfg.Store.View(), c.params.get(paramID)
+	m, drawn := newSiteMaker(newRowMaker(c, v)), map[string]bool{}
+	out := sitePath{Routes: []*hop{}}
+	switch c.params.get(paramKind) {
+	case "route":
+		r, ok := v.Route(id)
+		if !ok {
+			return response{}, resourceOf(state.KindRoute).notFound(id)
+		}
+		out.Routes = append(out.Routes, m.routeHop(r, drawn))
+	case "site":
+		s, err := m.findSite(id)
+		if err != nil {
+			return response{}, err
+		}
+		out.Row, out.Addresses, out.LocalIssuer = m.site(s), m.addressHops(s), m.localIssuerOf(s)
+		out.Row.complete()
+		_, out.Command = m.entrance(s)
+		if s.frontend != nil {
+			out.Frontend = m.hopOf(s.frontend)
+			out.Frontend.Note = actionNames(s.frontend.Actions())
+		}
+		var routes []*state.Route
+		routes, out.More = mostImportant(m.serving(s), maxPathRoutes, func(r *state.Route) *row { return m.rowOf(r) })
+		for _, r := range routes {
+			h := m.routeHop(r, drawn)
+			if len(siteHostsOf(r)) > 1 && slices.ContainsFunc(siteHostsOf(r), func(host string) bool { return m.byHost[host] != s }) || !slices.Contains(s.routes, r) {
+				h.Note = joinNotes(h.Note, "shared with other sites")
+			}
+			out.Routes = append(out.Routes, h)
+		}
+	default:
+		return response{}, badParam(paramKind, "must be site or route")
+	}
+	out.Missing = orEmptyList(m.missing)
+	return response{body: out, view: v}, nil
+}
+
+// mostImportant returns at most limit items in their original order, and the number of omitted items. It prefers the
+// items that need attention, and then the busiest.
+func mostImportant[T comparable](items []T, limit int, rowOf func(T) *row) (kept []T, omitted int) {
+	if len(items) <= limit {
+		return items, 0
+	}
+	ranked := slices.SortedStableFunc(slices.Values(items), func(a, b T) int {
+		return cmp.Or(rowOf(b).severity()-rowOf(a).severity(), cmp.Compare(rowOf(b).Requests/100, rowOf(a).Requests/100)) // rounding keeps the choice steady
+	})[:limit]
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !slices.Contains(ranked, item) }), len(items) - limit
+}
+
+func (m *siteMaker) hopOf(o state.Object) *hop {
+	r := m.rowOf(o)
+	r.complete()
+	return &hop{row: *r, Kind: string(o.Kind()), Title: r.ID}
+}
+
+// routeHop returns a route's box with its pools. drawn records the pools whose backends are already in the picture.
+func (m *siteMaker) routeHop(r *state.Route, drawn map[string]bool) *hop {
+	h := m.hopOf(r)
+	h.Title, h.Note = strings.Replace(h.Text, strings.Join(r.Match.AllHosts(), ","), "", 1), h.Detail
+	if r.Match.Scheme != "" {
+		h.Title = r.Match.Scheme + " " + strings.Replace(strings.Replace(h.Title, r.Match.Scheme+"://*", "", 1), r.Match.Scheme+"://", "", 1)
+	}
+	if h.Title == "/" && r.Match.PathType == state.PathPrefix {
+		h.Title = "Any path"
+	}
+	if r.IsBuiltIn() {
+		h.Kind, h.Note = "", "built in"
+	}
+	add := func(id, label string) {
+		p, ok := m.v.Pool(id)
+		if !ok {
+			return
+		}
+		if len(h.Next) == maxPathPools {
+			h.More++
+			return
+		}
+		next := m.poolHop(p, drawn)
+		next.Label, h.Next = label, append(h.Next, next)
+	}
+	add(r.BackendPool, "")
+	total := 0
+	for _, share := range r.Split {
+		total += share.Weight
+	}
+	for _, share := range r.Split {
+		add(share.Pool, fmt.Sprintf("%.3g %%", 100*float64(share.Weight)/float64(max(total, 1))))
+	}
+	for _, id := range r.Destinations() {
+		if fallback := m.poolFacts(id).Fallback; fallback != "" {
+			add(fallback, "fallback")
+		}
+	}
+	add(r.Mirror.Pool, "mirror")
+	return h
+}
+
+func (m *siteMaker) poolHop(p *state.Pool, drawn map[string]bool) *hop {
+	h := m.hopOf(p)
+	h.Note = fmt.Sprintf("%d of %d usable", h.Usable, h.Number)
+	if routes := len(m.poolFacts(p.ID).Routes); routes > 1 {
+		h.Note = joinNotes(h.Note, fmt.Sprintf("shared by %d routes", routes))
+	}
+	if drawn[p.ID] {
+		h.Next = []*hop{{Title: "Same backends as above"}}
+		return h
+	}
+	drawn[p.ID] = true
+	var backends []*row
+	for b := range m.v.PoolBackends(p.ID) {
+		backends = append(backends, m.object(b))
+	}
+	m.trafficIn(stats.Backend).addTo("backend", backends)
+	slices.SortStableFunc(backends, rowsBy(func(r *row) string { return r.Text }))
+	backends, h.More = mostImportant(backends, maxPathBackends, func(r *row) *row { return r })
+	for _, r := range backends {
+		r.complete()
+		b := &hop{row: *r, Kind: "backend", Title: strings.TrimPrefix(r.Text, "http://")}
+		if r.Name == "" {
+			b.Note = r.ID
+		}
+		h.Next = append(h.Next, b)
+	}
+	return h
+}
+
+func actionNames(actions []state.RouteAction) string {
+	names := make([]string, len(actions))
+	for i, a := range actions {
+		names[i] = strings.NewReplacer("_", " ", "https", "HTTPS").Replace(a.Name)
+	}
+	return strings.Join(names, ", ")
+}
+
+func joinNotes(first, second string) string { return strings.TrimPrefix(first+" · "+second, " · ") }

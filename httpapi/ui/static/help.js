@@ -1,0 +1,28 @@
+// Links from the views to the manual.
+
+export const manual = (page) => `https://github.com/lbnode/lbnode/blob/main/docs/${page}.md`;
+
+// The page of the manual for each view. A test checks that the pages exist.
+const pages = {
+  sites: 'getting-started',
+  backends: 'guides/health-checks',
+  pools: 'guides/balancing',
+  routes: 'guides/routing',
+  frontends: 'guides/routing',
+  nodes: 'runbooks/grow-cluster',
+  history: 'guides/changes',
+  explain: 'guides/troubleshooting',
+  listeners: 'guides/https',
+  certificates: 'guides/https',
+  issuers: 'guides/https',
+  networks: 'guides/routing',
+  vips: 'guides/virtual-ips',
+  zones: 'guides/dns',
+  meetings: 'bigbluebutton/meetings',
+  callbacks: 'bigbluebutton/callbacks',
+  tokens: 'guides/access',
+  settings: 'reference/fields',
+  files: 'guides/import',
+};
+
+export const helpFor = (view) => manual(pages[view] ?? 'guides/dashboard');

@@ -1,0 +1,88 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// dashboardSites follows the first-run guide, and then the path of a site with a failing canary.
+func dashboardSites(t *testing.T) {
+	t.Parallel()
+	secure := freeAddr(t)
+	n := newCluster(t, 1, "--proxy-tls-addr", secure).nodes[0]
+	good, canary := newBackend(t, "good"), newBackend(t, "canary")
+	p := newTab(t, n.api)
+	p.see("main", "Get started", "0 of 5 done")
+	p.audit()
+	n.must(2, http.MethodPost, "/backends", api.BackendInput{Address: good.addr, Pool: "site-shop.localhost"})
+	n.must(2, http.MethodPut, "/routes/shop", cdp{"match": cdp{"host": "shop.localhost"}, "backend_pool": "site-shop.localhost"})
+	p.see("main", "1 of 5 done", "curl --connect-to ::"+n.proxy+" http://shop.localhost:")
+	p.click("5 Add a node")
+	p.see(".command", "--join")
+	p.audit()
+	p.click("Hide the guide")
+	p.see("main", "!Get started")
+
+	// A failing canary appears on the path, with its share of the requests.
+	canary.set(modeFail)
+	n.must(2, http.MethodPut, "/pools/canary", cdp{"initial": "up", "health": cdp{"type": "none"}})
+	var added api.Backend
+	n.must(2, http.MethodPost, "/backends", api.BackendInput{Address: canary.addr, Pool: "canary"}).decode(t, &added)
+	n.must(2, http.MethodPut, "/routes/plain", cdp{"match": cdp{"path": "/"}, "split": []cdp{{"pool": "site-shop.localhost", "weight": 1}, {"pool": "canary", "weight": 3}}})
+	for range 80 {
+		n.get("/x")
+	}
+	p.visit("sites/*")
+	p.see(".path", "Not encrypted", "75 %", "100 % errors", canary.addr, "!"+added.ID)
+	p.audit()
+	p.screen(390, "dark")
+	p.audit()
+	p.visit("backends")
+	p.see(".grid", canary.addr, "100 % errors", "!"+added.ID)
+	p.screen(1440, "light")
+	p.holds("[...document.querySelectorAll('.reason')].every((reason) => reason.scrollHeight <= reason.clientHeight + 1)")
+	p.visit("routes/plain")
+	p.until(`() => document.querySelector('.path a[href="#pools/canary"]').click()`)
+	p.see("h1", "Pools / canary")
+	p.visit("nodes")
+	p.see(".grid", "HTTPS", n.proxy)
+}
+
+// The charts of the surviving nodes keep the requests that a dead node has served.
+func TestDashboard_pastOfDeadNode(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	c.serve(1)
+	viewer, victim := c.leader(), c.followers()[0]
+	served := func() (requests int, missing []string) {
+		var chart struct {
+			Nodes   map[string]struct{ Requests int }
+			Missing []string
+		}
+		if a, err := viewer.call(http.MethodGet, "/dashboard/chart?kind=pool&id=web", nil); err == nil && a.status == http.StatusOK {
+			if err := json.Unmarshal(a.body, &chart); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return chart.Nodes[victim.name].Requests, chart.Missing
+	}
+	// A step is shared right after it is recorded, so two recorded steps with traffic imply that one was shared.
+	for range 2 {
+		before, _ := served()
+		eventually(t, tabTimeout, "the chart shows new requests", func() error {
+			victim.get("/x")
+			if now, _ := served(); now <= before {
+				return fmt.Errorf("%d requests", now)
+			}
+			return nil
+		})
+	}
+	victim.kill()
+	if requests, missing := served(); requests == 0 || len(missing) != 1 {
+		t.Errorf("the chart has %d requests of the dead node and lacks %v; want its past requests, and the node listed as missing", requests, missing)
+	}
+}
