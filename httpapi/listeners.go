@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -54,6 +55,18 @@ func fillListenerRow(r *row, l api.Listener) {
 			return
 		case api.PortPending:
 			r.setState(toneWarn, n.State)
+		}
+	}
+}
+
+// addListenerFacts adds the listeners, and the certificates that need no listener, to f.
+func (s *Server) addListenerFacts(v *state.View, f *diagnose.Facts) {
+	for l := range v.Listeners() {
+		f.Listeners = append(f.Listeners, s.listenerWithStates(l))
+	}
+	for p := range v.Pools() {
+		if id := p.TLS.ClientCertificate; id != "" {
+			f.ClientCertificates = append(f.ClientCertificates, id)
 		}
 	}
 }

@@ -76,7 +76,11 @@ func upgradeNode(c *call) (response, error) {
 	case err != nil:
 		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: "nothing was changed: " + err.Error()}
 	}
-	c.recordEvent(c.r.Context(), "began to upgrade node "+id+" to "+out.To)
+	event := "began to upgrade node " + id + " to " + out.To
+	if out.From == out.To {
+		event = "began to reload node " + id
+	}
+	c.recordEvent(c.r.Context(), event)
 	return response{status: http.StatusAccepted, body: out}, nil
 }
 

@@ -80,6 +80,7 @@ type Node struct {
 
 	bbbListener bbbListener
 	portReports *portReports
+	gatePorts   gatePorts
 
 	accessLog *accesslog.Log // nil if the access log is off
 

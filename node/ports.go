@@ -1,15 +1,19 @@
 package node
 
 import (
+	"crypto/tls"
+	"errors"
 	"net"
 	"net/netip"
+	"sync"
 
+	"github.com/lbnode/lbnode/entry/vip/gate"
 	"github.com/lbnode/lbnode/proxy/ports"
 )
 
 // buildPorts creates the components that open ports at run time and report their state to the other nodes.
 func (n *Node) buildPorts() {
-	n.ports = ports.NewKeeper(ports.Config{Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Logger: n.log})
+	n.ports = ports.NewKeeper(ports.Config{Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Changed: n.portsChanged, Logger: n.log})
 	n.portReports = &portReports{cluster: n.cluster, keeper: n.ports, started: n.startedAt.UnixMilli(), byNode: map[string]nodePorts{}}
 	handleJSON(n.cluster, portsMethod, n.portReports.receive)
 }
@@ -33,4 +37,52 @@ func (n *Node) reservedPorts() (out []ports.Reserved) {
 	add("--dns-addr", n.cfg.DNSAddrs...)
 	add("--bbb-addr", n.cfg.BBBAddr)
 	return out
+}
+
+// listenerCertificates returns the ids of the certificates that may be presented in a TLS handshake, or nil if the
+// handshake's listener allows all of them.
+func (n *Node) listenerCertificates(hello *tls.ClientHelloInfo) []string {
+	local, ok := hello.Conn.LocalAddr().(*net.TCPAddr)
+	if !ok {
+		return nil
+	}
+	at := local.AddrPort()
+	if s, ok := n.ports.SocketAt(at); ok && s.Listeners != nil {
+		if l := s.Listeners.Find(at.Addr(), hello.ServerName); l != nil {
+			return l.Certificates
+		}
+	}
+	return nil
+}
+
+// gatePorts keeps the virtual IP filter informed of the ports that the node listens on.
+type gatePorts struct {
+	mu   sync.Mutex
+	gate *gate.Gate // nil until the node needs a gate
+}
+
+// openGate opens the gate for virtual IPs. Later changes of the node's ports are passed on to it.
+func (n *Node) openGate(cfg gate.Config) (*gate.Gate, error) {
+	g, err := gate.Open(cfg)
+	if err != nil {
+		return nil, err
+	}
+	n.gatePorts.mu.Lock()
+	defer n.gatePorts.mu.Unlock()
+	if err := g.SetPorts(n.tcpPorts()); err != nil {
+		return nil, errors.Join(err, g.Close())
+	}
+	n.gatePorts.gate = g
+	return g, nil
+}
+
+// portsChanged informs the components that depend on the set of open ports.
+func (n *Node) portsChanged() {
+	n.gatePorts.mu.Lock()
+	defer n.gatePorts.mu.Unlock()
+	if g := n.gatePorts.gate; g != nil {
+		if err := g.SetPorts(n.tcpPorts()); err != nil {
+			n.log.Error("cannot update the ports of the virtual IP filter; planned moves may break connections", "error", err)
+		}
+	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/lbnode/lbnode/entry/vip/hook"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -43,7 +44,7 @@ func (n *Node) buildVIPs() error {
 			if n.cfg.VIP == config.VIPOff {
 				return nil, errVIPOff
 			}
-			g, err := gate.Open(gate.Config{Logger: n.log, Conflict: conflict, Ports: n.tcpPorts()})
+			g, err := n.openGate(gate.Config{Logger: n.log, Conflict: conflict})
 			if err != nil {
 				return nil, err // avoid returning a nil *gate.Gate in a non-nil interface
 			}
@@ -84,17 +85,22 @@ func (n *Node) buildReach() {
 }
 
 // tcpPorts returns the ports on which the node accepts connections from clients.
-func (n *Node) tcpPorts() (ports []uint16) {
-	addrs := slices.Concat(n.engine.Addrs(), n.engine.TLSAddrs(), n.DNSAddrs(), []net.Addr{n.apiAddr.Addr()})
+func (n *Node) tcpPorts() (out []uint16) {
+	addrs := slices.Concat(n.DNSAddrs(), []net.Addr{n.apiAddr.Addr()})
 	for _, s := range n.bbbListener.sockets {
 		addrs = append(addrs, s.Addr())
 	}
 	for _, a := range addrs {
-		if at, err := netip.ParseAddrPort(a.String()); err == nil && !slices.Contains(ports, at.Port()) {
-			ports = append(ports, at.Port())
+		if at, err := netip.ParseAddrPort(a.String()); err == nil {
+			out = append(out, at.Port())
 		}
 	}
-	return ports
+	for _, s := range n.ports.Sockets() {
+		if s.Protocol != ports.UDP {
+			out = append(out, s.Addr.Port())
+		}
+	}
+	return out
 }
 
 // drainVIP starts or stops asking the clients of a virtual IP to reconnect.
@@ -117,14 +123,13 @@ func (g guardedGate) Close() error { return errors.Join(g.Gate.Close(), g.guard.
 // whyNotServed returns "" if the proxy accepts connections on address, and otherwise the reason why it does not.
 func (n *Node) whyNotServed(address netip.Addr) string {
 	bound := ""
-	for _, a := range append(n.engine.Addrs(), n.engine.TLSAddrs()...) {
-		at, err := netip.ParseAddrPort(a.String())
-		if err == nil && (at.Addr().IsUnspecified() && (at.Addr().Is6() || address.Is4()) || at.Addr().Unmap() == address) {
+	for _, s := range n.ports.Sockets() {
+		if ip := s.Addr.Addr(); ip.IsUnspecified() || ip == address {
 			return ""
 		}
-		bound = a.String()
+		bound = s.Addr.String()
 	}
-	return "its proxy listens on " + bound + " only; set --proxy-addr to 0.0.0.0:PORT or [::]:PORT to accept traffic on any address"
+	return "its proxy listens on " + bound + " only; set --proxy-addr to 0.0.0.0:PORT or [::]:PORT, or run lbctl add listener --port PORT"
 }
 
 // vipPeers implements [vip.Peers].

@@ -314,6 +314,8 @@ func nodeColumns(*app) []column[api.Node] {
 			return strconv.FormatUint(*n.Lag, 10)
 		}},
 		{head: "VERSION", cell: func(n api.Node) string { return n.Version }},
+		{head: "HTTP", cell: func(n api.Node) string { return strings.Join(served(n).HTTP, ",") }, wide: true},
+		{head: "HTTPS", cell: func(n api.Node) string { return strings.Join(served(n).HTTPS, ",") }, wide: true},
 		{head: "CLUSTER-ADDRESS", cell: func(n api.Node) string { return n.Address }, wide: true},
 		{head: "APPLIED", cell: func(n api.Node) string { return strconv.FormatUint(n.AppliedIndex, 10) }, wide: true},
 		{head: "LAST-CONTACT", cell: lastContactText, wide: true},

@@ -40,6 +40,9 @@ func listenerColumns(*app) []column[api.Listener] {
 	}
 }
 
+// served returns the addresses that a node serves. The lists are empty if the addresses are unknown.
+func served(n api.Node) api.Served { return *cmp.Or(n.Serves, &api.Served{}) }
+
 func listOrAll(list []string) string { return cmp.Or(strings.Join(list, " "), "all") }
 
 // summarizePorts returns the number of listening nodes, followed by the first failure, if any.

@@ -17,36 +17,71 @@ func (a *app) upgradeCmd() *cobra.Command {
 		Use: "upgrade NODE", Short: "Restart a node with the installed binary, without refusing connections",
 		Long: `Restart a node with the binary that is now installed on its host. The new process inherits the listening sockets, and the old
 one finishes its requests within the node's --drain-timeout. Install the new version first. If it fails to start, the old process
-keeps running. You can also use this command with the same version, to apply changes to the node's configuration file.`,
+keeps running.`,
 		Example: "  lbctl node upgrade n1", Args: wantArgs(1, 1, "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
-			before, err := a.node(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: client.Path("nodes", args[0], "upgrade")})
-			if err != nil {
-				return err
-			}
-			up, err := client.Decode[api.NodeUpgrade](resp)
-			if err != nil {
-				return err
-			}
-			now, err := a.waitForRestart(ctx, before)
-			if err != nil {
-				return err
-			}
-			if a.output == formatJSON || a.output == formatYAML {
-				return a.emitDocument(resp.Body)
-			}
-			if now.Version != up.To {
-				return fmt.Errorf("version %s failed to start on node %s, which is still running %s; see the node's log", sanitize(up.To), sanitize(up.ID), sanitize(now.Version))
-			}
-			fmt.Fprintf(a.stdout, "upgraded node: %s (from %s to %s)\n", sanitize(up.ID), sanitize(up.From), sanitize(up.To))
-			return nil
+			return a.restartNode(cmd.Context(), args[0], func(up api.NodeUpgrade) string {
+				return fmt.Sprintf("upgraded node: %s (from %s to %s)", up.ID, up.From, up.To)
+			})
 		},
 	}
+}
+
+func (a *app) reloadCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "reload [NODE]", Short: "Apply changes to a node's configuration file, without refusing connections",
+		Long: `Restart a node so that it reads its configuration file again. The default is the node that lbctl is connected to. The new
+process inherits the listening sockets, and the old one finishes its requests within the node's --drain-timeout. If the file is
+not valid, nothing changes. Like lbctl node upgrade, this command starts the binary that is now installed on the node's host.`,
+		Example: "  lbctl node reload\n  lbctl node reload n2", Args: wantArgs(0, 1, "[NODE]"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				resp, err := a.get(cmd.Context(), "/cluster", nil)
+				if err != nil {
+					return err
+				}
+				c, err := client.Decode[api.Cluster](resp)
+				if err != nil {
+					return err
+				}
+				args = []string{c.Node}
+			}
+			return a.restartNode(cmd.Context(), args[0], func(up api.NodeUpgrade) string {
+				if up.From != up.To {
+					return fmt.Sprintf("reloaded node: %s (upgraded from %s to %s)", up.ID, up.From, up.To)
+				}
+				return "reloaded node: " + up.ID
+			})
+		},
+	}
+}
+
+// restartNode replaces a node's process, waits for the new process, and prints the line that summary returns.
+func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeUpgrade) string) error {
+	before, err := a.node(ctx, id)
+	if err != nil {
+		return err
+	}
+	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: client.Path("nodes", id, "upgrade")})
+	if err != nil {
+		return err
+	}
+	up, err := client.Decode[api.NodeUpgrade](resp)
+	if err != nil {
+		return err
+	}
+	now, err := a.waitForRestart(ctx, before)
+	if err != nil {
+		return err
+	}
+	if a.output == formatJSON || a.output == formatYAML {
+		return a.emitDocument(resp.Body)
+	}
+	if now.Version != up.To {
+		return fmt.Errorf("version %s failed to start on node %s, which is still running %s; see the node's log", sanitize(up.To), sanitize(up.ID), sanitize(now.Version))
+	}
+	fmt.Fprintln(a.stdout, sanitize(summary(up)))
+	return nil
 }
 
 // node returns the cluster member with the given id, or the zero value if the responding node does not know it.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"syscall"
 
 	"github.com/lbnode/lbnode/cluster/transport"
@@ -132,6 +133,10 @@ func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, st
 }
 
 func runWith(ctx context.Context, cfg config.Config, opts node.Options) (err error) {
+	if err := checkNewPorts(cfg, opts.Before); err != nil {
+		opts.Before.Refuse(err)
+		return err
+	}
 	if err := opts.Before.Await(opts.Version); err != nil {
 		return err
 	}
@@ -144,6 +149,20 @@ func runWith(ctx context.Context, cfg config.Config, opts node.Options) (err err
 	}
 	defer onHangup(n.Reload)()
 	return n.Run(ctx)
+}
+
+// checkNewPorts returns an error if an upgrade or reload adds a proxy address that cannot be bound. The previous process
+// can then keep serving, whereas a failure after the handover would stop the node.
+func checkNewPorts(cfg config.Config, before *handover.Predecessor) error {
+	if before == nil {
+		return nil
+	}
+	for _, addr := range slices.Concat(cfg.ProxyAddrs, cfg.ProxyTLSAddrs) {
+		if err := before.Sockets.CheckFree(addr); err != nil {
+			return fmt.Errorf("cannot open the proxy address %s: %w; choose another address, or restart the node if it uses the port itself", addr, err)
+		}
+	}
+	return nil
 }
 
 // givenSockets returns the listening sockets inherited from the previous process in an upgrade, or else from systemd.

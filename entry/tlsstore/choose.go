@@ -24,6 +24,11 @@ func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	if unnamed && len(t.byIP) > 0 {
 		name = localIP(hello)
 	}
+	if s.cfg.Allowed != nil {
+		if ids := s.cfg.Allowed(hello); len(ids) > 0 {
+			return t.certificateAmong(ids, name, hello)
+		}
+	}
 	candidates := t.list(name)
 	if len(candidates) == 0 && !unnamed && s.hasOrder(name) {
 		if err := handshake.Wait(hello.Context(), func() { s.awaitCertificate(hello.Context(), name) }); err != nil {

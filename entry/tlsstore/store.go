@@ -34,6 +34,9 @@ func Purpose(id string) string { return seal.CertificateKey(id) }
 
 // Config configures [New].
 type Config struct {
+	// Allowed, if not nil, returns the ids of the only certificates that may be presented in a handshake. An empty
+	// result allows all certificates.
+	Allowed func(*tls.ClientHelloInfo) []string
 	Default func() *tls.Certificate      // returns the default certificate from files; may be nil or return nil
 	Box     func() (*seal.Keyring, bool) // returns the current keyring, and whether it holds the built-in, publicly known key
 	Logger  *slog.Logger

@@ -29,6 +29,7 @@ spec:
             - {name: ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
             - {name: LBNODE_CLUSTER_ADDR, value: "$(ADDRESS):7946"}
             - {name: LBNODE_PROXY_ADDR, value: "0.0.0.0:80"}
+            - {name: LBNODE_PROXY_TLS_ADDR, value: "0.0.0.0:443"}
             - {name: LBNODE_CLUSTER_KEY_FILE, value: /etc/lbnode/cluster.key}
             - {name: LBNODE_BOOTSTRAP_EXPECT, value: "3"}
             - {name: LBNODE_JOIN, value: "lbnode.lbnode.svc.cluster.local:7946"}

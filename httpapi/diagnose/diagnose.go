@@ -23,12 +23,15 @@ type Facts struct {
 	Pools        []Pool
 	Certificates []api.Certificate
 	VIPs         []api.VIP
+	Listeners    []api.Listener
 	Routes       map[string]Traffic          // by route ID
 	Backups      map[string]api.BackupStatus // by node ID
 	KeyFailures  map[string][]KeyFailure     // by node ID
 	Pending      []api.Pending
 	Labels       map[string]string // the names to show for backends with generated IDs, by backend ID
 	Impaired     map[string]string // why a node is cut off from backends or clients, by node ID
+
+	ClientCertificates []string // the IDs of the certificates that pools present to backends
 }
 
 // Pool describes a pool's ability to serve new requests.
@@ -63,7 +66,7 @@ type Failing struct {
 // Of returns the findings for f, most severe first, with an overall level and a summary.
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
-		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.certificates(), f.pending())}
+		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.certificates(), f.unservedCertificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	if out.Findings == nil {
 		out.Findings = []api.Finding{}

@@ -6,8 +6,10 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // Sockets holds listening sockets inherited from another process: either systemd socket activation or the node being
@@ -143,4 +145,28 @@ func Files(of []*Listener) (files []*os.File, err error) {
 		files = append(files, f)
 	}
 	return files, nil
+}
+
+// CheckFree returns an error if addr is neither inherited nor free to bind. An address that is not on this host is
+// accepted, because it may be a virtual IP.
+func (s *Sockets) CheckFree(addr string) error {
+	want, err := net.ResolveTCPAddr("tcp", addr)
+	if err != nil {
+		return err
+	}
+	if s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if slices.ContainsFunc(s.free, func(ln *net.TCPListener) bool { return boundTo(want, ln.Addr()) }) {
+			return nil
+		}
+	}
+	ln, err := bind(addr, nil)
+	switch {
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return nil
+	case err != nil:
+		return err
+	}
+	return ln.Close()
 }

@@ -1,5 +1,6 @@
 # This node's settings. Every lbnode flag is also a key here; see man lbnode or docs/settings.md.
 proxy-addr: [0.0.0.0:80]
+proxy-tls-addr: [0.0.0.0:443]
 
 # For a cluster of several hosts, set this host's address and list all hosts before the first start. All hosts need the same
 # cluster.key. A node that has already started its own cluster cannot join another.

@@ -19,7 +19,9 @@ contents:
   - {src: "${BIN}/lbctl", dst: /usr/bin/lbctl, expand: true, file_info: {mode: 0755}}
   - {src: "${SHARE}/lbnode.service", dst: /usr/lib/systemd/system/lbnode.service, expand: true}
   - {src: packaging/systemd/lbnode.socket, dst: /usr/lib/systemd/system/lbnode.socket, file_info: {mode: 0644}}
-  - {src: packaging/lbnode/config.yaml, dst: /etc/lbnode/config.yaml, type: config|noreplace, file_info: {mode: 0644}}
+  # On Debian, postinst creates /etc/lbnode/config.yaml. dpkg would replace an unedited conffile in an upgrade, and so open new ports.
+  - {src: packaging/lbnode/config.yaml, dst: /usr/share/lbnode/config.yaml, file_info: {mode: 0644}}
+  - {src: packaging/lbnode/config.yaml, dst: /etc/lbnode/config.yaml, type: config|noreplace, file_info: {mode: 0644}, packager: rpm}
   - {src: packaging/systemd/lbnode-vip.conf, dst: /usr/share/lbnode/vip.conf, file_info: {mode: 0644}}
   - {src: packaging/prometheus/lbnode.rules.yml, dst: /usr/share/lbnode/lbnode.rules.yml, file_info: {mode: 0644}}
   - {src: packaging/grafana/lbnode.json, dst: /usr/share/lbnode/grafana.json, file_info: {mode: 0644}}

@@ -33,7 +33,9 @@ type Config struct {
 	// Reserved lists the addresses of the node's other servers. The Keeper never opens them, because it could get there
 	// first when the node starts.
 	Reserved []Reserved
-	Logger   *slog.Logger
+	// Changed, if not nil, is called after the report has changed. It must not block.
+	Changed func()
+	Logger  *slog.Logger
 }
 
 // Reserved is an address that a setting of the node uses.

@@ -224,6 +224,9 @@ func (k *Keeper) publish() {
 	}
 	next.Seq++
 	k.report.Store(next)
+	if k.cfg.Changed != nil {
+		k.cfg.Changed()
+	}
 	select {
 	case k.changes <- struct{}{}:
 	default:

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -135,6 +136,33 @@ func TestGate_otherPorts(t *testing.T) {
 			t.Errorf("connection to a forwarded port of %s: %v", address, err)
 		}
 		c.Close()
+	}
+}
+
+// TestGate_setPorts checks that the filter's TCP rules follow the ports that are set while it is attached. The rules
+// drop a SYN to a listed port without a socket, which the kernel would otherwise refuse.
+func TestGate_setPorts(t *testing.T) {
+	l := newLAN(t)
+	a := l.gate("a", Config{})
+	a.set(families[0], full(long))
+	if !a.Exact() {
+		t.Skip("eBPF is not available")
+	}
+	for _, listed := range [][]uint16{{8443}, {8442, 8444}, {80, 8443}, nil} {
+		if err := a.SetPorts(listed); err != nil {
+			t.Fatal(err)
+		}
+		wantRefusal, timeout := !slices.Contains(listed, 8443), 100*time.Millisecond
+		if wantRefusal {
+			timeout = long
+		}
+		var err error
+		l.in("client", func() {
+			_, err = (&net.Dialer{Timeout: timeout}).DialContext(t.Context(), "tcp", net.JoinHostPort(families[0], "8443"))
+		})
+		if errors.Is(err, syscall.ECONNREFUSED) != wantRefusal {
+			t.Errorf("connecting to port 8443 with the ports %v: %v", listed, err)
+		}
 	}
 }
 

@@ -26,6 +26,7 @@ const (
 // dies. A nil filter means that eBPF is unavailable, and its methods do nothing.
 type filter struct {
 	deadlines *ebpf.Map
+	ports     portSet
 	in, out   *ebpf.Program
 }
 
@@ -41,17 +42,23 @@ func loadFilter(ports []uint16) (_ *filter, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("gate: create eBPF map: %w", err)
 	}
-	if f.in, err = f.load(ingress, ports); err != nil {
+	if err := f.ports.open(); err != nil {
 		return nil, err
 	}
-	if f.out, err = f.load(egress, ports); err != nil {
+	if err := f.ports.set(ports); err != nil {
+		return nil, err
+	}
+	if f.in, err = f.load(ingress); err != nil {
+		return nil, err
+	}
+	if f.out, err = f.load(egress); err != nil {
 		return nil, err
 	}
 	return f, nil
 }
 
-func (f *filter) load(d direction, ports []uint16) (*ebpf.Program, error) {
-	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: d.name, Type: ebpf.SchedCLS, Instructions: instructions(f.deadlines, d, ports), License: "Apache-2.0"})
+func (f *filter) load(d direction) (*ebpf.Program, error) {
+	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: d.name, Type: ebpf.SchedCLS, Instructions: instructions(f.deadlines, f.ports.array, d), License: "Apache-2.0"})
 	if err != nil {
 		return nil, fmt.Errorf("gate: load eBPF program %s: %w", d.name, err)
 	}
@@ -61,6 +68,7 @@ func (f *filter) load(d direction, ports []uint16) (*ebpf.Program, error) {
 func (f *filter) close() {
 	if f != nil {
 		f.deadlines.Close()
+		f.ports.close()
 		f.in.Close()
 		f.out.Close()
 	}

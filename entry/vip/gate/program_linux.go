@@ -164,7 +164,7 @@ func network16(v uint16) int32 {
 }
 
 // instructions returns the filter program for one direction.
-func instructions(deadlines *ebpf.Map, d direction, ports []uint16) asm.Instructions {
+func instructions(deadlines, ports *ebpf.Map, d direction) asm.Instructions {
 	p := &program{}
 	p.findAddress(d)
 	if d == ingress {
@@ -262,7 +262,7 @@ func (p *program) anonymizeARP() {
 
 // classifyTCP emits code that checks whether a TCP packet starts a connection or belongs to a local one. Other packets
 // to the given ports continue at the "forward" label.
-func (p *program) classifyTCP(ports []uint16) {
+func (p *program) classifyTCP(ports *ebpf.Map) {
 	const tuple4, tuple6 = 12, 36
 	p.do(asm.JEq.Imm(kind, kindIP6, "tuple6"))
 	p.readByte(ip4Protocol, "next")
@@ -286,15 +286,7 @@ func (p *program) classifyTCP(ports []uint16) {
 	p.do(asm.Mov.Imm(kind, tuple6), asm.LoadMem(asm.R1, asm.RFP, stackTuple+tuple6-2, asm.Half))
 
 	p.at("port") // R1 holds the destination port
-	if len(ports) == 0 {
-		ports = []uint16{0} // add a dummy port, because the eBPF verifier rejects unreachable code
-	}
-	for _, port := range ports {
-		p.do(asm.JEq.Imm(asm.R1, network16(port), "flags"))
-	}
-	p.do(asm.Ja.Label("next"))
-
-	p.at("flags")
+	p.requirePort(ports, "next")
 	p.do(asm.Add.Imm(start, tcpFlags))
 	p.read(start, stackByte, 1, "next")
 	p.do(

@@ -1,0 +1,26 @@
+package tlsstore
+
+import (
+	"crypto/tls"
+	"slices"
+	"time"
+)
+
+// certificateAmong selects a certificate for name from the given ids. If none of those certificates covers the name, it
+// selects among all of them, so that a listener's certificates also serve as its default.
+func (t *table) certificateAmong(ids []string, name string, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	var allowed []*tls.Certificate
+	for _, id := range ids {
+		if e := t.byID[id]; e != nil {
+			allowed = append(allowed, e.cert)
+		}
+	}
+	candidates := slices.DeleteFunc(t.list(name), func(c *tls.Certificate) bool { return !slices.Contains(allowed, c) })
+	if len(candidates) == 0 {
+		candidates = allowed
+	}
+	if len(candidates) == 0 {
+		return nil, ErrNoCertificate
+	}
+	return choose(candidates, *hello, time.Now()), nil
+}

@@ -1,0 +1,67 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// AddHTTPSListener is the command that makes every node serve HTTPS.
+const AddHTTPSListener = "lbctl add listener https --port 443"
+
+// listeners reports the listeners whose port a node cannot open.
+func (f Facts) listeners() (out []api.Finding) {
+	for _, l := range f.Listeners {
+		out = append(out, portFindings("listener", l.ID, l.NodeStates)...)
+	}
+	return out
+}
+
+// portFindings returns one finding for each distinct reason why nodes cannot open an object's port. A finding is
+// critical if no node has opened the port.
+func portFindings(kind, id string, nodes []api.PortState) (out []api.Finding) {
+	level, reasons, byReason := api.LevelCritical, []string{}, map[string][]string{}
+	for _, n := range nodes {
+		switch n.State {
+		case api.PortListening, api.PortPending:
+			level = api.LevelWarning
+		case api.PortFailed:
+			if byReason[n.Why] == nil {
+				reasons = append(reasons, n.Why)
+			}
+			byReason[n.Why] = append(byReason[n.Why], n.Node)
+		}
+	}
+	for _, why := range reasons {
+		problem, fix, _ := strings.Cut(why, "; ")
+		out = append(out, api.Finding{
+			Level: level, Code: "port_failed", Kind: kind, ID: id, Fix: fix,
+			Text: fmt.Sprintf("%s %s is not listening on %s: %s", kind, id, strings.Join(byReason[why], ", "), problem),
+		})
+	}
+	return out
+}
+
+// unservedCertificates reports the nodes that have certificates for clients but no HTTPS port.
+func (f Facts) unservedCertificates() []api.Finding {
+	i := slices.IndexFunc(f.Certificates, func(c api.Certificate) bool { return !slices.Contains(f.ClientCertificates, c.ID) })
+	if i < 0 || slices.ContainsFunc(f.Listeners, func(l api.Listener) bool { return l.Protocol == "https" }) { // a failing listener has its own finding
+		return nil
+	}
+	var nodes []string
+	for _, n := range f.Nodes {
+		if n.Serves != nil && len(n.Serves.HTTPS) == 0 {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	id := f.Certificates[i].ID
+	return []api.Finding{{
+		Level: api.LevelWarning, Code: "no_tls_listener", Kind: "certificate", ID: id, Fix: "run `" + AddHTTPSListener + "`",
+		Text: fmt.Sprintf("certificate %s is not served, because no HTTPS port is open on %s", id, strings.Join(nodes, ", ")),
+	}}
+}
