@@ -39,6 +39,8 @@ type NodeExplanation struct {
 	Refusal *ExplainedRefusal `json:"refusal" inline:"true"`
 	// Where the route redirects the client, or null.
 	Redirect *ExplainedRedirect `json:"redirect" inline:"true"`
+	// The ID of the listener that the request belongs to. Empty if it belongs to none.
+	Listener string `json:"listener"`
 	// The matching route, or null.
 	Route *ExplainedRoute `json:"route" inline:"true"`
 	// The route's actions, such as redirects and rate limits.

@@ -29,6 +29,7 @@ func getHealth(c *call) (response, error) {
 	for o := range v.All(state.KindVIP) {
 		f.VIPs = append(f.VIPs, vipResponse(o.(*state.VIP), c.s.cfg.VIPs.Nodes(o.(*state.VIP))))
 	}
+	c.s.addListenerFacts(v, &f)
 	f.Impaired = c.s.cfg.VIPs.Impaired()
 	f.Labels = backendLabels(v)
 	out := diagnose.Of(f)

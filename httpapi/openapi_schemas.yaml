@@ -1128,12 +1128,13 @@ Node:
 NodeExplanation:
   type: object
   description: Describes what one node would do with the request.
-  required: [actions, frontend, index, near, node, notes, outcome, pick, pool, read, redirect, refusal, route, sent]
+  required: [actions, frontend, index, listener, near, node, notes, outcome, pick, pool, read, redirect, refusal, route, sent]
   additionalProperties: false
   properties:
     actions: {type: array, items: {type: object, description: 'Describes one action of a route, such as a redirect or a rate limit.', required: [answers, name, text], additionalProperties: false, properties: {answers: {type: boolean, description: Whether the action responds to this request itself instead of forwarding it.}, name: {type: string, description: 'The name of the route field that configures the action, such as rate_limit.'}, text: {type: string, description: A human-readable description.}}}, description: 'The route''s actions, such as redirects and rate limits.'}
     frontend: {type: object, nullable: true, description: 'The frontend whose host matches, or null.', required: [id, required_tags], additionalProperties: false, properties: {id: {type: string}, required_tags: {type: array, items: {type: string}}}}
     index: {type: integer, format: int64, minimum: 0, description: The log index of the configuration that the node's proxy uses.}
+    listener: {type: string, description: The ID of the listener that the request belongs to. Empty if it belongs to none.}
     near: {type: array, items: {type: object, description: A route that was not chosen for the request., required: [clauses, id, outranked, priority], additionalProperties: false, properties: {clauses: {type: array, items: {$ref: '#/components/schemas/Clause'}}, id: {type: string}, outranked: {type: boolean, description: 'Whether the route also matches, but another route takes precedence.'}, priority: {type: integer}}}, description: 'Routes that almost matched, closest first.'}
     node: {type: string}
     notes: {type: array, items: {type: string}}

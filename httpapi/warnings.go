@@ -108,7 +108,7 @@ func (c *call) adviseWrite(before *state.View, ops []state.Op) {
 
 // adviseObjects warns about settings of the given objects that cannot work.
 func (c *call) adviseObjects(before, after *state.View, refs []ref) {
-	a := adviser{warnings: &c.warnings, before: before, after: after, now: c.now(), usable: map[string]bool{}, members: sync.OnceValue(c.s.cfg.Cluster.Members), listeners: c.s.cfg.Listeners}
+	a := adviser{warnings: &c.warnings, before: before, after: after, now: c.now(), usable: map[string]bool{}, members: sync.OnceValue(c.s.cfg.Cluster.Members), listeners: c.s.cfg.Listeners, ports: c.s.cfg.Ports}
 	for _, r := range refs {
 		switch o := after.Get(r.kind, r.id).(type) {
 		case *state.Route:
@@ -129,6 +129,7 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 			a.pool(o)
 		case *state.Certificate:
 			a.certificate(o, c)
+			c.adviseTLSListener(after, o)
 		case *state.Network:
 			a.network(o)
 		case *state.VIP:
@@ -148,6 +149,7 @@ type adviser struct {
 	usable         map[string]bool // cache for isUsable, by pool ID
 	members        func() []Member
 	listeners      func() []netip.AddrPort
+	ports          Ports
 	lookupDeadline time.Time            // the deadline for all DNS lookups
 	authPairs      map[string]*authPair // cache for authPairOf, by pool ID
 }
@@ -181,6 +183,7 @@ func (a *adviser) route(r *state.Route) {
 	a.checkSpoofableIdentity(r)
 	a.checkDuplicateMatch(r)
 	a.checkScheme(r)
+	a.checkUnbound(r)
 	a.checkLostConditions(r)
 	a.checkOpenRoute(r)
 	a.addCostlyExpressions(r)

@@ -22,6 +22,9 @@ func (a *adviser) proxyAt(addr state.Address) string {
 		if m.Proxy == hostPort {
 			return m.ID
 		}
+		if s := a.ports.Served(m.ID); s != nil && (slices.Contains(s.HTTP, hostPort) || slices.Contains(s.HTTPS, hostPort)) {
+			return m.ID
+		}
 		if m.Self {
 			self = m.ID
 		}

@@ -29,7 +29,7 @@ func (a *adviser) checkEmptiedPool(pool string) {
 func (a *adviser) checkDuplicateMatch(r *state.Route) {
 	for _, m := range r.Match.PerHost() {
 		for o := range a.after.RoutesAt(m) {
-			if o.ID == r.ID || !slices.ContainsFunc(o.Match.PerHost(), func(other state.Match) bool { return reflect.DeepEqual(other, m) }) {
+			if o.ID == r.ID || !shareListener(o, r) || !slices.ContainsFunc(o.Match.PerHost(), func(other state.Match) bool { return reflect.DeepEqual(other, m) }) {
 				continue
 			}
 			first, second := r.ID, o.ID

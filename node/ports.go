@@ -5,15 +5,18 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/route"
 )
 
 // buildPorts creates the components that open ports at run time and report their state to the other nodes.
 func (n *Node) buildPorts() {
-	n.ports = ports.NewKeeper(ports.Config{Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Changed: n.portsChanged, Logger: n.log})
+	n.ports = ports.NewKeeper(ports.Config{Engine: n.engine, Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Changed: n.portsChanged, Logger: n.log})
 	n.portReports = &portReports{cluster: n.cluster, keeper: n.ports, started: n.startedAt.UnixMilli(), byNode: map[string]nodePorts{}}
 	handleJSON(n.cluster, portsMethod, n.portReports.receive)
 }
@@ -85,4 +88,25 @@ func (n *Node) portsChanged() {
 			n.log.Error("cannot update the ports of the virtual IP filter; planned moves may break connections", "error", err)
 		}
 	}
+}
+
+// placeRequest returns the listener for an explained request. If this node has no socket at the request's destination,
+// it assumes a port mapping, and uses the first socket with the same protocol.
+func (n *Node) placeRequest(d proxy.Destination) (listener string, stray route.Stray) {
+	protocol := ports.HTTP
+	if d.HTTPS {
+		protocol = ports.HTTPS
+	}
+	sockets := slices.DeleteFunc(n.ports.Sockets(), func(s ports.Socket) bool { return s.Protocol != protocol })
+	for _, fits := range []func(ports.Socket) bool{
+		func(s ports.Socket) bool { return s.Addr == netip.AddrPortFrom(d.Addr, d.Port) },
+		func(s ports.Socket) bool { return s.Addr.Port() == d.Port },
+		func(s ports.Socket) bool { return s.Fixed },
+		func(ports.Socket) bool { return true },
+	} {
+		if i := slices.IndexFunc(sockets, fits); i >= 0 {
+			return sockets[i].Place(d.Addr, d.ServerName, d.Host)
+		}
+	}
+	return "", route.NotStray
 }

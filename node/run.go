@@ -73,6 +73,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.engine.Start(); err != nil {
 		return err
 	}
+	n.ports.Start(n.engine.FixedSockets(), n.fsm.View())
 	n.drainer.Start()
 	if err := n.cluster.SetMeta(n.meta()); err != nil {
 		return err

@@ -56,6 +56,9 @@ func (p *Proxy) match(x *Exchange, t *route.Table, r *route.Request) *Refusal {
 			return f
 		}
 	}
+	if r.Stray != route.NotStray {
+		return refuseStray(r.Stray)
+	}
 	m, err := t.Match(r)
 	switch {
 	case err == nil:

@@ -32,6 +32,8 @@ type Question struct {
 	URL     string   // http://host/path?query, host/path, or /path
 	Headers []string // each in the form "Name: value"
 	Client  netip.Addr
+	// Place, if not nil, returns the listener for a request and whether the request must be rejected.
+	Place func(Destination) (listener string, stray route.Stray)
 }
 
 // Explanation describes what this node would do with a request now, and why.
@@ -44,6 +46,7 @@ type Explanation struct {
 	Answers                           string   // name of the action that would respond, as in state.RouteSpec.Actions; empty if none
 	Notes                             []string // further remarks for the operator
 
+	Listener string           // id of the request's listener; empty if none
 	Match    *route.Match     // nil if no route matches
 	Route    *state.RouteSpec // nil if no route matches
 	Clauses  []route.Clause
@@ -100,7 +103,12 @@ func (p *Proxy) Explain(q Question) Explanation {
 		name := textproto.CanonicalMIMEHeaderKey(string(f.Name()))
 		header[name] = append(header[name], string(f.Value()))
 	}
-	p.explain(&out, t, &route.Request{Method: out.Method, Host: out.Host, Path: out.Path, Query: out.Query, Header: header, Client: q.Client, Relayed: len(header["Via"]) > 0, HTTPS: scheme == "https"})
+	r := &route.Request{Method: out.Method, Host: out.Host, Path: out.Path, Query: out.Query, Header: header, Client: q.Client, Relayed: len(header["Via"]) > 0, HTTPS: scheme == "https"}
+	if q.Place != nil {
+		r.Listener, r.Stray = q.Place(q.destination(r))
+	}
+	out.Listener = r.Listener
+	p.explain(&out, t, r)
 	return out
 }
 
@@ -290,20 +298,7 @@ func (x *Exchange) peek() (u *upstream.Upstream, full bool) {
 
 // head serializes the question as an HTTP/1.1 request header. A Host header overrides the host in the URL.
 func (q *Question) head() (head []byte, scheme string) {
-	url, _, _ := strings.Cut(q.URL, "#") // clients never send the fragment (RFC 9110 §4.2.5)
-	scheme, host, target := "http", assumedHost, url
-	if !strings.HasPrefix(url, "/") && url != "*" {
-		rest := url
-		if before, after, ok := strings.Cut(url, "://"); ok {
-			scheme, rest = strings.ToLower(before), after
-		}
-		host, target = rest, "/"
-		if k := strings.IndexAny(rest, "/?"); k >= 0 {
-			if host, target = rest[:k], rest[k:]; target[0] == '?' {
-				target = "/" + target
-			}
-		}
-	}
+	scheme, host, target := q.splitURL()
 	method := q.Method
 	if method == "" {
 		method = http.MethodGet
@@ -321,6 +316,25 @@ func (q *Question) head() (head []byte, scheme string) {
 		head = fmt.Appendf(head, "%s\r\n", h)
 	}
 	return append(head, "\r\n"...), scheme
+}
+
+// splitURL returns the parts of q.URL, with defaults for the missing parts.
+func (q *Question) splitURL() (scheme, host, target string) {
+	url, _, _ := strings.Cut(q.URL, "#") // clients never send the fragment (RFC 9110 // Valid reports whether q4.2.5)
+	scheme, host, target = "http", assumedHost, url
+	if !strings.HasPrefix(url, "/") && url != "*" {
+		rest := url
+		if before, after, ok := strings.Cut(url, "://"); ok {
+			scheme, rest = strings.ToLower(before), after
+		}
+		host, target = rest, "/"
+		if k := strings.IndexAny(rest, "/?"); k >= 0 {
+			if host, target = rest[:k], rest[k:]; target[0] == '?' {
+				target = "/" + target
+			}
+		}
+	}
+	return scheme, host, target
 }
 
 // Valid reports whether q is free of CR, LF and NUL, which could inject extra headers or a second request.

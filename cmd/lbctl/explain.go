@@ -99,6 +99,9 @@ func (a *app) printNodeExplanation(q api.ExplainedRequest, n api.NodeExplanation
 		}
 	}
 	facts := []fact{{"Request", request + " from " + q.ClientIP}, {"Outcome", outcomeText(n)}}
+	if n.Listener != "" {
+		facts = append(facts, fact{"Listener", n.Listener})
+	}
 	// A request with an ambiguous path is rejected before routing, so do not report that no route matches it.
 	ambiguous := n.Route == nil && n.Refusal != nil && n.Refusal.Code == "ambiguous_path"
 	if r := n.Route; r != nil {

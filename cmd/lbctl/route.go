@@ -161,6 +161,7 @@ func describeRoute(a *app, r api.Route) {
 		{"Route", r.ID},
 		{"Priority", strconv.Itoa(r.Priority)},
 		{"Method", firstOf(r.Match.Method, "any")},
+		{"Listeners", strings.Join(r.Listeners, " ")},
 		{"Scheme", r.Match.Scheme},
 		{"Host", firstOf(strings.Join(r.Match.Hosts, ", "), r.Match.Host, "any")},
 		{"Clients", strings.Join(r.Match.Clients, ", ")},

@@ -25,14 +25,16 @@ type Explainer struct {
 	Gateway *bbb.Gateway
 	// ServedByNode reports whether a BigBlueButton path is served by the node itself instead of the gateway.
 	ServedByNode func(path string) bool
+	// Place finds the listener for a request. See [proxy.Question].
+	Place func(proxy.Destination) (string, route.Stray)
 }
 
 // Explain returns what the node would do with the request q. It sends nothing and changes no counters.
 func (e Explainer) Explain(q api.ExplainedRequest) api.NodeExplanation {
 	addr, _ := netip.ParseAddr(q.ClientIP) // already validated; an empty address matches no network
-	x := e.Proxy.Explain(proxy.Question{Method: q.Method, URL: q.URL, Headers: q.Headers, Client: addr})
+	x := e.Proxy.Explain(proxy.Question{Method: q.Method, URL: q.URL, Headers: q.Headers, Client: addr, Place: e.Place})
 	out := api.NodeExplanation{
-		Node: e.NodeID, Index: x.Index, Read: api.ReadRequest{Method: x.Method, Host: x.Host, Path: x.Path, Query: x.Query},
+		Node: e.NodeID, Index: x.Index, Listener: x.Listener, Read: api.ReadRequest{Method: x.Method, Host: x.Host, Path: x.Path, Query: x.Query},
 		Outcome: api.OutcomeForwarded, Actions: []api.ExplainedAction{}, Near: nearRoutes(x.Near), Pick: x.Pick, Notes: append([]string{}, x.Notes...),
 	}
 	if f := x.Redirect; f != nil {

@@ -62,6 +62,10 @@ func (e *exchange) buildMatch() {
 	m.Method, m.Host, m.Path, m.Query = unsafeString(r.Method), unsafeString(r.Host), unsafeString(r.Path), unsafeString(r.Query)
 	m.Header, m.Client, m.Relayed = &l.tmp.values, e.origin.Addr, r.Relayed()
 	m.HTTPS = e.origin.Scheme(m) == "https"
+	c := e.client.connection()
+	if s := c.via.settings.Load(); s.Listeners != nil {
+		c.matchListener(s, m)
+	}
 }
 
 // awaitDecision parks the exchange while a worker runs a slow action, such as a password check. If the work cannot be

@@ -44,9 +44,12 @@ type client struct {
 	usedHandler      bool   // a mounted handler has served a request on this connection
 	scanned          int    // bytes of an incomplete head that the parser has already seen
 	needsProxyHeader bool   // a PROXY header is expected and has not arrived
+	fromProxy        bool   // the socket's peer is configured to send a PROXY header
 	proxied          bool   // peer and port come from a PROXY header
 	port             uint16 // the client's port; set only if proxied
 	peer             netip.Addr
+	via              *port      // the port that accepted the connection; nil for an HTTP/2 stream
+	local            netip.Addr // the local address; set only once a listener lookup has needed it
 	ex               *exchange
 	writeTimeout     time.Duration // how long the client may go without reading; 0 means StallTimeout
 	discarded        int           // bytes discarded during a lingering close

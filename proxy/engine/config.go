@@ -53,6 +53,7 @@ type Limits struct {
 	// It should be longer than a round trip.
 	QuietTime time.Duration
 
+	RetireTime time.Duration // how long idle connections stay open after their port has been closed
 	LingerTime time.Duration // how long client input is discarded after the last response, before closing
 	ExpectWait time.Duration // how long to wait for a backend's 100 Continue before the proxy sends its own
 	PingAfter  time.Duration // how long an HTTP/2 peer with active streams may be silent before it is sent a PING
@@ -65,7 +66,7 @@ func DefaultLimits() Limits {
 	return Limits{
 		Head: http1.DefaultLimits(), HandshakeTimeout: 10 * time.Second, HeadTimeout: 10 * time.Second,
 		IdleTimeout: 75 * time.Second, StallTimeout: time.Minute, Conns: 100_000, Streams: 100,
-		QuietTime: 300 * time.Millisecond, LingerTime: time.Second, ExpectWait: time.Second,
+		QuietTime: 300 * time.Millisecond, RetireTime: 5 * time.Second, LingerTime: time.Second, ExpectWait: time.Second,
 		PingAfter: 30 * time.Second, PingWait: 15 * time.Second,
 		PingRest: 5*time.Minute + 10*time.Second, // gRPC servers close a connection that sends three PINGs within five minutes
 	}
@@ -96,6 +97,7 @@ func (l Limits) validate() error {
 		{"IdleTimeout", l.IdleTimeout},
 		{"StallTimeout", l.StallTimeout},
 		{"QuietTime", l.QuietTime},
+		{"RetireTime", l.RetireTime},
 		{"LingerTime", l.LingerTime},
 		{"ExpectWait", l.ExpectWait},
 		{"PingAfter", l.PingAfter},

@@ -26,7 +26,7 @@ func (e *Engine) Undrain() {
 func (e *Engine) DrainAddr(local netip.Addr, closeIdleAfter time.Duration) {
 	e.eachLoop(func(l *loop) {
 		l.undrainAddr(local)
-		t := &timer{fire: func() { l.closeIdleOn(local) }}
+		t := &timer{fire: func() { l.closeIdle(func(c *client) bool { return c.localAddr() == local }) }}
 		l.drainingAddrs[local] = t
 		l.arm(t, closeIdleAfter)
 		l.drainH2()
@@ -45,13 +45,13 @@ func (l *loop) undrainAddr(local netip.Addr) {
 	}
 }
 
-// closeIdleOn closes the idle connections to a local address.
-func (l *loop) closeIdleOn(local netip.Addr) {
+// closeIdle closes the idle connections for which selected returns true.
+func (l *loop) closeIdle(selected func(*client) bool) {
 	for c := range l.clients {
 		switch {
-		case c.h2 != nil && c.h2.goAway == goAwayNone && c.localAddr() == local: // an HTTP/2 connection that has not been sent GOAWAY yet
+		case c.h2 != nil && c.h2.goAway == goAwayNone && selected(c): // an HTTP/2 connection that has not been sent GOAWAY yet
 			c.h2.sendFirstGoAway()
-		case c.idle() && c.localAddr() == local:
+		case c.idle() && selected(c):
 			c.close()
 		}
 	}
@@ -59,7 +59,7 @@ func (l *loop) closeIdleOn(local netip.Addr) {
 
 // draining reports whether the client should be asked to close its connection.
 func (c *client) draining() bool {
-	return c.loop.engine.draining.Load() || len(c.loop.drainingAddrs) > 0 && c.onDrainingAddr()
+	return c.loop.engine.draining.Load() || c.connection().via.retired.Load() || len(c.loop.drainingAddrs) > 0 && c.onDrainingAddr()
 }
 
 func (c *client) onDrainingAddr() bool { return c.loop.drainingAddrs[c.localAddr()] != nil }
@@ -94,6 +94,7 @@ func (e *Engine) CloseHandlerClients() {
 func (e *Engine) BeginHandOver() {
 	e.Drain()
 	e.mu.Lock()
+	e.stopping = true
 	for _, ln := range e.listeners() {
 		ln.Share()
 		graceful.StopAccepting(ln)

@@ -14,11 +14,11 @@ import (
 	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/internal/graceful"
 	"github.com/lbnode/lbnode/internal/handshake"
-	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/http2"
+	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -64,11 +64,10 @@ type Engine struct {
 	stopOnce       sync.Once
 	result         error
 
-	mu             sync.Mutex // guards the fields below
-	started        bool
-	plainAddrs     []net.Addr
-	plainListeners []*listen.Listener // used only by the portable back end; with epoll, the loops own these sockets
-	tlsListeners   []*listen.Listener
+	mu       sync.Mutex // guards the fields below
+	started  bool
+	stopping bool // the engine has stopped accepting connections
+	bindings []*binding
 }
 
 var _ proxy.Engine = (*Engine)(nil)
@@ -114,16 +113,13 @@ func (e *Engine) Start() error {
 		return err
 	}
 	e.started = true
-	e.cfg.Proxy.SetListeners(e.plainAddrs, addrsOf(e.tlsListeners))
+	e.announcePorts()
 	e.logSocketBackEnd()
 	for _, l := range e.loops {
 		go l.run() // shutdown waits for this goroutine through l.done
 	}
-	for _, ln := range e.plainListeners {
-		e.wg.Go(func() { e.acceptLoop(ln, e.servePlain) })
-	}
-	for _, ln := range e.tlsListeners {
-		e.wg.Go(func() { e.acceptLoop(ln, e.serveTLS) })
+	for _, b := range e.bindings {
+		e.startAccepting(b)
 	}
 	return nil
 }
@@ -165,7 +161,7 @@ func (e *Engine) bind() (err error) {
 		for _, ln := range e.listeners() {
 			ln.Close()
 		}
-		e.loops, e.plainAddrs, e.plainListeners, e.tlsListeners = nil, nil, nil, nil
+		e.loops, e.bindings = nil, nil
 	}()
 	for i := range e.cfg.Loops {
 		l, err := newLoop(e, i)
@@ -177,23 +173,18 @@ func (e *Engine) bind() (err error) {
 	if err := e.bindPlain(); err != nil {
 		return err
 	}
-	e.tlsListeners, err = e.listenAll(e.cfg.TLSAddrs)
-	return err
+	return e.listenAll(e.cfg.TLSAddrs, ports.HTTPS)
 }
 
 // bindPlain creates the plaintext listeners.
-func (e *Engine) bindPlain() (err error) {
+func (e *Engine) bindPlain() error {
 	if e.cfg.Portable {
-		e.plainListeners, err = e.listenAll(e.cfg.Addrs)
-		e.plainAddrs = addrsOf(e.plainListeners)
-		return err
+		return e.listenAll(e.cfg.Addrs, ports.HTTP)
 	}
 	for _, addr := range e.cfg.Addrs {
-		bound, err := e.listen(addr)
-		if err != nil {
+		if err := e.listen(addr); err != nil {
 			return err
 		}
-		e.plainAddrs = append(e.plainAddrs, bound)
 	}
 	return nil
 }
@@ -202,14 +193,14 @@ func (e *Engine) bindPlain() (err error) {
 func (e *Engine) Addrs() []net.Addr {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return append([]net.Addr(nil), e.plainAddrs...)
+	return e.addrsOf(ports.HTTP)
 }
 
 // TLSAddrs implements proxy.Engine.
 func (e *Engine) TLSAddrs() []net.Addr {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return addrsOf(e.tlsListeners)
+	return e.addrsOf(ports.HTTPS)
 }
 
 // CutOff implements proxy.Engine.
@@ -270,7 +261,7 @@ func (e *Engine) stop(ctx context.Context) error {
 	e.Drain()
 	e.mu.Lock()
 	running := e.started
-	e.started = true
+	e.started, e.stopping = true, true
 	loops, listeners := e.loops, e.listeners()
 	e.mu.Unlock()
 	if !running {

@@ -78,7 +78,7 @@ func TestBatch_oneWrite(t *testing.T) {
 	theirs, client := packetPair(t)
 	runOnLoop(l, func() {
 		l.engine.admit(netip.Addr{})
-		l.newClient(connHandle{fd: theirs})
+		l.addClient(connHandle{fd: theirs}, l.engine.arrive(l.engine.bindings[0], netip.Addr{}))
 	})
 	get := func(ids ...uint32) (b []byte) {
 		for _, id := range ids {

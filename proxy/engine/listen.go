@@ -7,11 +7,11 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy/connlimit"
+	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -19,6 +19,7 @@ import (
 // listener is a listening socket that a loop accepts from. Several loops may use the same socket.
 type listener struct {
 	loop    *loop
+	binding *binding
 	fd, idx int32
 	shared  bool // another process also accepts from the socket
 	retry   timer
@@ -30,54 +31,53 @@ func (e *Engine) listenConfig() listen.Config {
 
 // listeners returns the listeners that are served by accept goroutines rather than by the event loops. The caller holds
 // e.mu.
-func (e *Engine) listeners() []*listen.Listener {
-	return slices.Concat(e.plainListeners, e.tlsListeners)
+func (e *Engine) listeners() (all []*listen.Listener) {
+	for _, b := range e.bindings {
+		all = append(all, b.sockets...)
+	}
+	return all
 }
 
-// listenAll opens listeners on addrs, to be served by accept goroutines. On error, it returns the listeners opened so
-// far, which the caller must close.
-func (e *Engine) listenAll(addrs []string) (all []*listen.Listener, err error) {
+// listenAll adds a fixed binding for each of addrs, to be served by accept goroutines.
+func (e *Engine) listenAll(addrs []string, protocol ports.Protocol) error {
 	for _, addr := range addrs {
 		sockets, err := e.listenConfig().Listen(addr)
 		if err != nil {
-			return all, fmt.Errorf("engine: listen on %s: %w", addr, err)
+			return fmt.Errorf("engine: listen on %s: %w", addr, err)
 		}
-		all = append(all, sockets...)
+		e.addBinding(sockets[0].Addr(), sockets, ports.Socket{Protocol: protocol, Fixed: true})
 	}
-	return all, nil
+	return nil
 }
 
-// addrsOf returns the addresses of sockets. An address with several sockets is listed once.
-func addrsOf(sockets []*listen.Listener) (addrs []net.Addr) {
-	for _, ln := range sockets {
-		addrs = append(addrs, ln.Addr())
+// addrsOf returns the addresses that serve a protocol. The configured addresses come first, in their order. The
+// caller holds e.mu.
+func (e *Engine) addrsOf(protocol ports.Protocol) (addrs []net.Addr) {
+	for _, b := range e.bindings {
+		if b.settings().Protocol == protocol {
+			addrs = append(addrs, b.addr)
+		}
 	}
-	return slices.CompactFunc(addrs, func(a, b net.Addr) bool { return a.String() == b.String() })
+	return addrs
 }
 
-// acceptLoop accepts connections until ln is closed. It calls serve for each admitted connection, choosing the loops
+// acceptLoop accepts connections until ln is closed. It distributes the admitted connections over the loops
 // round-robin.
-func (e *Engine) acceptLoop(ln net.Listener, serve func(net.Conn, *loop)) {
+func (e *Engine) acceptLoop(ln net.Listener, b *binding) {
 	for next := 0; ; next = (next + 1) % len(e.loops) {
 		raw, err := ln.Accept()
-		switch {
-		case err != nil:
+		if err != nil {
 			if e.ctx.Err() != nil || !e.pauseAccepting(ln, err) {
 				return
 			}
-		case e.admit(e.limitKeyOfPeer(peerOf(raw.RemoteAddr()))):
-			serve(raw, e.loops[next])
-		default:
+			continue
+		}
+		if a := e.arrive(b, peerOf(raw.RemoteAddr())); e.admit(a.limitKey()) {
+			e.serve(raw, e.loops[next], a)
+		} else {
 			raw.Close()
 		}
 	}
-}
-
-// servePlain passes an admitted plaintext connection to l.
-func (e *Engine) servePlain(raw net.Conn, l *loop) {
-	peer := peerOf(raw.RemoteAddr())
-	client := e.limitKeyOfPeer(peer)
-	e.passToLoop(l, raw, client, func(h connHandle) { l.addClient(h, peer, client) })
 }
 
 // passToLoop calls take on l with the handle of an admitted connection. On failure, it closes the connection and
@@ -125,7 +125,8 @@ func (e *Engine) HandOver(ctx context.Context) error {
 const acceptRetry = 100 * time.Millisecond
 
 // addClient starts serving an admitted plaintext connection.
-func (l *loop) addClient(h connHandle, peer, client netip.Addr) {
+func (l *loop) addClient(h connHandle, a arrival) {
+	client := a.limitKey()
 	if l.stage == stageEnd {
 		h.close()
 		l.engine.releaseConn(client)
@@ -136,24 +137,15 @@ func (l *loop) addClient(h connHandle, peer, client netip.Addr) {
 		l.engine.releaseConn(client)
 		return
 	}
-	c.peer, c.needsProxyHeader = peer, !client.IsValid() && peer.IsValid()
-}
-
-// limitKeyOfPeer returns the address that a new connection is counted under for the per-client limit. For a peer that
-// sends PROXY headers, it returns the zero Addr, because the real client is not known yet.
-func (e *Engine) limitKeyOfPeer(peer netip.Addr) netip.Addr {
-	if len(e.cfg.ProxyFrom) > 0 && e.cfg.ProxyFrom.Contains(peer) {
-		return netip.Addr{}
-	}
-	return peer
+	c.via, c.peer, c.fromProxy, c.needsProxyHeader = a.port, a.peer, a.proxy, a.proxy
 }
 
 // limitKey returns the address that c is currently counted under for the per-client limit.
 func (e *Engine) limitKey(c *client) netip.Addr {
-	if c.proxied {
-		return c.peer
+	if c.fromProxy && !c.proxied {
+		return netip.Addr{}
 	}
-	return e.limitKeyOfPeer(c.peer)
+	return c.peer
 }
 
 // countAdmission records the limiter's decision in the statistics, and reports whether the connection was admitted.

@@ -3,8 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"slices"
 	"syscall"
@@ -12,13 +10,15 @@ import (
 	"github.com/lbnode/lbnode/internal/graceful"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy/connlimit"
+	"github.com/lbnode/lbnode/proxy/ports"
 )
 
-// With epoll, the loops accept plaintext connections themselves. All other listeners are served by [Engine.acceptLoop].
+// With epoll, the loops accept the connections to Config.Addrs themselves. All other sockets are served by
+// [Engine.acceptLoop].
 
 // listen gives each loop a listening socket for addr, using inherited sockets if there are any. With port 0, all loops
 // share the same free port.
-func (e *Engine) listen(addr string) (bound net.Addr, err error) {
+func (e *Engine) listen(addr string) error {
 	lc := e.listenConfig()
 	sockets, err := lc.Given.Take(addr)
 	defer func() {
@@ -30,19 +30,20 @@ func (e *Engine) listen(addr string) (bound net.Addr, err error) {
 		sockets, err = e.bindAll(lc, addr)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("engine: listen on %s: %w", addr, err)
+		return fmt.Errorf("engine: listen on %s: %w", addr, err)
 	}
+	b := e.addBinding(sockets[0].Addr(), nil, ports.Socket{Protocol: ports.HTTP, Fixed: true})
 	for i := range max(len(sockets), len(e.loops)) {
 		ln := sockets[i%len(sockets)]
 		fd, err := dupSocket(ln)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if err := e.loops[i%len(e.loops)].addListener(fd, ln.Shared()); err != nil {
-			return nil, err
+		if err := e.loops[i%len(e.loops)].addListener(b, fd, ln.Shared()); err != nil {
+			return err
 		}
 	}
-	return sockets[0].Addr(), nil
+	return nil
 }
 
 // bindAll binds one socket for each loop.
@@ -90,8 +91,8 @@ func (l *loop) dupListeners() (files []*os.File) {
 }
 
 // addListener registers a listening socket with the loop, which takes ownership of fd.
-func (l *loop) addListener(fd int32, shared bool) error {
-	ln := &listener{loop: l, fd: fd, shared: shared}
+func (l *loop) addListener(b *binding, fd int32, shared bool) error {
+	ln := &listener{loop: l, binding: b, fd: fd, shared: shared}
 	ln.retry.fire = ln.accept
 	idx, err := l.addSlot(fd, slot{listener: ln}, evIn|epollET)
 	if err != nil {
@@ -120,18 +121,18 @@ func (ln *listener) accept() {
 			return
 		}
 		noDelay(fd)
-		peer := addrPort(&sa).Addr()
-		client := l.engine.limitKeyOfPeer(peer)
+		a := l.engine.arrive(ln.binding, addrPort(&sa).Addr())
+		client := a.limitKey()
 		v := l.engine.connLimit.Acquire(client)
 		if v == connlimit.Full && l.closeIdlest() {
 			v = l.engine.connLimit.Acquire(client)
 		}
 		switch {
-		case v == connlimit.Full && l.awaitFreeSlot(fd, peer, client):
+		case v == connlimit.Full && l.awaitFreeSlot(fd, a):
 		case !l.engine.countAdmission(v):
 			closeFD(fd)
 		default:
-			l.addClient(connHandle{fd: fd}, peer, client)
+			l.addClient(connHandle{fd: fd}, a)
 		}
 	}
 }
@@ -142,8 +143,8 @@ const maxWaitingClients = 64
 
 // awaitFreeSlot admits a new client at the connection limit. It does so on a separate goroutine, because it may have to
 // evict an idle client from another loop. It returns false if too many clients are already waiting.
-func (l *loop) awaitFreeSlot(fd int32, peer, client netip.Addr) bool {
-	e := l.engine
+func (l *loop) awaitFreeSlot(fd int32, a arrival) bool {
+	e, client := l.engine, a.limitKey()
 	if e.waitingClients.Add(1) > maxWaitingClients {
 		e.waitingClients.Add(-1)
 		return false
@@ -154,7 +155,7 @@ func (l *loop) awaitFreeSlot(fd int32, peer, client netip.Addr) bool {
 			closeFD(fd)
 			return
 		}
-		if !l.post(func() { l.addClient(connHandle{fd: fd}, peer, client) }) {
+		if !l.post(func() { l.addClient(connHandle{fd: fd}, a) }) {
 			closeFD(fd)
 			e.releaseConn(client)
 		}

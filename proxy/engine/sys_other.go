@@ -35,7 +35,7 @@ type ring struct{}
 func newRing(ringOps) (*ring, error) { return nil, errors.ErrUnsupported }
 func (*ring) run([]socketCall) int   { return 0 }
 
-func (*Engine) listen(string) (net.Addr, error) { return nil, errors.ErrUnsupported }
+func (*Engine) listen(string) error { return errors.ErrUnsupported }
 
 func (*poller) openEpoll(func() (*ring, error)) error      { return errors.ErrUnsupported }
 func (*poller) addSlot(int32, slot, uint32) (int32, error) { return 0, errors.ErrUnsupported }

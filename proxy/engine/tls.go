@@ -16,9 +16,10 @@ import (
 // underlying memConn switches to memory buffers: Write collects records, and a Read without input returns a temporary
 // error, which crypto/tls does not treat as fatal.
 type tlsConn struct {
-	conn      *tls.Conn
-	mem       *memConn
-	truncated bool // the peer closed the connection without close_notify
+	conn       *tls.Conn
+	mem        *memConn
+	serverName string // the name that the client sent in its handshake
+	truncated  bool   // the peer closed the connection without close_notify
 }
 
 type memConn struct {
@@ -153,22 +154,17 @@ func (s *sock) closeNotify() {
 	s.sendTLSOutput()
 }
 
-// serveTLS runs the handshake of an admitted connection on a goroutine, and then passes the connection to l.
-func (e *Engine) serveTLS(raw net.Conn, l *loop) {
-	e.wg.Go(func() { e.handshake(raw, l) })
-}
-
-func (e *Engine) handshake(raw net.Conn, l *loop) {
-	peer := netip.AddrPortFrom(peerOf(raw.RemoteAddr()), 0)
-	client := e.limitKeyOfPeer(peer.Addr())
-	behind, name, err := e.readProxyHeader(raw)
+// handshake runs the TLS handshake of an admitted connection, and then passes the connection to l.
+func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
+	client := a.limitKey()
+	behind, name, err := e.readProxyHeader(raw, a)
 	if err != nil || !e.identifyClient(name.Addr()) {
 		e.releaseConn(client)
 		raw.Close()
 		return
 	}
 	if name.IsValid() {
-		peer, client = name, name.Addr()
+		a.peer, client = name.Addr(), name.Addr()
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
 	defer cancel()
@@ -177,19 +173,19 @@ func (e *Engine) handshake(raw net.Conn, l *loop) {
 	mem := &memConn{Conn: limited}
 	conn := tls.Server(mem, e.cfg.TLS)
 	if err := limited.Handshake(ctx, conn); err != nil {
-		e.handshakeFailed(first, peer.Addr(), err)
+		e.handshakeFailed(first, a.peer, err)
 		e.releaseConn(client)
 		mem.Close()
 		return
 	}
 	mem.Conn, mem.inMemory = nil, true
-	e.passToLoop(l, raw, client, func(h connHandle) { l.addTLSClient(h, peer, name.IsValid(), &tlsConn{conn: conn, mem: mem}) })
+	e.passToLoop(l, raw, client, func(h connHandle) { l.addTLSClient(h, a, name, &tlsConn{conn: conn, mem: mem}) })
 }
 
 // readProxyHeader reads the PROXY header if the peer is configured to send one. It returns the connection to continue
 // with, and the client address from the header, if any.
-func (e *Engine) readProxyHeader(raw net.Conn) (net.Conn, netip.AddrPort, error) {
-	if !e.cfg.ProxyFrom.ContainsAddr(raw.RemoteAddr()) {
+func (e *Engine) readProxyHeader(raw net.Conn, a arrival) (net.Conn, netip.AddrPort, error) {
+	if !a.proxy {
 		return raw, netip.AddrPort{}, nil
 	}
 	c, err := proxyproto.Accept(e.ctx, raw, e.cfg.Limits.HeadTimeout)
@@ -200,12 +196,12 @@ func (e *Engine) readProxyHeader(raw net.Conn) (net.Conn, netip.AddrPort, error)
 	return c, c.Client(), nil
 }
 
-// addTLSClient starts serving a connection that has completed its TLS handshake. named reports whether peer comes from
-// a PROXY header.
-func (l *loop) addTLSClient(h connHandle, peer netip.AddrPort, named bool, t *tlsConn) {
-	client := peer.Addr()
-	if !named {
-		client = l.engine.limitKeyOfPeer(client)
+// addTLSClient starts serving a connection that has completed its TLS handshake. name is the client address
+// from the PROXY header, if any.
+func (l *loop) addTLSClient(h connHandle, a arrival, name netip.AddrPort, t *tlsConn) {
+	client := a.limitKey()
+	if name.IsValid() {
+		client = name.Addr()
 	}
 	if l.stage != stageServe {
 		h.close()
@@ -217,8 +213,11 @@ func (l *loop) addTLSClient(h connHandle, peer netip.AddrPort, named bool, t *tl
 		l.engine.releaseConn(client)
 		return
 	}
-	c.peer, c.port, c.proxied, c.tls, c.readable = peer.Addr(), peer.Port(), named, t, true
-	if t.conn.ConnectionState().NegotiatedProtocol == "h2" {
+	c.via, c.peer, c.fromProxy = a.port, a.peer, a.proxy
+	c.port, c.proxied, c.tls, c.readable = name.Port(), name.IsValid(), t, true
+	state := t.conn.ConnectionState()
+	t.serverName = state.ServerName
+	if state.NegotiatedProtocol == "h2" {
 		c.startHTTP2()
 	}
 	c.readLoop() // the handshake may have read the first request already

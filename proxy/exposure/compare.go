@@ -159,7 +159,7 @@ func (c *comparison) compareRoutes(before, after []*state.Route) {
 func (c *comparison) compareRoute(was, is *state.Route) {
 	existed := was != nil && (was.Guarded() || !alwaysRedirects(was))
 	exists := is != nil && !alwaysRedirects(is)
-	moved := !existed || !exists || was.Priority != is.Priority || !reflect.DeepEqual(was.Match, is.Match) ||
+	moved := !existed || !exists || was.Priority != is.Priority || !reflect.DeepEqual(was.Match, is.Match) || !slices.Equal(was.Listeners, is.Listeners) ||
 		was.Redirect != is.Redirect || is.Redirect.Status != 0 && was.Guarded() != is.Guarded()
 	if exists && c.proceed() {
 		if moved && is.Guarded() && c.before.view.HasGuardedFrontends() || !moved && c.mayBeWeaker(was, is) {

@@ -88,7 +88,9 @@ func (c *comparison) witnesses(a, b *state.Route) (out []witness) {
 		for _, base.Method = range shared(a.Match.Method, b.Match.Method, http.MethodGet, http.MethodPost, otherMethod) {
 			for _, scheme := range shared(a.Match.Scheme, b.Match.Scheme, "https", "http") {
 				base.HTTPS = scheme == "https"
-				out = append(out, witness{base})
+				for _, base.Listener = range shared(strings.Join(a.Listeners, ","), strings.Join(b.Listeners, ","), "") {
+					out = append(out, witness{base})
+				}
 			}
 		}
 	}
@@ -113,6 +115,9 @@ func (c *comparison) sharedClient(a, b *state.Route) (netip.Addr, bool) {
 func (c *config) coversAll(r *state.Route, host string, witnesses []witness) bool {
 	return !slices.ContainsFunc(witnesses, func(w witness) bool {
 		w.Host, w.HTTPS = host, r.Match.Scheme == "https"
+		if len(r.Listeners) > 0 && w.Listener == "" {
+			w.Listener = r.Listeners[0]
+		}
 		return !c.rules.of(r).Matches(&w.Request) || !c.matchesClient(r, w)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -55,9 +56,6 @@ func (ls *Listeners) add(l *state.Listener, socket netip.AddrPort) {
 // ByAddr reports whether the result of Find depends on the local address.
 func (ls *Listeners) ByAddr() bool { return len(ls.byAddr) > 0 }
 
-// ByHost reports whether the result of Find depends on the host.
-func (ls *Listeners) ByHost() bool { return ls.byHost }
-
 // Find returns the listener for a request that arrived at the address local, or nil. The host may have a port. The most
 // specific host wins, and among equally specific hosts, the listener with a specific address wins.
 func (ls *Listeners) Find(local netip.Addr, host string) *state.Listener {
@@ -98,4 +96,22 @@ func bareHost(host string) string {
 		host = host[:i]
 	}
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+}
+
+// Place returns the id of the listener that a request on s belongs to, or "" if it belongs to none. It also reports
+// whether the request must be rejected. serverName is the TLS server name, or "" if the client sent none.
+func (s *Socket) Place(local netip.Addr, serverName, host string) (id string, stray route.Stray) {
+	if s.Listeners == nil {
+		return "", route.NotStray
+	}
+	l := s.Listeners.Find(local, host)
+	switch {
+	case l == nil && !s.Fixed:
+		return "", route.NoListener
+	case serverName != "" && s.Listeners.byHost && s.Listeners.Find(local, serverName) != l:
+		return "", route.Misdirected
+	case l == nil:
+		return "", route.NotStray
+	}
+	return l.ID, route.NotStray
 }

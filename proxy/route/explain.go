@@ -11,7 +11,7 @@ import (
 
 // Clause is one condition of a route, evaluated against a request.
 type Clause struct {
-	Name  string // "scheme", "host", "client", "path", "method", "header NAME" or "query NAME"
+	Name  string // "listener", "scheme", "host", "client", "path", "method", "header NAME" or "query NAME"
 	Want  string // the value that the route requires
 	Got   string // the request's value; empty if missing
 	Holds bool
@@ -86,7 +86,7 @@ func (t *Table) NearMisses(r *Request, taken string, limit int) []NearMiss {
 			}
 		}
 		s.common = common(rule.path, clean)
-		onlyOrigin := s.fails == 1 && (!rule.matchesScheme(r) || !rule.matchesClient(r))
+		onlyOrigin := s.fails == 1 && (!rule.matchesScheme(r) || !rule.matchesClient(r) || !rule.matchesListener(r))
 		if s.fails > 0 && s.holds == 0 && s.common < 2 && !onlyOrigin {
 			continue
 		}
@@ -124,6 +124,9 @@ func (c *rule) clauses(r *Request, host, path string) (out []Clause) {
 			got = got[:maxGot] + "…"
 		}
 		out = append(out, Clause{name, want, got, holds})
+	}
+	if c.listeners != nil {
+		add("listener", strings.Join(c.listeners, ","), r.Listener, c.matchesListener(r))
 	}
 	if m.Scheme != "" {
 		add("scheme", m.Scheme, r.scheme(), c.matchesScheme(r))

@@ -26,6 +26,8 @@ type rule struct {
 	query  []condition
 	client func(netip.Addr) bool // nil matches any client
 	plan   *action.Plan          // nil if the route has no actions
+	// listeners holds the ids of the listeners that the route is bound to. It is nil if the route applies on every port.
+	listeners []string
 	// further holds a copy of the rule for each of the route's hosts after the first. Each copy has its own rank, because
 	// precedence depends on the host pattern.
 	further []*rule
@@ -49,7 +51,7 @@ type condition struct {
 
 func newRule(r *state.Route) *rule {
 	m := r.Match
-	c := &rule{route: r, path: m.Path, scheme: m.Scheme}
+	c := &rule{route: r, path: m.Path, scheme: m.Scheme, listeners: r.Listeners}
 	if m.PathType == state.PathRegex {
 		c.re = anchored(m.Path)
 		c.path, _ = regexp.MustCompile(m.Path).LiteralPrefix()
@@ -137,7 +139,7 @@ func compareRules(a, b *rule) int {
 }
 
 // sortKey determines a rule's precedence, with the route id breaking ties. Smaller keys win.
-type sortKey [10]int32
+type sortKey [11]int32
 
 func (c *rule) sortKey() sortKey {
 	pathRank, hostRank := 0, 2
@@ -156,7 +158,8 @@ func (c *rule) sortKey() sortKey {
 	var key sortKey
 	for i, n := range [...]int{
 		c.route.Priority, hostRank, len(c.host), pathRank, len(c.route.Match.Path),
-		min(len(c.route.Match.Clients), 1), min(len(c.scheme), 1), min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
+		min(len(c.listeners), 1), min(len(c.route.Match.Clients), 1), min(len(c.scheme), 1),
+		min(len(c.method), 1), len(c.header) + len(c.query), -builtInRank(c.route),
 	} {
 		key[i] = int32(-n)
 	}
@@ -173,7 +176,7 @@ func builtInRank(r *state.Route) int {
 
 // accepts checks all conditions except the host and path prefix, which the table lookup has already checked.
 func (c *rule) accepts(r *Request, path string) bool {
-	if !c.matchesScheme(r) || !c.matchesMethod(r.Method) || !c.matchesClient(r) {
+	if !c.matchesListener(r) || !c.matchesScheme(r) || !c.matchesMethod(r.Method) || !c.matchesClient(r) {
 		return false
 	}
 	for i := range c.header {
@@ -191,7 +194,7 @@ func (c *rule) accepts(r *Request, path string) bool {
 
 // isBare reports whether the rule matches on host and path prefix alone, so that the call to accepts can be skipped.
 func (c *rule) isBare() bool {
-	return c.scheme == "" && c.method == nil && len(c.header)+len(c.query) == 0 && c.re == nil && c.client == nil
+	return c.listeners == nil && c.scheme == "" && c.method == nil && len(c.header)+len(c.query) == 0 && c.re == nil && c.client == nil
 }
 
 func (c *rule) matchesClient(r *Request) bool { return c.client == nil || c.client(r.Client) }

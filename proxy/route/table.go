@@ -38,6 +38,10 @@ type Request struct {
 	Relayed bool
 	// HTTPS reports whether the client used TLS, to this node or to a trusted proxy.
 	HTTPS bool
+	// Stray is set if the request may not be routed on the socket where it arrived. Match ignores it.
+	Stray Stray
+	// Listener is the id of the listener that the request belongs to, or "".
+	Listener string
 }
 
 func (r *Request) scheme() string {

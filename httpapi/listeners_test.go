@@ -1,0 +1,38 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+func TestListeners(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	var l api.Listener
+	h.do(http.MethodPost, "/listeners", `{"port":443,"address":"0.0.0.0"}`).want(http.StatusCreated).into(&l)
+	if l.ID != "https-443" || l.Protocol != "https" || l.Address != "" || len(l.NodeStates) == 0 {
+		t.Errorf("POST /listeners = %+v", l)
+	}
+	h.do(http.MethodPut, "/listeners/shop", `{"port":443,"hosts":["Shop.example"]}`).want(http.StatusCreated)
+
+	for _, tt := range []struct{ body, pointer, message string }{
+		{`{}`, "/port", "between 1 and 65535"},
+		{`{"port":80,"address":"10.0.0.1:80"}`, "/address", "without a port"},
+		{`{"port":80,"protocol":"tcp"}`, "/protocol", "http, https"},
+		{`{"port":80,"hosts":["z.example","a.example:80"]}`, "/hosts/1", "without a port"},
+		{`{"port":80,"protocol":"http","certificates":["c"]}`, "/certificates", "unless protocol is https"},
+		{`{"port":8443,"certificates":["c"]}`, "/certificates/0", `there is no certificate "c"`},
+		{`{"port":80,"proxy_protocol":["@office"]}`, "/proxy_protocol/0", "CIDR"},
+	} {
+		h.do(http.MethodPut, "/listeners/x", tt.body).at(tt.pointer, tt.message)
+	}
+	for _, conflicting := range []string{`{"port":443}`, `{"port":443,"hosts":["shop.example"]}`, `{"port":443,"address":"10.0.0.1","protocol":"http"}`} {
+		h.do(http.MethodPut, "/listeners/x", conflicting).want(http.StatusConflict)
+	}
+
+	h.do(http.MethodPut, "/routes/r", `{"backend_pool":"p","listeners":["nope"]}`).at("/listeners/0", `there is no listener "nope"`)
+	h.do(http.MethodPut, "/routes/r", `{"backend_pool":"p","listeners":["shop"]}`).want(http.StatusCreated)
+	h.do(http.MethodDelete, "/listeners/shop?force=true", "").want(http.StatusConflict)
+}

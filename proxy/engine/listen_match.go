@@ -1,0 +1,18 @@
+package engine
+
+import (
+	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/route"
+)
+
+// matchListener records in m which of a socket's listeners the request belongs to. c is the request's connection.
+func (c *client) matchListener(s *ports.Socket, m *route.Request) {
+	if s.Listeners.ByAddr() && !c.local.IsValid() {
+		c.local = c.localAddr()
+	}
+	serverName := ""
+	if c.tls != nil {
+		serverName = c.tls.serverName
+	}
+	m.Listener, m.Stray = s.Place(c.local, serverName, m.Host)
+}
