@@ -121,6 +121,8 @@ type BackendTLS struct {
 	ServerName        string `json:"server_name"`        // The name that the backends' certificates must have.
 	CA                string `json:"ca"`                 // The trusted CAs, as PEM. If empty, the system's roots are used.
 	ClientCertificate string `json:"client_certificate"` // The ID of the certificate to present to backends that request one, if any.
+	// Whether each request's host is sent as the server name (SNI) and verified, instead of server_name.
+	SNIFromHost bool `json:"sni_from_host,omitempty"`
 }
 
 // PoolInput is the writable form of [Pool].

@@ -8,7 +8,7 @@ type Route struct {
 	Match    Match `json:"match"`
 	// The IDs of the listeners that the route is bound to. If empty, the route applies on every port.
 	Listeners []string `json:"listeners"`
-	// The pool that gets the requests. Required unless the route sets split or redirect.
+	// The pool that gets the requests. Required unless the route sets split, redirect or respond.
 	BackendPool string `json:"backend_pool"`
 	// Overrides the pool's load-balancing algorithm. If empty, the pool's algorithm is used.
 	Algorithm string   `json:"algorithm" ref:"RouteAlgorithm"`
@@ -34,6 +34,11 @@ type Route struct {
 	ErrorPages  ErrorPages  `json:"error_pages"`
 	Maintenance Maintenance `json:"maintenance"`
 	Compress    Compress    `json:"compress"`
+
+	Respond Respond `json:"respond"`
+	// The maximum size of a request body in bytes. Larger requests get 413. The default, 0, means no limit.
+	MaxBody int64 `json:"max_body" min:"0"`
+	CORS    CORS  `json:"cors"`
 
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
@@ -119,6 +124,10 @@ type RouteInput struct {
 	ErrorPages  *ErrorPagesInput  `json:"error_pages,omitempty"`
 	Maintenance *MaintenanceInput `json:"maintenance,omitempty"`
 	Compress    *CompressInput    `json:"compress,omitempty"`
+
+	Respond *RespondInput `json:"respond,omitempty"`
+	MaxBody int64         `json:"max_body,omitempty"`
+	CORS    *CORSInput    `json:"cors,omitempty"`
 }
 
 // MatchInput is the writable form of [Match].
@@ -169,6 +178,14 @@ type Rewrite struct {
 	// Whether a rewritten path may contain an encoded slash (%2F), which is forwarded unchanged. Paths that could match
 	// another route after decoding are still rejected.
 	AllowEncodedSlashes bool `json:"allow_encoded_slashes"`
+
+	// Which URLs in Location, Content-Location and Refresh headers are translated to the public host and prefix: all, or
+	// backend for only the URLs that name the backend. Empty leaves the headers unchanged.
+	Location string `json:"location" enum:",all,backend"`
+	// Whether the paths of the backends' cookies are translated to the public prefix.
+	CookiePath bool `json:"cookie_path"`
+	// Whether backends receive the removed prefix in X-Forwarded-Prefix.
+	ForwardedPrefix bool `json:"forwarded_prefix"`
 }
 
 // Redirect makes the node respond with a redirect instead of forwarding the request.
@@ -191,6 +208,8 @@ type Redirect struct {
 type Share struct {
 	Pool   string `json:"pool"`
 	Weight int    `json:"weight"`
+	// Whether this share gets the route's fixed response. The pool must then be empty.
+	Respond bool `json:"respond,omitempty"`
 }
 
 // Mirror sends copies of requests to another pool.
@@ -238,6 +257,10 @@ type RewriteInput struct {
 	Host          string `json:"host,omitempty"`
 
 	AllowEncodedSlashes bool `json:"allow_encoded_slashes,omitempty"`
+
+	Location        string `json:"location,omitempty"`
+	CookiePath      bool   `json:"cookie_path,omitempty"`
+	ForwardedPrefix bool   `json:"forwarded_prefix,omitempty"`
 }
 
 // RedirectInput is the writable form of [Redirect].

@@ -305,7 +305,25 @@ func tlsConfig(addr state.Address, p *state.PoolSpec) (*tls.Config, error) {
 			return nil, fmt.Errorf("the pool's CA holds no usable certificate")
 		}
 	}
+	if p.TLS.SNIFromHost && !p.TLS.SkipVerify && p.Health.Host == "" && p.TLS.ServerName == "" {
+		// The certificate is for the hosts that clients request, and a health check knows none of them.
+		c.InsecureSkipVerify, c.VerifyConnection = true, verifyChain(c.RootCAs)
+	}
 	return c, nil
+}
+
+// verifyChain returns a function that verifies a server's certificate against roots, whatever names the certificate has.
+func verifyChain(roots *x509.CertPool) func(tls.ConnectionState) error {
+	return func(s tls.ConnectionState) error {
+		opts := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+		for _, cert := range s.PeerCertificates[1:] {
+			opts.Intermediates.AddCert(cert)
+		}
+		if _, err := s.PeerCertificates[0].Verify(opts); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+		}
+		return nil
+	}
 }
 
 func (c *httpCheck) probe(ctx context.Context) outcome {

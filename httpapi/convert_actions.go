@@ -31,7 +31,16 @@ func fillRouteActions(out *api.Route, r *state.RouteSpec, now time.Time) {
 	out.Access, out.Auth = accessResponse(r.Access), authResponse(r.Auth)
 	out.ErrorPages, out.Maintenance = errorPagesResponse(r.ErrorPages), maintenanceResponse(r.Maintenance, now)
 	out.Compress = api.Compress{Types: orEmptyList(r.Compress.Types), MinSize: r.Compress.MinSize}
+	out.Respond = api.Respond{Status: r.Respond.Status, Headers: orEmptyMap(r.Respond.Headers), Body: r.Respond.Body}
+	out.MaxBody, out.CORS = int64(r.MaxBody), corsResponse(r.CORS)
 	out.Actions = actionsResponse(r.Actions(), r.Maintenance, now)
+}
+
+func corsResponse(c state.CORS) api.CORS {
+	return api.CORS{
+		Origins: orEmptyList(c.Origins), Methods: orEmptyList(c.Methods), Headers: orEmptyList(c.Headers), Expose: orEmptyList(c.Expose),
+		Credentials: c.Credentials, MaxAge: c.MaxAge.String(),
+	}
 }
 
 func accessResponse(a state.Access) api.Access {

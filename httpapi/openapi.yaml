@@ -2007,10 +2007,11 @@ components:
       maxItems: 16
       items:
         type: object
-        required: [pool, weight]
+        required: [weight]
         additionalProperties: false
         properties:
-          pool: {$ref: "#/components/schemas/ObjectID"}
+          pool: {type: string, description: The pool's ID. Required unless respond is true.}
+          respond: {type: boolean, description: Whether this share gets the route's fixed response instead of a pool.}
           weight: {type: integer, minimum: 0}
     # Exceptions to the generated schemas, as merge patches.
     TokenInput: {additionalProperties: false, description: The writable form of Token.}

@@ -224,6 +224,7 @@ BackendTLS:
     client_certificate: {type: string, description: 'The ID of the certificate to present to backends that request one, if any.'}
     server_name: {type: string, description: The name that the backends' certificates must have.}
     skip_verify: {type: boolean, description: Whether to skip certificate verification. This allows man-in-the-middle attacks.}
+    sni_from_host: {type: boolean, description: 'Whether each request''s host is sent as the server name (SNI) and verified, instead of server_name.'}
 BackendTLSInput:
   type: object
   description: Specifies how TLS connections to backends are verified.
@@ -233,6 +234,7 @@ BackendTLSInput:
     client_certificate: {type: string, nullable: true, description: 'The ID of the certificate to present to backends that request one, if any.'}
     server_name: {type: string, nullable: true, description: The name that the backends' certificates must have.}
     skip_verify: {type: boolean, nullable: true, description: Whether to skip certificate verification. This allows man-in-the-middle attacks.}
+    sni_from_host: {type: boolean, nullable: true, description: 'Whether each request''s host is sent as the server name (SNI) and verified, instead of server_name.'}
 BackupInfo:
   type: object
   description: The metadata of a backup file.
@@ -262,6 +264,29 @@ BackupStatus:
     last_file: {type: string, description: 'The newest backup file, if any.'}
     last_index: {type: integer, format: int64, minimum: 0, description: The index of the last log entry in the newest backup file.}
     last_success: {type: string, format: date-time, nullable: true, description: When the node last wrote a backup or found that the newest file was up to date. Null if it never has.}
+CORS:
+  type: object
+  description: Lets scripts from other origins call the route. The node responds to preflight requests and replaces the backends' CORS headers.
+  required: [credentials, expose, headers, max_age, methods, origins]
+  additionalProperties: false
+  properties:
+    credentials: {type: boolean, description: Whether browsers may send cookies and logins. It cannot be combined with the origin *.}
+    expose: {type: array, items: {type: string}, maxItems: 100, description: 'The response headers that scripts may read, in addition to those that browsers always expose.'}
+    headers: {type: array, items: {type: string}, maxItems: 100, description: The request headers that scripts may set. Empty allows all headers.}
+    max_age: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long browsers may cache a preflight response, up to 24h. The default, 0s, leaves the choice to the browser.'}
+    methods: {type: array, items: {type: string}, maxItems: 100, description: 'The allowed methods, in addition to GET, HEAD and POST. Empty allows all methods.'}
+    origins: {type: array, items: {type: string}, maxItems: 100, description: 'The allowed origins, such as https://app.example.com, https://*.example.com, http://localhost:* or *. Empty leaves CORS to the backends.'}
+CORSInput:
+  type: object
+  description: Lets scripts from other origins call the route. The node responds to preflight requests and replaces the backends' CORS headers.
+  additionalProperties: false
+  properties:
+    credentials: {type: boolean, nullable: true, description: Whether browsers may send cookies and logins. It cannot be combined with the origin *.}
+    expose: {type: array, items: {type: string}, maxItems: 100, nullable: true, description: 'The response headers that scripts may read, in addition to those that browsers always expose.'}
+    headers: {type: array, items: {type: string}, maxItems: 100, nullable: true, description: The request headers that scripts may set. Empty allows all headers.}
+    max_age: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long browsers may cache a preflight response, up to 24h. The default, 0s, leaves the choice to the browser.'}
+    methods: {type: array, items: {type: string}, maxItems: 100, nullable: true, description: 'The allowed methods, in addition to GET, HEAD and POST. Empty allows all methods.'}
+    origins: {type: array, items: {type: string}, maxItems: 100, nullable: true, description: 'The allowed origins, such as https://app.example.com, https://*.example.com, http://localhost:* or *. Empty leaves CORS to the backends.'}
 Callback:
   type: object
   description: A queued or failed HTTP request that notifies a BigBlueButton tenant of an event.
@@ -1144,7 +1169,7 @@ NodeExplanation:
     read: {type: object, description: The request as a node parses it. It is empty if the parser rejects the request., required: [host, method, path, query], additionalProperties: false, properties: {host: {type: string}, method: {type: string}, path: {type: string}, query: {type: string}}}
     redirect: {type: object, nullable: true, description: 'Where the route redirects the client, or null.', required: [location, status], additionalProperties: false, properties: {location: {type: string}, status: {type: integer}}}
     refusal: {type: object, nullable: true, description: The error response that the node would generate. Null if the node accepts the request., required: [code, detail, status], additionalProperties: false, properties: {code: {type: string}, detail: {type: string}, status: {type: integer}}}
-    route: {type: object, nullable: true, description: 'The matching route, or null.', required: [clauses, id, mirror, rate_limit, retries, split, timeouts], additionalProperties: false, properties: {clauses: {type: array, items: {$ref: '#/components/schemas/Clause'}, description: 'The route''s match conditions, all of which the request meets.'}, id: {type: string}, mirror: {type: object, nullable: true, description: 'Where copies of requests are sent, or null.', required: [percent, pool], additionalProperties: false, properties: {percent: {type: number, minimum: 0, maximum: 100, description: The percentage of requests to copy. The default is 100.}, pool: {type: string, description: The pool that receives the copies. Empty disables mirroring.}}}, rate_limit: {type: object, nullable: true, description: The route's rate limit. Null means no limit., required: [burst, per, requests_per_second, scope, status], additionalProperties: false, properties: {burst: {type: integer, minimum: 0, description: 'How many requests may arrive at once. The default, 0, uses requests_per_second, with a minimum of 1.'}, per: {type: string, description: 'What the limit applies to: route (the default), client_ip, header:NAME, or user (the authenticated user).'}, requests_per_second: {type: number, minimum: 0, description: The sustained rate that is allowed. 0 means no limit.}, scope: {type: string, enum: ["", cluster], description: 'If set to cluster, the limit is shared by all nodes and enforced approximately. By default, it applies to each node separately.'}, status: {type: integer, minimum: 400, maximum: 599, description: The status code for requests above the limit. The default is 429.}}}, retries: {type: integer}, split: {type: array, items: {type: object, description: 'One pool in a traffic split, with its relative weight.', required: [pool, weight], additionalProperties: false, properties: {pool: {type: string}, weight: {type: integer}}}, description: The pools that share the route's requests. Empty if it has a single pool.}, timeouts: {$ref: '#/components/schemas/Timeouts'}}}
+    route: {type: object, nullable: true, description: 'The matching route, or null.', required: [clauses, id, mirror, rate_limit, retries, split, timeouts], additionalProperties: false, properties: {clauses: {type: array, items: {$ref: '#/components/schemas/Clause'}, description: 'The route''s match conditions, all of which the request meets.'}, id: {type: string}, mirror: {type: object, nullable: true, description: 'Where copies of requests are sent, or null.', required: [percent, pool], additionalProperties: false, properties: {percent: {type: number, minimum: 0, maximum: 100, description: The percentage of requests to copy. The default is 100.}, pool: {type: string, description: The pool that receives the copies. Empty disables mirroring.}}}, rate_limit: {type: object, nullable: true, description: The route's rate limit. Null means no limit., required: [burst, per, requests_per_second, scope, status], additionalProperties: false, properties: {burst: {type: integer, minimum: 0, description: 'How many requests may arrive at once. The default, 0, uses requests_per_second, with a minimum of 1.'}, per: {type: string, description: 'What the limit applies to: route (the default), client_ip, header:NAME, or user (the authenticated user).'}, requests_per_second: {type: number, minimum: 0, description: The sustained rate that is allowed. 0 means no limit.}, scope: {type: string, enum: ["", cluster], description: 'If set to cluster, the limit is shared by all nodes and enforced approximately. By default, it applies to each node separately.'}, status: {type: integer, minimum: 400, maximum: 599, description: The status code for requests above the limit. The default is 429.}}}, retries: {type: integer}, split: {type: array, items: {type: object, description: 'One pool in a traffic split, with its relative weight.', required: [pool, weight], additionalProperties: false, properties: {pool: {type: string}, respond: {type: boolean, description: Whether this share gets the route's fixed response. The pool must then be empty.}, weight: {type: integer}}}, description: The pools that share the route's requests. Empty if it has a single pool.}, timeouts: {$ref: '#/components/schemas/Timeouts'}}}
     sent: {type: object, nullable: true, description: 'The request as the backend would receive it, and the route''s changes to the response. Null if the request is not forwarded.', required: [answer_headers, headers, host, path], additionalProperties: false, properties: {answer_headers: {$ref: '#/components/schemas/ExplainedHeaders'}, headers: {$ref: '#/components/schemas/ExplainedHeaders'}, host: {type: string}, path: {type: string}}}
 NodeUpgrade:
   type: object
@@ -1503,6 +1528,23 @@ RequestBufferInput:
   additionalProperties: false
   properties:
     size: {type: integer, minimum: 0, maximum: 128, nullable: true, description: 'The buffer size, in KiB. The default, 0, disables buffering.'}
+Respond:
+  type: object
+  description: Makes the node send a fixed response instead of forwarding the request. Access lists, logins and rate limits still apply.
+  required: [body, headers, status]
+  additionalProperties: false
+  properties:
+    body: {type: string, description: 'The response''s body, up to 64 KiB of text.'}
+    headers: {type: object, description: 'The response''s headers, by name. Content-Type defaults to plain text.', additionalProperties: {type: string}}
+    status: {type: integer, minimum: 0, maximum: 599, description: 'The response''s status code, from 200 to 599. 0 disables the fixed response.'}
+RespondInput:
+  type: object
+  description: Makes the node send a fixed response instead of forwarding the request. Access lists, logins and rate limits still apply.
+  additionalProperties: false
+  properties:
+    body: {type: string, nullable: true, description: 'The response''s body, up to 64 KiB of text.'}
+    headers: {type: object, nullable: true, description: 'The response''s headers, by name. Content-Type defaults to plain text.', additionalProperties: {type: string, nullable: true}}
+    status: {type: integer, minimum: 0, maximum: 599, nullable: true, description: 'The response''s status code, from 200 to 599. 0 disables the fixed response.'}
 RestoreResult:
   type: object
   description: The response of PUT /snapshot.
@@ -1536,11 +1578,14 @@ RetryInput:
 Rewrite:
   type: object
   description: Changes the path and host of a request before it is forwarded. At most one of strip_prefix, replace_prefix and regex may be set.
-  required: [allow_encoded_slashes, host, regex, replace_prefix, replacement, strip_prefix]
+  required: [allow_encoded_slashes, cookie_path, forwarded_prefix, host, location, regex, replace_prefix, replacement, strip_prefix]
   additionalProperties: false
   properties:
     allow_encoded_slashes: {type: boolean, description: 'Whether a rewritten path may contain an encoded slash (%2F), which is forwarded unchanged. Paths that could match another route after decoding are still rejected.'}
+    cookie_path: {type: boolean, description: Whether the paths of the backends' cookies are translated to the public prefix.}
+    forwarded_prefix: {type: boolean, description: Whether backends receive the removed prefix in X-Forwarded-Prefix.}
     host: {type: string, description: 'The Host header to send: preserve (the default) for the client''s host, backend for the backend''s address, or a host with an optional port.'}
+    location: {type: string, enum: ["", all, backend], description: 'Which URLs in Location, Content-Location and Refresh headers are translated to the public host and prefix: all, or backend for only the URLs that name the backend. Empty leaves the headers unchanged.'}
     regex: {type: string, description: An RE2 expression. Every match in the path is replaced.}
     replace_prefix: {type: string, description: Replaces the part of the path that the route matched.}
     replacement: {type: string, description: 'Replaces each match of regex. ${1} is the first group.'}
@@ -1551,7 +1596,10 @@ RewriteInput:
   additionalProperties: false
   properties:
     allow_encoded_slashes: {type: boolean, nullable: true, description: 'Whether a rewritten path may contain an encoded slash (%2F), which is forwarded unchanged. Paths that could match another route after decoding are still rejected.'}
+    cookie_path: {type: boolean, nullable: true, description: Whether the paths of the backends' cookies are translated to the public prefix.}
+    forwarded_prefix: {type: boolean, nullable: true, description: Whether backends receive the removed prefix in X-Forwarded-Prefix.}
     host: {type: string, nullable: true, description: 'The Host header to send: preserve (the default) for the client''s host, backend for the backend''s address, or a host with an optional port.'}
+    location: {type: string, enum: ["", all, backend], nullable: true, description: 'Which URLs in Location, Content-Location and Refresh headers are translated to the public host and prefix: all, or backend for only the URLs that name the backend. Empty leaves the headers unchanged.'}
     regex: {type: string, nullable: true, description: An RE2 expression. Every match in the path is replaced.}
     replace_prefix: {type: string, nullable: true, description: Replaces the part of the path that the route matched.}
     replacement: {type: string, nullable: true, description: 'Replaces each match of regex. ${1} is the first group.'}
@@ -1568,15 +1616,16 @@ RollbackResult:
 Route:
   type: object
   description: Sends the requests that it matches to a pool.
-  required: [access, actions, algorithm, auth, backend_pool, compress, create_index, error_pages, hash, id, listeners, maintenance, match, mirror, modify_index, priority, rate_limit, redirect, request_headers, response_headers, retries, rewrite, split, split_by, timeouts]
+  required: [access, actions, algorithm, auth, backend_pool, compress, cors, create_index, error_pages, hash, id, listeners, maintenance, match, max_body, mirror, modify_index, priority, rate_limit, redirect, request_headers, respond, response_headers, retries, rewrite, split, split_by, timeouts]
   additionalProperties: false
   properties:
     access: {$ref: '#/components/schemas/Access'}
     actions: {type: array, items: {$ref: '#/components/schemas/RouteAction'}, description: 'A read-only summary of the route''s actions, such as redirects and rate limits.'}
     algorithm: {allOf: [{$ref: '#/components/schemas/RouteAlgorithm'}], description: 'Overrides the pool''s load-balancing algorithm. If empty, the pool''s algorithm is used.'}
     auth: {$ref: '#/components/schemas/Auth'}
-    backend_pool: {type: string, description: The pool that gets the requests. Required unless the route sets split or redirect.}
+    backend_pool: {type: string, description: 'The pool that gets the requests. Required unless the route sets split, redirect or respond.'}
     compress: {$ref: '#/components/schemas/Compress'}
+    cors: {$ref: '#/components/schemas/CORS'}
     create_index: {type: integer, format: int64, minimum: 0}
     error_pages: {$ref: '#/components/schemas/ErrorPages'}
     hash: {$ref: '#/components/schemas/HashKey'}
@@ -1584,12 +1633,14 @@ Route:
     listeners: {type: array, items: {type: string}, description: 'The IDs of the listeners that the route is bound to. If empty, the route applies on every port.'}
     maintenance: {$ref: '#/components/schemas/Maintenance'}
     match: {$ref: '#/components/schemas/Match'}
+    max_body: {type: integer, format: int64, minimum: 0, description: 'The maximum size of a request body in bytes. Larger requests get 413. The default, 0, means no limit.'}
     mirror: {$ref: '#/components/schemas/Mirror'}
     modify_index: {type: integer, format: int64, minimum: 0}
     priority: {type: integer, minimum: -1000000, maximum: 1000000, description: 'If several routes match, the highest priority wins, and then the most specific route. The default is 0.'}
     rate_limit: {$ref: '#/components/schemas/RateLimit'}
     redirect: {$ref: '#/components/schemas/Redirect'}
     request_headers: {$ref: '#/components/schemas/HeaderOps'}
+    respond: {$ref: '#/components/schemas/Respond'}
     response_headers: {$ref: '#/components/schemas/HeaderOps'}
     retries: {type: integer, minimum: 0, maximum: 10, description: How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.}
     rewrite: {$ref: '#/components/schemas/Rewrite'}
@@ -1611,19 +1662,22 @@ RouteInput:
     access: {$ref: '#/components/schemas/AccessInput'}
     algorithm: {allOf: [{$ref: '#/components/schemas/RouteAlgorithm'}], description: 'Overrides the pool''s load-balancing algorithm. If empty, the pool''s algorithm is used.'}
     auth: {$ref: '#/components/schemas/AuthInput'}
-    backend_pool: {type: string, description: The pool that gets the requests. Required unless the route sets split or redirect.}
+    backend_pool: {type: string, description: 'The pool that gets the requests. Required unless the route sets split, redirect or respond.'}
     compress: {$ref: '#/components/schemas/CompressInput'}
+    cors: {$ref: '#/components/schemas/CORSInput'}
     error_pages: {$ref: '#/components/schemas/ErrorPagesInput'}
     hash: {$ref: '#/components/schemas/HashKeyInput'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: The route's ID. It is generated if omitted.}
     listeners: {type: array, items: {type: string}, description: 'The IDs of the listeners that the route is bound to. If empty, the route applies on every port.'}
     maintenance: {$ref: '#/components/schemas/MaintenanceInput'}
     match: {$ref: '#/components/schemas/MatchInput'}
+    max_body: {type: integer, format: int64, minimum: 0, description: 'The maximum size of a request body in bytes. Larger requests get 413. The default, 0, means no limit.'}
     mirror: {$ref: '#/components/schemas/MirrorInput'}
     priority: {type: integer, minimum: -1000000, maximum: 1000000, description: 'If several routes match, the highest priority wins, and then the most specific route. The default is 0.'}
     rate_limit: {$ref: '#/components/schemas/RateLimitInput'}
     redirect: {$ref: '#/components/schemas/RedirectInput'}
     request_headers: {$ref: '#/components/schemas/HeaderOpsInput'}
+    respond: {$ref: '#/components/schemas/RespondInput'}
     response_headers: {$ref: '#/components/schemas/HeaderOpsInput'}
     retries: {type: integer, minimum: 0, maximum: 10, description: How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.}
     rewrite: {$ref: '#/components/schemas/RewriteInput'}
@@ -1637,19 +1691,22 @@ RoutePatch:
     access: {allOf: [{$ref: '#/components/schemas/AccessInput'}], nullable: true}
     algorithm: {allOf: [{$ref: '#/components/schemas/RouteAlgorithm'}], nullable: true, description: 'Overrides the pool''s load-balancing algorithm. If empty, the pool''s algorithm is used.'}
     auth: {allOf: [{$ref: '#/components/schemas/AuthInput'}], nullable: true}
-    backend_pool: {type: string, nullable: true, description: The pool that gets the requests. Required unless the route sets split or redirect.}
+    backend_pool: {type: string, nullable: true, description: 'The pool that gets the requests. Required unless the route sets split, redirect or respond.'}
     compress: {allOf: [{$ref: '#/components/schemas/CompressInput'}], nullable: true}
+    cors: {allOf: [{$ref: '#/components/schemas/CORSInput'}], nullable: true}
     error_pages: {allOf: [{$ref: '#/components/schemas/ErrorPagesInput'}], nullable: true}
     hash: {allOf: [{$ref: '#/components/schemas/HashKeyInput'}], nullable: true}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: The route's ID. It is generated if omitted.}
     listeners: {type: array, items: {type: string}, nullable: true, description: 'The IDs of the listeners that the route is bound to. If empty, the route applies on every port.'}
     maintenance: {allOf: [{$ref: '#/components/schemas/MaintenanceInput'}], nullable: true}
     match: {allOf: [{$ref: '#/components/schemas/MatchInput'}], nullable: true}
+    max_body: {type: integer, format: int64, minimum: 0, nullable: true, description: 'The maximum size of a request body in bytes. Larger requests get 413. The default, 0, means no limit.'}
     mirror: {allOf: [{$ref: '#/components/schemas/MirrorInput'}], nullable: true}
     priority: {type: integer, minimum: -1000000, maximum: 1000000, nullable: true, description: 'If several routes match, the highest priority wins, and then the most specific route. The default is 0.'}
     rate_limit: {allOf: [{$ref: '#/components/schemas/RateLimitInput'}], nullable: true}
     redirect: {allOf: [{$ref: '#/components/schemas/RedirectInput'}], nullable: true}
     request_headers: {allOf: [{$ref: '#/components/schemas/HeaderOpsInput'}], nullable: true}
+    respond: {allOf: [{$ref: '#/components/schemas/RespondInput'}], nullable: true}
     response_headers: {allOf: [{$ref: '#/components/schemas/HeaderOpsInput'}], nullable: true}
     retries: {type: integer, minimum: 0, maximum: 10, nullable: true, description: How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.}
     rewrite: {allOf: [{$ref: '#/components/schemas/RewriteInput'}], nullable: true}
@@ -1720,6 +1777,7 @@ Share:
   additionalProperties: false
   properties:
     pool: {type: string}
+    respond: {type: boolean, description: Whether this share gets the route's fixed response. The pool must then be empty.}
     weight: {type: integer}
 SiteCheck:
   type: object

@@ -59,7 +59,7 @@ func poolResponse(p *state.Pool) api.Pool {
 }
 
 func tlsResponse(t state.BackendTLS) api.BackendTLS {
-	return api.BackendTLS{SkipVerify: t.SkipVerify, ServerName: t.ServerName, CA: t.CA, ClientCertificate: t.ClientCertificate}
+	return api.BackendTLS{SkipVerify: t.SkipVerify, ServerName: t.ServerName, CA: t.CA, ClientCertificate: t.ClientCertificate, SNIFromHost: t.SNIFromHost}
 }
 
 func headersResponse(h map[string]string) map[string]string {

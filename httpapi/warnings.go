@@ -178,6 +178,7 @@ func (a *adviser) route(r *state.Route) {
 	a.checkJWKSCA(r, r.Auth.JWT)
 	a.checkSignInLoop(r)
 	a.checkEncodedSlash(r)
+	a.checkPreflightMatch(r)
 	a.weakHashes(r, &r.Auth)
 	a.checkEmptyAllowList(r)
 	a.checkSpoofableIdentity(r)
@@ -233,6 +234,9 @@ func (a *adviser) backend(b *state.Backend) {
 	addr, err := state.ParseAddress(b.Address)
 	if err != nil {
 		return
+	}
+	if state.LooksLikeUnixSocket(b.Address) {
+		a.add("backend %q: lbnode does not support unix sockets and resolves \"unix\" as a host name; make the backend listen on a TCP port", b.ID)
 	}
 	if _, err := netip.ParseAddr(addr.Host); err != nil && strings.Trim(addr.Host, "0123456789.") == "" {
 		a.add("backend %q: %s is not a valid IP address and is resolved as a host name", b.ID, addr.Host)
@@ -290,7 +294,7 @@ func (a *adviser) checkRediscovered(b *state.Backend) {
 }
 
 func (a *adviser) pool(p *state.Pool) {
-	if p.Discover.HTTPS && p.TLS.ServerName == "" && !p.TLS.SkipVerify {
+	if p.Discover.HTTPS && p.TLS.ServerName == "" && !p.TLS.SkipVerify && !p.TLS.SNIFromHost {
 		a.add("pool %q connects to discovered backends by IP address, which certificates rarely include; set tls.server_name to the name in their certificates", p.ID)
 	}
 	if name := p.TLS.ServerName; strings.ContainsAny(name, "/{} ") || strings.Count(name, ":") == 1 {
@@ -329,6 +333,9 @@ func allowsClientAuth(c *state.Certificate) bool {
 
 // serverNameHint suggests a valid tls.server_name for a value that looks like a URL or host:port.
 func serverNameHint(address string) string {
+	if address == "{host}" {
+		return "; to send each request's host, set tls.sni_from_host instead"
+	}
 	if !strings.Contains(address, "://") {
 		address = "https://" + address
 	}

@@ -37,6 +37,8 @@ func TestWarnings(t *testing.T) {
 		{"pool without backends", "POST", "/routes", `{"id":"r","backend_pool":"users-service"}`, `route "r" sends requests to pool "users-service", which has no backends, so they get 503`},
 		{"share without backends", "POST", "/routes", `{"id":"r","split":[{"pool":"full","weight":1},{"pool":"empty","weight":1}]}`, `pool "empty", which has no backends`},
 		{"redirect without backends", "POST", "/routes", `{"id":"r","match":{"scheme":"http"},"redirect":{"status":301,"scheme":"https"}}`, ""},
+		{"CORS without OPTIONS", "PUT", "/routes/r", `{"backend_pool":"full","match":{"method":"PUT"},"cors":{"origins":["*"]}}`, "add OPTIONS to match.method"},
+		{"unix socket", "POST", "/backends", `{"id":"u","pool":"full","address":"http://unix:/run/app.sock"}`, "does not support unix sockets"},
 		{"star", "PUT", "/routes/r", route(`{"path":"/api/*"}`), `literal "*": remove it, because the prefix /api already matches everything below it`},
 		{"star for all", "PUT", "/routes/r", route(`{"path":"/*"}`), `the prefix / already matches`},
 		{"template", "PUT", "/routes/r", route(`{"path":"/users/{id}"}`), `literal "{id}": set path_type to regex`},

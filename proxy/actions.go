@@ -20,6 +20,8 @@ type actionRun struct {
 	q            action.Request // does not point into the read buffer once all actions have run
 	next         int            // index of the next action
 	awaits       *Decision      // the pending decision of a worker, or nil
+	fixed        *Refusal       // the response to send if all actions accept the request, or nil to forward it
+	responder    string         // name of the action that responded, if that action is not the last step that ran
 
 	hooks     []action.ResponseHook
 	hookSpace [2]action.ResponseHook // backing array for hooks, which saves an allocation
@@ -50,6 +52,13 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 		s.q.RequiresLogin = x.requiresLoginAt
 	}
 	s.prepareHooks()
+	if f := s.CORS.Preflight(&s.q); f != nil {
+		s.responder = "cors"
+		return f
+	}
+	if x.Target.Pool == "" { // in a split, only the share without a pool gets the fixed response
+		s.fixed = s.Respond
+	}
 	return s.runSteps()
 }
 
@@ -81,13 +90,30 @@ func (s *actionRun) runSteps() *Refusal {
 			return f
 		}
 	}
+	if s.fixed != nil {
+		s.responder = "respond"
+		return s.fixed
+	}
 	s.q.Method, s.q.Query, s.q.Link, s.q.ClientAuthFor = "", "", nil, nil // drop references that are no longer needed
 	s.copyStrings()
 	return nil
 }
 
 // lastStep returns the name of the action that ran last.
-func (s *actionRun) lastStep() string { return s.site.Step(s.Plan, s.next-1).Name }
+func (s *actionRun) lastStep() string {
+	if s.responder != "" {
+		return s.responder
+	}
+	return s.site.Step(s.Plan, s.next-1).Name
+}
+
+// CheckBodySize returns the response for a request whose body has exceeded the route's max_body after n bytes, and nil otherwise.
+func (x *Exchange) CheckBodySize(n uint64) *Refusal {
+	if s := x.actions; s != nil && s.BodyLimit != nil && n > s.BodyLimit.Max {
+		return s.BodyLimit.TooLarge
+	}
+	return nil
+}
 
 // copyStrings copies the request's strings out of the read buffer, which is about to be reused.
 func (s *actionRun) copyStrings() {
@@ -230,6 +256,7 @@ func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scra
 	s.site.PurgeIdentity(wireFields{&r.Head})
 	s.setCertHeaders(wireFields{&r.Head})
 	s.q.SetHeaders(wireFields{&r.Head})
+	s.SetPrefix(wireFields{&r.Head}, &s.q)
 	if s.Request != nil {
 		s.Request.Apply(wireFields{&r.Head}, s.varsFor(a.Upstream.ID()))
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -174,9 +175,9 @@ func (p *Proxy) explain(out *Explanation, t *route.Table, r *route.Request) {
 func (out *Explanation) describe(x *Exchange) {
 	note := func(format string, args ...any) { out.Notes = append(out.Notes, fmt.Sprintf(format, args...)) }
 	if pools, chance := x.Split(); chance {
-		note("the route splits requests randomly between pools; this time it chose %s", x.Target.Pool)
+		note("the route splits requests randomly between pools; this time it chose %s", cmp.Or(x.Target.Pool, "the fixed response"))
 	} else if pools {
-		note("the route splits requests between pools; this request always goes to %s", x.Target.Pool)
+		note("the route splits requests between pools; this request always goes to %s", cmp.Or(x.Target.Pool, "the fixed response"))
 	}
 	if from := x.First(); from != x.Target.Pool {
 		note("no backend of pool %s accepts new requests, so the request falls back to pool %s", from, x.Target.Pool)
@@ -184,7 +185,7 @@ func (out *Explanation) describe(x *Exchange) {
 	if x.Group.Backup() {
 		note("only the backup backends of pool %s accept new requests", x.Target.Pool)
 	}
-	if out.Route.Redirect.Status != 0 {
+	if out.Route.Redirect.Status != 0 && out.Answers != "cors" {
 		note("the route redirects, but this request already has the target URL")
 	}
 	if x.actions != nil {
@@ -250,6 +251,7 @@ func (x *Exchange) sent(r *route.Request, u *upstream.Upstream) *Sent {
 	s.q.RequestID = "{" + string(state.VarRequestID) + "}" // a placeholder, because each real request gets a new id
 	vars := s.varsFor(u.ID())
 	s.q.SetHeaders(&out.Request)
+	s.SetPrefix(&out.Request, &s.q)
 	if s.Request != nil {
 		s.Request.Apply(&out.Request, vars)
 	}

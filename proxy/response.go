@@ -40,6 +40,9 @@ func (s *actionRun) finish(r action.Response, u *upstream.Upstream) BodyFilter {
 	s.q.Backend = ""
 	if u != nil {
 		s.q.Backend = u.ID()
+		if ep := u.Endpoint(); ep != nil {
+			r.Backend = &ep.Address
+		}
 	}
 	s.response = r
 	s.response.Request = &s.q
@@ -111,8 +114,11 @@ func (x *Exchange) EditRefusal(f *Refusal, requestID func() string) *Refusal {
 		return f
 	}
 	header, source := fieldList(slices.Clone(f.Header)), action.FromNode
-	if s.replaced != nil {
+	switch {
+	case s.replaced != nil:
 		source = action.FromPage
+	case f.Deliberate:
+		source = action.FromRoute
 	}
 	s.q.RequestID = requestID()
 	s.finish(action.Response{Source: source, Status: f.Status, Header: &header}, s.replaced)

@@ -26,7 +26,7 @@ type namedAction struct {
 }
 
 // actions returns all actions of the route. It returns an array to avoid an allocation.
-func (s *RouteSpec) actions() [12]namedAction {
+func (s *RouteSpec) actions() [15]namedAction {
 	return [...]namedAction{
 		{"/request_headers", &s.RequestHeaders},
 		{"/response_headers", &s.ResponseHeaders},
@@ -40,6 +40,9 @@ func (s *RouteSpec) actions() [12]namedAction {
 		{"/error_pages", &s.ErrorPages},
 		{"/maintenance", maintenanceAction{&s.Maintenance}},
 		{"/compress", &s.Compress},
+		{"/respond", &s.Respond},
+		{"/max_body", &s.MaxBody},
+		{"/cors", &s.CORS},
 	}
 }
 

@@ -11,7 +11,7 @@ func TestRouteSpec_actions(t *testing.T) {
 	r := &RouteSpec{
 		ID: "r", Match: Match{Path: "/a"}, RequestHeaders: HeaderOps{Set: map[string]string{"B": "2", "A": "1"}, Add: map[string]string{"C": "3"}, Remove: []string{"D"}},
 		ResponseHeaders: HeaderOps{Remove: []string{"Server"}}, Rewrite: Rewrite{ReplacePrefix: "/b", Host: HostBackend},
-		Redirect: Redirect{Status: 308, Scheme: "https", Path: "/new{path}"}, Split: []Share{{"web", 95}, {"canary", 5}}, SplitBy: "cookie:sid",
+		Redirect: Redirect{Status: 308, Scheme: "https", Path: "/new{path}"}, Split: []Share{{Pool: "web", Weight: 95}, {Pool: "canary", Weight: 5}}, SplitBy: "cookie:sid",
 		Mirror: Mirror{Pool: "lab", Percent: 2.5}, RateLimit: RateLimit{RequestsPerSecond: 50},
 		Access:   Access{Allow: []string{"10.0.0.0/8", "::ffff:192.0.2.1"}, Deny: []string{"10.9.1.1/16", "10.1.0.0/16", "10.2.0.0/16", "10.3.0.0/16", "10.4.0.0/16", "10.5.0.0/16", "10.6.0.0/16"}},
 		Compress: Compress{Types: []string{"text/*", " Application/JSON", "text/*"}},

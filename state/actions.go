@@ -37,7 +37,17 @@ type Rewrite struct {
 	Host          string `json:"host,omitempty"`           // [HostPreserve] (the default), [HostBackend], or a host with an optional port
 
 	AllowEncodedSlashes bool `json:"allow_encoded_slashes,omitempty" since:"5"` // accept %2F in a path that is rewritten
+
+	Location        string `json:"location,omitempty" since:"5"`         // [LocationAll], [LocationBackend], or "" to leave URLs in response headers unchanged
+	CookiePath      bool   `json:"cookie_path,omitempty" since:"5"`      // translate the Path attribute of the backend's cookies
+	ForwardedPrefix bool   `json:"forwarded_prefix,omitempty" since:"5"` // send the removed prefix in X-Forwarded-Prefix
 }
+
+// Values of Rewrite.Location.
+const (
+	LocationBackend = "backend" // translate only the URLs that name the backend
+	LocationAll     = "all"     // also translate absolute paths and the URLs that name the request's host
+)
 
 // Values of Rewrite.Host.
 const (
@@ -61,6 +71,8 @@ type Redirect struct {
 type Share struct {
 	Pool   string `json:"pool"`
 	Weight int    `json:"weight"` // from 0 to [MaxWeight]
+	// Respond gives the share the route's fixed response. Pool must then be empty.
+	Respond bool `json:"respond,omitempty" since:"5"`
 }
 
 // Mirror sends copies of requests to a pool and discards the responses. An empty Pool disables mirroring.
@@ -112,7 +124,9 @@ func (s *RouteSpec) Destinations() []string {
 		out = append(out, s.BackendPool)
 	}
 	for _, p := range s.Split {
-		out = append(out, p.Pool)
+		if !p.Respond {
+			out = append(out, p.Pool)
+		}
 	}
 	return out
 }
@@ -184,6 +198,15 @@ func (w *Rewrite) text(r *RouteSpec) string {
 	if w.Host != "" && w.Host != HostPreserve {
 		parts = append(parts, "host "+w.Host)
 	}
+	if w.Location != "" {
+		parts = append(parts, "Location ("+w.Location+")")
+	}
+	if w.CookiePath {
+		parts = append(parts, "cookie paths")
+	}
+	if w.ForwardedPrefix {
+		parts = append(parts, "X-Forwarded-Prefix")
+	}
 	return strings.Join(parts, ", ")
 }
 
@@ -227,7 +250,7 @@ func (splitAction) check(c *checks, _ string, r *RouteSpec) { c.targets(r) }
 func (s splitAction) text(*RouteSpec) string {
 	parts := make([]string, len(s.Split))
 	for i, p := range s.Split {
-		parts[i] = fmt.Sprintf("%s %d", p.Pool, p.Weight)
+		parts[i] = fmt.Sprintf("%s %d", cmp.Or(p.Pool, RespondShare), p.Weight)
 	}
 	text := strings.Join(parts, ", ")
 	if text != "" && s.SplitBy != "" && s.SplitBy != SplitRandom {
@@ -298,8 +321,8 @@ func (c *checks) targets(s *RouteSpec) {
 		if len(s.Split) > 0 {
 			c.add("/split", "cannot be combined with backend_pool; set one of them to null")
 		}
-	case len(s.Split) == 0 && s.Redirect.Status == 0:
-		c.add("/backend_pool", "is required unless the route has a split or a redirect")
+	case len(s.Split) == 0 && s.Redirect.Status == 0 && s.Respond.Status == 0:
+		c.add("/backend_pool", "is required unless the route has a split, a redirect or a fixed response")
 	}
 	if len(s.Split) > maxSplit {
 		c.add("/split", "must have at most %d entries, got %d", maxSplit, len(s.Split))
@@ -307,8 +330,15 @@ func (c *checks) targets(s *RouteSpec) {
 	sum, seen := 0, map[string]bool{}
 	for i, p := range s.Split {
 		at := fmt.Sprintf("/split/%d", i)
-		c.id(at+"/pool", p.Pool)
-		if seen[p.Pool] {
+		if !p.Respond {
+			c.id(at+"/pool", p.Pool)
+		}
+		switch {
+		case p.Respond && (p.Pool != "" || seen[""]):
+			c.add(at+"/respond", "can be set on only one share, which must have no pool")
+		case p.Respond && s.Respond.Status == 0:
+			c.add(at+"/respond", "is valid only on a route that has a fixed response; set the route's respond.status, or name a pool")
+		case seen[p.Pool]:
 			c.add(at+"/pool", "must be unique, but pool %q appears twice", p.Pool)
 		}
 		seen[p.Pool] = true
@@ -395,7 +425,18 @@ func (c *checks) fieldName(pointer, name string) {
 	}
 }
 
+// fieldValue validates a header value that may contain variables.
 func (c *checks) fieldValue(pointer, v string) {
+	if !c.literalValue(pointer, v) {
+		return
+	}
+	if _, err := ParseTemplate(v); err != nil {
+		c.add(pointer, "%s", err)
+	}
+}
+
+// literalValue validates a header value and reports whether it is valid.
+func (c *checks) literalValue(pointer, v string) bool {
 	switch {
 	case len(v) > maxHeaderValue:
 		c.add(pointer, "must be at most %d bytes long", maxHeaderValue)
@@ -404,10 +445,9 @@ func (c *checks) fieldValue(pointer, v string) {
 	case v != strings.Trim(v, " \t"):
 		c.add(pointer, "must not start or end with whitespace, got %q", v)
 	default:
-		if _, err := ParseTemplate(v); err != nil {
-			c.add(pointer, "%s", err)
-		}
+		return true
 	}
+	return false
 }
 
 func (c *checks) rewrite(s *RouteSpec) {
@@ -436,6 +476,15 @@ func (c *checks) rewrite(s *RouteSpec) {
 	}
 	if r.Host != "" && r.Host != HostBackend && !validAuthority(r.Host) {
 		c.add("/rewrite/host", "must be preserve, backend, or a host with an optional port, got %q", r.Host)
+	}
+	if r.Location != "" {
+		oneOf(c, "/rewrite/location", r.Location, []string{LocationAll, LocationBackend})
+	}
+	if r.CookiePath && r.Regex != "" {
+		c.add("/rewrite/cookie_path", "cannot be combined with rewrite.regex, which cannot be reversed; use strip_prefix or replace_prefix")
+	}
+	if r.ForwardedPrefix && r.StripPrefix == "" && r.ReplacePrefix == "" {
+		c.add("/rewrite/forwarded_prefix", "requires rewrite.strip_prefix or rewrite.replace_prefix")
 	}
 }
 

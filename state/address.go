@@ -23,6 +23,23 @@ func (a Address) HostPort() string { return net.JoinHostPort(a.Host, strconv.Ito
 // ParseAddress parses a backend address, which is either host:port (implying http) or an http or https URL with an
 // optional port and base path. It lowercases the host and rejects user info, queries and fragments.
 func ParseAddress(s string) (Address, error) {
+	a, err := parseAddress(s)
+	if err != nil && LooksLikeUnixSocket(s) {
+		err = fmt.Errorf("is a unix socket, which lbnode does not support; make the backend listen on a TCP port and write host:port")
+	}
+	return a, err
+}
+
+// LooksLikeUnixSocket reports whether a backend address uses the notation of nginx, HAProxy or Caddy for a unix socket.
+func LooksLikeUnixSocket(address string) bool {
+	s := strings.TrimPrefix(strings.TrimPrefix(strings.ToLower(address), "http://"), "https://")
+	if rest, ok := strings.CutPrefix(s, "unix:"); ok {
+		return rest == "" || rest[0] < '0' || rest[0] > '9' // unix:8080 is a host with a port
+	}
+	return strings.HasPrefix(s, "unix@") || strings.HasPrefix(s, "unix//") || strings.HasPrefix(s, "http+unix:") || strings.HasPrefix(s, "/") && strings.HasSuffix(s, ".sock")
+}
+
+func parseAddress(s string) (Address, error) {
 	if s == "" {
 		return Address{}, fmt.Errorf("must not be empty; write host:port or http(s)://host[:port]")
 	}

@@ -114,6 +114,9 @@ type BackendTLS struct {
 	CA         string `json:"ca"`          // trusted roots in PEM; defaults to the system roots
 	// ClientCertificate is the id of the certificate to present to backends that request one. It is optional.
 	ClientCertificate string `json:"client_certificate,omitzero"`
+	// SNIFromHost makes the proxy use the host of each request as the server name. ServerName then applies only to
+	// requests without a host name, health checks, mirrors and forward authentication.
+	SNIFromHost bool `json:"sni_from_host,omitzero" since:"5"`
 }
 
 // PoolSpec is a named group of backends with its health check and balancing policy.

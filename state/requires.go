@@ -162,13 +162,13 @@ func actionOf(path string) string {
 
 // blank reports whether a JSON value is equivalent to omitting the field. API responses include unused fields, and
 // clients must be able to send such a response back while the cluster has older nodes. A value with a nested object is
-// not blank, because {"basic":{"users":[]}} still enables authentication. The exceptions are an empty map of error
-// pages and blank HSTS settings.
+// not blank, because {"basic":{"users":[]}} still enables authentication. The exceptions are empty maps of error
+// pages and of headers, and blank HSTS settings.
 func blank(v any) bool {
 	switch v := v.(type) {
 	case map[string]any:
 		for name, inner := range v {
-			if object, deeper := inner.(map[string]any); deeper && name != "hsts" && (name != "pages" || len(object) > 0) || !blank(inner) {
+			if object, deeper := inner.(map[string]any); deeper && name != "hsts" && (name != "pages" && name != "headers" || len(object) > 0) || !blank(inner) {
 				return false
 			}
 		}

@@ -71,6 +71,10 @@ type RouteSpec struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil if maintenance is off
 	Compress    Compress     `json:"compress,omitzero" since:"4"`
 
+	Respond Respond   `json:"respond,omitzero" since:"5"`
+	MaxBody BodyLimit `json:"max_body,omitzero" since:"5"`
+	CORS    CORS      `json:"cors,omitzero" since:"5"`
+
 	Listeners []string `json:"listeners,omitempty" since:"5"` // ids of the listeners that the route is bound to; empty means every port
 }
 

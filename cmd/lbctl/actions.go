@@ -28,6 +28,10 @@ func shares(cmd *cobra.Command, flag string) (any, error) {
 		if pool == "" || err != nil {
 			return nil, usagef("--%s must be POOL=WEIGHT, got %q", flag, p)
 		}
+		if pool == state.RespondShare {
+			out = append(out, map[string]any{"respond": true, "weight": n})
+			continue
+		}
 		out = append(out, map[string]any{"pool": pool, "weight": n})
 	}
 	return out, nil
@@ -37,6 +41,9 @@ func shares(cmd *cobra.Command, flag string) (any, error) {
 // serve the requests that are not redirected.
 func destination(r api.Route) string {
 	pools := poolsText(r)
+	if pools == "" && r.Respond.Status != 0 {
+		pools = "respond " + strconv.Itoa(r.Respond.Status)
+	}
 	if r.Redirect.Status == 0 {
 		return pools
 	}
@@ -55,7 +62,7 @@ func poolsText(r api.Route) string {
 	}
 	parts := make([]string, len(r.Split))
 	for i, s := range r.Split {
-		parts[i] = fmt.Sprintf("%s=%d", s.Pool, s.Weight)
+		parts[i] = fmt.Sprintf("%s=%d", firstOf(s.Pool, state.RespondShare), s.Weight)
 	}
 	return strings.Join(parts, " ")
 }
@@ -75,6 +82,6 @@ func actionFact(name, text string) fact {
 	if name == "https" {
 		return fact{"HTTPS", text}
 	}
-	name = strings.ReplaceAll(name, "_", " ")
+	name = strings.NewReplacer("_", " ", "cors", "CORS").Replace(name)
 	return fact{strings.ToUpper(name[:1]) + name[1:], text}
 }

@@ -32,6 +32,7 @@ const (
 	listField              // a list that replaces the current one; repeatable
 	sharesField            // POOL=WEIGHT; repeatable
 	pairsField             // K=V, or just K to match any value; repeatable
+	sizeField              // a number of bytes with an optional unit
 	toggleField            // true or false
 	fileField              // the path of a PEM file that contains the value
 	linesField             // the path of a text file with one entry per line
@@ -51,7 +52,7 @@ func register(cmd *cobra.Command, verb string, fields []field) {
 			continue
 		}
 		switch fd.typ {
-		case textField, fileField, linesField, usersField, keysField, newUserField, newKeyField:
+		case textField, sizeField, fileField, linesField, usersField, keysField, newUserField, newKeyField:
 			f.String(fd.flag, "", fd.usage)
 		case numberField:
 			f.Int(fd.flag, 0, fd.usage)
@@ -128,6 +129,9 @@ func (a *app) value(cmd *cobra.Command, fd field) (any, error) {
 		return slices.DeleteFunc(v, func(s string) bool { return s == "" }), err // --tag "" empties the list
 	case toggleField:
 		return f.GetBool(fd.flag)
+	case sizeField:
+		text, _ := f.GetString(fd.flag) // cannot fail: the flag is registered
+		return parseSize(fd.flag, text)
 	case sharesField:
 		return shares(cmd, fd.flag)
 	case pairsField:

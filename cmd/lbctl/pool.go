@@ -83,6 +83,7 @@ func poolResource() *resource {
 			{flag: "exclusive", path: "bbb.exclusive", typ: toggleField, usage: "assume that only this cluster creates meetings on the BigBlueButton servers, and skip checking them before each new meeting"},
 			{flag: "tls-skip-verify", path: "tls.skip_verify", typ: toggleField, usage: "do not verify the certificates of https backends"},
 			{flag: "tls-server-name", path: "tls.server_name", usage: "name to expect in the certificates of https backends"},
+			{flag: "tls-sni-from-host", path: "tls.sni_from_host", typ: toggleField, usage: "send each request's host as the server name (SNI) to https backends, and verify that name"},
 			{flag: "tls-ca-file", path: "tls.ca", typ: fileField, usage: "PEM file with the CAs used to verify https backends"},
 			{flag: "tls-client-certificate", path: "tls.client_certificate", usage: "id of the client certificate to present to https backends"},
 		},
@@ -168,6 +169,13 @@ func healthText(p api.Pool) string {
 	return h.Type
 }
 
+func serverNameText(t api.BackendTLS) string {
+	if t.SNIFromHost {
+		return "the request's host, otherwise " + firstOf(t.ServerName, "the backend's host")
+	}
+	return t.ServerName
+}
+
 func describePool(a *app, p api.Pool) {
 	facts := []fact{
 		{"Pool", p.ID},
@@ -194,7 +202,7 @@ func describePool(a *app, p api.Pool) {
 		verify += ", custom CAs"
 	}
 	facts = append(facts, fact{"On empty", p.OnEmpty}, fact{"Fallback", p.Fallback}, fact{"Initial", p.Initial}, fact{"Certificates", verify},
-		fact{"Server name", p.TLS.ServerName}, fact{"Client certificate", p.TLS.ClientCertificate}, fact{"Modified at", strconv.FormatUint(p.ModifyIndex, 10)})
+		fact{"Server name", serverNameText(p.TLS)}, fact{"Client certificate", p.TLS.ClientCertificate}, fact{"Modified at", strconv.FormatUint(p.ModifyIndex, 10)})
 	printFacts(a.stdout, facts)
 }
 

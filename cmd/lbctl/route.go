@@ -61,7 +61,7 @@ func routeResource() *resource {
 			{flag: "mirror-percent", path: "mirror.percent", typ: decimalField, usage: "percentage of requests to mirror (default 100)"},
 			{flag: "compress", path: "compress.types", typ: listField, usage: "content type of responses to compress, such as application/json or text/*"},
 			{flag: "compress-min-size", path: "compress.min_size", typ: numberField, usage: "minimum size in bytes of a response to compress (default 1024)"},
-		}, admissionFields()...),
+		}, append(responseFields(), admissionFields()...)...),
 		filters:  []field{{flag: "pool", path: "pool", usage: "filter by pool"}},
 		place:    placeID,
 		describe: textOf(describeRoute),

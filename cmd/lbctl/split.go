@@ -10,7 +10,7 @@ import (
 )
 
 // replaceDestination extends a route patch so that a new split replaces the stored pool, and a new pool replaces the
-// stored split. The API rejects a route that has both.
+// stored split. A fixed response and a pool also replace each other. The API rejects a route that has both.
 func replaceDestination(doc map[string]any, stored *client.Response) error {
 	r, err := client.Decode[api.Route](stored)
 	if err != nil {
@@ -21,6 +21,12 @@ func replaceDestination(doc map[string]any, stored *client.Response) error {
 	}
 	if pool, _ := doc["backend_pool"].(string); pool != "" && len(r.Split) > 0 && put(doc, []string{"split"}, nil) {
 		put(doc, []string{"split_by"}, nil)
+	}
+	if pool, _ := doc["backend_pool"].(string); pool != "" && r.Respond.Status != 0 {
+		put(doc, []string{"respond"}, nil)
+	}
+	if respond, _ := doc["respond"].(map[string]any); respond["status"] != nil && respond["status"] != 0 && r.BackendPool != "" {
+		put(doc, []string{"backend_pool"}, nil)
 	}
 	return nil
 }

@@ -57,7 +57,8 @@ func seeds() map[state.Kind][]string {
 			`{"split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"cookie:side","rewrite":{"regex":"^/(a+)"},` + maintenance + `}`,
 			`{"redirect":{"status":308,"path":"/new"}}`,
 			`{"backend_pool":"pool-0","match":{"path":"/old"},"rewrite":{"strip_prefix":"/old"},"algorithm":"consistent_hash","hash":{"source":"cookie","name":"user"}}`,
-			`{"backend_pool":"pool-1","match":{"path":"/v1"},"listeners":["listener-0"],"rewrite":{"replace_prefix":"/v2"},"auth":{"none":true}}`,
+			`{"backend_pool":"pool-1","match":{"path":"/v1"},"listeners":["listener-0"],"rewrite":{"replace_prefix":"/v2","location":"all"},"cors":{"origins":["https://app.example.org"]},"auth":{"none":true}}`,
+			`{"match":{"path":"/fixed"},"split":[{"pool":"pool-0","weight":3},{"respond":true,"weight":1}],"respond":{"status":500}}`,
 		},
 		state.KindFrontend: {
 			`{"hosts":["app.example.org"],"key":"app","https":{"hsts":{"max_age":"8760h0m0s","include_subdomains":true,"preload":true}},"client_auth":{"ca":"$ca"},` + auth + `,` + limit + `,` + maintenance + `}`,
@@ -81,10 +82,10 @@ func (f Field) InputOnly() bool {
 	return strings.Contains(f.Name, ".auth.add.") || strings.Contains(f.Name, ".auth.remove.")
 }
 
-// ReadOnly reports whether only the cluster sets a field.
+// ReadOnly reports whether clients cannot set a field.
 func (f Field) ReadOnly() bool {
 	switch f.Name {
-	case "token.hash", "certificate.until", "certificate.automatic":
+	case "token.hash", "certificate.until", "certificate.automatic", "stream.split.respond":
 		return true
 	}
 	return f.Name == "backend.source."+f.Path[len(f.Path)-1]

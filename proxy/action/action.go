@@ -55,9 +55,12 @@ var steps = [...]struct {
 	{"rate_limit", compileLimit},
 	{"rewrite", compileRewrite},
 	{"redirect", compileRedirect},
+	{"max_body", compileBodyLimit},
 	{"auth", compileAuth}, // after redirect, so that a client moves to HTTPS before it is asked for a password
 	{"rate_limit", compileUserLimit},
+	{"rewrite", compileReverse},
 	{"response_headers", compileResponseHeaders},
+	{"cors", compileCORS},         // after response_headers, so that the policy alone determines the CORS headers
 	{"compress", compileCompress}, // last, so that it sees the final headers and body
 }
 

@@ -1,5 +1,6 @@
 // Package action implements what routes and frontends do to requests and responses: access lists, rate limits,
-// rewrites, redirects, authentication, header changes, compression, error pages and traffic splits.
+// rewrites, redirects, fixed responses, body limits, authentication, CORS, header changes, compression, error pages and
+// traffic splits.
 //
 // [Compile] turns a route into a [Plan], and [CompileSite] turns a frontend into a [Site]. Both hold an ordered list of
 // actions. An [Action] accepts or rejects a request before a backend is picked. A [ResponseAction] also provides a hook
@@ -29,8 +30,13 @@ type Plan struct {
 	Host    string       // Host header for the backend: a literal, state.HostBackend, or "" to leave it unchanged
 	Pages   *reply.Pages // error pages, or nil
 
-	beforeAuth int  // number of Actions that run before authentication
-	open       bool // the route has auth.none
+	Respond   *reply.Refusal // the fixed response for admitted requests that have no pool, or nil
+	BodyLimit *BodyLimit     // also in Actions; nil if the route has no max_body
+	CORS      *CORS          // also in Actions; nil if the route has no CORS policy
+
+	prefix     *prefixMap // nil unless the route sets X-Forwarded-Prefix
+	beforeAuth int        // number of Actions that run before authentication
+	open       bool       // the route has auth.none
 }
 
 // Compile returns the Plan of a route, or nil if the route has no actions. prev is the route's previous Plan, or nil.
@@ -39,10 +45,16 @@ func Compile(r *state.RouteSpec, prev *Plan, env *Env) *Plan {
 	s := &Plan{
 		Request: compileHeaders(r.RequestHeaders),
 		Host:    r.Rewrite.Host, Pages: reply.NewPages(r.ErrorPages.Pages, r.ErrorPages.BackendErrors),
+		Respond: compileRespond(r.Respond),
+	}
+	if r.Rewrite.ForwardedPrefix {
+		s.prefix = new(prefixMapOf(r))
 	}
 	s.open = r.Auth.None
 	s.Actions, s.beforeAuth = compileActions(r, prev, env)
-	if s.Actions == nil && s.Request == nil && s.Host == "" && s.Pages == nil {
+	s.BodyLimit, _ = s.action("max_body").(*BodyLimit)
+	s.CORS, _ = s.action("cors").(*CORS)
+	if s.Actions == nil && s.Respond == nil && s.Request == nil && s.Host == "" && s.Pages == nil {
 		return nil
 	}
 	return s

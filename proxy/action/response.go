@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/proxy/reply"
+	"github.com/lbnode/lbnode/state"
 )
 
 // A ResponseAction is an Action that also changes responses.
@@ -35,6 +36,7 @@ const (
 	FromHandler        // an in-process http.Handler that is mounted on the proxy
 	FromPage           // an error page that replaces a backend's error and keeps some of its headers
 	FromNode           // lbnode itself: a rejection, a redirect or a gateway error
+	FromRoute          // the route's fixed response
 )
 
 // Response is a response on its way to the client.
@@ -43,6 +45,8 @@ type Response struct {
 	Status int
 	Length int64 // body length; -1 if unknown, and 0 if there is no body that could be filtered
 	Header ResponseFields
+	// Backend is the address of the backend that sent the response, or nil if no backend did.
+	Backend *state.Address
 	// Request has the template variables, the scheme and the rewritten path. Its method, query and headers are no longer available.
 	Request *Request
 

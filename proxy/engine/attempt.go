@@ -49,7 +49,7 @@ func (e *exchange) sendAttempt(rest []byte, parsed bool) ([]byte, bool) {
 	if (e.login.step != http1.NoLogin || e.client.connection().pins != nil) && !e.login.acquirePin() {
 		return rest, true
 	}
-	if ep := e.attempt.Endpoint; ep.Multiplexed() || ep.Scheme == "https" && !e.req.upgrade && e.login.pin == nil && l.backends.usesHTTP2(ep) {
+	if ep := e.attempt.Endpoint; ep.Multiplexed() || ep.Scheme == "https" && !e.req.upgrade && e.login.pin == nil && l.backends.usesHTTP2(e) {
 		return e.sendAttemptH2(rest, parsed)
 	}
 	for {
@@ -182,6 +182,9 @@ func (e *exchange) writeRequest(rest []byte, opts http1.Conn) ([]byte, bool) {
 	if why.Refused() {
 		e.abortAttempt(upstream.BadRequest, why.Err())
 		return e.rejectEarly(proxy.RefusalOf(upstream.BadRequest), nil), true
+	}
+	if e.enforceBodyLimit() {
+		return nil, true
 	}
 	l.tmp.out = append(l.tmp.out, b...)
 	if !e.backend.write(l.tmp.out) {

@@ -29,6 +29,7 @@ type backendConn struct {
 	pin          *pin         // reserves this idle connection for one client; nil if any client may use it
 	above, below *backendConn // neighbors in the idleList
 	idleSince    int64        // when the connection became idle, on the loop's clock
+	serverName   string       // the request's host that was sent as SNI; empty unless the pool has tls.sni_from_host
 	created      int64        // when the connection was opened, on the loop's clock
 }
 

@@ -470,6 +470,9 @@ func (c *client) readDuringExchange() bool {
 		e.fail(upstream.BadRequest, why.Err())
 		return false
 	}
+	if e.enforceBodyLimit() {
+		return false
+	}
 	c.saveInput(b[n:])
 	if bs := e.backend.stream; bs != nil {
 		bs.writeBody(out, e.req.done)

@@ -16,9 +16,10 @@ import (
 
 // groupKey identifies a connGroup.
 type groupKey struct {
-	ep      *upstream.Endpoint
-	purpose upstream.Purpose
-	owner   *pin // nil if all clients share the connections
+	ep         *upstream.Endpoint
+	purpose    upstream.Purpose
+	owner      *pin   // nil if all clients share the connections
+	serverName string // empty unless the pool has tls.sni_from_host
 }
 
 // exclusive reports whether each connection is dialed for one particular exchange and cannot serve another.
@@ -26,7 +27,7 @@ func (k groupKey) exclusive() bool { return k.ep.Proxy != "" || k.purpose == ups
 
 // groupKeyOf returns the key of the group in which e waits for a connection.
 func groupKeyOf(e *exchange) groupKey {
-	k := groupKey{ep: e.attempt.Endpoint}
+	k := groupKey{ep: e.attempt.Endpoint, serverName: e.serverName()}
 	switch {
 	case k.ep.Multiplexed():
 		k.owner = e.login.pin
@@ -105,7 +106,7 @@ func handshakeBackend(ctx context.Context, raw net.Conn, k groupKey, hello []byt
 		return dialedConn{h2: k.ep.Multiplexed()}, nil
 	}
 	mem := &memConn{Conn: raw}
-	conn, h2, err := k.ep.Secure(ctx, mem, k.purpose)
+	conn, h2, err := k.ep.Secure(ctx, mem, k.purpose, k.serverName)
 	if err != nil {
 		return dialedConn{}, err
 	}
@@ -133,7 +134,7 @@ func (p *connGroup) handleDialed(owner slotRef, m dialedConn, err error) {
 	}
 	switch {
 	case err == nil:
-		bc.tls = m.tls
+		bc.tls, bc.serverName = m.tls, p.key.serverName
 		p.useConn(bs, bc, m.h2)
 	case !own && !p.usesHTTP1():
 		p.failWaiting(upstream.ConnectFailed, err)

@@ -33,6 +33,9 @@ func (e *exchange) writeRequestH2(rest []byte, opts http1.Conn) []byte {
 			e.abortAttempt(upstream.BadRequest, why.Err())
 			return e.rejectEarly(proxy.RefusalOf(upstream.BadRequest), nil)
 		}
+		if e.enforceBodyLimit() {
+			return nil
+		}
 		bs.writeBody(out, e.req.done)
 	}
 	e.afterSend()

@@ -181,7 +181,7 @@ func (pc *pinState) close() {
 	if bc := pc.idle; bc != nil {
 		bc.close()
 	}
-	if own := pc.loop.backends.groups[groupKey{ep: pc.pin.Upstream.Endpoint(), owner: pc.pin}]; own != nil {
+	for _, own := range pc.loop.backends.pinnedGroups(pc.pin) {
 		for _, bc := range own.conns {
 			bc.h2.goingAway = true
 			bc.h2.markDirty()

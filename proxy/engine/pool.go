@@ -52,9 +52,12 @@ func (b *backendPool) idleList(number int) *idleList {
 // takeIdle removes and returns an idle connection to the backend of e, or nil if there is none. A client with a pinned
 // connection gets that one.
 func (b *backendPool) takeIdle(e *exchange) *backendConn {
-	at := &e.attempt
+	at, name := &e.attempt, e.serverName()
 	for {
 		bc := b.idleList(at.Upstream.Number()).top
+		for bc != nil && bc.serverName != name {
+			bc = bc.below
+		}
 		if p := e.login.pin; p != nil && (p.Conn.idle != nil || e.login.sameConn) {
 			bc = p.Conn.idle
 		}
@@ -67,7 +70,7 @@ func (b *backendPool) takeIdle(e *exchange) *backendConn {
 			bc.closeUnsolicited()
 			continue
 		}
-		if bc.endpoint != at.Endpoint { // the connection is to a previous address or a removed backend
+		if bc.endpoint != at.Endpoint || bc.serverName != name { // the connection is to a previous address, a removed backend or another host
 			bc.close()
 			continue
 		}
@@ -248,15 +251,18 @@ func (b *backendPool) dialsAsync(ep *upstream.Endpoint) bool {
 	return b.loop.engine.cfg.Portable || ep.Scheme == "https" || !ep.IP.IsValid()
 }
 
-// usesHTTP2 reports whether the loop has a shared HTTP/2 connection to ep.
-func (b *backendPool) usesHTTP2(ep *upstream.Endpoint) bool {
-	p := b.groups[groupKey{ep: ep}]
+// usesHTTP2 reports whether the loop has a shared HTTP/2 connection that e can use.
+func (b *backendPool) usesHTTP2(e *exchange) bool {
+	p := b.groups[groupKey{ep: e.attempt.Endpoint, serverName: e.serverName()}]
 	return p != nil && len(p.conns) > 0
 }
 
 func (b *backendPool) group(k groupKey) *connGroup {
 	p := b.groups[k]
 	if p == nil {
+		if k.serverName != "" {
+			b.limitNamedConns()
+		}
 		p = &connGroup{loop: b.loop, key: k}
 		b.groups[k] = p
 	}

@@ -79,7 +79,7 @@ func (e *exchange) formatRejection(f *proxy.Refusal, conn http1.Conn) {
 	why := e.req.reparse()
 	f = e.core.EditRefusal(f, func() string { id, _ := e.trace.RequestOf(&l.tmp.req); return id })
 	switch {
-	case f.Redirects() || why != http1.OK:
+	case f.Redirects() || f.Deliberate || why != http1.OK:
 		l.tmp.out = f.Append(l.tmp.out, l.proxy.NodeID(), e.req.verb, conn)
 	case e.req.verb == http1.POST && proxy.IsGRPC(unsafeString(l.tmp.req.Get(http1.ContentType))): // gRPC calls are always POST requests
 		l.tmp.out = f.AppendGRPC(l.tmp.out, l.proxy.NodeID(), conn)

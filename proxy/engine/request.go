@@ -19,6 +19,9 @@ type request struct {
 	idempotent bool // the request may be sent again if a keep-alive connection turns out to be closed
 	headSent   bool // the head has been written to the backend
 
+	host    string // the Host header; parsed only for pools with tls.sni_from_host
+	hasHost bool   // host has been parsed
+
 	upgrade   bool     // the client has requested a protocol upgrade
 	protocol  []byte   // value of the Upgrade header
 	acceptKey [28]byte // the Sec-WebSocket-Accept value that the backend must return

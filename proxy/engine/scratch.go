@@ -30,6 +30,7 @@ type scratch struct {
 	filtered []byte        // output of the last call of a body filter
 	bodyAt   int           // offset of the response body in the read buffer, not counting the headroom
 	fields   []http1.Field // the trailers to forward
+	hostReq  http1.Request // a request head that is parsed only for its host
 
 	frames []byte // the read buffer of HTTP/2 connections
 	hpack  http2.Scratch

@@ -31,6 +31,9 @@ func promises() map[string][]promise {
 		"access":           {{config: `{"allow":["127.0.0.0/8"]}`}},
 		"error_pages":      {{config: `{"pages":{"4xx":"<p>no","5xx":"<p>sorry"}}`}},
 		"maintenance":      {{config: `{"on":true,"allow":["127.0.0.0/8"]}`}},
+		"max_body":         {{config: `1000`}},
+		"respond":          {{config: `null`}}, // a route with a pool cannot have a fixed response; see testRespond
+		"cors":             {{`{"origins":["*"]}`, func(_ *responsePath, want http.Header) { want.Set("Access-Control-Allow-Origin", "*") }}},
 		"client_auth":      {{config: `{"ca":$CA,"mode":"optional"}`}},
 		"auth": {{forwardAuth("/allow"), func(p *responsePath, want http.Header) {
 			if !p.beforeAuth {

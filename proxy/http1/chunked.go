@@ -31,7 +31,8 @@ type Chunked struct {
 	state    chunkState
 	digits   int
 	left     uint64
-	ext      int // extension bytes in the current size line
+	size     uint64 // data bytes so far, without framing
+	ext      int    // extension bytes in the current size line
 	extTotal int
 	lim      Limits
 	section  []byte // the trailer section received so far
@@ -45,9 +46,22 @@ type Chunked struct {
 // Reset prepares c for a new body. It keeps the allocated buffers.
 func (c *Chunked) Reset(lim *Limits) {
 	c.state, c.digits, c.left, c.ext, c.extTotal, c.failed = chunkSize, 0, 0, 0, 0, OK
-	c.lim = *lim
+	c.lim, c.size = *lim, 0
 	c.lenient, c.bareLines, c.fault = false, false, OK
 	c.section, c.trailers = c.section[:0], c.trailers[:0]
+}
+
+// Size returns the number of data bytes that have been consumed, without framing.
+func (c *Chunked) Size() uint64 { return c.size }
+
+// consumeData consumes up to n bytes of the current chunk's data and returns how many it consumed.
+func (c *Chunked) consumeData(n int) int {
+	k := min(uint64(n), c.left)
+	c.size += k
+	if c.left -= k; c.left == 0 {
+		c.state = chunkDataCR
+	}
+	return int(k)
 }
 
 // Trailers returns the trailers, which are complete once the body has ended. They are valid until Reset.
@@ -66,10 +80,7 @@ func (c *Chunked) Next(b []byte) (n int, data []byte, why Reason) {
 	i := 0
 	for i < len(b) && c.failed == OK && c.state != chunkDone {
 		if c.state == chunkData {
-			k := int(min(uint64(len(b)-i), c.left))
-			if c.left -= uint64(k); c.left == 0 {
-				c.state = chunkDataCR
-			}
+			k := c.consumeData(len(b) - i)
 			return i + k, b[i : i+k], More
 		}
 		i += c.step(b[i:])
@@ -87,10 +98,7 @@ func (c *Chunked) NextFramed(b []byte) (n int, keep []byte, why Reason) {
 	start := i
 	for i < len(b) && c.failed == OK && c.state < chunkTrailer {
 		if c.state == chunkData {
-			k := int(min(uint64(len(b)-i), c.left))
-			if c.left -= uint64(k); c.left == 0 {
-				c.state = chunkDataCR
-			}
+			k := c.consumeData(len(b) - i)
 			i += k
 			continue
 		}

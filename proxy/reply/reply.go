@@ -26,6 +26,8 @@ type Refusal struct {
 	Close  bool    // the client connection must be closed after the response
 	Header []Field // in addition to the headers that every generated response has
 	Own    []byte  // if not nil, a body to send verbatim; Header must hold its Content-Type
+	// Deliberate marks a route's fixed response, which is the operator's content and is never treated as an error or a redirect.
+	Deliberate bool
 }
 
 // Field is an HTTP header. Name must be in canonical form, and Value must be valid.
@@ -54,7 +56,7 @@ func (f *Refusal) Get(name string) string {
 }
 
 // Redirects reports whether f is a redirect. lbnode generates no body for redirects.
-func (f *Refusal) Redirects() bool { return f.Status/100 == 3 }
+func (f *Refusal) Redirects() bool { return f.Status/100 == 3 && !f.Deliberate }
 
 // bare reports whether lbnode generates no body for f, because f is a redirect, is not an error, or has a verbatim
 // body.
@@ -95,8 +97,12 @@ func (f *Refusal) AppendTo(dst []byte, node string, verb http1.Verb, c http1.Con
 	if !f.bare() {
 		dst = append(append(append(dst, "\r\nContent-Type: "...), contentTypes[r.Wants()]...), "\r\nCache-Control: no-store"...)
 	}
-	dst = append(dst, "\r\nContent-Length: "...)
-	dst = strconv.AppendInt(dst, int64(len(body)), 10)
+	if f.Status != http.StatusNoContent && f.Status != http.StatusNotModified { // RFC 9110 §8.6
+		dst = append(dst, "\r\nContent-Length: "...)
+		dst = strconv.AppendInt(dst, int64(len(body)), 10)
+	} else {
+		body = nil
+	}
 	dst = append(f.appendFields(dst, node, c), "\r\n"...)
 	if verb == http1.HEAD {
 		return dst

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"errors"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/fdlimit"
@@ -26,6 +27,7 @@ const (
 	DrainClosed           // the request was aborted because the backend's drain reached its deadline
 	Raced                 // the backend closed an idle connection just as it was being reused
 	NoSocket              // this node ran out of file descriptors or ports; nothing was sent, and the backend is not at fault
+	NameRejected          // the TLS handshake failed for the request's host; the client chose that name, so the backend is not at fault
 )
 
 var kinds = [...]struct {
@@ -46,6 +48,7 @@ var kinds = [...]struct {
 	DrainClosed:      {"drain_closed", stats.DrainClosed, false},
 	Raced:            {"keepalive_race", stats.KeepAliveRace, true},
 	NoSocket:         {"no_socket", stats.Internal, false},
+	NameRejected:     {"name_rejected", stats.ConnectFailed, false},
 }
 
 // String returns the kind's stable name, or "unknown" for an invalid value.
@@ -65,12 +68,17 @@ func (k Kind) Stats() stats.Kind {
 }
 
 // NothingSent reports whether the attempt failed before any of the request could reach the backend.
-func (k Kind) NothingSent() bool { return k == ConnectFailed || k == ConnectTimeout || k == NoSocket }
+func (k Kind) NothingSent() bool {
+	return k == ConnectFailed || k == ConnectTimeout || k == NoSocket || k == NameRejected
+}
 
-// DialKind classifies a dial error as [ConnectFailed] or [NoSocket].
+// DialKind classifies a dial error as [ConnectFailed], [NoSocket] or [NameRejected].
 func DialKind(err error) Kind {
 	if fdlimit.IsShortage(err) {
 		return NoSocket
+	}
+	if errors.Is(err, errServerName) {
+		return NameRejected
 	}
 	return ConnectFailed
 }

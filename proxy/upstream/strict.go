@@ -142,8 +142,16 @@ func (p Purpose) filterALPN(next []string) []string {
 }
 
 // Secure performs a TLS handshake over raw with the pool's settings. It does not close raw on failure. h2 reports
-// whether HTTP/2 was negotiated.
-func (e *Endpoint) Secure(ctx context.Context, raw net.Conn, p Purpose) (c *tls.Conn, h2 bool, err error) {
-	c, err = handshake(ctx, raw, e.shared.secure, p.filterALPN(alpn(e.key())), e.Host)
+// whether HTTP/2 was negotiated. A non-empty serverName comes from a request and overrides the pool's server name.
+func (e *Endpoint) Secure(ctx context.Context, raw net.Conn, p Purpose, serverName string) (c *tls.Conn, h2 bool, err error) {
+	cfg := e.shared.secure
+	if serverName != "" {
+		cfg = cfg.Clone()
+		cfg.ServerName = serverName
+	}
+	c, err = handshake(ctx, raw, cfg, p.filterALPN(alpn(e.key())), e.Host)
+	if serverName != "" && mayDependOnName(err) {
+		err = fmt.Errorf("%w %q: %w", errServerName, serverName, err)
+	}
 	return c, err == nil && c.ConnectionState().NegotiatedProtocol == alpnH2, err
 }

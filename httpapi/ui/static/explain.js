@@ -54,7 +54,7 @@ function result({ agree, nodes, missing }) {
 }
 
 function outcome(x) {
-  if (x.refusal) return [badge('bad', String(x.refusal.status)), ` ${x.node} responds directly: ${x.refusal.detail || x.refusal.code}`];
+  if (x.refusal) return [badge(x.refusal.status < 400 ? 'ok' : 'bad', String(x.refusal.status)), ` ${x.node} responds directly: ${x.refusal.detail || x.refusal.code}`];
   if (x.redirect) return [badge('accent', String(x.redirect.status)), ' redirected to ', h('code', {}, x.redirect.location)];
   if (x.outcome === 'queued') return [badge('warn', 'waits'), ` in the queue of pool ${x.pool.id}`];
   const b = x.pool?.backends.find((c) => c.picked);

@@ -1,0 +1,211 @@
+package action
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/state"
+)
+
+// prefixMap describes a rewrite that replaces one path prefix with another. Neither prefix ends with a slash.
+type prefixMap struct{ public, backend string }
+
+// prefixMapOf returns the prefixes that a route's rewrite exchanges. They are empty if the route rewrites no prefix.
+func prefixMapOf(r *state.RouteSpec) prefixMap {
+	if w := r.Rewrite; w.ReplacePrefix != "" {
+		return prefixMap{normalPrefix(r.Match.Path), normalPrefix(w.ReplacePrefix)}
+	}
+	return prefixMap{public: normalPrefix(r.Rewrite.StripPrefix)}
+}
+
+// appliedTo returns m if the rewrite changes the given request path, and an empty prefixMap otherwise.
+func (m prefixMap) appliedTo(path string) prefixMap {
+	if _, ok := cutSegments(Normal(path), m.public); ok {
+		return m
+	}
+	return prefixMap{}
+}
+
+// SetPrefix sets X-Forwarded-Prefix to the prefix that the rewrite removed from the request's path, if the route has
+// rewrite.forwarded_prefix. The received value is dropped even if a trusted proxy sent it, because most proxies pass
+// that header on from their clients.
+func (s *Plan) SetPrefix(f Fields, q *Request) {
+	if s.prefix != nil {
+		f.Purge("X-Forwarded-Prefix")
+		addUnlessEmpty(f, "X-Forwarded-Prefix", s.prefix.appliedTo(q.Path).public)
+	}
+}
+
+// compileReverse returns the action that translates the URLs and cookie paths in a backend's response headers to the
+// form that the client uses.
+func compileReverse(route *state.RouteSpec, _ Action, _ *Env) Action {
+	w, prefixes := route.Rewrite, prefixMapOf(route)
+	if w.Location == "" && !w.CookiePath {
+		return nil
+	}
+	return ResponseHook(func(r *Response) {
+		if r.Backend == nil {
+			return
+		}
+		v := reverser{rewrite: &w, prefixMap: prefixes.appliedTo(r.Request.Path), q: r.Request, address: r.Backend}
+		v.backend = r.Backend.Base + v.backend
+		if w.Location != "" {
+			editValues(r.Header, "Location", v.url)
+			editValues(r.Header, "Content-Location", v.url)
+			editValues(r.Header, "Refresh", v.refresh)
+		}
+		if w.CookiePath {
+			editValues(r.Header, "Set-Cookie", v.cookie)
+		}
+	})
+}
+
+// editValues replaces each value of a header with the result of edit.
+func editValues(h ResponseFields, name string, edit func(string) string) {
+	values := h.Values(name)
+	edited := make([]string, len(values))
+	for i, v := range values {
+		edited[i] = edit(v)
+	}
+	if slices.Equal(values, edited) {
+		return
+	}
+	h.Remove(name)
+	for _, v := range edited {
+		h.Add(name, v)
+	}
+}
+
+// reverser undoes a route's rewrite for one response.
+type reverser struct {
+	prefixMap // backend includes the base path of the backend's address
+	rewrite   *state.Rewrite
+	q         *Request
+	address   *state.Address
+}
+
+// path translates a backend's path, which may be followed by a query or fragment. It returns false if the path is
+// outside the backend's prefix, so that clients cannot reach the path through this route.
+func (v *reverser) path(p string) (string, bool) {
+	if v.rewrite.ForwardedPrefix && v.public != "" && hasPathPrefix(p, v.public) {
+		return p, true // the backend has used X-Forwarded-Prefix
+	}
+	if !hasPathPrefix(p, v.backend) {
+		return "", false
+	}
+	if p = v.public + p[len(v.backend):]; !strings.HasPrefix(p, "/") {
+		p = "/" + p
+	}
+	return p, true
+}
+
+func hasPathPrefix(p, prefix string) bool {
+	rest, ok := strings.CutPrefix(p, prefix)
+	return ok && (rest == "" || strings.IndexByte("/;?#", rest[0]) >= 0)
+}
+
+// url translates a URL. It returns the URL unchanged if the URL refers to another site or is relative to the request's path.
+func (v *reverser) url(u string) string {
+	scheme, authority, rest := splitURL(u)
+	origin, all := u[:len(u)-len(rest)], v.rewrite.Location == state.LocationAll
+	switch {
+	case authority == "":
+		if !all || origin != "" || !strings.HasPrefix(rest, "/") || startsWithHost(rest) {
+			return u
+		}
+	case v.isPublic(scheme, authority): // the scheme is kept, because the backend may be redirecting the client to HTTPS
+		if !all {
+			return u
+		}
+	case !v.isBackend(scheme, authority):
+		return u
+	case v.q.Host == "":
+		origin = ""
+	default:
+		origin = v.q.Scheme + "://" + v.q.Host
+	}
+	path, ok := v.path(rest)
+	if !ok || origin == "" && startsWithHost(path) {
+		return u
+	}
+	return origin + path
+}
+
+// startsWithHost reports whether a browser would read the first segment of a path as a host. Browsers ignore tabs in URLs.
+func startsWithHost(path string) bool {
+	return len(path) > 1 && strings.IndexByte("/\\\t", path[1]) >= 0
+}
+
+// splitURL splits an http, https or scheme-relative URL. It returns any other reference as rest.
+func splitURL(u string) (scheme, authority, rest string) {
+	for _, start := range [...]string{"http://", "https://", "//"} {
+		if hasPrefixFold(u, start) {
+			rest = u[len(start):]
+			end := strings.IndexAny(rest, "/?#")
+			if end < 0 {
+				end = len(rest)
+			}
+			return strings.TrimRight(start, ":/"), rest[:end], rest[end:]
+		}
+	}
+	return "", "", u
+}
+
+// isPublic reports whether a URL refers to the host that the client requested.
+func (v *reverser) isPublic(scheme, authority string) bool {
+	return strings.EqualFold(withoutDefaultPort(authority, cmp.Or(scheme, v.q.Scheme)), withoutDefaultPort(v.q.Host, v.q.Scheme))
+}
+
+// isBackend reports whether a URL refers to the backend: by its address, by the Host header that the backend received,
+// or by the name in that header together with the backend's port.
+func (v *reverser) isBackend(scheme, authority string) bool {
+	own := v.address.Scheme
+	if scheme != "" && scheme != own {
+		return false
+	}
+	sent := v.rewrite.Host
+	switch sent {
+	case "":
+		sent = v.q.Host
+	case state.HostBackend:
+		sent = v.address.HostPort()
+	}
+	name, _ := http1.SplitHost(sent)
+	return isAnyOf(withoutDefaultPort(authority, own),
+		withoutDefaultPort(v.address.HostPort(), own), withoutDefaultPort(sent, own), withoutDefaultPort(name+":"+strconv.Itoa(int(v.address.Port)), own))
+}
+
+// refresh translates the URL in a Refresh header, such as "5; url=/login".
+func (v *reverser) refresh(value string) string {
+	target := strings.TrimLeft(value, "0123456789. \t;,")
+	if hasPrefixFold(target, "url") {
+		target = strings.TrimLeft(target[len("url"):], " \t=")
+	}
+	target = strings.TrimLeft(target, `"'`)
+	u := strings.TrimRight(target, `"'`)
+	return value[:len(value)-len(target)] + v.url(u) + target[len(u):]
+}
+
+// cookie translates the Path attribute of a Set-Cookie header.
+func (v *reverser) cookie(value string) string {
+	if hasPrefixFold(value, "__Host-") { // browsers reject such a cookie unless its path is /
+		return value
+	}
+	parts := strings.Split(value, ";")
+	for i := 1; i < len(parts); i++ {
+		name, path, _ := strings.Cut(parts[i], "=")
+		if path = strings.TrimSpace(path); !strings.EqualFold(strings.TrimSpace(name), "path") || !strings.HasPrefix(path, "/") {
+			continue
+		}
+		if to, ok := v.path(strings.TrimSuffix(path, "/")); ok {
+			if path != "/" && strings.HasSuffix(path, "/") && to != "/" { // the path / becomes /app, because /app/ would not cover /app itself
+				to += "/"
+			}
+			parts[i] = name + "=" + to
+		}
+	}
+	return strings.Join(parts, ";")
+}
