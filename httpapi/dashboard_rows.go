@@ -210,9 +210,11 @@ func (m *rowMaker) pool(r *row, p *state.Pool) {
 	case f.Panics:
 		r.setState(toneBad, "failing")
 		r.Why = "no backend is healthy, so unhealthy backends get the requests (on_empty: panic)"
-	case f.Usable == 0 && len(f.Routes) > 0:
+	case f.Usable == 0 && f.Used():
 		r.setState(toneBad, "empty")
-		r.Why = "requests get 503"
+		if r.Why = "requests get 503"; len(f.Routes) == 0 {
+			r.Why = "streams reject their clients"
+		}
 	case len(f.Failing) > 0 || f.DiscoveryError != "" || f.Backups:
 		r.setState(toneWarn, "degraded")
 		if r.Why = f.DiscoveryError; f.Backups {
@@ -220,7 +222,7 @@ func (m *rowMaker) pool(r *row, p *state.Pool) {
 		} else if r.Failing > 0 {
 			r.Why = fmt.Sprintf("%d of %d failing", r.Failing, f.Backends)
 		}
-	case len(f.Routes) == 0:
+	case !f.Used():
 		r.setState(toneIdle, "no route")
 	default:
 		r.setState(toneOK, "ready")

@@ -30,6 +30,9 @@ func getHealth(c *call) (response, error) {
 		f.VIPs = append(f.VIPs, vipResponse(o.(*state.VIP), c.s.cfg.VIPs.Nodes(o.(*state.VIP))))
 	}
 	c.s.addListenerFacts(v, &f)
+	for s := range v.Streams() {
+		f.Streams = append(f.Streams, c.s.streamWithStates(s))
+	}
 	f.Impaired = c.s.cfg.VIPs.Impaired()
 	f.Labels = backendLabels(v)
 	out := diagnose.Of(f)
@@ -78,7 +81,7 @@ func (c *call) askNodes(v *state.View, f *diagnose.Facts) (missing []string) {
 	return slices.Compact(missing)
 }
 
-// poolFacts returns the routes and backend availability of each pool.
+// poolFacts returns the routes, streams and backend availability of each pool.
 func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 	routes := map[string][]string{}
 	for _, r := range slices.AppendSeq(v.BuiltInRoutes(), v.Routes()) {
@@ -86,10 +89,16 @@ func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 			routes[p] = append(routes[p], r.ID)
 		}
 	}
+	streams := map[string][]string{}
+	for s := range v.Streams() {
+		for _, p := range slices.Compact(slices.Sorted(slices.Values(s.Pools()))) {
+			streams[p] = append(streams[p], s.ID)
+		}
+	}
 	out := make([]diagnose.Pool, 0, v.Len(state.KindPool))
 	at := map[string]int{}
 	for p := range v.Pools() {
-		f := diagnose.Pool{ID: p.ID, Routes: routes[p.ID], Backups: true, Discovers: p.Discover.On()}
+		f := diagnose.Pool{ID: p.ID, Routes: routes[p.ID], Streams: streams[p.ID], Backups: true, Discovers: p.Discover.On()}
 		if d := p.Discovery; d != nil && d.Failing {
 			f.DiscoveryError, f.DiscoveryErrorSince = d.Text, d.Since.UTC()
 		} else if d != nil {
@@ -107,7 +116,7 @@ func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 				f.Failing = append(f.Failing, failingBackend(b, rt))
 			}
 		}
-		if f.Backends == 0 && len(f.Routes) > 0 && len(routes[state.DefaultPool]) == 0 {
+		if f.Backends == 0 && f.Used() && len(routes[state.DefaultPool]) == 0 {
 			f.StrayBackend = strayBackend(v, p.ID)
 		}
 		f.Backups = f.Backups && f.Usable > 0

@@ -24,6 +24,7 @@ type Facts struct {
 	Certificates []api.Certificate
 	VIPs         []api.VIP
 	Listeners    []api.Listener
+	Streams      []api.Stream
 	Routes       map[string]Traffic          // by route ID
 	Backups      map[string]api.BackupStatus // by node ID
 	KeyFailures  map[string][]KeyFailure     // by node ID
@@ -38,6 +39,7 @@ type Facts struct {
 type Pool struct {
 	ID        string
 	Routes    []string // the IDs of the routes that use the pool
+	Streams   []string // the IDs of the streams that use the pool
 	Backends  int
 	Usable    int       // the number of usable backends, including backups
 	UsableIDs []string  // the IDs of the usable backends
@@ -66,7 +68,7 @@ type Failing struct {
 // Of returns the findings for f, most severe first, with an overall level and a summary.
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
-		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.certificates(), f.unservedCertificates(), f.pending())}
+		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.certificates(), f.unservedCertificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	if out.Findings == nil {
 		out.Findings = []api.Finding{}
@@ -87,7 +89,7 @@ func (f Facts) summary(h api.ServiceHealth) string {
 	if h.Level == api.LevelOK {
 		usable, all, routes := 0, 0, 0
 		for _, p := range f.Pools {
-			usable, all, routes = usable+p.Usable, all+p.Backends, routes+len(p.Routes)
+			usable, all, routes = usable+p.Usable, all+p.Backends, routes+len(p.Routes)+len(p.Streams)
 		}
 		voters := fmt.Sprintf("%d of %s alive", f.Cluster.LiveVoters, count(len(f.Cluster.Voters), "voter"))
 		switch {
@@ -212,7 +214,7 @@ func (f Facts) nodes() (out []api.Finding) {
 // backends, so that the cause is listed before the symptom.
 func (f Facts) impairedLevel(id string) string {
 	holds := slices.ContainsFunc(f.VIPs, func(v api.VIP) bool { return v.Holder == id })
-	explains := id == f.Cluster.Node && slices.ContainsFunc(f.Pools, func(p Pool) bool { return p.Usable == 0 && len(p.Failing) > 0 && len(p.Routes) > 0 })
+	explains := id == f.Cluster.Node && slices.ContainsFunc(f.Pools, func(p Pool) bool { return p.Usable == 0 && len(p.Failing) > 0 && p.Used() })
 	if holds || explains {
 		return api.LevelCritical
 	}
@@ -238,11 +240,11 @@ func (f Facts) pools() (out []api.Finding) {
 		if len(p.Failing) == 1 {
 			verb = "is down"
 		}
-		serves := fmt.Sprintf("%s it", count(len(p.Routes), "route uses", "routes use"))
+		serves := p.usage()
 		switch {
 		case p.Usable == 0 && p.Fallback != "":
 			o.Level, o.Code, o.Text = api.LevelWarning, "pool_fallen_back", fmt.Sprintf("pool %s has no usable backend, so its requests go to fallback pool %s", p.ID, p.Fallback)
-		case len(p.Routes) == 0 && len(p.Failing) == 0:
+		case !p.Used() && len(p.Failing) == 0:
 			continue
 		case p.Backends == 0:
 			o.Level, o.Code, o.Text, o.Fix = api.LevelCritical, "pool_empty", fmt.Sprintf("pool %s has no backends, but %s", p.ID, serves), "run `lbctl add backend ADDRESS --pool "+p.ID+"`"
@@ -252,9 +254,9 @@ func (f Facts) pools() (out []api.Finding) {
 			if p.Discovers {
 				o.Fix = "run `lbctl show pool " + p.ID + "` for details"
 			}
-		case p.Usable == 0 && p.Panics && len(p.Routes) > 0:
+		case p.Usable == 0 && p.Panics && p.Used():
 			o.Level, o.Code, o.Text = api.LevelCritical, "pool_failing", fmt.Sprintf("all backends in pool %s are down, but lbnode still tries them (on_empty is panic)%s", p.ID, f.firstFailure(p.Failing))
-		case p.Usable == 0 && len(p.Routes) > 0:
+		case p.Usable == 0 && p.Used():
 			o.Level, o.Code, o.Text = api.LevelCritical, "pool_unusable", fmt.Sprintf("pool %s has no usable backend%s; %s", p.ID, f.firstFailure(p.Failing), serves)
 		case len(p.Failing) > 0:
 			o.Level, o.Code, o.Text = api.LevelWarning, "backends_failing", fmt.Sprintf("%d of %s in pool %s %s%s", len(p.Failing), count(p.Backends, "backend"), p.ID, verb, f.firstFailure(p.Failing))

@@ -1,0 +1,25 @@
+package diagnose
+
+import "github.com/lbnode/lbnode/api"
+
+// streams reports the streams whose ports a node cannot open.
+func (f Facts) streams() (out []api.Finding) {
+	for _, s := range f.Streams {
+		out = append(out, portFindings("stream", s.ID, s.NodeStates)...)
+	}
+	return out
+}
+
+// Used reports whether a route or a stream sends traffic to the pool.
+func (p Pool) Used() bool { return len(p.Routes)+len(p.Streams) > 0 }
+
+// usage describes the users of the pool, such as "2 routes use it".
+func (p Pool) usage() string {
+	switch {
+	case len(p.Streams) == 0:
+		return count(len(p.Routes), "route uses", "routes use") + " it"
+	case len(p.Routes) == 0:
+		return count(len(p.Streams), "stream uses", "streams use") + " it"
+	}
+	return count(len(p.Routes), "route") + " and " + count(len(p.Streams), "stream") + " use it"
+}
