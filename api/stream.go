@@ -75,7 +75,7 @@ func (s Stream) HostPort() string {
 
 // StreamTimeouts holds the timeouts of a [Stream].
 type StreamTimeouts struct {
-	// The timeout for a TCP connection to one backend. The default is 2s.
+	// The timeout for a TCP connection to one backend or, for UDP, for resolving its name. The default is 2s.
 	Connect string `json:"connect" ref:"Duration"`
 	// The maximum time without data in either direction. The default is 1h for TCP and 1m for UDP. For TCP, 0s means no
 	// limit.

@@ -37,6 +37,7 @@ func (n *Node) endDrain(backendID string) (left bool) {
 	}
 	n.log.Info("drain deadline reached; closing in-flight requests", "backend", backendID, "in_flight", running)
 	n.engine.CutOff(backendID)
+	n.udp.CutOff(backendID)
 	n.opts.Before.CutOff(backendID)
 	return true
 }

@@ -33,6 +33,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/accesslog"
 	"github.com/lbnode/lbnode/proxy/engine"
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/udp"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state/backup"
 	"github.com/lbnode/lbnode/stats"
@@ -70,6 +71,7 @@ type Node struct {
 	names    *resolve.Resolver
 	proxy    *proxy.Proxy
 	engine   *engine.Engine
+	udp      *udp.Server
 	ports    *ports.Keeper
 	health   *health.Health
 	admin    *httpapi.Server

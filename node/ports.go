@@ -16,7 +16,7 @@ import (
 
 // buildPorts creates the components that open ports at run time and report their state to the other nodes.
 func (n *Node) buildPorts() {
-	n.ports = ports.NewKeeper(ports.Config{Engine: n.engine, Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Changed: n.portsChanged, Logger: n.log})
+	n.ports = ports.NewKeeper(ports.Config{Engine: n.buildUDP(), Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Changed: n.portsChanged, Logger: n.log})
 	n.portReports = &portReports{cluster: n.cluster, keeper: n.ports, started: n.startedAt.UnixMilli(), byNode: map[string]nodePorts{}}
 	handleJSON(n.cluster, portsMethod, n.portReports.receive)
 }

@@ -145,6 +145,7 @@ func (n *Node) drain() {
 	if err := n.engine.Shutdown(ctx); err != nil {
 		n.log.Warn("the drain timeout expired; aborted the remaining requests", "error", err)
 	}
+	n.stopUDP()
 	n.finishBBB(ctx)
 	n.awaitPredecessor(ctx)
 	n.closeAPI()

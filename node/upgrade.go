@@ -81,6 +81,11 @@ func (n *Node) startSuccessor(ctx context.Context, program string) (*handover.Su
 			f.Close()
 		}
 	}()
+	udpSockets, err := n.udp.Sockets()
+	if err != nil {
+		return nil, err
+	}
+	sockets = append(sockets, udpSockets...)
 	return handover.Start(ctx, handover.Config{
 		Program: program, Args: n.opts.Command, Sockets: sockets, Kept: n.opts.Given.Kept(), Sibling: systemd.Supervised(),
 	})
@@ -188,6 +193,7 @@ func (n *Node) finishRequests(stop <-chan struct{}, next *handover.Successor) er
 		next.Finish(done, quiet, n.inFlightByBackend, n.engine.CutOff)
 	}()
 	n.engine.BeginHandOver()
+	n.stopUDP()
 	n.awaitKeepAlives(stop, next)
 	n.opts.Before.Hurry()
 	defer time.AfterFunc(quietAfter, becomeQuiet).Stop()

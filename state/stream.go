@@ -40,7 +40,7 @@ const StartTLSPostgres StartTLS = "postgres"
 
 // StreamTimeouts holds the timeouts of a stream.
 type StreamTimeouts struct {
-	Connect Duration `json:"connect"` // time to connect to one backend; UDP ignores it
+	Connect Duration `json:"connect"` // time to connect to one backend; for UDP, time to resolve its name
 	Idle    Duration `json:"idle"`    // time without data in either direction; 0 means none, which only TCP allows
 }
 

@@ -19,6 +19,7 @@ type Sockets struct {
 
 	mu   sync.Mutex
 	free []*net.TCPListener
+	udp  []*net.UDPConn
 }
 
 // FromFiles creates listeners from files and closes the files.
@@ -26,11 +27,15 @@ func FromFiles(files []*os.File) (*Sockets, error) {
 	s := &Sockets{}
 	var errs []error
 	for _, f := range files {
+		if s.addUDP(f) {
+			f.Close()
+			continue
+		}
 		ln, err := net.FileListener(f)
 		f.Close() // FileListener has duplicated the descriptor
 		tcp, ok := ln.(*net.TCPListener)
 		if err == nil && !ok {
-			err = fmt.Errorf("%s is not a TCP socket", ln.Addr())
+			err = fmt.Errorf("%s is not a TCP or UDP socket", ln.Addr())
 			ln.Close()
 		}
 		if err != nil {
@@ -128,7 +133,11 @@ func (s *Sockets) Close() (unused []netip.AddrPort) {
 		}
 		ln.Close()
 	}
-	s.free = nil
+	for _, conn := range s.udp {
+		unused = append(unused, conn.LocalAddr().(*net.UDPAddr).AddrPort())
+		conn.Close()
+	}
+	s.free, s.udp = nil, nil
 	return unused
 }
 

@@ -1,0 +1,17 @@
+package proxy
+
+import (
+	"context"
+
+	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/proxy/upstream"
+)
+
+// RouteDatagram prepares x to pick a backend for a single datagram of a session that [Proxy.BeginStream] has admitted.
+// It updates no counters, so the caller must not call Finish on x.
+func (p *Proxy) RouteDatagram(x *Exchange, m *route.StreamMatch) *Refusal { return p.matchStream(x, m) }
+
+// AwaitNext is like [Exchange.Next], but blocks while x waits in the pool's queue.
+func (x *Exchange) AwaitNext(ctx context.Context) (upstream.Attempt, *Refusal) {
+	return x.nextBlocking(ctx)
+}

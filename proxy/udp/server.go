@@ -1,0 +1,144 @@
+package udp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/ports"
+)
+
+var errStopped = errors.New("the node is shutting down")
+
+// Config configures a Server.
+type Config struct {
+	Proxy  *proxy.Proxy
+	Listen listen.Config
+	Logger *slog.Logger
+}
+
+// Server serves the UDP streams of a node. It is safe for concurrent use.
+type Server struct {
+	cfg      Config
+	dial     func(ctx context.Context, network, address string) (net.Conn, error)
+	shared   sharedSockets
+	stopping chan struct{} // closed by Shutdown
+	wg       sync.WaitGroup
+
+	mu     sync.Mutex // guards the fields below, port.flows, and the marked fields of each flow
+	ports  map[netip.AddrPort]*port
+	queued int // memory used by the queues of all flows, in bytes
+}
+
+// New returns a Server without open ports.
+func New(cfg Config) *Server {
+	up := cfg.Proxy.Upstream()
+	dial := up.Names.Dialer(&net.Dialer{Control: up.Files.Control(func() {})})
+	return &Server{cfg: cfg, dial: dial, stopping: make(chan struct{}), ports: map[netip.AddrPort]*port{}}
+}
+
+// OpenPort implements [ports.Engine]. It prefers an inherited socket to binding a new one.
+func (s *Server) OpenPort(socket ports.Socket) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped() {
+		return errStopped
+	}
+	if s.ports[socket.Addr] != nil {
+		return nil
+	}
+	conn, err := s.cfg.Listen.ListenUDP(socket.HostPort())
+	if err != nil {
+		return err
+	}
+	p, err := newPort(s, conn)
+	if err != nil {
+		return errors.Join(err, conn.Close())
+	}
+	s.ports[socket.Addr] = p
+	s.wg.Go(p.readLoop)
+	return nil
+}
+
+// ClosePort implements [ports.Engine]. The port's sessions end, because their responses need the port's socket.
+func (s *Server) ClosePort(socket ports.Socket) {
+	s.mu.Lock()
+	p := s.ports[socket.Addr]
+	delete(s.ports, socket.Addr)
+	s.mu.Unlock()
+	if p != nil {
+		p.close()
+	}
+}
+
+// Sockets returns duplicates of the ports' descriptors, for a process that takes over from this process.
+func (s *Server) Sockets() (files []*os.File, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.ports {
+		f, err := p.conn.File()
+		if err != nil {
+			for _, f := range files {
+				f.Close()
+			}
+			return nil, fmt.Errorf("duplicate the socket of UDP port %d: %w", p.addr.Port(), err)
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+// CutOff ends the sessions that use a backend. The next datagram of each client starts a new session.
+func (s *Server) CutOff(backendID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.ports {
+		for _, f := range p.flows {
+			if f.backend == backendID {
+				f.cut = true
+				f.wakeUp()
+			}
+		}
+	}
+}
+
+// Shutdown stops reading from clients, and forwards the responses of open sessions until the sessions end or ctx is
+// done. It then closes all sockets. Unread datagrams remain available to a process that has inherited the ports.
+func (s *Server) Shutdown(ctx context.Context) {
+	s.mu.Lock()
+	if !s.stopped() {
+		close(s.stopping)
+	}
+	var open []*port
+	for _, p := range s.ports {
+		_ = p.conn.SetReadDeadline(time.Unix(1, 0)) // fails only if the socket is closed, which also stops the reader
+		open = append(open, p)
+	}
+	s.mu.Unlock()
+	closeAll := sync.OnceFunc(func() {
+		for _, p := range open {
+			p.close()
+		}
+	})
+	defer context.AfterFunc(ctx, closeAll)()
+	s.wg.Wait()
+	closeAll()
+	s.shared.close()
+}
+
+func (s *Server) stopped() bool {
+	select {
+	case <-s.stopping:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,224 @@
+//go:build linux
+
+package udp
+
+import (
+	"encoding/binary"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/state"
+)
+
+func TestSession_keepsItsBackend(t *testing.T) {
+	l := newLab(t, "", "")
+	l.backend("a", "p")
+	l.backend("b", "p")
+	c := l.client()
+	first := c.ask("hello")
+	for _, datagram := range []string{"", "again", strings.Repeat("x", 65000)} {
+		equal(t, "backend", c.ask(datagram), first)
+	}
+	if second := l.client().ask("hello"); second == first {
+		t.Errorf("both sessions use backend %s", first)
+	}
+	equal(t, "in-flight count", l.proxy.Set().InFlight(first), 1)
+}
+
+func TestSession_endsAfterResponses(t *testing.T) {
+	l := newLab(t, "", `,"responses":2`)
+	l.backend("a", "p")
+	c := l.client()
+	for range 3 {
+		c.send("twice")
+		equal(t, "responses", c.read()+", "+c.read(), "a first, a twice")
+		if e := l.ended(""); e.Proto != "UDP" || e.Stream != "s" || e.Pool != "p" || e.Backend != "a" || e.BytesIn != 5 || e.BytesOut != 14 {
+			t.Fatalf("access log entry = %+v", e)
+		}
+	}
+	counters := l.proxy.Table().MatchClient(l.proxy.Table().Stream("s"), l.addr.Addr()).Target.Stats()
+	if in, out := counters.Bytes(); in != 15 || out != 42 || counters.Active() != 0 {
+		t.Errorf("the stream has %d bytes in, %d bytes out and %d open sessions, want 15, 42 and 0", in, out, counters.Active())
+	}
+	equal(t, "in-flight count", l.proxy.Set().InFlight("a"), 0)
+}
+
+// A datagram that arrives while the previous session of its client is ending must not be lost.
+func TestSession_backToBack(t *testing.T) {
+	l := newLab(t, "", `,"responses":1`)
+	l.backend("a", "p")
+	c := l.client()
+	for range 300 {
+		c.ask("query")
+	}
+}
+
+func TestSession_idleTimeout(t *testing.T) {
+	l := newLab(t, "", `,"responses":1,"timeouts":{"idle":"100ms"}`)
+	l.backend("a", "p")
+	l.client().send("quiet")
+	l.ended("idle_timeout")
+	equal(t, "failures", len(l.failures), 0)
+	equal(t, "in-flight count", l.proxy.Set().InFlight("a"), 0)
+}
+
+func TestPort_respondsFromTheAddressAsked(t *testing.T) {
+	l := newLab(t, "", "")
+	l.backend("a", "p")
+	l.put(state.KindPool, `{"id":"q","health":{"type":"none"}}`)
+	l.backend("b", "q")
+	l.stream("t", `,"address":"127.0.0.3","backend_pool":"q"`)
+	equal(t, "backend for 127.0.0.2", l.clientOf("127.0.0.1", "127.0.0.2").ask("hello"), "a")
+	equal(t, "backend for 127.0.0.3", l.clientOf("127.0.0.1", "127.0.0.3").ask("hello"), "b")
+	if probe, err := net.ListenPacket("udp", "[::1]:0"); err == nil {
+		probe.Close()
+		equal(t, "backend for ::1", l.clientOf("::1", "::1").ask("hello"), "a")
+	}
+}
+
+func TestSession_admission(t *testing.T) {
+	l := newLab(t, "", `,"access":{"deny":["127.0.0.9"]},"max_connections":2,"max_connections_per_client":1`)
+	l.backend("a", "p")
+	l.clientOf("127.0.0.9", "127.0.0.1").send("denied")
+	l.ended("access_denied")
+	first := l.client()
+	first.ask("hello")
+	l.client().send("second session")
+	l.ended("client_connections")
+	l.clientOf("127.0.0.2", "127.0.0.1").ask("hello")
+	l.clientOf("127.0.0.3", "127.0.0.1").send("third session")
+	l.ended("connection_refused")
+	first.ask("still open")
+	equal(t, "datagrams at the backend", len(l.received), 3)
+}
+
+func TestSession_split(t *testing.T) {
+	l := newLab(t, "", "")
+	l.backend("a", "p")
+	l.put(state.KindPool, `{"id":"q","health":{"type":"none"}}`)
+	l.backend("b", "q")
+	before := l.client()
+	before.ask("hello")
+	l.stream("s", `,"split":[{"pool":"p","weight":0},{"pool":"q","weight":1}]`)
+	equal(t, "backend of a new session", l.client().ask("hello"), "b")
+	equal(t, "backend of the open session", before.ask("hello"), "a")
+}
+
+func TestSession_retriesAfterRefusal(t *testing.T) {
+	l := newLab(t, "", "")
+	backends := map[string]*net.UDPConn{"a": l.backend("a", "p"), "b": l.backend("b", "p")}
+	c := l.client()
+	first := c.ask("one")
+	backends[first].Close()
+	second := c.ask("two")
+	equal(t, "failed backend", next(t, l.failures), first)
+	backends[second].Close()
+	c.send("three")
+	equal(t, "attempts", l.ended("connect_failed").Attempts, 2)
+	equal(t, "in-flight count", l.proxy.Set().InFlight("a")+l.proxy.Set().InFlight("b"), 0)
+}
+
+func TestSession_drainAndCutOff(t *testing.T) {
+	l := newLab(t, "", "")
+	a := l.backend("a", "p")
+	c := l.client()
+	c.ask("hello")
+	l.backend("b", "p")
+	l.put(state.KindBackend, `{"id":"a","pool":"p","address":%q,"admin_state":"stopped"}`, a.LocalAddr())
+	for range 2 {
+		equal(t, "backend of a new session", l.client().ask("hello"), "b")
+	}
+	equal(t, "backend of the open session", c.ask("hello"), "a")
+	l.server.CutOff("a")
+	l.ended("drain_closed")
+	equal(t, "in-flight count", l.proxy.Set().InFlight("a"), 0)
+	equal(t, "backend after CutOff", c.ask("hello"), "b")
+}
+
+func TestSession_proxyHeader(t *testing.T) {
+	l := newLab(t, `,"proxy_protocol":"v2"`, "")
+	l.backend("a", "p")
+	c := l.clientOf("127.0.0.5", "127.0.0.6")
+	want := []byte("a \r\n\r\n\x00\r\nQUIT\n\x21\x12\x00\x0c\x7f\x00\x00\x05\x7f\x00\x00\x06")
+	want = binary.BigEndian.AppendUint16(want, c.conn.LocalAddr().(*net.UDPAddr).AddrPort().Port())
+	want = binary.BigEndian.AppendUint16(want, l.addr.Port())
+	c.send(strings.Repeat("x", 65507)) // too large with a header, so only this datagram is dropped
+	for range 2 {
+		c.send("hello")
+		equal(t, "datagram", next(t, l.received), string(want)+"hello")
+	}
+}
+
+func TestSession_samePortRefusalIsNotAFailure(t *testing.T) {
+	l := newLab(t, "", `,"address":"127.0.0.1","same_port":true`)
+	l.server.ClosePort(l.socket())
+	socket := l.socket()
+	socket.Addr = l.addr
+	l.check(l.server.OpenPort(socket))
+	l.put(state.KindBackend, `{"id":"a","pool":"p","address":"127.0.0.7:1"}`)
+	l.client().send("hello")
+	equal(t, "address", l.ended("connect_failed").Address, strings.Replace(l.addr.String(), "127.0.0.1", "127.0.0.7", 1))
+	equal(t, "failures", len(l.failures), 0)
+}
+
+func TestOneWay_balancesEachDatagram(t *testing.T) {
+	l := newLab(t, "", `,"responses":0`)
+	a := l.backend("a", "p")
+	l.backend("b", "p")
+	c, counts := l.client(), map[string]int{}
+	for range 10 {
+		c.send("quiet")
+	}
+	for range 10 {
+		counts[next(t, l.received)]++
+	}
+	if counts["a quiet"] != 5 || counts["b quiet"] != 5 {
+		t.Fatalf("the backends received %v, want 5 datagrams each", counts)
+	}
+
+	a.Close()
+	for range 20 {
+		c.send("quiet")
+	}
+	equal(t, "failed backend", next(t, l.failures), "a")
+	for range 15 { // without retries, b would get only 10 datagrams
+		equal(t, "datagram", next(t, l.received), "b quiet")
+	}
+}
+
+func TestOneWay_followsAChangedStream(t *testing.T) {
+	l := newLab(t, "", `,"responses":0`)
+	l.backend("a", "p")
+	c := l.client()
+	c.send("quiet")
+	next(t, l.received)
+	l.stream("s", `,"responses":1`)
+	c.ask("hello")
+}
+
+func TestServer_closePortEndsSessions(t *testing.T) {
+	l := newLab(t, "", "")
+	l.backend("a", "p")
+	l.client().ask("hello")
+	l.server.ClosePort(l.socket())
+	l.ended("")
+	l.check(l.server.OpenPort(l.socket()))
+	l.client().ask("hello")
+}
+
+// A datagram that arrives between the two servers waits in the inherited socket.
+func TestServer_handsOverItsPorts(t *testing.T) {
+	l := newLab(t, "", `,"responses":1`)
+	l.backend("a", "p")
+	files, err := l.server.Sockets()
+	l.check(err)
+	given, err := listen.FromFiles(files)
+	l.check(err)
+	l.server.Shutdown(t.Context())
+	c := l.client()
+	c.send("waiting")
+	l.start(given)
+	equal(t, "response", c.read(), "a waiting")
+}
