@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ const (
 	nodes           = 3
 	upTimeout       = 30 * time.Second // limits the wait for the cluster to form
 	requestInterval = 50 * time.Millisecond
+	siteHost        = "shop.localhost" // browsers and curl resolve *.localhost to loopback without DNS
 )
 
 // settings are the demo's flags.
@@ -66,6 +68,7 @@ type demo struct {
 	redraw bool
 
 	backends []sampleBackend
+	shop     sampleBackend // the backend of the HTTPS site
 	nodes    []member
 	client   *client.Client
 
@@ -83,8 +86,8 @@ type sampleBackend struct {
 // member is one node of the demo cluster.
 type member struct {
 	*process
-	proxy, api, cluster string
-	traffic             *traffic
+	proxy, tls, api, cluster string
+	traffic                  *traffic
 }
 
 func (d *demo) run(ctx context.Context) error {
@@ -96,7 +99,7 @@ func (d *demo) run(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
 	defer stop()
-	fmt.Fprintln(d.out, "Starting three nodes and three sample backends …")
+	fmt.Fprintln(d.out, "Starting three nodes and four sample backends …")
 	for _, p := range d.processes() {
 		if err := p.start(); err != nil {
 			return err
@@ -121,27 +124,34 @@ func (d *demo) plan() error {
 		failed = errors.Join(failed, err)
 		return a
 	}
-	for i, weight := range []int{3, 2, 1} {
-		name := fmt.Sprintf("users-v%d", i+1)
-		b := sampleBackend{addr: addr(9001 + i), weight: weight}
+	backend := func(name string, port, weight int) sampleBackend {
+		b := sampleBackend{addr: addr(port), weight: weight}
 		b.process = &process{name: name, log: logFile(d.dir, name), args: []string{"demo", "backend", "--addr", b.addr, "--name", name}}
-		d.backends = append(d.backends, b)
+		return b
 	}
+	d.backends = []sampleBackend{backend("users-v1", 9001, 3), backend("users-v2", 9002, 2), backend("users-v3", 9003, 1)}
+	d.shop = backend("shop", 9004, 1)
 	var urls []string
 	for i := range nodes {
 		name := fmt.Sprintf("node%d", i+1)
-		m := member{proxy: addr(8080 + i), api: addr(9080 + i), cluster: addr(7946 + i)}
-		args := []string{"--name", name, "--data-dir", d.dir + "/" + name, "--proxy-addr", m.proxy, "--api-addr", m.api, "--cluster-addr", m.cluster}
+		m := member{proxy: addr(8080 + i), tls: addr(8443 + i), api: addr(9080 + i), cluster: addr(7946 + i)}
+		args := []string{"--name", name, "--data-dir", d.dir + "/" + name, "--proxy-addr", m.proxy, "--proxy-tls-addr", m.tls, "--api-addr", m.api, "--cluster-addr", m.cluster}
 		if i > 0 {
 			args = append(args, "--join", d.nodes[0].cluster)
 		}
 		m.process = &process{name: name, log: logFile(d.dir, name), args: args}
-		m.traffic = &traffic{url: "http://" + m.proxy + "/users"}
 		d.nodes = append(d.nodes, m)
 		urls = append(urls, "http://"+m.api)
 	}
 	if failed != nil {
 		return failed
+	}
+	for i := range d.nodes {
+		t := &traffic{}
+		for j := range nodes {
+			t.urls = append(t.urls, "http://"+d.nodes[(i+j)%nodes].proxy+"/users")
+		}
+		d.nodes[i].traffic = t
 	}
 	cfg := client.DefaultConfig()
 	cfg.URLs, cfg.Timeout = urls, 3*time.Second
@@ -151,7 +161,7 @@ func (d *demo) plan() error {
 }
 
 func (d *demo) processes() []*process {
-	var ps []*process
+	ps := []*process{d.shop.process}
 	for _, b := range d.backends {
 		ps = append(ps, b.process)
 	}
@@ -161,7 +171,7 @@ func (d *demo) processes() []*process {
 	return ps
 }
 
-// setUp waits for the cluster to form, and creates the backends and the route through the admin API.
+// setUp waits for the cluster to form, and creates the backends, routes and site through the admin API.
 func (d *demo) setUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, upTimeout)
 	defer cancel()
@@ -185,6 +195,12 @@ func (d *demo) setUp(ctx context.Context) error {
 	if _, _, err := d.client.Routes().Create(ctx, route, client.Write{}); err != nil {
 		return err
 	}
+	if _, _, err := d.client.Routes().Create(ctx, api.RouteInput{ID: "home", BackendPool: "users-service"}, client.Write{}); err != nil {
+		return err
+	}
+	if err := d.exposeSite(ctx); err != nil {
+		return err
+	}
 	return poll(ctx, "healthy backends", func() bool {
 		h, err := d.client.Health(ctx)
 		for _, b := range d.backends {
@@ -195,6 +211,30 @@ func (d *demo) setUp(ctx context.Context) error {
 		return err == nil
 	})
 }
+
+// exposeSite creates a site with HTTPS, and saves the root certificate of the local CA.
+func (d *demo) exposeSite(ctx context.Context) error {
+	in := api.ExposeInput{Hosts: []string{siteHost}, Backends: []string{d.shop.addr}}
+	if _, err := d.client.Expose(ctx, in, client.Write{}); err != nil {
+		return err
+	}
+	var site api.SiteStatus
+	err := poll(ctx, "the HTTPS site", func() bool {
+		var err error
+		site, err = d.client.SiteStatus(ctx, siteHost)
+		return err == nil && site.Ready
+	})
+	if err != nil {
+		return err
+	}
+	root, err := d.client.IssuerRoot(ctx, site.Issuer)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(d.rootFile(), []byte(root.Certificate), 0o600)
+}
+
+func (d *demo) rootFile() string { return filepath.Join(d.dir, "root.pem") }
 
 func poll(ctx context.Context, what string, done func() bool) error {
 	tick := time.NewTicker(50 * time.Millisecond)

@@ -25,12 +25,15 @@ func (d *demo) printIntro() {
 		fmt.Fprintf(&b, "  %s http://%s   weight %d\n", s.name, s.addr, s.weight)
 	}
 	first, last := d.nodes[0], d.nodes[len(d.nodes)-1]
+	site := "https://" + strings.Replace(first.tls, "127.0.0.1", siteHost, 1) + "/"
 	ctl := lbctl() + " --api http://" + last.api
 	fmt.Fprintf(&b, `
 Dashboard: http://%s/ui/
+HTTPS site: %s (from the cluster's local CA, so a browser warns about the certificate)
 
 Try these in another terminal:
 
+  curl --cacert %s %s
   curl -i http://%s/users                   send a request through the load balancer
   curl http://%s/backends/health            show the health of the backends
   curl http://%s/stats                      show traffic counters for the cluster
@@ -43,7 +46,7 @@ Try these in another terminal:
 
 Ctrl-C stops everything and cleans up.
 
-`, first.api, first.proxy, first.api, last.api, ctl, ctl, ctl, ctl, restartAfter)
+`, first.api, site, d.rootFile(), site, first.proxy, first.api, last.api, ctl, ctl, ctl, ctl, restartAfter)
 	fmt.Fprint(d.out, b.String())
 }
 
@@ -167,7 +170,11 @@ func (d *demo) backendLines(ctx context.Context) []string {
 	}
 	lines := make([]string, 0, len(list))
 	for _, b := range list {
-		lines = append(lines, fmt.Sprintf("%-10s %-9s %7.0f %8d %8d %8s  %s", b.ID, b.NodeState, total.Backends[b.ID].RPS, b.Weight, b.InFlight, b.AdminState, pids[b.ID]))
+		name := b.ID
+		if b.Address == d.shop.addr { // the generated ID is too long for the column
+			name, pids[b.ID] = d.shop.name, pidText(d.shop.process)
+		}
+		lines = append(lines, fmt.Sprintf("%-10s %-9s %7.0f %8d %8d %8s  %s", name, b.NodeState, total.Backends[b.ID].RPS, b.Weight, b.InFlight, b.AdminState, pids[b.ID]))
 	}
 	return lines
 }

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// traffic sends a light stream of requests to one node and counts the successes and failures.
+// traffic is a client that sends a light stream of requests and counts the successes and failures. Like a browser that
+// has several addresses for a name, it tries the next node if a node does not respond.
 type traffic struct {
-	url        string
+	urls       []string // the client's own node comes first
 	ok, failed atomic.Uint64
 }
 
@@ -29,23 +30,36 @@ func (t *traffic) run(ctx context.Context, every time.Duration) {
 	}
 }
 
+// sendRequest counts a failure if a node responds with an error status, or if no node responds.
 func (t *traffic) sendRequest(ctx context.Context, client *http.Client) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, t.url, nil)
-	if err != nil {
+	status := 0
+	for _, url := range t.urls {
+		var err error
+		if status, err = get(ctx, client, url); err == nil {
+			break
+		}
+	}
+	switch {
+	case status == http.StatusOK:
+		t.ok.Add(1)
+	case ctx.Err() == nil:
 		t.failed.Add(1)
-		return
+	}
+}
+
+// get reads a whole response and returns its status code. On error, the status code is 0.
+func get(ctx context.Context, client *http.Client, url string) (int, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return 0, err
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		if ctx.Err() == nil {
-			t.failed.Add(1)
-		}
-		return
+		return 0, err
 	}
 	defer resp.Body.Close()
-	if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != http.StatusOK {
-		t.failed.Add(1)
-		return
+	if _, err := io.Copy(io.Discard, resp.Body); err != nil {
+		return 0, err
 	}
-	t.ok.Add(1)
+	return resp.StatusCode, nil
 }
