@@ -23,7 +23,7 @@ const maxSiteID = 48
 // siteID returns the ID of the site with the given primary host, such as site-shop.example.com.
 func siteID(host string) string {
 	name := strings.NewReplacer("*", "_", ":", "-", "[", "", "]", "").Replace(host)
-	return fitID("site-"+name, host, maxSiteID)
+	return fitID(state.SitePrefix+name, host, maxSiteID)
 }
 
 // siteBackendID returns the ID of a site's backend, such as site-shop.example.com_10.0.1.15-8080.

@@ -68,6 +68,19 @@ func TestExpose_oneChange(t *testing.T) {
 	}
 }
 
+func TestExpose_rollbackKeepsLaterSites(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *httpapi.Config) { c.Ports = httpOnly{} })
+	first := h.expose(`{"hosts":["a.example.com"],"backends":["h:1"],"agree_tos":true}`)
+	h.expose(`{"hosts":["b.example.com"],"backends":["h:1"]}`)
+	h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", first.Index), "").want(http.StatusOK)
+	for k, want := range map[state.Kind]int{state.KindFrontend: 1, state.KindCertificate: 1, state.KindIssuer: 1, state.KindListener: 2} {
+		if n := h.store.View().Len(k); n != want {
+			t.Errorf("%d objects of kind %s are left, want %d", n, k, want)
+		}
+	}
+}
+
 func TestExpose_updateKeepsSettings(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -11,7 +11,7 @@ import (
 type Undoing struct {
 	Ops     []Op     // ordered so that each operation's dependencies exist
 	Changed []string // objects modified since the change, as kind/id; if there are any, the undo requires force
-	Kept    []string // local CAs, and pools whose backends are still draining
+	Kept    []string // local CAs, listeners and issuers of later sites, and pools whose backends are still draining
 }
 
 // Undo returns a plan for undoing ch on v. If force is true, later modifications are overwritten. Operations that
@@ -238,7 +238,7 @@ func (r *reverter) planRemoval(o ObjectChange, cur Object) {
 	if b, ok := cur.(*Backend); ok {
 		r.plan.drained[b.Pool] = true
 	}
-	if o.Kind == KindPool && r.plan.drained[o.ID] {
+	if o.Kind == KindPool && r.plan.drained[o.ID] || r.sharedBySites(o) {
 		r.kept = append(r.kept, string(o.Kind)+"/"+o.ID)
 		return
 	}

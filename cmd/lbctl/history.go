@@ -338,8 +338,8 @@ func (a *app) printRollback(ctx context.Context, index string, out api.RollbackR
 	}
 	for _, ref := range out.Kept {
 		reason := "it still has a draining backend"
-		if strings.HasPrefix(ref, "issuer/") {
-			reason = "clients may trust this local CA"
+		if !strings.HasPrefix(ref, "pool/") {
+			reason = "other sites or clients may depend on it"
 		}
 		fmt.Fprintf(a.stdout, "  kept %s: %s\n", sanitize(ref), reason)
 	}

@@ -63,10 +63,9 @@ func TestExpose_localCA(t *testing.T) {
 	l.run(4, "delete", "issuer", "local")
 	l.run(0, "delete", "issuer", "local", "--force")
 	l.run(0, "snapshot", "restore", "--yes", backup)
-	c.leader().kill()
-	for _, stopped := range c.except(c.alive()...) {
-		stopped.start()
-	}
+	leader = c.leader()
+	leader.kill()
+	leader.start()
 	c.formed(c.nodes...)
 	l.run(0, "expose", "shop.localhost,www.shop.localhost")
 	serves("https://www.shop.localhost/")
