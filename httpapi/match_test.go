@@ -60,3 +60,19 @@ func TestRoutes_clients(t *testing.T) {
 		t.Errorf("warnings %q, want a warning about the lost clients", texts)
 	}
 }
+
+// A client of an older release drops the fields that it does not know when it writes an object back.
+func TestWarnings_lostListenersAndRedirect(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do("PUT", "/listeners/office", `{"port":8443}`).want(http.StatusCreated)
+	for _, tt := range []struct{ path, before, after, warning string }{
+		{"/routes/r", `{"backend_pool":"p","listeners":["office"]}`, `{"backend_pool":"p"}`, "is now served on every port"},
+		{"/frontends/f", `{"hosts":["a.test"],"https":{"redirect":true}}`, `{"hosts":["a.test"]}`, "no longer redirects to HTTPS"},
+	} {
+		h.do("PUT", tt.path, tt.before).want(http.StatusCreated)
+		if texts := strings.Join(api.Warnings(h.do("PUT", tt.path, tt.after).header), "\n"); !strings.Contains(texts, tt.warning) {
+			t.Errorf("%s: warnings %q, want %q", tt.path, texts, tt.warning)
+		}
+	}
+}

@@ -115,6 +115,7 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 			a.route(o)
 			a.maintenance(o, o.Maintenance)
 		case *state.Frontend:
+			a.checkLostRedirect(o)
 			a.weakHashes(o, &o.Auth)
 			a.looseJWT(o, o.Auth.JWT)
 			a.checkJWKSCA(o, o.Auth.JWT)
