@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
@@ -35,4 +36,23 @@ func TestListeners(t *testing.T) {
 	h.do(http.MethodPut, "/routes/r", `{"backend_pool":"p","listeners":["nope"]}`).at("/listeners/0", `there is no listener "nope"`)
 	h.do(http.MethodPut, "/routes/r", `{"backend_pool":"p","listeners":["shop"]}`).want(http.StatusCreated)
 	h.do(http.MethodDelete, "/listeners/shop?force=true", "").want(http.StatusConflict)
+}
+
+func TestListeners_warnings(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPut, "/listeners/a", `{"port":8001}`).want(http.StatusCreated)
+	h.do(http.MethodPut, "/routes/all", `{"backend_pool":"p"}`).want(http.StatusCreated)
+	for _, tt := range []struct {
+		path, body, warning string
+		want                bool
+	}{
+		{"/routes/r", `{"backend_pool":"p","listeners":["a"]}`, "match the same requests", false},
+		{"/routes/r", `{"backend_pool":"p"}`, "now applies on every port", true},
+		{"/backends/b", `{"address":"192.0.2.1:443"}`, "proxy", true},
+	} {
+		if got := string(h.do(http.MethodPut, tt.path, tt.body).body); strings.Contains(got, tt.warning) != tt.want {
+			t.Errorf("PUT %s %s = %s; want the warning %q: %v", tt.path, tt.body, got, tt.warning, tt.want)
+		}
+	}
 }

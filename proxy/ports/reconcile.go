@@ -57,7 +57,7 @@ func (k *Keeper) shareFixed(w Want, shared [][]Want) (found bool) {
 func (k *Keeper) checkPermitted(w Want) error {
 	port := w.Addr.Port()
 	if !k.cfg.Allowed.Allows(port) {
-		return fmt.Errorf("port %d is not in this node's --allowed-ports (%s); add it there or choose another port", port, k.cfg.Allowed)
+		return fmt.Errorf("port %d is not in this node's --allowed-ports (%s); allow the port or choose another", port, k.cfg.Allowed)
 	}
 	for _, r := range k.cfg.Reserved {
 		if overlaps(Canonical(r.Addr), w.Addr) {
