@@ -167,7 +167,7 @@ func testProxyProtocolRefused(t *testing.T, mk New) {
 	eventually(t, "those are counted too", func() bool {
 		return o.p.Stats().Total().Snapshot().Errors[stats.BadProxyHeader.String()] == 6
 	})
-	if s := <-words; !strings.Contains(s, "--proxy-protocol-from") || !strings.Contains(s, "not listed") || len(words) > 0 {
+	if s := <-words; !strings.Contains(s, "--proxy-protocol-from") || !strings.Contains(s, "address is not in") || len(words) > 0 {
 		t.Errorf("the log says %q and %d lines more, want one that names the flag", s, len(words))
 	}
 }
