@@ -43,6 +43,8 @@ type NodeExplanation struct {
 	Listener string `json:"listener"`
 	// The matching route, or null.
 	Route *ExplainedRoute `json:"route" inline:"true"`
+	// The matching stream. Omitted for an HTTP request.
+	Stream *ExplainedStream `json:"stream,omitempty" inline:"true"`
 	// The route's actions, such as redirects and rate limits.
 	Actions []ExplainedAction `json:"actions" inline:"true"`
 	// Routes that almost matched, closest first.
@@ -77,7 +79,7 @@ type ReadRequest struct {
 
 // ExplainedRefusal is an error response that the node generates.
 type ExplainedRefusal struct {
-	Status int    `json:"status"`
+	Status int    `json:"status"` // Zero for a stream's connection, which is closed without a response.
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
 }

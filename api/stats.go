@@ -17,6 +17,8 @@ type Stats struct {
 	Backends map[string]Summary `json:"backends"` // The counters of each backend, by ID.
 	Pools    map[string]Summary `json:"pools"`    // The counters of each pool, by ID, summed over the pool's current backends.
 	Routes   map[string]Summary `json:"routes"`   // The counters of each route, by ID.
+	// The counters of each stream, by ID. A connection counts as one request, with status 1xx if it reached a backend.
+	Streams map[string]Summary `json:"streams,omitempty"`
 }
 
 // Summary holds the traffic counters of the cluster, or of one node, backend, pool or route.

@@ -144,6 +144,9 @@ func sameOutcome(a, b *api.NodeExplanation) bool {
 	if a.Outcome != b.Outcome || (a.Refusal == nil) != (b.Refusal == nil) || (a.Redirect == nil) != (b.Redirect == nil) || (a.Route == nil) != (b.Route == nil) || (a.Pool == nil) != (b.Pool == nil) {
 		return false
 	}
+	if (a.Stream == nil) != (b.Stream == nil) || a.Stream != nil && a.Stream.ID != b.Stream.ID {
+		return false
+	}
 	if a.Refusal != nil && a.Refusal.Code != b.Refusal.Code || a.Route != nil && a.Route.ID != b.Route.ID {
 		return false
 	}

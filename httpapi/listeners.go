@@ -79,6 +79,11 @@ func (c *call) adviseTLSListener(v *state.View, cert *state.Certificate) {
 			return
 		}
 	}
+	for s := range v.Streams() {
+		if s.TerminateTLS {
+			return
+		}
+	}
 	for p := range v.Pools() {
 		if p.TLS.ClientCertificate == cert.ID {
 			return

@@ -78,7 +78,7 @@ func getStats(c *call) (response, error) {
 	out.Summary = summaryResponse(snap.Total)
 	out.ActiveConnections, out.Connections = snap.Total.Conns, snap.Total.ConnsOpened
 	v := c.s.cfg.Store.View()
-	var backends, pools, routes []string
+	var backends, pools, routes, streams []string
 	if len(snap.Nodes) > 0 { // if no node responded, report nothing rather than zeros
 		for b := range v.Backends() {
 			backends, pools = append(backends, b.ID), append(pools, b.Pool)
@@ -86,10 +86,18 @@ func getStats(c *call) (response, error) {
 		for _, r := range slices.AppendSeq(v.BuiltInRoutes(), v.Routes()) {
 			routes = append(routes, r.ID)
 		}
+		for s := range v.Streams() {
+			streams = append(streams, s.ID)
+		}
 	}
-	return response{body: withMembers(out, map[string]streamed{
+	members := map[string]streamed{
 		"backends": summaries(snap.Backends, backends), "pools": summaries(byPool(v, snap.Backends), pools), "routes": summaries(snap.Routes, routes),
-	})}, nil
+	}
+	if len(streams) > 0 {
+		out.Streams = map[string]api.Summary{"": {}} // a placeholder, because an empty map would be omitted
+		members["streams"] = summaries(snap.Streams, streams)
+	}
+	return response{body: withMembers(out, members)}, nil
 }
 
 // summaries streams the counters by ID, with zeros for the IDs that have had no traffic.

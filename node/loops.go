@@ -58,6 +58,7 @@ func (n *Node) followViews(ctx context.Context) {
 	var pruned time.Time
 	views := n.store.WatchNow(ctx)
 	var v *state.View
+	last := n.store.View()
 	for {
 		select {
 		case next, ok := <-views:
@@ -73,6 +74,8 @@ func (n *Node) followViews(ctx context.Context) {
 			n.log.Error("cannot apply a routing change; the last valid routes stay in effect", "index", v.Index, "error", err)
 		}
 		n.ports.Update(v) // routes must be in effect before their ports open
+		n.closeVotedDown(last, v)
+		last = v
 		if time.Since(pruned) > pruneInterval {
 			n.proxy.PruneStats(v)
 			pruned = time.Now()

@@ -147,6 +147,11 @@ func (p *Proxy) explain(out *Explanation, t *route.Table, r *route.Request) {
 	if out.Mounted = p.Mounted(x.Target.Kind); out.Mounted {
 		return
 	}
+	p.explainPick(out, &x, r)
+}
+
+// explainPick lists the backends of the matched pool and, unless the request is rejected, the backend that would be picked.
+func (p *Proxy) explainPick(out *Explanation, x *Exchange, r *route.Request) {
 	out.Panic = x.Group.Panics()
 	for c := range x.Candidates() {
 		if len(out.Backends) == MaxExplained {

@@ -20,7 +20,9 @@ func (a *app) explainCmd() *cobra.Command {
 and which backend would be picked now. This is a dry run: no request is sent, and load balancing is not affected.
 
   lbctl explain http://www.example.org/users -X POST -H 'X-Beta: 1'
-  lbctl explain /users --client-ip 10.0.0.7 --all-nodes`,
+  lbctl explain /users --client-ip 10.0.0.7 --all-nodes
+  lbctl explain tcp://10.0.0.100:5432
+  lbctl explain 'tls://db.example.com:443?alpn=postgresql'`,
 		Args: wantArgs(1, 1, "URL"),
 	}
 	f := cmd.Flags()
@@ -69,6 +71,9 @@ func (a *app) printExplanation(x api.Explanation) {
 			{head: "NODE", cell: func(n api.NodeExplanation) string { return n.Node }},
 			{head: "INDEX", cell: func(n api.NodeExplanation) string { return strconv.FormatUint(n.Index, 10) }},
 			{head: "ROUTE", cell: func(n api.NodeExplanation) string {
+				if n.Stream != nil {
+					return "stream " + n.Stream.ID
+				}
 				if n.Route == nil {
 					return ""
 				}
@@ -101,6 +106,9 @@ func (a *app) printNodeExplanation(q api.ExplainedRequest, n api.NodeExplanation
 	facts := []fact{{"Request", request + " from " + q.ClientIP}, {"Outcome", outcomeText(n)}}
 	if n.Listener != "" {
 		facts = append(facts, fact{"Listener", n.Listener})
+	}
+	if explainsConnection(n) {
+		facts = connectionFacts(q, n)
 	}
 	// A request with an ambiguous path is rejected before routing, so do not report that no route matches it.
 	ambiguous := n.Route == nil && n.Refusal != nil && n.Refusal.Code == "ambiguous_path"
@@ -213,6 +221,9 @@ func (a *app) printCandidates(p *api.ExplainedPool) {
 }
 
 func outcomeText(n api.NodeExplanation) string {
+	if r := n.Refusal; r != nil && r.Status == 0 {
+		return fmt.Sprintf("closed, %s: %s", r.Code, r.Detail)
+	}
 	if r := n.Refusal; r != nil {
 		return fmt.Sprintf("%d %s: %s", r.Status, r.Code, r.Detail)
 	}

@@ -50,6 +50,9 @@ func (f Facts) unservedCertificates() []api.Finding {
 	if i < 0 || slices.ContainsFunc(f.Listeners, func(l api.Listener) bool { return l.Protocol == "https" }) { // a failing listener has its own finding
 		return nil
 	}
+	if slices.ContainsFunc(f.Streams, func(s api.Stream) bool { return s.TerminateTLS }) {
+		return nil
+	}
 	var nodes []string
 	for _, n := range f.Nodes {
 		if n.Serves != nil && len(n.Serves.HTTPS) == 0 {

@@ -24,6 +24,7 @@ func TestFacts_ports(t *testing.T) {
 	}{
 		"no certificate":     {Facts{Nodes: nodes}, nil},
 		"client certificate": {Facts{Nodes: nodes, Certificates: certificates, ClientCertificates: []string{"c"}}, nil},
+		"terminating stream": {Facts{Nodes: nodes, Certificates: certificates, Streams: []api.Stream{{TerminateTLS: true}}}, nil},
 		"no HTTPS port": {
 			Facts{Nodes: nodes, Certificates: certificates},
 			[]string{"warning: certificate c is not served, because no HTTPS port is open on n2: run `lbctl add listener https --port 443`"},

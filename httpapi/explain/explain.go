@@ -25,6 +25,8 @@ type Explainer struct {
 	Gateway *bbb.Gateway
 	// ServedByNode reports whether a BigBlueButton path is served by the node itself instead of the gateway.
 	ServedByNode func(path string) bool
+	// ServesHTTPS reports whether the node serves HTTPS on a port.
+	ServesHTTPS func(port uint16) bool
 	// Place finds the listener for a request. See [proxy.Question].
 	Place func(proxy.Destination) (string, route.Stray)
 }
@@ -32,6 +34,9 @@ type Explainer struct {
 // Explain returns what the node would do with the request q. It sends nothing and changes no counters.
 func (e Explainer) Explain(q api.ExplainedRequest) api.NodeExplanation {
 	addr, _ := netip.ParseAddr(q.ClientIP) // already validated; an empty address matches no network
+	if x, s, ok := e.Proxy.ExplainStream(proxy.Question{URL: q.URL, Client: addr}, e.ServesHTTPS); ok {
+		return e.explainStream(x, s)
+	}
 	x := e.Proxy.Explain(proxy.Question{Method: q.Method, URL: q.URL, Headers: q.Headers, Client: addr, Place: e.Place})
 	out := api.NodeExplanation{
 		Node: e.NodeID, Index: x.Index, Listener: x.Listener, Read: api.ReadRequest{Method: x.Method, Host: x.Host, Path: x.Path, Query: x.Query},
@@ -87,17 +92,24 @@ func (e Explainer) Explain(q api.ExplainedRequest) api.NodeExplanation {
 	if s := x.Sent; s != nil {
 		out.Sent = &api.ExplainedSent{Host: s.Host, Path: s.Path, Headers: headerChanges(s.Request), Answer: headerChanges(s.Answer)}
 	}
-	size, waiting, wait := m.Target.Runtime.Queue()
-	out.Pool = &api.ExplainedPool{
-		ID: m.Target.Pool, Algorithm: string(m.Target.Algorithm), Hash: proxy.HashText(m.Target.Algorithm, m.Target.Hash), Panic: x.Panic,
-		Queue: api.ExplainedQueue{Size: size, Waiting: waiting, Timeout: wait.String()}, Backends: make([]api.ExplainedBackend, len(x.Backends)), Omitted: x.Omitted,
-	}
+	out.Pool = poolOf(x)
 	if x.Mounted && x.Refusal == nil {
 		out.Pool.Algorithm, out.Pool.Hash = "", ""
 		e.explainMeeting(&out)
 	}
+	return out
+}
+
+// poolOf describes the matched pool and its backends.
+func poolOf(x proxy.Explanation) *api.ExplainedPool {
+	m := x.Match
+	size, waiting, wait := m.Target.Runtime.Queue()
+	out := &api.ExplainedPool{
+		ID: m.Target.Pool, Algorithm: string(m.Target.Algorithm), Hash: proxy.HashText(m.Target.Algorithm, m.Target.Hash), Panic: x.Panic,
+		Queue: api.ExplainedQueue{Size: size, Waiting: waiting, Timeout: wait.String()}, Backends: make([]api.ExplainedBackend, len(x.Backends)), Omitted: x.Omitted,
+	}
 	for i, c := range x.Backends {
-		out.Pool.Backends[i] = api.ExplainedBackend{
+		out.Backends[i] = api.ExplainedBackend{
 			ID: c.ID, Address: c.Address, Eligible: c.Eligible, Picked: c.ID == x.Pick, Weight: c.Weight, InFlight: c.InFlight,
 			LatencyMS: float64(c.Latency.Round(time.Microsecond).Microseconds()) / 1000, Reasons: reasonsOf(c.Reasons), MaxConnections: c.Limit,
 		}

@@ -45,6 +45,9 @@ func (e *exchange) tryBackends(rest []byte, parsed bool) []byte {
 // sendAttempt sends the request on an idle connection or starts dialing a new one. If neither is possible, it ends the
 // attempt and returns false.
 func (e *exchange) sendAttempt(rest []byte, parsed bool) ([]byte, bool) {
+	if e.relay != nil {
+		return rest, e.relay.dial()
+	}
 	l := e.loop
 	if (e.login.step != http1.NoLogin || e.client.connection().pins != nil) && !e.login.acquirePin() {
 		return rest, true
@@ -88,6 +91,9 @@ func (e *exchange) sendAttempt(rest []byte, parsed bool) ([]byte, bool) {
 // handleConnected sends the request on a newly established backend connection. It reports whether the exchange is still
 // using that connection.
 func (e *exchange) handleConnected() bool {
+	if e.relay != nil {
+		return e.relay.start()
+	}
 	bc, c := e.backend, e.client
 	if !e.sendProxyHeader() {
 		bc.handleLoss(syscall.ECONNRESET)

@@ -159,6 +159,10 @@ func (bc *backendConn) handleEvent(ev uint32) {
 	if bc.loop.slots[idx].gen != gen || bc.fd < 0 {
 		return
 	}
+	if ev&evErr != 0 && e.tunnel.backendEnded { // no read will report the error, because the input has ended
+		e.tunnel.abort(upstream.Reset)
+		return
+	}
 	if ev&(evPeerClosed|evHup|evErr) != 0 {
 		bc.hup = true
 	}
@@ -222,6 +226,7 @@ func (bc *backendConn) handleTimeout() {
 		bc.handleIdleTimeout()
 	case bc.connecting:
 		e.handleConnectError(upstream.ConnectTimeout, errors.New("connect timeout"))
+	case e.relay != nil: // only the idle timeout limits how long a stream's backend may stop reading
 	case len(bc.unsent) > 0 && e.handler != nil: // no stall timeout: an in-process handler may read the body slowly
 	case len(bc.unsent) > 0:
 		e.fail(upstream.Reset, errStalled)

@@ -414,6 +414,7 @@ func (c *client) handleTimeout() {
 			c.loop.total.Count(stats.ClientTimeout)
 		}
 		c.close()
+	case c.ex.relay != nil && !c.ex.queued: // only the idle timeout limits how long a stream's client may stop reading
 	case c.stalled():
 		c.ex.kind = stats.ClientTimeout
 		if c.stream == nil {
@@ -442,6 +443,8 @@ func (c *client) readDuringExchange() bool {
 	switch {
 	case e.tunnel.active:
 		return e.tunnel.copyToBackend()
+	case e.relay != nil: // the input stays in the socket until a backend is connected
+		return false
 	case e.buffer.filling:
 		return c.readBufferedBody()
 	case e.req.done || e.req.expect && !e.req.bodySentEarly():

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/upstream"
@@ -18,17 +19,22 @@ import (
 type groupKey struct {
 	ep         *upstream.Endpoint
 	purpose    upstream.Purpose
-	owner      *pin   // nil if all clients share the connections
-	serverName string // empty unless the pool has tls.sni_from_host
+	owner      *pin      // nil if all clients share the connections
+	serverName string    // empty unless the pool has tls.sni_from_host
+	stream     *greeting // nil unless the connection is for a TCP stream
 }
 
 // exclusive reports whether each connection is dialed for one particular exchange and cannot serve another.
-func (k groupKey) exclusive() bool { return k.ep.Proxy != "" || k.purpose == upstream.Login }
+func (k groupKey) exclusive() bool {
+	return k.ep.Proxy != "" || k.purpose == upstream.Login || k.stream != nil
+}
 
 // groupKeyOf returns the key of the group in which e waits for a connection.
 func groupKeyOf(e *exchange) groupKey {
 	k := groupKey{ep: e.attempt.Endpoint, serverName: e.serverName()}
 	switch {
+	case e.relay != nil:
+		k.purpose, k.stream = upstream.Socket, &e.relay.greeting
 	case k.ep.Multiplexed():
 		k.owner = e.login.pin
 	case e.login.pin != nil:
@@ -79,7 +85,11 @@ func (p *connGroup) dialAsync(bs *backendStream, timeout time.Duration) {
 // dialOut dials a backend, writes the initial bytes in hello, and completes the TLS handshake if the backend uses TLS.
 // It blocks.
 func (e *Engine) dialOut(ctx context.Context, k groupKey, hello []byte) (dialedConn, error) {
-	raw, err := e.connect(ctx, "tcp", k.ep.HostPort)
+	address := k.ep.HostPort
+	if k.stream != nil {
+		address = k.stream.address(k.ep)
+	}
+	raw, err := e.connect(ctx, "tcp", address)
 	if err != nil {
 		return dialedConn{}, err
 	}
@@ -101,6 +111,9 @@ func handshakeBackend(ctx context.Context, raw net.Conn, k groupKey, hello []byt
 		if _, err := raw.Write(hello); err != nil {
 			return dialedConn{}, fmt.Errorf("send the PROXY header: %w", err)
 		}
+	}
+	if k.stream != nil {
+		return k.stream.handshake(ctx, raw, k.ep, k.serverName)
 	}
 	if k.ep.Scheme != "https" {
 		return dialedConn{h2: k.ep.Multiplexed()}, nil
@@ -231,7 +244,7 @@ func (p *connGroup) dialMore() error {
 			p.dialAsync(nil, wait)
 			continue
 		}
-		bc, err := l.backends.connect(p.key.ep)
+		bc, err := l.backends.connect(p.key.ep, netip.AddrPortFrom(p.key.ep.IP, p.key.ep.Port))
 		if err != nil {
 			return err
 		}

@@ -242,7 +242,7 @@ func (l *loop) cutOff(backendID string) {
 		}
 	}
 	for _, e := range all { // aborting an exchange never ends another one in this list
-		if e.tunnel.active {
+		if e.tunnel.active && e.relay == nil {
 			e.tunnel.close(upstream.OK)
 		} else {
 			e.fail(upstream.DrainClosed, upstream.ErrDrained)

@@ -49,6 +49,7 @@ type requestState struct {
 	buffer    bodyBuffer
 	login     login
 	tunnel    tunnel
+	relay     *relay     // nil unless the exchange serves a TCP stream
 	halfClose *halfClose // nil until the client closes its sending side
 }
 
@@ -63,7 +64,8 @@ var (
 	errClosed  = errors.New("the backend closed the connection")
 )
 
-func (l *loop) newExchange(c *client, head []byte) *exchange {
+// allocExchange returns an empty exchange and attaches it to c.
+func (l *loop) allocExchange(c *client) *exchange {
 	e := l.freeExchanges.get()
 	if e == nil {
 		e = &exchange{loop: l}
@@ -76,10 +78,15 @@ func (l *loop) newExchange(c *client, head []byte) *exchange {
 			}
 		}
 	}
-	r := &l.tmp.req
 	c.ex, e.client, c.writeTimeout = e, c, 0
 	e.start = l.now
 	e.core.Shard = l.shard
+	return e
+}
+
+// newExchange returns an exchange for the request in scratch.req.
+func (l *loop) newExchange(c *client, head []byte) *exchange {
+	e, r := l.allocExchange(c), &l.tmp.req
 	e.req.verb, e.req.minor, e.req.keepAlive = r.Verb, r.Minor, r.KeepAlive()
 	e.req.body, e.req.left, e.req.length, e.req.done = r.Body, r.Length, r.Length, r.Body == http1.NoBody
 	e.req.expect = r.ExpectContinue()
@@ -150,6 +157,10 @@ func (e *exchange) handleBodyTimeout() {
 // fail aborts the exchange. If no response has been started, the client gets an error response. Otherwise its
 // connection or stream is closed, so that it can detect the truncation (RFC 9112 §8).
 func (e *exchange) fail(k upstream.Kind, err error) {
+	if e.relay != nil {
+		e.relay.end(k, err)
+		return
+	}
 	c := e.client
 	e.abortAttempt(k, err)
 	if k == upstream.ClientGone || e.resp.started {

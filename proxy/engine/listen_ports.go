@@ -98,6 +98,8 @@ func (e *Engine) serve(raw net.Conn, l *loop, a arrival) {
 	switch a.port.settings.Load().Protocol {
 	case ports.HTTPS:
 		e.wg.Go(func() { e.handshake(raw, l, a) })
+	case ports.TCP, ports.TLS:
+		e.serveStream(raw, l, a)
 	default:
 		e.passToLoop(l, raw, a.limitKey(), func(h connHandle) { l.addClient(h, a) })
 	}

@@ -178,7 +178,7 @@ func (l *loop) readBatch(evs []event) {
 	}
 	heads, reads := l.tmp.heads[:0], l.submitReads()
 	for i := range reads {
-		if r := &reads[i]; l.slots[r.s.idx].client != nil && r.s.tls == nil {
+		if r := &reads[i]; l.slots[r.s.idx].client != nil && r.s.tls == nil && l.slots[r.s.idx].client.ex == nil {
 			heads = append(heads, r.b)
 		}
 	}
@@ -186,7 +186,7 @@ func (l *loop) readBatch(evs []event) {
 	l.tmp.heads = heads
 }
 
-// expectsMessage returns the socket of ev if a request or response is expected on it, and nil otherwise.
+// expectsMessage returns the socket of ev if a request, a response or tunnel data is expected on it, and nil otherwise.
 func (l *loop) expectsMessage(ev *event) *sock {
 	at := &l.slots[ev.Fd]
 	if ev.Events&^evOut != evIn || at.gen != uint32(ev.Pad) {
@@ -195,7 +195,9 @@ func (l *loop) expectsMessage(ev *event) *sock {
 	switch {
 	case at.client != nil && (at.client.state == stateIdle || at.client.state == stateH2):
 		return &at.client.sock
-	case at.backend != nil && at.backend.h2 != nil:
+	case at.client != nil && at.client.ex != nil && at.client.ex.tunnel.active:
+		return &at.client.sock
+	case at.backend != nil && (at.backend.h2 != nil || at.backend.ex != nil && at.backend.ex.tunnel.active):
 		return &at.backend.sock
 	case at.backend != nil && at.backend.ex != nil && !at.backend.connecting:
 		at.backend.ex.attempt.Prefetch(l.shard, l.wallTime)

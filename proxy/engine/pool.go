@@ -199,7 +199,12 @@ func (b *backendPool) dial(e *exchange) error {
 	if ep.Multiplexed() || b.dialsAsync(ep) {
 		return b.awaitConn(e)
 	}
-	bc, err := b.connect(ep)
+	return b.dialAddr(e, netip.AddrPortFrom(ep.IP, ep.Port))
+}
+
+// dialAddr starts a non-blocking connect to addr for the current attempt of e.
+func (b *backendPool) dialAddr(e *exchange, addr netip.AddrPort) error {
+	bc, err := b.connect(e.attempt.Endpoint, addr)
 	if err != nil {
 		return err
 	}
@@ -210,9 +215,9 @@ func (b *backendPool) dial(e *exchange) error {
 	return nil
 }
 
-// connect starts a non-blocking connect to an endpoint that has an IP address.
-func (b *backendPool) connect(ep *upstream.Endpoint) (*backendConn, error) {
-	fd, err := dialFD(netip.AddrPortFrom(ep.IP, ep.Port))
+// connect starts a non-blocking connect to addr, which is an address of ep.
+func (b *backendPool) connect(ep *upstream.Endpoint, addr netip.AddrPort) (*backendConn, error) {
+	fd, err := dialFD(addr)
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,10 @@ func (e *exchange) rejectEarly(f *proxy.Refusal, rest []byte) []byte {
 
 // reject sends a locally generated response and ends the exchange.
 func (e *exchange) reject(f *proxy.Refusal) {
+	if e.relay != nil {
+		e.relay.reject(f)
+		return
+	}
 	l, c := e.loop, e.client
 	l.readClock()
 	if c.stream != nil {

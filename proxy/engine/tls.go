@@ -166,6 +166,11 @@ func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 	if name.IsValid() {
 		a.peer, client = name.Addr(), name.Addr()
 	}
+	if p := e.cfg.Proxy.StreamPort(localOf(raw)); p != nil && p.Inspects {
+		if behind = e.divertFromHTTPS(&streamClient{arrival: a, raw: raw, conn: behind, named: name}, l); behind == nil {
+			return
+		}
+	}
 	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
 	defer cancel()
 	first := &sniffConn{Conn: behind}

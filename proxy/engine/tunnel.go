@@ -10,7 +10,7 @@ import (
 
 var errEarlySwitch = errors.New("the backend sent 101 before the request body was complete")
 
-// tunnel relays bytes in both directions after a protocol switch, such as a WebSocket handshake.
+// tunnel relays bytes in both directions, for a TCP stream or after a protocol switch such as a WebSocket handshake.
 type tunnel struct {
 	ex           *exchange
 	active       bool
@@ -80,18 +80,17 @@ func (t *tunnel) copyToBackend() bool {
 	case readAgain:
 		return false
 	case readError:
-		t.close(upstream.OK)
+		t.abort(upstream.ClientGone)
 		return false
 	case readEnd:
-		t.clientEnded, e.client.readable = true, false
-		e.backend.shutdownWrite()
+		t.clientEnded = t.forwardEnd(&e.client.sock, &e.backend.sock, upstream.Reset)
 		t.closeIfEnded()
 		return false
 	}
-	e.req.bytes += uint64(len(b))
+	t.count(len(b), 0)
 	e.resetIdleTimer()
-	if !e.backend.write(b) {
-		t.close(upstream.OK)
+	if !t.write(&e.backend.sock, b) {
+		t.abort(upstream.Reset)
 		return false
 	}
 	t.creditClient()
@@ -122,26 +121,26 @@ func (t *tunnel) copyToClient() bool {
 	case readAgain:
 		return false
 	case readError:
-		t.close(upstream.OK)
+		t.abort(upstream.Reset)
 		return false
 	case readEnd:
-		t.backendEnded, e.backend.readable = true, false
 		if st != nil {
+			t.backendEnded, e.backend.readable = true, false
 			st.write(nil, http2.Ended)
 		} else {
-			e.client.shutdownWrite()
+			t.backendEnded = t.forwardEnd(&e.backend.sock, &e.client.sock, upstream.ClientGone)
 		}
 		t.closeIfEnded()
 		return false
 	}
-	e.resp.bytes += uint64(len(b))
+	t.count(0, len(b))
 	e.resetIdleTimer()
 	if st != nil {
 		st.write(b, http2.Open)
 		return true
 	}
-	if !e.client.write(b) {
-		t.close(upstream.OK)
+	if !t.write(&e.client.sock, b) {
+		t.abort(upstream.ClientGone)
 		return false
 	}
 	if len(e.client.unsent) > 0 {
@@ -150,10 +149,48 @@ func (t *tunnel) copyToClient() bool {
 	return true
 }
 
+// write sends b on one side of the tunnel. A stream's small writes are deferred to the end of the event batch.
+func (t *tunnel) write(to *sock, b []byte) bool {
+	if t.ex.relay != nil {
+		return to.queueWrite(b)
+	}
+	return to.write(b)
+}
+
+// count records the bytes received from the client and from the backend. A stream's counters are updated at once,
+// because its connections can last for days.
+func (t *tunnel) count(in, out int) {
+	e := t.ex
+	e.req.bytes += uint64(in)
+	e.resp.bytes += uint64(out)
+	if e.relay != nil {
+		e.core.Target.Stats().AddBytes(e.loop.shard, uint64(in), uint64(out))
+	}
+}
+
+// forwardEnd passes a half-close from one socket to the other, and reports whether it did. If earlier data is still
+// unsent, the end of the input is read again after the flush. If the other socket is broken, forwardEnd aborts the tunnel
+// with the given kind.
+func (t *tunnel) forwardEnd(from, to *sock, broken upstream.Kind) bool {
+	if !to.sendQueuedWrite() {
+		t.abort(broken)
+		return false
+	}
+	if from.readable = len(to.unsent) > 0; from.readable {
+		return false
+	}
+	to.shutdownWrite()
+	if from.conn != nil { // package net reports a reset only to a reader, and reading has ended
+		from.watchPeer()
+	}
+	return true
+}
+
 // handleFlushed resumes the tunnel after one of its sockets has flushed its output.
 func (t *tunnel) handleFlushed() {
 	e := t.ex
 	c, bc := e.client, e.backend
+	e.resetIdleTimer()
 	if len(c.unsent) == 0 {
 		c.timer.deadline = 0
 		bc.readLoop()
@@ -171,9 +208,21 @@ func (t *tunnel) closeIfEnded() {
 	}
 }
 
+// abort closes the tunnel because the backend's connection (Reset) or the client's connection (ClientGone) is broken.
+func (t *tunnel) abort(k upstream.Kind) {
+	if t.ex.relay == nil { // WebSocket peers often close with a reset, so a reset is not counted as an error
+		k = upstream.OK
+	}
+	t.close(k)
+}
+
 // close ends the exchange and closes both sides of the tunnel.
 func (t *tunnel) close(k upstream.Kind) {
 	e := t.ex
+	if e.relay != nil {
+		e.relay.end(k, nil)
+		return
+	}
 	c, whole := e.client, t.clientEnded && t.backendEnded
 	e.abortAttempt(k, nil)
 	e.complete()

@@ -26,6 +26,8 @@ func (p Protocol) merge(other Protocol) (Protocol, bool) {
 		return other, true
 	case p == HTTPS && other == TLS || p == TLS && other == HTTPS:
 		return HTTPS, true
+	case p == TCP && other == TLS || p == TLS && other == TCP:
+		return TCP, true
 	}
 	return p, false
 }
@@ -49,6 +51,7 @@ func Wants(v *state.View) (out []Want) {
 			Protocol: Protocol(l.Protocol), ProxyFrom: l.ProxyProtocol, listener: l,
 		})
 	}
+	out = appendTCPWants(out, v)
 	return out
 }
 

@@ -77,6 +77,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
+// Buffered returns the data that was read along with the header and that Read has not returned yet.
+func (c *Conn) Buffered() []byte { return c.ahead }
+
 // Client returns the client address from the header. The result is invalid if the header has none.
 func (c *Conn) Client() netip.AddrPort {
 	if t, ok := c.remote.(*net.TCPAddr); ok && c.named {

@@ -144,14 +144,20 @@ func (p Purpose) filterALPN(next []string) []string {
 // Secure performs a TLS handshake over raw with the pool's settings. It does not close raw on failure. h2 reports
 // whether HTTP/2 was negotiated. A non-empty serverName comes from a request and overrides the pool's server name.
 func (e *Endpoint) Secure(ctx context.Context, raw net.Conn, p Purpose, serverName string) (c *tls.Conn, h2 bool, err error) {
+	c, err = e.secure(ctx, raw, p.filterALPN(alpn(e.key())), serverName)
+	return c, err == nil && c.ConnectionState().NegotiatedProtocol == alpnH2, err
+}
+
+// secure is like Secure, but offers the given ALPN protocols.
+func (e *Endpoint) secure(ctx context.Context, raw net.Conn, protocols []string, serverName string) (*tls.Conn, error) {
 	cfg := e.shared.secure
 	if serverName != "" {
 		cfg = cfg.Clone()
 		cfg.ServerName = serverName
 	}
-	c, err = handshake(ctx, raw, cfg, p.filterALPN(alpn(e.key())), e.Host)
+	c, err := handshake(ctx, raw, cfg, protocols, e.Host)
 	if serverName != "" && mayDependOnName(err) {
 		err = fmt.Errorf("%w %q: %w", errServerName, serverName, err)
 	}
-	return c, err == nil && c.ConnectionState().NegotiatedProtocol == alpnH2, err
+	return c, err
 }

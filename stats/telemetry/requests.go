@@ -51,6 +51,7 @@ func (r requests) WriteMetrics(w *Writer) {
 	for _, s := range []scope{{stats.Total, "proxy", "node", ""}, {stats.Route, "route", "route", "route"}, {stats.Backend, "backend", "backend", "backend"}} {
 		r.write(w, s)
 	}
+	r.writeStreams(w)
 }
 
 func (r requests) write(w *Writer, s scope) {

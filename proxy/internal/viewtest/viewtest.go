@@ -94,6 +94,19 @@ func (b *Builder) Admin(s state.AdminState, ids ...string) *Builder {
 	return b
 }
 
+// Order gives a certificate a pending order whose challenges have the given type. The certificate must have an issuer.
+func (b *Builder) Order(id string, challenge state.Challenge, tokens ...state.OrderToken) *Builder {
+	b.t.Helper()
+	c, ok := b.v.Certificate(id)
+	if !ok {
+		b.t.Fatalf("no certificate %q", id)
+	}
+	order := &state.Order{Issuer: c.Issuers[0], URL: "https://ca.example/1", Step: "waiting", Challenge: challenge, Tokens: tokens}
+	change := state.IssuanceChange{ID: id, Was: c.Issuance.Epoch, IssuanceState: state.IssuanceState{Order: order}}
+	b.apply(state.Command{Type: state.TypeStates, Certificates: []state.IssuanceChange{change}})
+	return b
+}
+
 // Verdict sets the cluster's health verdict for the given backends, or for all backends if ids is empty.
 func (b *Builder) Verdict(to state.Verdict, ids ...string) *Builder {
 	b.t.Helper()

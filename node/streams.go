@@ -1,0 +1,34 @@
+package node
+
+import (
+	"net"
+	"slices"
+
+	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/state"
+)
+
+// closeVotedDown closes the connections to the backends that are down in v but were not in old, if their pool sets
+// close_on_down. The proxy must already have applied v, so that the clients reconnect to another backend.
+func (n *Node) closeVotedDown(old, v *state.View) {
+	for _, id := range proxy.VotedDown(old, v) {
+		if open := (traffic{n}).InFlight(id); open > 0 {
+			n.log.Info("the backend is down; closing its stream connections", "backend", id, "in_flight", open)
+		}
+		n.engine.CutOffStreams(id)
+		n.opts.Before.CutOff(id) // the previous process of an upgrade also aborts its last HTTP requests to the backend
+	}
+}
+
+// servesHTTPS reports whether a listener or the node's own settings serve HTTPS on a port.
+func (n *Node) servesHTTPS(port uint16) bool {
+	for l := range n.store.View().Listeners() {
+		if l.Protocol == state.ListenHTTPS && l.Port == int(port) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(n.engine.TLSAddrs(), func(a net.Addr) bool {
+		tcp, ok := a.(*net.TCPAddr)
+		return ok && tcp.Port == int(port)
+	})
+}

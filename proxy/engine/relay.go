@@ -1,0 +1,301 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/preamble"
+	"github.com/lbnode/lbnode/proxy/upstream"
+	"github.com/lbnode/lbnode/stats"
+)
+
+// relay is the state of an exchange that serves a TCP stream instead of an HTTP request. The exchange picks a backend,
+// queues and retries as it does for a request, and becomes a tunnel as soon as the backend is connected.
+type relay struct {
+	ex   *exchange
+	conn proxy.StreamConn
+	greeting
+	keepAliveTimer timer
+}
+
+// greeting describes the start of a client's connection. It is immutable, so dialing goroutines may read it.
+type greeting struct {
+	serverName  string
+	protocol    string // the ALPN protocol that the proxy negotiated; empty unless terminated
+	backendPort uint16 // the backend's port if the stream sets same_port; otherwise 0
+	isTLS       bool   // the client sent a ClientHello
+	terminated  bool   // the proxy decrypts the connection
+	postgres    bool   // the backend expects an SSLRequest before a ClientHello
+}
+
+// addRelay starts serving a connection that has been routed to a stream.
+func (l *loop) addRelay(h connHandle, a *streamClient) {
+	if l.stage == stageEnd {
+		h.close()
+		l.engine.releaseConn(a.limitKey())
+		return
+	}
+	c := l.newClient(h)
+	if c == nil {
+		l.engine.releaseConn(a.limitKey())
+		return
+	}
+	c.via, c.peer, c.fromProxy = a.port, a.client(), a.proxy
+	c.port, c.proxied = a.named.Port(), a.named.IsValid()
+	c.tls, c.readable = a.tls, a.tls != nil // crypto/tls may hold data that arrived with the handshake
+	c.saveInput(a.input)
+	e := l.allocExchange(c)
+	r := &relay{ex: e, greeting: a.greeting}
+	r.keepAliveTimer.fire = r.startKeepAlive
+	e.relay, e.req.done = r, true
+	e.req.host, e.req.hasHost = a.serverName, true // for tls.sni_from_host
+	l.total.Begin(l.shard)
+	var f *proxy.Refusal
+	if r.conn, f = l.proxy.BeginStream(&e.core, a.match); f != nil || a.refusal != nil {
+		e.err = a.err
+		r.reject(cmp.Or(a.refusal, f))
+		return
+	}
+	e.markBusy()
+	e.retryNextBackend()
+}
+
+// CutOffStreams is like CutOff, but closes only the connections of streams.
+func (e *Engine) CutOffStreams(backendID string) {
+	e.eachLoop(func(l *loop) {
+		var all []*relay
+		for c := range l.clients {
+			if x := c.ex; x != nil && x.relay != nil && !x.queued && x.attempt.Upstream != nil && x.attempt.Upstream.ID() == backendID {
+				all = append(all, x.relay)
+			}
+		}
+		for _, r := range all {
+			r.end(upstream.DrainClosed, upstream.ErrDrained)
+		}
+	})
+}
+
+// dial starts connecting to the backend of the current attempt. If that fails at once, dial ends the attempt and returns
+// false.
+func (r *relay) dial() bool {
+	e := r.ex
+	var err error
+	if pool, ep := &e.loop.backends, e.attempt.Endpoint; r.dialsAsync(ep) {
+		err = pool.awaitConn(e)
+	} else {
+		err = pool.dialAddr(e, netip.AddrPortFrom(ep.IP, cmp.Or(r.backendPort, ep.Port)))
+	}
+	if err != nil {
+		e.lastFailure = upstream.DialKind(err)
+		e.endAttempt(e.lastFailure, err)
+	}
+	return err == nil
+}
+
+// dialsAsync reports whether the connection to ep is dialed on a goroutine.
+func (r *relay) dialsAsync(ep *upstream.Endpoint) bool {
+	return r.ex.loop.engine.cfg.Portable || !ep.IP.IsValid() || r.encrypts(ep) || r.requestsTLS(ep)
+}
+
+// encrypts reports whether the proxy encrypts the connection to ep. Only decrypted data is encrypted again, so that TLS
+// passes untouched to an https backend.
+func (g *greeting) encrypts(ep *upstream.Endpoint) bool { return g.terminated && ep.Scheme == "https" }
+
+// requestsTLS reports whether the connection to ep begins with PostgreSQL's SSLRequest.
+func (g *greeting) requestsTLS(ep *upstream.Endpoint) bool {
+	return g.postgres && (!g.terminated || g.encrypts(ep))
+}
+
+// address returns the address to dial for ep.
+func (g *greeting) address(ep *upstream.Endpoint) string {
+	if g.backendPort == 0 {
+		return ep.HostPort
+	}
+	return net.JoinHostPort(ep.Host, strconv.Itoa(int(g.backendPort)))
+}
+
+// handshake prepares a new backend connection for the client's data. A non-empty serverName overrides the
+// pool's TLS server name. handshake blocks.
+func (g *greeting) handshake(ctx context.Context, raw net.Conn, ep *upstream.Endpoint, serverName string) (dialedConn, error) {
+	if g.requestsTLS(ep) {
+		stop := context.AfterFunc(ctx, func() { raw.Close() })
+		err := preamble.RequestPostgresTLS(raw)
+		if !stop() {
+			return dialedConn{}, ctx.Err()
+		}
+		if err != nil {
+			return dialedConn{}, err
+		}
+	}
+	if !g.encrypts(ep) {
+		return dialedConn{}, nil
+	}
+	mem := &memConn{Conn: raw}
+	conn, err := ep.SecureStream(ctx, mem, g.protocol, serverName)
+	if err != nil {
+		return dialedConn{}, err
+	}
+	mem.Conn, mem.inMemory = nil, true
+	return dialedConn{tls: &tlsConn{conn: conn, mem: mem}}, nil
+}
+
+// start turns the exchange into a tunnel once the backend is connected. It reports whether the exchange is still using
+// that connection.
+func (r *relay) start() bool {
+	e := r.ex
+	l, c, bc := e.loop, e.client, e.backend
+	out := l.tmp.out[:0]
+	if ep := e.attempt.Endpoint; ep.Proxy != "" && !r.dialsAsync(ep) {
+		out = e.appendProxyHeader(out)
+	}
+	if l.tmp.out = append(out, c.in...); len(l.tmp.out) > 0 && !bc.write(l.tmp.out) {
+		e.handleConnectError(upstream.ConnectFailed, errClosed)
+		return false
+	}
+	e.tunnel.count(len(c.in), 0)
+	c.saveInput(nil)
+	e.resp.firstByte = e.attempt.Elapsed() // the connect time stands in for the backend's latency
+	e.resp.status, e.resp.started, e.tunnel.active = proxy.StatusRelayed, true, true
+	e.err, bc.timer.deadline = nil, 0
+	e.resetIdleTimer()
+	l.arm(&r.keepAliveTimer, l.limits.PingAfter)
+	if c.readable {
+		c.readLater()
+	}
+	if bc.tls != nil { // crypto/tls may hold data that arrived with the handshake
+		bc.readable = true
+		bc.readLater()
+	}
+	return true
+}
+
+// startKeepAlive enables TCP keep-alive on both connections. It runs from a timer, which saves short connections eight
+// system calls.
+func (r *relay) startKeepAlive() {
+	const probes = 3
+	e := r.ex
+	cfg := net.KeepAliveConfig{Enable: true, Idle: e.loop.limits.PingAfter, Interval: e.loop.limits.PingWait / probes, Count: probes}
+	e.client.setKeepAlive(cfg)
+	e.backend.setKeepAlive(cfg)
+}
+
+func (s *sock) setKeepAlive(cfg net.KeepAliveConfig) {
+	if s.conn == nil {
+		setKeepAlive(s.fd, cfg)
+	} else if tcp, ok := s.conn.NetConn().(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(cfg) // on failure, the next write or the idle timeout still detects a dead peer
+	}
+}
+
+// reject closes a connection that has not reached a backend.
+func (r *relay) reject(f *proxy.Refusal) {
+	e := r.ex
+	e.resp.status, e.kind, e.reason = f.Status, f.Kind, f.Code
+	r.finish()
+}
+
+// end closes both connections. The value of k says why; Reset and ClientGone mean that the backend's or the client's
+// connection broke.
+func (r *relay) end(k upstream.Kind, err error) {
+	e := r.ex
+	if !e.tunnel.active {
+		e.abortAttempt(k, err)
+		r.reject(cmp.Or(proxy.RefusalOf(k), &proxy.Refusal{Kind: k.Stats()}))
+		return
+	}
+	switch k {
+	case upstream.Reset:
+		k = r.passOnReset(&e.backend.sock, &e.client.sock, k)
+	case upstream.ClientGone:
+		k = r.passOnReset(&e.client.sock, &e.backend.sock, k)
+	case upstream.DrainClosed: // a FIN could make a truncated transfer look complete
+		e.client.resetOnClose()
+		e.backend.resetOnClose()
+	}
+	if e.kind = k.Stats(); k != upstream.OK {
+		e.reason = k.String()
+	}
+	if k == upstream.DrainClosed && e.attempt.Upstream.Failing() {
+		e.reason = "backend_down"
+	}
+	if k != upstream.DrainClosed { // resets and idle connections are normal in many protocols, so they do not count against the backend
+		k = upstream.OK
+	}
+	e.backend.sendQueuedWrite()
+	e.abortAttempt(k, nil)
+	r.finish()
+}
+
+// passOnReset handles a broken connection. It relays the peer's last data, which often explains the reset, and then
+// resets the other connection too, unless the peer had finished sending. It returns OK if either peer had finished,
+// because a reset is then an ordinary way to close, and k otherwise.
+func (r *relay) passOnReset(broken, other *sock, k upstream.Kind) upstream.Kind {
+	t := &r.ex.tunnel
+	finished := t.backendEnded
+	if k == upstream.ClientGone {
+		finished = t.clientEnded
+	}
+	for broken.readable = true; !finished && other.sendQueuedWrite() && len(other.unsent) == 0; broken.readable = true {
+		b, result := broken.read()
+		if result != readSome || !other.write(b) {
+			break
+		}
+		if k == upstream.ClientGone {
+			t.count(len(b), 0)
+		} else {
+			t.count(0, len(b))
+		}
+	}
+	if !finished {
+		other.resetOnClose()
+	}
+	if t.clientEnded || t.backendEnded {
+		return upstream.OK
+	}
+	return k
+}
+
+// finish records the connection in the statistics and the access log, and closes the client's socket.
+func (r *relay) finish() {
+	e := r.ex
+	l, c := e.loop, e.client
+	l.readClock()
+	o := stats.Outcome{Status: e.resp.status, Kind: e.kind, Duration: -1, End: l.wallTime, Shard: l.shard}
+	r.conn.Finish(&e.core, o) // without the bytes, which tunnel.count has already added
+	o.BytesIn, o.BytesOut = e.req.bytes, e.resp.bytes
+	l.total.Record(o)
+	if log := l.engine.log; log != nil && log.Wants(e.resp.status) {
+		log.Log(r.logEntry())
+	}
+	l.timers.drop(&r.keepAliveTimer)
+	c.ex = nil
+	e.recycle()
+	c.close()
+}
+
+func (r *relay) logEntry() proxy.Entry {
+	e := r.ex
+	d := time.Duration(e.loop.lastRead - e.start)
+	out := r.entry(r.conn.Client)
+	out.Start, out.Duration, out.Result, out.Reason, out.Error = out.Start.Add(-d), d, e.kind, e.reason, proxy.ErrorText(e.err)
+	out.Stream, out.Pool, out.Frontend, out.BytesIn, out.BytesOut = r.conn.Stream.Spec.ID, e.core.Group.Pool, e.core.Frontend, e.req.bytes, e.resp.bytes
+	out.Attempts, out.Upstream, out.FirstByte = e.core.Attempts(), e.attemptTime, e.resp.firstByte
+	if a := e.attempt; a.Upstream != nil {
+		out.Backend, out.Address = a.Upstream.ID(), r.address(a.Endpoint)
+	}
+	return out
+}
+
+// entry returns an access log entry with the fields that are known before the connection is routed.
+func (g *greeting) entry(client netip.Addr) proxy.Entry {
+	out := proxy.Entry{Start: time.Now(), Client: client, Proto: "TCP", Host: g.serverName}
+	if g.isTLS {
+		out.Proto = "TLS"
+	}
+	return out
+}

@@ -1,0 +1,21 @@
+package engine
+
+import (
+	"net"
+	"syscall"
+	"time"
+)
+
+// setKeepAlive enables TCP keep-alive on a socket.
+func setKeepAlive(fd int32, cfg net.KeepAliveConfig) {
+	seconds := func(d time.Duration) int { return max(int(d/time.Second), 1) }
+	// The idle time is set last, because the kernel then subtracts the time for which the connection has been idle.
+	for _, o := range [...][3]int{
+		{syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1},
+		{syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, seconds(cfg.Interval)},
+		{syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, cfg.Count},
+		{syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, seconds(cfg.Idle)},
+	} {
+		_ = syscall.SetsockoptInt(int(fd), o[0], o[1], o[2]) // on failure, the next write or the idle timeout still detects a dead peer
+	}
+}
