@@ -80,7 +80,7 @@ func TestHAProxy_environment(t *testing.T) {
 // Requests that only nginx can handle are forwarded to the --rest address.
 func TestNginx_rest(t *testing.T) {
 	t.Parallel()
-	const text = "server { location / { root /srv; } location /api/ { proxy_pass http://10.0.0.1:80; } location = /ping { return 200 ok; } }"
+	const text = "server { location / { root /srv; } location /api/ { proxy_pass http://10.0.0.1:80; } location = /ping { return 200 $host; } }"
 	plan, err := Nginx(t.Context(), memory{"f": text}, []string{"f"}, "127.0.0.1:8090")
 	if err != nil || !plan.isComplete() {
 		t.Fatalf("%+v, %v", plan, err)

@@ -41,20 +41,24 @@ type builder struct {
 	files Files
 	plan  Plan
 
-	pools, backends, certificates, networks ids
+	pools, backends, certificates, networks, listeners ids
 
-	places    map[string]Place // where each backend and pool is defined, for the report
-	prefixes  map[string]Place // the first configuration line that uses each path prefix
-	addresses []string         // the IP addresses or host names that nodes must listen on
-	locks     []*lock
-	lockOf    map[lock]*lock
-	lists     map[listKey][]string // network object IDs that replace each long address list
+	places       map[string]Place      // where each backend and pool is defined, for the report
+	prefixes     map[string]Place      // the first configuration line that uses each path prefix
+	addresses    []string              // the IP addresses or host names that nodes must listen on
+	hostsOf      map[listener][]string // the addresses of each port
+	boundTo      map[int][]string      // the listener IDs of each port that has its own routes
+	locks        []*lock
+	addressLocks map[*lock]bool // the locks from lockInternalSite, which a listener can make unnecessary
+	lockOf       map[lock]*lock
+	lists        map[listKey][]string // network object IDs that replace each long address list
 }
 
 func newBuilder(ctx context.Context, files Files) *builder {
 	return &builder{
 		algebra: algebra{budget: budget{canceled: ctx.Err}, regexps: map[string]*regexp.Regexp{}, sizes: map[string]int{}, compared: map[string]regions{}},
-		files:   files, pools: newIDs(), backends: newIDs(), certificates: newIDs(), networks: newIDs(),
+		files:   files, pools: newIDs(), backends: newIDs(), certificates: newIDs(), networks: newIDs(), listeners: newIDs(),
+		hostsOf: map[listener][]string{}, boundTo: map[int][]string{}, addressLocks: map[*lock]bool{},
 		places: map[string]Place{}, prefixes: map[string]Place{}, lockOf: map[lock]*lock{}, lists: map[listKey][]string{},
 	}
 }
@@ -90,9 +94,11 @@ func (b *builder) finish(sites []site) *Plan {
 			in, e.locks = api.RouteInput{BackendPool: b.anyPool(e.at)}, nil
 		}
 		in.ID, in.Priority, in.Match, in.Access = taken.allocate(e.name()), priority, e.input(), b.access(e.draft)
+		in.Match.Clients, in.Listeners = b.accessList(e.from), b.boundTo[e.port]
 		b.repair(&in, &e.draft)
 		b.plan.Routes, locks[i] = append(b.plan.Routes, in), e.locks
 	}
+	locks = b.joinHosts(locks)
 	b.dropUnused()
 	b.checkPools()
 	b.applyLocks(locks)
@@ -176,8 +182,10 @@ func (b *builder) repair(r *api.RouteInput, d *draft) {
 			r.Rewrite, locks = nil, true
 		case "auth":
 			r.Auth, locks = nil, true
-		case "redirect":
-			r.Redirect, r.BackendPool, locks = nil, b.anyPool(d.at), true
+		case "max_body":
+			r.MaxBody, locks = 0, true
+		case "redirect", "respond":
+			r.Redirect, r.Respond, r.BackendPool, locks = nil, nil, b.anyPool(d.at), true
 		default:
 			reject(d.at, "%s. Change or remove the lines that produce this route", why)
 		}
@@ -236,19 +244,6 @@ func (b *builder) addCertificate(at Place, chain, key string) {
 		name = "default"
 	}
 	b.plan.Certificates = append(b.plan.Certificates, Certificate{b.certificates.allocate(name), chain, key, at})
-}
-
-// addListener records a listen address, and adds the corresponding lbnode flag to the import report.
-func (b *builder) addListener(at Place, host string, on listener) {
-	b.spend(costItem + len(b.addresses))
-	if !slices.Contains(b.addresses, host) {
-		b.addresses = append(b.addresses, host)
-	}
-	flag := "--proxy-addr"
-	if on.tls {
-		flag = "--proxy-tls-addr"
-	}
-	b.add(OnNodes, at, "start each node with %s %s:%d", flag, host, on.port)
 }
 
 // parseDuration parses a duration in the syntax of HAProxy or nginx. unit applies to numbers that have no suffix.

@@ -155,7 +155,7 @@ func (c *compiler) act(rules []rule, i int, p part, who []literal, d draft) {
 	case p.unknown == "" && r.rejects:
 		c.restrict(r, &d, who)
 	default:
-		d = c.applyUnknown(rules, d, cmp.Or(p.unknown, "a route cannot be chosen by the client's address. Set access on the routes instead"))
+		d = c.applyUnknown(rules, d, cmp.Or(p.unknown, "this rule depends on a request rate, or on a client address that another proxy reports. Write a route for these clients"))
 	}
 	c.run(rules, i+1, p.match, d) // another alternative of the rule's condition may still match
 }
@@ -200,6 +200,9 @@ func (c *compiler) evaluate(rules []rule, i int, m match, d *draft) (out conditi
 	for _, l := range r.when[i] {
 		c.spend(costVisit)
 		l = c.afterChanges(c.approximate(rules, l), d)
+		if len(l.from) > 0 && !r.rejects && d.proxied == nil { // a rule that rejects clients becomes an access list instead
+			l.any, l.from = []match{{from: l.from}}, nil
+		}
 		unknown = cmp.Or(unknown, l.unknown)
 		switch {
 		case l.node != "" && r.rejects && !l.not:
@@ -359,7 +362,6 @@ func (c *compiler) restrict(r *rule, d *draft, who []literal) {
 		d.end, d.at = rejected, r.at
 	}
 	if d.proxied != nil {
-		d.addLock(c.newLock(*d.proxied, "the access lists depend on a client address that another proxy reports. "+
-			"Start each node with --trusted-proxies, and make sure that the proxy sends X-Forwarded-For or a PROXY header"))
+		d.addLock(c.newLock(*d.proxied, proxiedClients))
 	}
 }

@@ -2,8 +2,7 @@
 // and a report.
 //
 // [HAProxy] and [Nginx] parse the files into ordered rules. The compiler evaluates each listener's rules into a list of
-// entries in which the first match wins. Because routes apply to all listeners, the lists are merged, and their order
-// becomes route priorities.
+// entries in which the first match wins. The lists are merged, and their order becomes route priorities.
 //
 // The importer fails closed. It lists the directives, fetches, flags and variables that it can translate or that cannot
 // affect access. Any other line locks the routes in its scope, so that they return 403 until the operator unlocks them.

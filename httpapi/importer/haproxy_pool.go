@@ -230,9 +230,11 @@ func (h *haproxy) connectionSettings(b *proxy, p *api.PoolInput, servers []serve
 		return
 	}
 	t := api.BackendTLS{SkipVerify: h.commonValue(servers, "verify", option("verify")) == "none"}
-	if name, ok := strings.CutPrefix(h.commonValue(servers, "sni", option("sni")), "str("); ok {
+	sni := h.commonValue(servers, "sni", option("sni"))
+	if name, ok := strings.CutPrefix(sni, "str("); ok {
 		t.ServerName = strings.TrimSuffix(name, ")")
 	}
+	t.SNIFromHost = strings.HasPrefix(strings.TrimPrefix(strings.ToLower(sni), "req."), "hdr(host)")
 	t.ServerName = cmp.Or(h.commonValue(servers, "verifyhost", option("verifyhost")), t.ServerName)
 	if file := h.commonValue(servers, "ca-file", option("ca-file")); file != "" && file[0] != '@' && !strings.HasSuffix(file, "/ca-certificates.crt") && !t.SkipVerify {
 		text, err := h.read(file)

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/lbnode/lbnode/api"
 )
 
 // requestPhases holds a proxy's request rules by phase. A rule with a non-nil then field is an allow or accept rule,
@@ -66,9 +69,9 @@ func (h *haproxy) requestRules(p *proxy) *requestPhases {
 
 func (r rule) changesRequest() bool { return r.change != nil && r.end == pending }
 
-// resolveAllows translates the allow rules that come after the last rule that modifies the request. Routes cannot match
-// on the client's address, so an allow rule for certain clients is removed, and its negated condition is added to the
-// rules after it.
+// resolveAllows translates the allow rules that come after the last rule that modifies the request. An allow rule for
+// certain clients is removed, and its negated condition is added to the rules after it, which turns a later deny rule
+// into an access list.
 func (h *haproxy) resolveAllows(rules []rule) []rule {
 	for i := len(rules) - 1; i >= 0 && !rules[i].changesRequest(); i-- {
 		switch r := &rules[i]; {
@@ -142,8 +145,11 @@ var harmlessActions = strings.Fields(`capture set-log-level set-nice set-mark se
 func (h *haproxy) action(l line) rule {
 	switch action := l.words[0]; action {
 	case "deny", "tarpit", "reject", "silent-drop", "return":
+		if with, ok := h.fixedResponse(l); ok {
+			return respondRule(l.at, with)
+		}
 		if action == "return" && number(l.after("status")) < 400 {
-			return h.lockRule(l.at, "HAProxy responds to these requests itself, but a node would forward them. Make sure that it is safe for the backend to receive them")
+			return h.lockRule(l.at, "a route's fixed response must be a string or a file, without variables. Run lbctl set route ID --pool '' --respond STATUS")
 		}
 		if action != "deny" || len(l.words) > 1 {
 			h.add(Differs, l.at, otherStatus)
@@ -185,6 +191,35 @@ func (h *haproxy) action(l line) rule {
 		return rule{}
 	}
 	return h.lockUnknown(l.at, l.words[0])
+}
+
+// fixedResponse parses a return action. It reports false for any other action, and for a response that depends on the
+// request or comes from an errorfile.
+func (h *haproxy) fixedResponse(l line) (api.RespondInput, bool) {
+	with := api.RespondInput{Status: 200, Headers: map[string]string{}}
+	ok := l.words[0] == "return"
+	for i := 1; ok && i < len(l.words); i += 2 {
+		switch value := l.word(i + 1); l.words[i] {
+		case "status":
+			with.Status = number(value)
+		case "content-type":
+			with.Headers["Content-Type"] = value
+		case "string":
+			with.Body = value
+		case "lf-string":
+			with.Body, ok = value, !strings.Contains(value, "%")
+		case "file":
+			text, err := h.read(value)
+			with.Body, ok = text, err == nil && utf8.ValidString(text)
+		case "hdr":
+			i++
+			_, repeated := with.Headers[value]
+			with.Headers[value], ok = l.word(i+1), !repeated && !strings.Contains(l.word(i+1), "%")
+		default:
+			ok = false
+		}
+	}
+	return with, ok
 }
 
 // redirectsUnchanged checks whether a redirect can be added to route d. It returns "" if so, and an explanation if an

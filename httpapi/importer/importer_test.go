@@ -148,10 +148,17 @@ func TestHAProxy_largeMap(t *testing.T) {
 		text += fmt.Sprintf("backend b%d\n mode http\n server s%d 10.0.0.%d:80\n", i, i, i+1)
 	}
 	plan, err := read(text, memory{"/m": list.String()})
-	if err != nil || len(plan.Routes) != 5001 || !plan.isComplete() {
-		t.Fatalf("%d routes, %v: %+v", len(plan.Routes), err, plan.Remarks)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if last := plan.Routes[5000]; last.BackendPool != "b0" || last.Match.Host != "" || last.Priority != 0 {
+	hosts := 0
+	for _, r := range plan.Routes {
+		hosts += len(r.Match.Hosts)
+	}
+	if hosts != 5000 || !plan.isComplete() {
+		t.Fatalf("%d routes with %d hosts: %+v", len(plan.Routes), hosts, plan.Remarks)
+	}
+	if last := plan.Routes[len(plan.Routes)-1]; last.BackendPool != "b0" || last.Match.Host != "" || last.Priority != 0 {
 		t.Errorf("the last route = %+v", last)
 	}
 }

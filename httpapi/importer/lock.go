@@ -62,7 +62,9 @@ func (b *builder) applyLocks(locks [][]*lock) {
 	}
 	for _, l := range b.locks {
 		if routes[l] == nil {
-			b.add(LeftOut, l.at, "%s", l.why)
+			if !b.addressLocks[l] {
+				b.add(LeftOut, l.at, "%s", l.why)
+			}
 			continue
 		}
 		remark := Remark{Kind: Locked, Text: l.why, Places: []Place{l.at}}

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -13,10 +12,11 @@ import (
 
 // match is a set of requests that one route can match. The zero value is all requests.
 type match struct {
-	scheme  string // empty matches any scheme
-	host    string // a name, *.suffix, or empty for any host
-	hostRE  string // case-insensitive regexp for the whole host name, used if host is insufficient
-	port    int    // the port in the Host header; 0 matches any port
+	scheme  string  // empty matches any scheme
+	host    string  // a name, *.suffix, or empty for any host
+	hostRE  string  // case-insensitive regexp for the whole host name, used if host is insufficient
+	port    int     // the port that the routes are bound to; 0 matches any port
+	from    clients // nil matches any client
 	path    pathSet
 	methods []string          // sorted; nil matches any method
 	headers map[string]string // in the syntax of api.Match
@@ -70,6 +70,12 @@ func (a *algebra) and(m, o match) (match, overlap) {
 	case o.methods != nil:
 		out.methods = slices.DeleteFunc(slices.Clone(m.methods), func(s string) bool { return !slices.Contains(o.methods, s) })
 	}
+	switch {
+	case m.from == nil:
+		out.from = o.from
+	case o.from != nil:
+		out.from = a.intersect(m.from, o.from)
+	}
 	out.headers, v[2] = a.andValues(m.headers, o.headers)
 	out.query, v[3] = a.andValues(m.query, o.query)
 	return out, slices.Max(v[:])
@@ -82,6 +88,7 @@ func (a *algebra) disjoint(m, o *match) bool {
 	case !hostCovers(m.host, o.host) && !hostCovers(o.host, m.host),
 		m.scheme != o.scheme && m.scheme != "" && o.scheme != "",
 		m.port != o.port && m.port != 0 && o.port != 0,
+		m.from != nil && o.from != nil && len(a.intersect(m.from, o.from)) == 0,
 		m.hostRE != "" && isName(o.host) && !a.matches("(?i)"+m.hostRE, o.host),
 		o.hostRE != "" && isName(m.host) && !a.matches("(?i)"+o.hostRE, m.host):
 		return true
@@ -100,6 +107,8 @@ func (a *algebra) covers(m, o *match) bool {
 	switch {
 	case !hostCovers(m.host, o.host), m.scheme != "" && m.scheme != o.scheme, m.port != 0 && m.port != o.port, !a.pathCovers(m.path, o.path):
 		return false
+	case m.from != nil && (o.from == nil || len(a.subtract(o.from, m.from)) > 0):
+		return false
 	case m.hostRE != "" && m.hostRE != o.hostRE && (!isName(o.host) || !a.matches("(?i)"+m.hostRE, o.host)):
 		return false
 	}
@@ -115,7 +124,7 @@ func (m *match) size() int { return 1 + len(m.headers) + len(m.query) }
 
 func (m *match) equal(o *match) bool {
 	return m.scheme == o.scheme && m.host == o.host && m.hostRE == o.hostRE && m.port == o.port && m.path == o.path &&
-		slices.Equal(m.methods, o.methods) && maps.Equal(m.headers, o.headers) && maps.Equal(m.query, o.query)
+		slices.Equal(m.from, o.from) && slices.Equal(m.methods, o.methods) && maps.Equal(m.headers, o.headers) && maps.Equal(m.query, o.query)
 }
 
 // isName reports whether a host pattern is a single name.
@@ -168,19 +177,12 @@ func (a *algebra) andValues(x, y map[string]string) (map[string]string, overlap)
 	return out, v
 }
 
-// input converts the match to its API type.
+// input converts the match to its API type, except for the clients, which may need network objects.
 func (m *match) input() api.MatchInput {
 	out := api.MatchInput{Scheme: m.scheme, Host: m.host, Method: strings.Join(m.methods, ","), Headers: m.headers, Query: m.query}
 	out.Path, out.PathType = m.path.input()
-	name, port := ".*", `(:\d*)?`
 	if m.hostRE != "" {
-		name = "(" + m.hostRE + `)\.?`
-	}
-	if m.port != 0 {
-		port = ":" + strconv.Itoa(m.port)
-	}
-	if m.hostRE != "" || m.port != 0 {
-		out.Headers = map[string]string{"Host": "~(?i)" + name + port}
+		out.Headers = map[string]string{"Host": "~(?i)(" + m.hostRE + `)\.?(:\d*)?`}
 		maps.Copy(out.Headers, m.headers)
 	}
 	return out

@@ -13,9 +13,8 @@ type site struct {
 	at      Place // the bind or listen line
 }
 
-// merge combines the routes of all listeners into one list, because an lbnode route applies to every listener. Routes
-// of the main HTTP and HTTPS listeners are distinguished by scheme, and those of other listeners by the port in the
-// Host header.
+// merge combines the routes of all listeners into one list. Routes of the main HTTP and HTTPS listeners apply to every
+// port and are distinguished by scheme. Routes of other listeners are bound to listener objects.
 func (b *builder) merge(sites []site) []entry {
 	var out []entry
 	var plain, tls *site
@@ -36,12 +35,15 @@ func (b *builder) merge(sites []site) []entry {
 			main = tls
 		}
 		if s == main || slices.EqualFunc(s.entries, main.entries, func(x, y entry) bool { return b.sameEntry(&x, &y) }) {
+			b.adviseOnPort(s)
 			continue
 		}
-		b.add(Differs, s.at, "routes apply to all ports of a node, so the routes for this port match the port in the Host header, which clients can forge. "+
-			"If a firewall protects this port, set access or auth on its routes")
+		b.boundTo[s.port] = append(b.boundTo[s.port], b.bindListeners(s)...)
 		for _, e := range s.entries {
 			e.port = s.port
+			if len(b.hostsOf[s.listener]) == 1 { // the listener opens only the site's own address
+				e.locks = slices.DeleteFunc(slices.Clone(e.locks), func(l *lock) bool { return b.addressLocks[l] })
+			}
 			if s.tls && plain != nil {
 				e.scheme = "https"
 			}
@@ -159,8 +161,10 @@ func (b *builder) lockInternalSite(at Place, hosts []string) []rule {
 	for _, other := range b.addresses {
 		b.spend(costVisit + len(hosts))
 		if r := reachOf(other); r > loopback && r >= own && !slices.Contains(hosts, other) {
-			return []rule{b.lockRule(at, "this site listens only on %s, but routes apply to all addresses of a node, including %s. "+
-				"Limit the clients with lbctl set route ID --allow NETWORK", hosts[0], other)}
+			r := b.lockRule(at, "this site listens only on %s, but routes apply to all addresses of a node, including %s. "+
+				"Limit the clients with lbctl set route ID --allow NETWORK", hosts[0], other)
+			b.addressLocks[r.lock] = true
+			return []rule{r}
 		}
 	}
 	return nil

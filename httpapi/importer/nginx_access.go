@@ -13,15 +13,21 @@ import (
 // the innermost block that sets it.
 func (n *nginx) access(s *scope) []rule {
 	out := n.addressRules(s)
-	if len(out) > 0 && s.value("satisfy") == "any" {
-		n.add(LeftOut, s.place("satisfy"), "routes require both the address and the password, not just one of them")
+	hasLogin := len(s.find("auth_basic")) > 0 && s.value("auth_basic") != "off"
+	either := hasLogin && s.value("satisfy") == "any"
+	if either { // denied clients can still log in
+		out = slices.DeleteFunc(out, func(r rule) bool { return r.rejects })
 	}
 	if v := s.value("auth_request"); v != "" && v != "off" {
 		out = append(out, n.lockRule(s.place("auth_request"),
 			"another service authenticates these requests. Set it up with lbctl set route ID --auth-pool POOL (see docs/guides/authentication.md)"))
 	}
-	if len(s.find("auth_basic")) > 0 && s.value("auth_basic") != "off" {
-		out = append(out, n.basicAuth(s))
+	if hasLogin {
+		login := n.basicAuth(s)
+		if either && login.auth != nil {
+			n.trustAllowed(s, &login)
+		}
+		out = append(out, login)
 	}
 	for i, d := range s.find("limit_req") {
 		if i > 0 || s.value("limit_req_dry_run") == "on" {
@@ -33,12 +39,47 @@ func (n *nginx) access(s *scope) []rule {
 	return out
 }
 
-// addressRules translates the allow and deny lines that apply to a block.
-func (n *nginx) addressRules(s *scope) []rule {
+// trustAllowed translates "satisfy any": the clients that match an allow line before any deny line skip the login.
+func (n *nginx) trustAllowed(s *scope, login *rule) {
+	if s = s.withAddressRules(); s == nil {
+		return
+	}
+	var trusted, denied clients
+	for _, d := range s.d.block {
+		n.spend(costVisit)
+		list := d.rest(1)
+		if d.word(1) == "all" {
+			list = allAddresses()
+		}
+		switch who, _ := parseClients(list); d.words[0] { // addressRules locks the route if an address is invalid
+		case "allow":
+			trusted = append(trusted, n.subtract(who, denied)...)
+		case "deny":
+			denied = append(denied, who...)
+		}
+	}
+	if len(trusted) == 0 {
+		return
+	}
+	login.auth.TrustedClients = new(n.accessList(trusted))
+	login.change = func(d *draft) {
+		if d.proxied != nil {
+			d.addLock(n.newLock(*d.proxied, proxiedClients))
+		}
+	}
+}
+
+// withAddressRules returns the innermost block that has allow or deny lines, or nil.
+func (s *scope) withAddressRules() *scope {
 	for s != nil && len(s.d.all("allow"))+len(s.d.all("deny")) == 0 {
 		s = s.parent
 	}
-	if s == nil {
+	return s
+}
+
+// addressRules translates the allow and deny lines that apply to a block.
+func (n *nginx) addressRules(s *scope) []rule {
+	if s = s.withAddressRules(); s == nil {
 		return nil
 	}
 	if _, ok := n.guards[s.d]; !ok {

@@ -1,7 +1,11 @@
 package importer
 
 import (
+	"cmp"
 	"regexp"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/lbnode/lbnode/api"
 )
@@ -31,9 +35,80 @@ func (n *nginx) mirror(s *scope) *api.MirrorInput {
 	return out
 }
 
+var bodySize = regexp.MustCompile(`^(\d{1,15})([kmg]?)$`)
+
+// maxBody translates client_max_body_size, whose default is 1m.
+func (n *nginx) maxBody(s *scope) rule {
+	at := s.place("client_max_body_size")
+	m := bodySize.FindStringSubmatch(strings.ToLower(cmp.Or(s.value("client_max_body_size"), "1m")))
+	if m == nil {
+		return n.lockRule(at, "this is not a size. Run lbctl set route ID --max-body SIZE")
+	}
+	size, _ := strconv.ParseInt(m[1], 10, 64) // cannot fail: the number has at most 15 digits
+	shift := 10 * slices.Index([]string{"", "k", "m", "g"}, m[2])
+	size = min(size, 1<<(50-shift)) << shift // routes accept limits up to 2^50 bytes
+	return rule{at: at, change: func(d *draft) { d.in.MaxBody = size }}
+}
+
+// sentHost returns the value of the Host header that a block sends to backends, as it is written in the configuration.
+func sentHost(s *scope) string {
+	host := "$proxy_host"
+	for _, d := range slices.Concat(s.find("proxy_set_header"), s.find("grpc_set_header")) {
+		if strings.EqualFold(d.word(1), "Host") {
+			host = d.word(2)
+		}
+	}
+	return host
+}
+
+// keepsHost reports whether a block sends the client's host to backends.
+func keepsHost(s *scope) bool {
+	name, _, _ := strings.Cut(sentHost(s), ":")
+	return name == "$host" || name == "$http_host"
+}
+
+// reversePaths translates proxy_redirect and proxy_cookie_path, as far as they undo the proxy_pass directive pass. uri is
+// the path in that directive.
+func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
+	kind, own := locationOf(s.d)
+	fixed := pass.words[0] == "proxy_pass" && !strings.Contains(pass.word(1), "$")
+	strips := fixed && uri == "/" && (kind == "" || kind == "^~") && strings.HasSuffix(own, "/")
+	location, cookies := fixed && s.find("proxy_redirect") == nil, false
+	for _, d := range s.find("proxy_redirect") {
+		switch {
+		case d.word(1) == "off":
+		case fixed && (d.word(1) == "default" || strips && d.word(1) == pass.word(1) && d.word(2) == own):
+			location = true
+		default:
+			n.add(LeftOut, d.at, "only the default proxy_redirect is imported. To add the prefix to all URLs, run lbctl set route ID --rewrite-location all")
+		}
+	}
+	if location && (uri != "" && !strips || sentHost(s) != "$proxy_host" && !keepsHost(s)) {
+		n.add(Differs, pass.at, "the Location header of backend responses is not rewritten, as proxy_redirect does by default. See rewrite.location in docs/guides/routing.md")
+		location = false
+	}
+	for _, d := range s.find("proxy_cookie_path") {
+		switch {
+		case d.word(1) == "off":
+		case strips && d.word(1) == "/" && d.word(2) == own:
+			cookies = true
+		default:
+			n.add(LeftOut, d.at, "proxy_cookie_path is imported only if it adds the prefix that proxy_pass removes")
+		}
+	}
+	return rule{at: pass.at, change: func(d *draft) {
+		if location {
+			d.rewrite().Location = "backend"
+		}
+		if cookies && !d.rewritten {
+			d.rewrite().CookiePath = true
+		}
+	}}
+}
+
 // checkUnsupported adds a remark for each way in which nginx modifies proxied traffic but lbnode does not. If the
 // backend would receive data that nginx withheld, it returns a rule that blocks the route.
-func (n *nginx) checkUnsupported(s *scope, pass *directive) (out []rule) {
+func (n *nginx) checkUnsupported(s *scope) (out []rule) {
 	for _, o := range []struct{ name, standard, why string }{
 		{"proxy_method", "", "routes cannot change the method, so backends would receive the client's method"},
 		{"proxy_pass_request_body", "on", "routes cannot drop the request body, so backends would receive it"},
@@ -42,12 +117,6 @@ func (n *nginx) checkUnsupported(s *scope, pass *directive) (out []rule) {
 		if v := s.value(o.name); v != "" && v != o.standard {
 			out = append(out, n.lockRule(s.place(o.name), "%s", o.why))
 		}
-	}
-	if s.value("proxy_redirect") != "off" && pass.words[0] == "proxy_pass" {
-		n.add(Differs, pass.at, "the Location header of backend responses is not rewritten, as proxy_redirect does by default. Make sure that backends redirect to public URLs")
-	}
-	if s.value("client_max_body_size") != "0" {
-		n.add(Differs, s.server().d.at, "lbnode does not limit the size of request bodies (nginx's default is 1 MB), so the backends must")
 	}
 	for _, d := range s.find("error_page") {
 		n.add(Differs, d.at, "lbnode uses its default error pages. To use yours, run lbctl set route ID --error-page 5xx=FILE")

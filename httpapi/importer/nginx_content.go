@@ -103,7 +103,7 @@ func (n *nginx) proxyPass(s *scope, d *directive) []rule {
 	}
 	pool := n.poolFor(s, d, scheme, host)
 	timeouts, compress, mirror := n.timeouts(s), n.compress(s), n.mirror(s)
-	out := slices.Concat(n.checkUnsupported(s, d), n.headers(s, host))
+	out := slices.Concat(n.checkUnsupported(s), n.headers(s, host), []rule{n.maxBody(s), n.reversePaths(s, d, uri)})
 	if suffix := full[len(target):]; uri != "" || suffix == "$request_uri" {
 		out = append(out, n.newPath(s, d, uri, suffix))
 	}

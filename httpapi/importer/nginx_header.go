@@ -69,9 +69,14 @@ func (n *nginx) requestHeader(d *directive, c headerChange, seen map[string]bool
 
 // addHeaders returns the function that applies the add_header directives of a block.
 func (n *nginx) addHeaders(s *scope) func(*draft) {
+	return n.addHeadersIf(s, func(*directive) bool { return true })
+}
+
+// addHeadersIf is like addHeaders, but includes only the directives for which applies reports true.
+func (n *nginx) addHeadersIf(s *scope, applies func(*directive) bool) func(*draft) {
 	var changes []func(*draft)
 	for _, d := range s.find("add_header") {
-		if c := n.parseHeaderChange(s, d, "add-header"); c.value != "" {
+		if c := n.parseHeaderChange(s, d, "add-header"); c.value != "" && applies(d) {
 			changes = append(changes, n.changeResponse(c))
 		}
 	}

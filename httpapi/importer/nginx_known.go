@@ -11,7 +11,7 @@ var (
 	// translatedDirectives are handled by the code that translates their feature.
 	translatedDirectives = strings.Fields(`server upstream listen server_name location map geo split_clients set if return rewrite break try_files internal
 		allow deny satisfy auth_basic auth_basic_user_file auth_request auth_request_set limit_except limit_req* ssl_verify_client
-		client_max_body_size proxy_redirect
+		client_max_body_size proxy_redirect proxy_cookie_path
 		proxy_pass grpc_pass proxy_set_header grpc_set_header proxy_hide_header add_header proxy_method proxy_pass_request_body proxy_pass_request_headers
 		proxy_connect_timeout proxy_read_timeout send_timeout proxy_ssl_* mirror* gzip* expires error_page root alias stub_status
 		fastcgi_* uwsgi_* scgi_* memcached_* ssl ssl_certificate ssl_certificate_key`)

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,7 +15,8 @@ import (
 // creates the pool on first use.
 func (n *nginx) poolFor(s *scope, d *directive, scheme, host string) string {
 	verify := s.value("proxy_ssl_verify") == "on"
-	key := scheme + "://" + host + strconv.FormatBool(verify) + s.value("proxy_ssl_name")
+	fromHost := slices.Contains([]string{"$host", "$http_host"}, s.value("proxy_ssl_name")) && keepsHost(s)
+	key := scheme + "://" + host + strconv.FormatBool(verify) + strconv.FormatBool(fromHost) + s.value("proxy_ssl_name")
 	if id, ok := n.pools[key]; ok {
 		return id
 	}
@@ -35,7 +37,13 @@ func (n *nginx) poolFor(s *scope, d *directive, scheme, host string) string {
 		p.Protocol = map[bool]string{true: "h2", false: "h2c"}[tls]
 	}
 	if tls {
-		p.TLS = &api.BackendTLS{SkipVerify: !verify, ServerName: s.value("proxy_ssl_name")}
+		p.TLS = &api.BackendTLS{SkipVerify: !verify, SNIFromHost: fromHost}
+		switch name := s.value("proxy_ssl_name"); {
+		case !strings.Contains(name, "$"):
+			p.TLS.ServerName = name
+		case !fromHost && name != "$proxy_host":
+			n.add(LeftOut, s.place("proxy_ssl_name"), "the server name can only be fixed or equal to the Host header. Run lbctl set pool %s --tls-server-name NAME", id)
+		}
 		if file := s.value("proxy_ssl_trusted_certificate"); verify && file != "" {
 			text, err := n.read(n.resolvePath(file))
 			if err != nil {

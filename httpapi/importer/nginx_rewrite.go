@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,20 +44,45 @@ func (n *nginx) returnRule(s *scope, d *directive) rule {
 	if status == 0 { // the form "return URL", without a status
 		status, target = 302, d.word(1)
 	}
-	switch status {
-	case 403:
+	body := n.expand(s, target)
+	hasPage := body == "" && slices.ContainsFunc(s.find("error_page"), func(p *directive) bool { return slices.Contains(p.words, d.word(1)) })
+	switch {
+	case status == 403 && body == "":
 		return rejectRule(d.at)
-	case 401, 404, 410, 444:
+	case status == 444 && body == "", hasPage && slices.Contains([]int{401, 404, 410}, status):
 		n.add(Differs, d.at, otherStatus)
 		return rule{at: d.at, rejects: true, end: unrouted}
-	case 301, 302, 303, 307, 308:
+	case slices.Contains([]int{301, 302, 303, 307, 308}, status):
 		if to, ok := n.redirectTarget(s, target, status); ok {
 			return n.redirectRule(s, d.at, to)
 		}
 		return n.sendToRest(d.at, "routes cannot express this redirect")
+	case hasPage || strings.Contains(body, "$"):
+		r := n.sendToRest(d.at, "a route's fixed response cannot use variables or error_page")
+		r.rejects = status >= 400
+		return r
 	}
-	r := n.sendToRest(d.at, "routes cannot return a fixed response")
-	r.rejects = status >= 400
+	return n.fixedResponse(s, d.at, status, body)
+}
+
+// fixedResponse returns the rule for a return directive that is not a redirect, which includes the add_header directives
+// of its block.
+func (n *nginx) fixedResponse(s *scope, at Place, status int, body string) rule {
+	with := api.RespondInput{Status: status}
+	contentType := s.value("default_type")
+	addHeaders := n.addHeadersIf(s, func(d *directive) bool {
+		if strings.EqualFold(d.word(1), "Content-Type") { // nginx would send two values, and clients use the last
+			contentType = d.word(2)
+			return false
+		}
+		return d.word(3) == "always" || slices.Contains([]int{200, 201, 204, 206, 304}, status)
+	})
+	if body != "" && status != 204 && status != 304 {
+		with.Body, with.Headers = body, map[string]string{"Content-Type": cmp.Or(contentType, "text/plain")}
+	}
+	r := respondRule(at, with)
+	respond := r.change
+	r.change = func(d *draft) { addHeaders(d); respond(d) }
 	return r
 }
 

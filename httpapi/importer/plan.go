@@ -71,6 +71,7 @@ type Plan struct {
 	Pools        []api.PoolInput
 	Routes       []api.RouteInput
 	Networks     []api.NetworkInput
+	Listeners    []api.ListenerInput
 	Certificates []Certificate
 	Remarks      []Remark
 }
@@ -78,11 +79,12 @@ type Plan struct {
 // Document returns the plan as a request body for POST /apply.
 func (p *Plan) Document() ([]byte, error) {
 	return json.Marshal(struct {
-		Pools    []api.PoolInput    `json:"pools,omitempty"`
-		Backends []api.BackendInput `json:"backends,omitempty"`
-		Routes   []api.RouteInput   `json:"routes,omitempty"`
-		Networks []api.NetworkInput `json:"networks,omitempty"`
-	}{p.Pools, p.Backends, p.Routes, p.Networks})
+		Pools     []api.PoolInput     `json:"pools,omitempty"`
+		Backends  []api.BackendInput  `json:"backends,omitempty"`
+		Routes    []api.RouteInput    `json:"routes,omitempty"`
+		Networks  []api.NetworkInput  `json:"networks,omitempty"`
+		Listeners []api.ListenerInput `json:"listeners,omitempty"`
+	}{p.Pools, p.Backends, p.Routes, p.Networks, p.Listeners})
 }
 
 // remarks collects the remarks of an import. Each text appears once, with all the lines that it applies to.

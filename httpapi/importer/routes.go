@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 	"unicode"
@@ -27,7 +28,7 @@ func (b *builder) priorities(list []entry) []int {
 
 // rank is the sort key for routes of equal priority; the higher rank matches first. It follows
 // docs/reference/matching.md, except for the final tie-break by ID.
-type rank [7]int
+type rank [8]int
 
 func (m *match) rank() rank {
 	in, host := m.input(), min(len(m.host), 1)
@@ -35,7 +36,7 @@ func (m *match) rank() rank {
 		host = 2
 	}
 	path := slices.Index([]string{"", "regex", "exact"}, in.PathType)
-	return rank{host, len(m.host), path, max(len(in.Path), 1), min(len(m.scheme), 1), min(len(m.methods), 1), len(in.Headers) + len(in.Query)}
+	return rank{host, len(m.host), path, max(len(in.Path), 1), min(len(m.from), 1), min(len(m.scheme), 1), min(len(m.methods), 1), len(in.Headers) + len(in.Query)}
 }
 
 // resolveUnrouted drops the routes that have no backend. If dropping such a route would let a later route match its
@@ -126,6 +127,36 @@ func (b *builder) mayGain(list []entry, i int, path string) bool {
 	return false
 }
 
+// maxHosts is the maximum number of hosts on one route.
+const maxHosts = 64
+
+// joinHosts combines the plan's routes that differ only in their host. locks[i] belongs to route i, and the result holds
+// the locks of the remaining routes. Precedence does not change, because a route is ranked by the host that matches.
+func (b *builder) joinHosts(locks [][]*lock) (kept [][]*lock) {
+	all, alike := b.plan.Routes, map[string]int{}
+	b.plan.Routes = nil
+	for i, r := range all {
+		rest := r
+		rest.ID, rest.Match.Host = "", ""
+		key, err := json.Marshal(rest)
+		b.spend(costByte * len(key))
+		if err == nil && r.Match.Host != "" {
+			k, ok := alike[string(key)]
+			if ok && slices.Equal(kept[k], locks[i]) && len(b.plan.Routes[k].Match.Hosts) < maxHosts {
+				m := &b.plan.Routes[k].Match
+				if m.Host != "" {
+					m.Host, m.Hosts = "", []string{m.Host}
+				}
+				m.Hosts = append(m.Hosts, r.Match.Host)
+				continue
+			}
+			alike[string(key)] = len(kept)
+		}
+		b.plan.Routes, kept = append(b.plan.Routes, r), append(kept, locks[i])
+	}
+	return kept
+}
+
 // name derives the ID of a route from its match or its destination.
 func (e *entry) name() string {
 	text := strings.TrimPrefix(e.host, "*.") + " " + e.path.text
@@ -133,7 +164,7 @@ func (e *entry) name() string {
 		text = strings.NewReplacer(finalNewline, "", `\`, "", "(?i", "", "(?", "", ".*", "").Replace(text)
 	}
 	if strings.Trim(text, " /") == "" {
-		text = cmp.Or(e.in.BackendPool, map[outcome]string{redirected: "redirect", rejected: "refused"}[e.end])
+		text = cmp.Or(e.in.BackendPool, map[outcome]string{redirected: "redirect", responded: "respond", rejected: "refused"}[e.end])
 	}
 	if e.scheme == "http" {
 		text += " http"

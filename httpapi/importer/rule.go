@@ -60,6 +60,12 @@ func rejectRule(at Place, conditions ...literal) rule {
 	return r
 }
 
+// respondRule returns a rule that sends a fixed response. An error that depends on the client's address becomes an
+// access list instead.
+func respondRule(at Place, with api.RespondInput) rule {
+	return rule{at: at, rejects: with.Status >= 400, end: responded, change: func(d *draft) { d.in.Respond = &with }}
+}
+
 // term is a list of conditions that must all hold.
 type term []literal
 
@@ -107,6 +113,7 @@ const (
 	pending    outcome = iota
 	forwarded          // sent to the route's pool
 	redirected         // answered with a redirect
+	responded          // answered with a fixed response
 	rejected           // answered with 403
 	unrouted           // no route matches
 )
@@ -172,6 +179,7 @@ type entry struct {
 const (
 	unknownVariables = "the value uses variables that routes do not support. See docs/reference/fields.md for the supported variables"
 	otherStatus      = "the node rejects these requests with 403 or 404, or 429 for a rate limit, regardless of the original status"
+	proxiedClients   = "the access lists depend on a client address that another proxy reports. Start each node with --trusted-proxies, and make sure that the proxy sends X-Forwarded-For or a PROXY header"
 	fixedHost        = "routes can set the Host header only to a fixed name. Run lbctl set route ID --rewrite-host HOST"
 	unknownRewrite   = "routes cannot express this rewrite, so backends would receive the original path. See rewrite and redirect in docs/guides/routing.md"
 )

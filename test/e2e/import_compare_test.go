@@ -22,7 +22,9 @@ type proxyResult map[string]string
 
 func (r proxyResult) forwarded() bool { return r["backend"] != "" }
 
-func (r proxyResult) rejected() bool { return !r.forwarded() && r["Location"] == "" }
+func (r proxyResult) rejected() bool {
+	return !r.forwarded() && r["Location"] == "" && r["status"] != "200"
+}
 
 // observation holds the results of one request.
 type observation struct {
@@ -86,6 +88,12 @@ func summarize(t *testing.T, resp *guardResponse, p guardPorts) proxyResult {
 	}
 	if !out.rejected() { // each proxy has its own error pages
 		copyHeaders(resp.Header, "X-R", "X-S")
+	}
+	if resp.StatusCode == http.StatusOK && !out.forwarded() {
+		copyHeaders(resp.Header, "Content-Type", "Content-Length")
+	}
+	if out.forwarded() { // a route gives a cookie for / the path /app, and nginx gives it /app/
+		out["Set-Cookie"] = strings.TrimSuffix(resp.Header.Get("Set-Cookie"), "/")
 	}
 	return out
 }
@@ -154,8 +162,6 @@ func explains(r importer.Remark, x observation, aspect string) (ok, known bool) 
 	switch prefix := prefixRemark.FindStringSubmatch(r.Text); {
 	case has(spellingRemark): // a node sets X-Forwarded-For once, while HAProxy may add it twice
 		return aspect == "X-Forwarded-For" && x.original[aspect] == x.node[aspect]+", "+x.node[aspect], true
-	case has("size of request bodies"):
-		return false, true
 	case prefix != nil:
 		rest, found := strings.CutPrefix(x.url.Path, prefix[1])
 		return found && !strings.HasPrefix(rest, "/") && (rest == "") == has("also matches"), true

@@ -70,11 +70,11 @@ var grammar = map[string]string{
 	"h-rare": "tcp-request connection <h-tcp> if { src <network> } | stats uri /b/a | option forwardfor header X-Client | " +
 		"http-request allow if { src <network> }\n\thttp-request deny <h-if?> | http-request deny unless <h-term>",
 	"h-use": "use_backend <h-backend> <h-if> | use_backend <h-backend> <h-if> | use_backend <h-backend> if { <h-path> } | " +
-		"use_backend <h-backend> if { <h-host> } | use_backend %[<h-map>]",
+		"use_backend <h-backend> if { src <network> } | use_backend <h-backend> if { <h-host> } | use_backend %[<h-map>]",
 	"h-map":     "path,map_beg(DIR/prefixes) | req.hdr(host),lower,map(DIR/hosts,a) | req.hdr(host),map_str(DIR/hosts)",
 	"h-backend": "a | b | b | c | c | closed",
 	"h-tcp":     "accept | reject",
-	"h-deny":    "deny | deny | deny | deny deny_status 404 | return status 403",
+	"h-deny":    "deny | deny | deny | deny deny_status 404 | return status 403 | return status 200 content-type text/html string fixed hdr X-R <value>",
 	"h-redirect": "redirect location /to | redirect location https://to.test/x code <code> | redirect prefix /to | redirect prefix https://to.test code <code> | " +
 		"redirect prefix http://to.test drop-query | redirect scheme https code <code> | redirect scheme https drop-query",
 	"h-change": "set-header <sent> <h-value> | set-header <sent> <h-value> | add-header <sent> <h-value> | del-header <sent> | set-header Host <host> | " +
@@ -106,9 +106,10 @@ var grammar = map[string]string{
 	"n-server": "<n-shared> | <n-shared> | <n-shared> | <n-shared> | if (<n-test>) { <n-return> } | <n-redirect> | set $var <value>; | rewrite ^/ab/(.*)$ /b/$1;",
 	"n-inside": "<n-shared> | <n-shared> | <n-shared> | if (<n-test>) { <n-then> } | if (<n-test>) { <n-then> } | <n-rewrite> | <n-rare>",
 	"n-rare": "<n-return> | <n-redirect> | deny all; | set $var <value>; | break; | internal; | try_files $uri @app; | " +
-		"limit_except <method> { <n-access> } | limit_except GET { deny all; } | satisfy any;",
+		"limit_except <method> { <n-access> } | limit_except GET { deny all; } | satisfy any; | " +
+		"satisfy any; auth_basic on; <n-access> | proxy_cookie_path / <prefix>; | client_max_body_size 2k;",
 	"n-then": "<n-return> | <n-return> | proxy_pass http://BACKEND_B; | add_header <result> <value> always; | set $var w; | <n-redirect> | <n-rewrite>",
-	"n-return": "return 403; | return 403; | return 404; | return 401; | return 444; | return 405; | return <code> /to; | return <code> https://to.test$request_uri; | " +
+	"n-return": "return 403; | return 403; | return 404; | return 401; | return 444; | return 405; | return 200 fixed; | return <code> /to; | return <code> https://to.test$request_uri; | " +
 		"return <code> https://$host/to$request_uri; | return <code> $scheme://to.test$uri; | return http://to.test;",
 	"n-redirect": "rewrite ^/a/(.*)$ /to/$1 permanent; | rewrite ^/b/(.*)$ https://to.test/$1; | rewrite ^/ab /to redirect; | rewrite ^/b/(.*) /to/$1? redirect; | " +
 		`rewrite \.png$ http://to.test$request_uri? permanent; | rewrite ^(.*)$ https://to.test$1 permanent; | rewrite ^/(.*)$ https://to.test/$1? permanent;`,
@@ -142,7 +143,7 @@ func (g *generator) add(text string) { g.lines = append(g.lines, g.expand(text))
 // optional adds up to limit random lines for a grammar symbol, indented with a tab to mark them as safe to delete. It
 // avoids repeating directives that nginx allows only once per block.
 func (g *generator) optional(limit int, symbol string) {
-	once := []string{"auth_basic ", "auth_basic_user_file ", "proxy_redirect ", "proxy_set_header Host ", "internal;", "try_files ", "limit_except ", "satisfy "}
+	once := []string{"auth_basic ", "auth_basic_user_file ", "proxy_redirect ", "proxy_set_header Host ", "internal;", "try_files ", "limit_except ", "satisfy ", "client_max_body_size "}
 	block := ""
 	for range g.IntN(limit + 1) {
 		line := g.expand("\t" + symbol)

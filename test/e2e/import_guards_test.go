@@ -116,6 +116,7 @@ func echoBackend(t *testing.T, name string) http.HandlerFunc {
 		}
 		w.Header().Set("X-Received", string(received))
 		w.Header().Set("X-R", "backend")
+		w.Header().Set("Set-Cookie", "s=1; Path=/")
 		w.Header().Set("X-Backend", name+" "+r.RequestURI)
 		if strings.Contains(string(received), "forged") {
 			w.Header().Set("X-Backend", name+" with a forged header")
