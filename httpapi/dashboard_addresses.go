@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"strconv"
@@ -87,7 +86,13 @@ func (m *siteMaker) portsOf(s *siteGroup) (ports []clusterPort) {
 		accepts := func(r *state.Route) bool {
 			return cmp.Or(r.Match.Scheme, p.scheme) == p.scheme && (len(r.Listeners) == 0 || p.listener != nil && slices.Contains(r.Listeners, p.listener.ID))
 		}
-		if (p.listener != nil || !hasListener) && (len(routes) == 0 || slices.ContainsFunc(routes, accepts) || s.redirects(p)) {
+		if p.listener == nil && hasListener || len(routes) > 0 && !slices.ContainsFunc(routes, accepts) && !s.redirects(p) {
+			continue
+		}
+		// Nodes on one host use different ports for the same purpose, so their own ports are merged by scheme.
+		if i := slices.IndexFunc(ports, func(o clusterPort) bool { return o.scheme == p.scheme && o.listener == nil }); i >= 0 && p.listener == nil {
+			ports[i].addresses = slices.Concat(ports[i].addresses, p.addresses)
+		} else {
 			ports = append(ports, p)
 		}
 	}
@@ -175,20 +180,24 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 	var certificates []*hop
 	for _, c := range m.certificatesOf(s) {
 		h := m.hopOf(c)
-		h.Title, h.Note = cmp.Or(h.Text, c.ID), "issued by "+cmp.Or(h.Detail, "an unknown CA")
+		first, _, _ := strings.Cut(h.Text, ", ")
+		h.Title, h.Note = cmp.Or(first, c.ID), "issued by "+cmp.Or(h.Detail, "an unknown CA")
+		if others := len(certificateResponse(m.v, c, m.c.now()).Names) - 1; others > 0 {
+			h.Label = fmt.Sprint("+", others)
+		}
 		certificates = append(certificates, h)
 	}
 	ports := m.portsOf(s)
 	if len(certificates) > 0 && (len(ports) == 0 || ports[0].scheme != "https") {
 		closed := row{State: "closed", Tone: toneWarn, Why: "no node accepts HTTPS; add a listener on port 443"}
-		hops = append(hops, &hop{row: closed, Kind: "listener", Title: "https://" + s.hosts[0], Next: certificates, Ends: true})
+		hops = append(hops, &hop{row: closed, Kind: "listener", Title: "HTTPS", Next: certificates, Ends: true})
 	}
 	for _, p := range ports[:min(len(ports), maxPorts)] {
 		h := &hop{Kind: "node", row: row{Tone: toneOK}}
 		if p.listener != nil {
 			h = m.hopOf(p.listener)
 		}
-		h.Title, h.Note = p.scheme+"://"+p.authority(s.hosts[0]), describeAddresses(p.addresses)
+		h.Title, h.Note = fmt.Sprintf("%s port %d", strings.ToUpper(p.scheme), p.port), describeAddresses(p.addresses)
 		switch {
 		case s.redirects(p):
 			h.Next, h.Ends = []*hop{{row: row{ID: s.frontend.ID}, Kind: "frontend", Title: "Redirects to HTTPS"}}, true
@@ -204,17 +213,10 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 	return hops
 }
 
-// describeAddresses names the host of the first address and counts the other addresses.
+// describeAddresses returns the first address and the number of other addresses.
 func describeAddresses(addresses []string) string {
-	if len(addresses) == 0 {
-		return ""
+	if len(addresses) <= 1 {
+		return strings.Join(addresses, "")
 	}
-	host, _, err := net.SplitHostPort(addresses[0])
-	if err != nil {
-		host = addresses[0]
-	}
-	if len(addresses) == 1 {
-		return "on " + host
-	}
-	return fmt.Sprintf("on %s and %d more", host, len(addresses)-1)
+	return fmt.Sprintf("%s and %d more", addresses[0], len(addresses)-1)
 }

@@ -23,7 +23,7 @@ type hop struct {
 	Kind  string `json:"kind,omitempty"` // the box links to the object with this kind and the row's ID, or to the list if the ID is empty
 	Title string `json:"title"`
 	Note  string `json:"note,omitempty"`
-	Label string `json:"label,omitempty"` // the part of the route's requests that a pool gets, such as "10 %" or "mirror"
+	Label string `json:"label,omitempty"` // a pool's share, such as "10 %" or "mirror", or the number of a certificate's other names
 	Ends  bool   `json:"ends,omitempty"`  // addresses only: requests do not continue to the routes
 	Next  []*hop `json:"next,omitempty"`
 	More  int    `json:"more,omitempty"` // the number of boxes omitted from Next
@@ -35,6 +35,7 @@ type sitePath struct {
 	Command     string   `json:"command,omitempty"`      // a curl command that requests the site
 	LocalIssuer string   `json:"local_issuer,omitempty"` // the ID of the local CA, if it issues the site's certificate
 	Frontend    *hop     `json:"frontend,omitempty"`
+	Exposed     bool     `json:"exposed,omitempty"` // the site was created with POST /expose, and the frontend's ID identifies it there
 	Addresses   []*hop   `json:"addresses,omitempty"`
 	Routes      []*hop   `json:"routes"`
 	More        int      `json:"more,omitempty"` // the number of omitted routes
@@ -63,6 +64,7 @@ func dashboardPath(c *call) (response, error) {
 		_, out.Command = m.entrance(s)
 		if s.frontend != nil {
 			out.Frontend = m.hopOf(s.frontend)
+			out.Exposed = strings.HasPrefix(s.frontend.ID, "site-") && slices.Contains(s.frontend.Hosts, s.hosts[0]) && v.Get(state.KindRoute, s.frontend.ID) != nil
 			out.Frontend.Note = actionNames(s.frontend.Actions())
 		}
 		var routes []*state.Route

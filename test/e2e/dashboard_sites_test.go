@@ -3,24 +3,39 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
 )
 
-// dashboardSites follows the first-run guide, and then the path of a site with a failing canary.
+// dashboardSites follows the first-run guide: it adds a site with HTTPS and a login, and then follows the site's path.
 func dashboardSites(t *testing.T) {
 	t.Parallel()
 	secure := freeAddr(t)
+	_, port, _ := net.SplitHostPort(secure)
 	n := newCluster(t, 1, "--proxy-tls-addr", secure).nodes[0]
 	good, canary := newBackend(t, "good"), newBackend(t, "canary")
 	p := newTab(t, n.api)
 	p.see("main", "Get started", "0 of 5 done")
 	p.audit()
-	n.must(2, http.MethodPost, "/backends", api.BackendInput{Address: good.addr, Pool: "site-shop.localhost"})
-	n.must(2, http.MethodPut, "/routes/shop", cdp{"match": cdp{"host": "shop.localhost"}, "backend_pool": "site-shop.localhost"})
-	p.see("main", "1 of 5 done", "curl --connect-to ::"+n.proxy+" http://shop.localhost:")
+	p.click("Add a site")
+	p.fill("Names", "shop.example.com", "Servers", good.addr)
+	p.see("dialog", "I accept the CA’s terms of service", "https://letsencrypt.org/", "Email")
+	p.audit()
+	p.fill("Names", "shop.localhost, bad_name!")
+	p.until("() => tab.want(document.querySelector('#site-hosts[aria-invalid]') !== null)")
+	p.fill("Names", "shop.localhost, www.shop.localhost")
+	p.click("Require a login")
+	p.fill("User name", "a", "Password", "b")
+	p.see("dialog", "frontend site-shop.localhost", "!terms of service")
+	url := "https://shop.localhost:" + port
+	p.submit("Added site " + url)
+	p.see("main", url, "also www.shop.localhost", "Redirects to HTTPS", "expires in", good.addr, "--connect-to ::"+secure, "Download root certificate")
+	n.shows("/frontends/site-shop.localhost", `"name":"a"`)
+	p.visit("overview")
+	p.see("main", "2 of 5 done", "curl --connect-to")
 	p.click("5 Add a node")
 	p.see(".command", "--join")
 	p.audit()
@@ -49,7 +64,12 @@ func dashboardSites(t *testing.T) {
 	p.until(`() => document.querySelector('.path a[href="#pools/canary"]').click()`)
 	p.see("h1", "Pools / canary")
 	p.visit("nodes")
-	p.see(".grid", "HTTPS", n.proxy)
+	p.see(".grid", secure)
+
+	n.must(2, http.MethodDelete, "/routes/plain", nil)
+	p.visit("sites/shop.localhost")
+	p.do("Remove", "Removed site shop.localhost")
+	n.shows("/frontends/site-shop.localhost", "404")
 }
 
 // The charts of the surviving nodes keep the requests that a dead node has served.

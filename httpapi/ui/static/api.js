@@ -22,6 +22,10 @@ const endpoints = {
   patch: 'PATCH /{kinds}/{id}',
   remove: 'DELETE /{kinds}/{id}?force',
   txn: 'POST /txn?confirm_within',
+  expose: 'POST /expose?dry_run',
+  unexpose: 'DELETE /expose/{host}?dry_run',
+  siteStatus: 'GET /expose/{host}',
+  root: 'GET /issuers/{id}/root',
   settings: 'GET /settings',
   patchSettings: 'PATCH /settings',
   renew: 'POST /certificates/{id}/renew',
@@ -140,7 +144,7 @@ export const ask = async (what, values, body) => (await call({ what, values, bod
 
 // dryRun returns the request that previews the given one, or null if it has no preview.
 export function dryRun({ what, values = {}, body, ifMatch }) {
-  if (what === 'apply' || what === 'restore') return { what, body, values: { ...values, dry_run: true } };
+  if (['apply', 'restore', 'expose', 'unexpose'].includes(what)) return { what, body, values: { ...values, dry_run: true } };
   if (!['create', 'patch', 'remove', 'txn', 'patchSettings'].includes(what)) return null;
   return { what: 'preview', body, ifMatch, values: { of: endpoints[what].split('?')[0].replace('{kinds}', values.kinds), id: values.id, force: values.force } };
 }

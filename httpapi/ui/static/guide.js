@@ -1,5 +1,6 @@
 // The first-run guide on the overview. It leads from an empty cluster to a site with HTTPS, a token and a second node.
 
+import { addSite } from './addsite.js';
 import { h } from './dom.js';
 import { add } from './form.js';
 import { capital } from './format.js';
@@ -25,8 +26,8 @@ function stepsOf(sites) {
   return [
     {
       title: 'Add a site', done: sites.length > 0 && counts.backend > 0,
-      show: () => body(h('p', {}, 'Add the servers that run the site as backends, and then a route to their pool.'),
-        buttons(button('Add backend', () => add('backend'), primary), button('Add route', () => add('route')), link('file', '', 'Import from nginx or HAProxy'))),
+      show: () => body(h('p', {}, 'Enter a host name and the servers that run the site. lbnode balances the requests, checks the servers’ health and gets a certificate.'),
+        buttons(button('Add a site', addSite, primary), button('Add backend', () => add('backend')), button('Add route', () => add('route')), link('file', '', 'Import from nginx or HAProxy'))),
     },
     {
       title: 'Try it', done: remembered('tried') && sites.length > 0,
@@ -37,8 +38,8 @@ function stepsOf(sites) {
     },
     {
       title: 'Turn on HTTPS', done: counts.certificate > 0 && nodes.some((n) => n.serves?.https.length > 0),
-      show: () => body(h('p', {}, 'HTTPS needs a certificate and an HTTPS port.'),
-        buttons(button('Add certificate', () => add('certificate'), primary), button('Add listener', () => add('listener', { port: 443 })), outside(manual('guides/https'), 'HTTPS guide'))),
+      show: () => body(h('p', {}, 'HTTPS needs a certificate and an HTTPS port. “Add a site” sets up both. For routes that you created yourself, add them separately.'),
+        buttons(button('Add a site', addSite, primary), button('Add certificate', () => add('certificate')), button('Add listener', () => add('listener', { port: 443 })), outside(manual('guides/https'), 'HTTPS guide'))),
     },
     {
       title: 'Create a token', done: !data.who.open,

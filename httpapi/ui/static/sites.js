@@ -1,19 +1,24 @@
 // The list of sites and a site's page. A site is not an object: the node derives sites from frontends and the hosts of routes.
 
+import { addSite } from './addsite.js';
+import { ask } from './api.js';
 import { charts } from './chart.js';
+import { propose } from './dialog.js';
 import { h } from './dom.js';
 import { add } from './form.js';
-import { capital, count } from './format.js';
+import { capital, count, plural } from './format.js';
 import { grid } from './grid.js';
 import { stateOf, usable } from './kinds.js';
+import { attempt } from './notices.js';
 import { crumbs } from './objects.js';
-import { address, alert, aside, bar, button, card, command, link, may, outside, waiting, without } from './parts.js';
+import { address, alert, aside, bar, button, card, command, download, link, may, outside, waiting, without } from './parts.js';
 import { figures, picture } from './path.js';
 import { data, use } from './store.js';
 
 const maxTiles = 8;
+const addButton = (style) => may() && button('Add a site', addSite, style);
 
-export const sites = (host) => (host ? site(host) : [bar('Sites'), h('div', { class: 'card fill' }, grid('site'))]);
+export const sites = (host) => (host ? site(host) : [bar('Sites', null, addButton({ class: 'primary' })), h('div', { class: 'card fill' }, grid('site'))]);
 
 // useSites returns the first sites, starting with those that need attention.
 export const useSites = () => use('sites', 'rows', { kind: 'site', sort: 'state', limit: maxTiles });
@@ -26,7 +31,7 @@ export function siteTiles() {
     figures(r),
     r.number > 0 && h('span', { class: 'sub' }, usable(r), ` ${r.number === 1 ? 'backend' : 'backends'} usable`),
     r.why && h('span', { class: `why ${r.tone}` }, capital(r.why))));
-  return part?.total > 0 && card('Sites', aside(link('site', '', part.total > maxTiles ? `All ${count(part.total)} sites` : 'All sites')), h('ul', { class: 'tiles' }, part.rows.map(tile)));
+  return part?.total > 0 && card('Sites', aside(link('site', '', part.total > maxTiles ? `All ${count(part.total)} sites` : 'All sites'), addButton()), h('ul', { class: 'tiles' }, part.rows.map(tile)));
 }
 
 export const usePath = (kind, id) => use(`path ${kind} ${id}`, 'path', { kind, id });
@@ -35,12 +40,16 @@ function site(host) {
   const slot = usePath('site', host);
   const path = slot.answer;
   if (!path) return [bar(crumbs('site', host)), h('div', { class: 'card' }, waiting(slot))];
-  const { row: r, frontend } = path;
+  const { row: r, frontend, exposed } = path;
+  const status = exposed && useStatus(frontend.id);
   return [
     bar(crumbs('site', r.name ?? r.id), [stateOf(r), r.text && h('span', { class: 'sub' }, `also ${r.text}`)],
-      may([]) && button('Add route', () => add('route', r.id === '*' ? {} : { match: { host: r.id } }))),
+      may([]) && button('Add route', () => add('route', r.id === '*' ? {} : { match: { host: r.id } })),
+      exposed && may() && button('Remove', () => removeSite(r.id, frontend.id), { class: 'danger' })),
     r.why && alert(r.tone, r.why),
+    !status?.ready && setup(status),
     card('Path of a request', [without(path.missing), frontend && aside(h('span', { class: 'wrap' }, link('frontend', frontend.id, `Frontend ${frontend.id}`), frontend.note && `: ${frontend.note}`))], picture(path)),
+    status?.ready && setup(status),
     r.url && card('Try it', null, tryIt(path)),
     charts('site', r.id),
   ];
@@ -48,8 +57,35 @@ function site(host) {
 
 // tryIt shows a site's URL, and a command that works before the site's name is in DNS.
 export function tryIt({ row: r, command: curl, local_issuer: issuer }) {
+  const root = () => attempt(async () => download('lbnode-root.pem', new Blob([(await ask('root', { id: issuer })).certificate])));
   return h('div', { class: 'body' },
     h('p', {}, 'Open ', outside(r.url, r.url), r.id === '*' ? ', or run:' : '. If the name does not resolve to a node yet, run:'),
     command(curl),
-    issuer && h('p', { class: 'sub' }, 'The certificate comes from the cluster’s own CA. Clients must trust its root certificate.'));
+    issuer && h('p', { class: 'buttons sub' }, 'The certificate comes from the cluster’s own CA. Clients must trust its root certificate.', button('Download root certificate', root)));
+}
+
+const checkTones = { ok: 'ok', pending: 'accent', warning: 'warn', failed: 'bad' };
+const checkNames = { dns: 'DNS' };
+let readyHost = '';
+
+// useStatus returns the checks of a site. They query DNS, so they are repeated only every 30 seconds once the site is ready.
+function useStatus(host) {
+  const status = use(`setup ${host}`, 'siteStatus', { host }, readyHost === host ? `${data.status.changed} ${Math.floor(Date.now() / 30_000)}` : undefined).answer;
+  readyHost = status?.ready ? host : '';
+  return status;
+}
+
+// setup shows what a site still needs before it can serve requests.
+function setup(status) {
+  const left = status?.checks?.filter((c) => c.state !== 'ok') ?? [];
+  return left.length > 0 && card(status.ready ? 'Still to do' : 'Setting up', aside(`${status.checks.length - left.length} of ${plural(status.checks.length, 'check')} passed`),
+    h('ul', { class: 'list', 'aria-live': 'polite' }, left.slice(0, 8).map((c) => h('li', {}, h('span', { class: `state ${checkTones[c.state]}` }, c.state),
+      h('span', { class: 'grow' }, `${checkNames[c.kind] ?? capital(c.kind)} ${c.subject}`, h('span', { class: 'sub' }, capital(c.message)))))));
+}
+
+function removeSite(host, id) {
+  propose({
+    title: `Remove site ${host}?`, text: 'You can undo this from the history.', action: 'Remove', danger: true, done: `Removed site ${host}`, undo: true,
+    request: { what: 'unexpose', values: { host: id } }, after: () => (location.hash = 'sites'),
+  });
 }
