@@ -16,6 +16,7 @@ func (n *Node) closeVotedDown(old, v *state.View) {
 			n.log.Info("the backend is down; closing its stream connections", "backend", id, "in_flight", open)
 		}
 		n.engine.CutOffStreams(id)
+		n.udp.CutOff(id)
 		n.opts.Before.CutOff(id) // the previous process of an upgrade also aborts its last HTTP requests to the backend
 	}
 }

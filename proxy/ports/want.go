@@ -52,7 +52,7 @@ func Wants(v *state.View) (out []Want) {
 		})
 	}
 	out = appendTCPWants(out, v)
-	return out
+	return append(out, udpWants(v)...)
 }
 
 // Addr returns the socket address for an IP address and port from the replicated state. An empty address means all

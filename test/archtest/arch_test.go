@@ -52,6 +52,7 @@ var rules = map[string]rule{
 	"proxy/http2":             {ours: []string{"proxy/http1"}},
 	"proxy/preamble":          {others: []string{"golang.org/x/crypto"}},
 	"proxy/proxyproto":        {},
+	"proxy/udp":               {ours: []string{"state", "stats", "proxy", "proxy/ports", "proxy/route", "proxy/upstream", "internal/listen"}, others: []string{"golang.org/x/net"}},
 	"proxy/ports":             {ours: []string{"state", "proxy/route", "internal/listen"}},
 	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
 	"proxy/action":            {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "internal/password", "proxy/jwks", "proxy/gzip"}, others: []string{"github.com/cespare/xxhash/v2"}},
