@@ -51,6 +51,7 @@ func expose(c *call) (response, error) {
 	}
 	if f, ok := next.Frontend(plan.id); ok {
 		out.URL = siteURL(next, f, c.ownPorts())
+		c.advisePlainHTTP(next, plan.frontend, f)
 	}
 	if !dry {
 		c.retryOrder(next, plan.id)

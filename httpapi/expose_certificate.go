@@ -54,7 +54,8 @@ func (p *sitePlan) planCertificate(now time.Time) (needsPort80 bool, _ error) {
 	old, exists := p.v.Certificate(p.id)
 	names := certificateNames(p.in.Hosts)
 	if exists && len(old.Issuers) > 0 {
-		names = append(without(old.Names, certificateNames(p.removed)), without(names, old.Names)...)
+		unused := slices.DeleteFunc(certificateNames(p.removed), p.neededByOthers)
+		names = append(without(old.Names, unused), without(names, old.Names)...)
 	}
 	switch {
 	case exists && len(old.Issuers) == 0 && p.in.Issuer != "":
@@ -180,18 +181,25 @@ func defaultIssuer(v *state.View, hosts []string) (string, error) {
 	return "", issuerError("is required, because there are several issuers; choose one of %s", strings.Join(candidates, ", "))
 }
 
+// neededByOthers reports whether a name in the site's certificate, usually a wildcard, covers a host of another frontend
+// that has no certificate of its own.
+func (p *sitePlan) neededByOthers(name string) bool {
+	for f := range p.v.Frontends() {
+		if f.ID != p.id && p.v.Get(state.KindCertificate, f.ID) == nil &&
+			slices.ContainsFunc(f.Hosts, func(h string) bool { return matchesHost([]string{name}, h) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // removeCertificate deletes the site's certificate, unless it was uploaded or something else depends on it.
 func (p *sitePlan) removeCertificate() {
 	c, ok := p.v.Certificate(p.id)
 	if !ok {
 		return
 	}
-	shared := len(c.Issuers) == 0 || len(without(c.Names, certificateNames(p.frontend.Hosts))) > 0
-	for f := range p.v.Frontends() { // another site may rely on a wildcard in this certificate
-		if f.ID != p.id && p.v.Get(state.KindCertificate, f.ID) == nil {
-			shared = shared || slices.ContainsFunc(f.Hosts, func(h string) bool { return matchesHost(c.Names, h) })
-		}
-	}
+	shared := len(c.Issuers) == 0 || len(without(c.Names, certificateNames(p.frontend.Hosts))) > 0 || slices.ContainsFunc(c.Names, p.neededByOthers)
 	if shared || !p.optional(func() { p.push(api.OpDelete, state.KindCertificate, p.id, nil, "/https") }) {
 		p.kept = append(p.kept, "certificate/"+p.id)
 	}

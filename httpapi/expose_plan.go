@@ -61,6 +61,9 @@ func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time) 
 	if err := p.checkOtherRoutes(); err != nil {
 		return nil, err
 	}
+	if err := p.checkProtectedPaths(); err != nil {
+		return nil, err
+	}
 	was := p.frontend != nil && usesHTTPS(v, p.frontend)
 	https := was || p.frontend == nil || in.Issuer != ""
 	if in.HTTPS != nil {
@@ -78,7 +81,11 @@ func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time) 
 	if p.frontend == nil || https && !was {
 		p.planListeners(own, https, needsPort80)
 	}
-	p.write(state.KindPool, fields{}, in.Pool)
+	pool := fields{}
+	if p.frontend == nil { // otherwise, replacing all backends would cause 503s until their first health verdict
+		pool["initial"] = state.InitialUp
+	}
+	p.write(state.KindPool, pool, in.Pool)
 	if err := p.planBackends(); err != nil {
 		return nil, err
 	}

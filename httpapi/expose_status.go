@@ -28,10 +28,14 @@ func getSiteStatus(c *call) (response, error) {
 	out := api.SiteStatus{ID: f.ID, URL: siteURL(v, f, c.ownPorts()), Hosts: f.Hosts}
 	var certificates []api.SiteCheck
 	validated := false // a CA has reached the cluster under all of the site's names
-	if cert, ok := v.Certificate(f.ID); ok && len(cert.Issuers) > 0 {
+	cert, own := v.Certificate(f.ID)
+	if !own && usesHTTPS(v, f) {
+		cert = certificateFor(v, strings.Trim(primaryHost(f), "[]"), c.now())
+	}
+	if cert != nil && len(cert.Issuers) > 0 {
 		if issuer, ok := v.Issuer(cert.Issuers[0]); ok {
 			out.Issuer, out.LocalCA = issuer.ID, issuer.IsLocal()
-			validated = !issuer.IsLocal() && issuer.Challenge != state.ChallengeDNS && certificateCheck(v, cert, c.now()).State == api.CheckOK
+			validated = own && !issuer.IsLocal() && issuer.Challenge != state.ChallengeDNS && certificateCheck(v, cert, c.now()).State == api.CheckOK
 		}
 	}
 	out.Checks = append(backendChecks(v, f.ID), c.listenerChecks(v, f, state.ListenHTTP)...)
@@ -94,7 +98,7 @@ func (c *call) listenerChecks(v *state.View, f *state.Frontend, protocol state.L
 			for _, n := range c.s.cfg.Ports.Nodes("listener/"+l.ID, l.ModifyIndex) {
 				if n.State == api.PortFailed {
 					k.State = api.CheckFailed
-					k.Message = fmt.Sprintf("%s cannot open the port: %s. Fix that, or choose another port with `lbctl set listener %s --port PORT`.", n.Node, strings.TrimSuffix(n.Why, "."), l.ID)
+					k.Message = fmt.Sprintf("%s cannot open the port: %s. To change the port, run `lbctl set listener %s --port PORT`.", n.Node, strings.TrimSuffix(n.Why, "."), l.ID)
 					break
 				}
 				if n.State == api.PortPending {

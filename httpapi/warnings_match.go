@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/state"
@@ -14,7 +15,7 @@ func (a *adviser) checkLostConditions(r *state.Route) {
 		return
 	}
 	a.checkLostListeners(r)
-	if hosts := old.Match.Hosts; len(hosts) > 0 && len(r.Match.Hosts) == 0 && r.Match.Host == hosts[0] {
+	if hosts := old.Match.Hosts; len(hosts) > 0 && len(r.Match.Hosts) == 0 && r.Match.Host == hosts[0] && !a.siteLostHost(r.ID, hosts[len(hosts)-1]) {
 		a.add("route %q no longer matches %s; if you did not intend that, run `lbctl set route %s --host '%s'`", r.ID, strings.Join(hosts[1:], ", "), r.ID, strings.Join(hosts, ","))
 	}
 	if clients := old.Match.Clients; len(clients) > 0 && len(r.Match.Clients) == 0 {
@@ -34,4 +35,13 @@ func (a *adviser) checkLostRedirect(f *state.Frontend) {
 	if old, ok := a.before.Frontend(f.ID); ok && old.HTTPS.Redirect && !f.HTTPS.Redirect {
 		a.add("frontend %q no longer redirects to HTTPS; if you did not intend that, run `lbctl set frontend %s --https-redirect`", f.ID, f.ID)
 	}
+}
+
+// siteLostHost reports whether the change also removed a host from the frontend with the given ID, as `lbctl expose` does.
+func (a *adviser) siteLostHost(id, host string) bool {
+	lists := func(v *state.View) bool {
+		f, ok := v.Frontend(id)
+		return ok && slices.Contains(f.Hosts, host)
+	}
+	return lists(a.before) && !lists(a.after)
 }

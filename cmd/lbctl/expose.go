@@ -11,6 +11,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -95,6 +96,34 @@ The command waits up to two minutes for the site to work. If something is missin
 
 func splitCommas(args []string) []string { return strings.Split(strings.Join(args, ","), ",") }
 
+// exposeArgument describes the argument of "lbctl expose" that a JSON pointer into the request refers to.
+func exposeArgument(cmd *cobra.Command, pointer string) (name string, ok bool) {
+	args := cmd.Flags().Args()
+	if cmd.Name() != "expose" || len(args) == 0 {
+		return "", false
+	}
+	list, index, _ := strings.Cut(strings.TrimPrefix(pointer, "/"), "/")
+	switch i, err := strconv.Atoi(index); {
+	case list == "hosts" && index == "":
+		return "the list of hosts", true
+	case list == "hosts":
+		return "each host", true // the server's message quotes the host
+	case list == "backends" && index == "":
+		return "the BACKEND arguments", true
+	case list == "backends" && err == nil && i >= 0 && len(args) > 1 && i < len(splitCommas(args[1:])):
+		return fmt.Sprintf("backend %q", splitCommas(args[1:])[i]), true
+	}
+	return "", false
+}
+
+// withUpgradeHint adds a hint to the error of a node that is too old to have the /expose endpoints.
+func withUpgradeHint(err error) error {
+	if p, _ := problemOf(err); strings.HasPrefix(p.Detail, "there is nothing at /expose") {
+		return &hintedError{err, "this command requires version 0.3.0; upgrade the nodes"}
+	}
+	return err
+}
+
 func dryRunQuery(dry bool) url.Values {
 	if dry {
 		return url.Values{"dry_run": {"true"}}
@@ -114,7 +143,7 @@ func (a *app) expose(ctx context.Context, doc map[string]any, dry bool) (api.Exp
 	}
 	p, _ := problemOf(err)
 	if _, answered := doc["agree_tos"]; answered || !slices.ContainsFunc(p.Errors, func(e api.FieldError) bool { return e.Pointer == "/agree_tos" }) {
-		return api.ExposeResult{}, err
+		return api.ExposeResult{}, withUpgradeHint(err)
 	}
 	if !dry { // a dry run does not contact the CA, so it needs no consent
 		if in, ok := a.stdin.(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
@@ -169,7 +198,7 @@ objects that something else uses are kept. To remove only one host, run lbctl ex
 		host, _, _ := strings.Cut(args[0], ",") // accept the list that was given to expose
 		resp, err := a.do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: client.Path("expose", host), Query: dryRunQuery(*dry)})
 		if err != nil {
-			return err
+			return withUpgradeHint(err)
 		}
 		out, err := client.Decode[api.ExposeResult](resp)
 		if err != nil {

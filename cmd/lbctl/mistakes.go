@@ -145,6 +145,9 @@ func formatFieldError(cmd *cobra.Command, e api.FieldError) string {
 			return strings.Replace(e.Message, fmt.Sprintf("parameter %q", parameter), "--"+flag, 1)
 		}
 	}
+	if name, ok := exposeArgument(cmd, e.Pointer); ok {
+		return name + " " + e.Message
+	}
 	inJSON := cmd.Flags().Changed("opts")
 	var best *pflag.Flag
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -1,0 +1,85 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
+)
+
+func TestExpose_newHostKeepsPathsProtected(t *testing.T) {
+	t.Parallel()
+	const both = `{"hosts":["a.test","www.a.test"]}`
+	for _, tc := range []struct {
+		name, fields string
+		rejected     bool
+	}{
+		{"access list", `"backend_pool":"site-a.test","access":{"allow":["10.0.0.0/8"]}`, true},
+		{"fixed error", `"respond":{"status":403}`, true},
+		{"another pool", `"backend_pool":"other","access":{"allow":["10.0.0.0/8"]}`, false},
+		{"unprotected", `"backend_pool":"site-a.test"`, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			h.expose(`{"hosts":["a.test"],"backends":["h:1"]}`)
+			h.do(http.MethodPut, "/routes/admin", `{"match":{"host":"a.test","path":"/admin"},`+tc.fields+`}`).want(http.StatusCreated)
+			if tc.rejected {
+				p := h.do(http.MethodPost, "/expose", both).problem(http.StatusConflict, api.CodeInUse)
+				if !strings.Contains(p.Detail, "lbctl set route admin --host 'a.test,www.a.test'") {
+					t.Errorf("the error does not name the fix: %s", p.Detail)
+				}
+				h.do(http.MethodPatch, "/routes/admin", `{"match":{"host":null,"hosts":["a.test","www.a.test"]}}`).want(http.StatusOK)
+			}
+			h.expose(both)
+		})
+	}
+}
+
+func TestExpose_sharedWildcard(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(`{"hosts":["a.test","*.a.test","www.b.test"],"backends":["h:1"]}`)
+	h.expose(`{"hosts":["x.a.test"],"backends":["h:2"]}`)
+	h.expose(`{"hosts":["a.test"]}`)
+	if c, _ := h.store.View().Certificate("site-a.test"); !slices.Equal(slices.Sorted(slices.Values(c.Names)), []string{"*.a.test", "a.test"}) {
+		t.Errorf("the names are %v, want a.test and the wildcard that x.a.test needs", c.Names)
+	}
+	var status api.SiteStatus
+	h.do(http.MethodGet, "/expose/x.a.test", "").want(http.StatusOK).into(&status)
+	if !status.LocalCA || status.Issuer != "local" {
+		t.Errorf("status = %+v, want the issuer of the shared certificate", status)
+	}
+}
+
+func TestExpose_replacedBackendsServeAtOnce(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(`{"hosts":["a.test"],"backends":["10.0.0.1:80"]}`)
+	h.expose(`{"hosts":["a.test"],"backends":["10.0.0.2:80"]}`)
+	v := h.store.View()
+	pool, _ := v.Pool("site-a.test")
+	if b, _ := v.Backend("site-a.test_10.0.0.2-80"); !state.IneligibilityOf(b, pool, false).None() {
+		t.Error("no backend accepts requests until the first health verdict")
+	}
+}
+
+func TestExpose_warnings(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(`{"hosts":["a.test","www.a.test"],"backends":["10.0.0.1:80"],"frontend":{"https":{"hsts":{"max_age":"24h"}},
+		"auth":{"keys":{"keys":[{"name":"ci","hash":"sha256:` + strings.Repeat("a", 64) + `"}]}}}}`)
+	warnings := func(body string) string {
+		return fmt.Sprint(h.do(http.MethodPost, "/expose", body).want(http.StatusOK).header)
+	}
+	if got := warnings(`{"hosts":["a.test"]}`); strings.Contains(got, "no longer matches") || strings.Contains(got, "unencrypted") {
+		t.Errorf("removing a host warned: %s", got)
+	}
+	if got := warnings(`{"hosts":["a.test"],"https":false}`); !strings.Contains(got, "unencrypted") || !strings.Contains(got, "has sent HSTS") {
+		t.Errorf("turning off HTTPS did not warn about the login and HSTS: %s", got)
+	}
+}
