@@ -18,28 +18,46 @@ import (
 var refuseNoHost = refusal(400, "plain_http", "this site requires HTTPS; use a URL that starts with https://", stats.BadRequest, false)
 
 // ports holds the ports on which a node accepts HTTP and HTTPS.
-type ports struct{ http, https []string }
+type ports struct {
+	http  []string
+	https []HTTPSPort
+}
+
+// HTTPSPort is a socket on which the node accepts HTTPS.
+type HTTPSPort struct {
+	Addr net.Addr
+	// Serves reports whether the socket accepts requests for a host.
+	Serves func(host string) bool
+}
 
 // SetListeners records the addresses on which the node accepts HTTP and HTTPS, from which HTTPS redirects derive their port.
 // The engine calls it whenever its listeners change.
-func (p *Proxy) SetListeners(plain, secure []net.Addr) {
-	portsOf := func(addrs []net.Addr) (out []string) {
-		for _, a := range addrs {
-			_, port := http1.SplitHost(a.String())
-			out = append(out, port)
-		}
-		return out
+func (p *Proxy) SetListeners(plain []net.Addr, secure []HTTPSPort) {
+	s := &ports{https: secure}
+	for _, a := range plain {
+		s.http = append(s.http, portOf(a))
 	}
-	p.ports.Store(&ports{portsOf(plain), portsOf(secure)})
+	p.ports.Store(s)
 }
 
-// httpsPort returns the HTTPS port for a client that asked for the given HTTP port. If the node does not listen on that HTTP
-// port, a port mapping or another proxy is in front of the node, so the node's own HTTPS port does not apply either.
-func (s *ports) httpsPort(asked string) string {
-	if s == nil || len(s.https) == 0 || slices.Contains(s.https, "443") || !slices.Contains(s.http, cmp.Or(asked, "80")) {
+func portOf(a net.Addr) string {
+	_, port := http1.SplitHost(a.String())
+	return port
+}
+
+// httpsPort returns the HTTPS port for a client that asked for the given host and HTTP port. If the node does not listen on that
+// HTTP port, a port mapping or another proxy is in front of the node, so the node's own HTTPS port does not apply either.
+func (s *ports) httpsPort(host, asked string) string {
+	if s == nil || !slices.Contains(s.http, cmp.Or(asked, "80")) {
 		return "443"
 	}
-	return s.https[0]
+	best := ""
+	for _, socket := range s.https {
+		if port := portOf(socket.Addr); (best == "" || port == "443") && socket.Serves(host) {
+			best = port
+		}
+	}
+	return cmp.Or(best, "443")
 }
 
 // redirectToHTTPS returns the redirect for a plain HTTP request. Status 308 makes clients keep the method and body.
@@ -47,7 +65,7 @@ func (p *Proxy) redirectToHTTPS(h *action.HTTPS, r *route.Request) *Refusal {
 	host, asked := http1.SplitHost(r.Host)
 	port := strconv.Itoa(h.Port)
 	if h.Port == 0 {
-		port = p.ports.Load().httpsPort(asked)
+		port = p.ports.Load().httpsPort(host, asked)
 	}
 	if port != "443" {
 		host += ":" + port

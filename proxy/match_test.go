@@ -109,13 +109,18 @@ func TestHTTPSRedirect_location(t *testing.T) {
 		{"http://a.test:8080/", "https://a.test/", addrs(8080), nil},
 		{"http://b.test:8080/", "https://b.test:444/", addrs(8080), addrs(8443)},
 		{"http://empty.test/", "https://empty.test/", nil, nil},
+		{"http://empty.test/", "https://empty.test:9443/", addrs(80), addrs(8443, 443, 9443)}, // only 9443 serves this host
 		{"http://other.test/", "", nil, nil},
 		{"https://a.test/", "", nil, nil},
 		{"http://a.test" + challenge + "to-ken_1", "", nil, nil},
 		{"http://a.test" + challenge + "x/../y", "https://a.test" + challenge + "x/../y", nil, nil},
 		{"http://b.test" + challenge + "token", "https://b.test:444" + challenge + "token", nil, nil},
 	} {
-		a.p.SetListeners(tt.plain, tt.secure)
+		var secure []proxy.HTTPSPort
+		for _, addr := range tt.secure {
+			secure = append(secure, proxy.HTTPSPort{Addr: addr, Serves: func(host string) bool { return host != "empty.test" || addr.String() == ":9443" }})
+		}
+		a.p.SetListeners(tt.plain, secure)
 		x := a.p.Explain(proxy.Question{Method: http.MethodGet, URL: tt.url})
 		switch f := x.Redirect; {
 		case tt.want == "" && x.Pick == "":

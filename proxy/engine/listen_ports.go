@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 )
@@ -160,7 +161,14 @@ func (e *Engine) ClosePort(s ports.Socket) {
 
 // announcePorts tells the proxy which addresses serve HTTP and HTTPS. The caller holds e.mu.
 func (e *Engine) announcePorts() {
-	e.cfg.Proxy.SetListeners(e.addrsOf(ports.HTTP), e.addrsOf(ports.HTTPS))
+	var secure []proxy.HTTPSPort
+	for _, b := range e.bindings {
+		if b.settings().Protocol == ports.HTTPS {
+			// Serves reads the current settings, because a listener's hosts can change without another announcement.
+			secure = append(secure, proxy.HTTPSPort{Addr: b.addr, Serves: func(host string) bool { return b.settings().Serves(host) }})
+		}
+	}
+	e.cfg.Proxy.SetListeners(e.addrsOf(ports.HTTP), secure)
 }
 
 // retire drains the connections of p. Each HTTP/1.1 connection closes after its next response, or after

@@ -98,6 +98,20 @@ func bareHost(host string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
 }
 
+// Serves reports whether s accepts requests for host on at least one of its addresses.
+func (s *Socket) Serves(host string) bool {
+	ls := s.Listeners
+	if s.Fixed || ls == nil || ls.Find(netip.Addr{}, host) != nil {
+		return true
+	}
+	for addr := range ls.byAddr {
+		if ls.Find(addr, host) != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // Place returns the id of the listener that a request on s belongs to, or "" if it belongs to none. It also reports
 // whether the request must be rejected. serverName is the TLS server name, or "" if the client sent none.
 func (s *Socket) Place(local netip.Addr, serverName, host string) (id string, stray route.Stray) {
