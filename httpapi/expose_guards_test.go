@@ -79,7 +79,7 @@ func TestExpose_warnings(t *testing.T) {
 	if got := warnings(`{"hosts":["a.test"]}`); strings.Contains(got, "no longer matches") || strings.Contains(got, "unencrypted") {
 		t.Errorf("removing a host warned: %s", got)
 	}
-	if got := warnings(`{"hosts":["a.test"],"https":false}`); !strings.Contains(got, "unencrypted") || !strings.Contains(got, "has sent HSTS") {
-		t.Errorf("turning off HTTPS did not warn about the login and HSTS: %s", got)
+	if got := warnings(`{"hosts":["a.test"],"https":false}`); !strings.Contains(got, "unencrypted") || !strings.Contains(got, "has sent HSTS") || strings.Contains(got, "--https-redirect") {
+		t.Errorf("turning off HTTPS warned %s, want warnings about the login and HSTS, and no advice to redirect", got)
 	}
 }

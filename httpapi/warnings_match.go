@@ -33,7 +33,11 @@ func (a *adviser) checkLostListeners(r *state.Route) {
 // checkLostRedirect warns if a frontend no longer redirects to HTTPS, which exposes its logins to plain HTTP.
 func (a *adviser) checkLostRedirect(f *state.Frontend) {
 	if old, ok := a.before.Frontend(f.ID); ok && old.HTTPS.Redirect && !f.HTTPS.Redirect {
-		a.add("frontend %q no longer redirects to HTTPS; if you did not intend that, run `lbctl set frontend %s --https-redirect`", f.ID, f.ID)
+		fix := "run `lbctl set frontend " + f.ID + " --https-redirect`"
+		if a.before.Get(state.KindCertificate, f.ID) != nil && a.after.Get(state.KindCertificate, f.ID) == nil {
+			fix = "roll back this change" // a redirect without the certificate would make the site unreachable
+		}
+		a.add("frontend %q no longer redirects to HTTPS; if you did not intend that, %s", f.ID, fix)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,19 @@ func TestFormatFieldError_exposeArguments(t *testing.T) {
 	} {
 		if got := formatFieldError(cmd, api.FieldError{Pointer: pointer, Message: "must change"}); got != want {
 			t.Errorf("%s: got %q, want %q", pointer, got, want)
+		}
+	}
+}
+
+func TestWithUpgradeHint(t *testing.T) {
+	t.Parallel()
+	for detail, want := range map[string]bool{
+		"there is nothing at /expose; GET /openapi.json lists what there is": true, // the response of version 0.2.0
+		`there is no site with the host "a.test"`:                            false,
+	} {
+		var hinted *hintedError
+		if got := errors.As(withUpgradeHint(invalidError(detail)), &hinted); got != want {
+			t.Errorf("%q: hinted = %t, want %t", detail, got, want)
 		}
 	}
 }
