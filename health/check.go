@@ -307,15 +307,16 @@ func tlsConfig(addr state.Address, p *state.PoolSpec) (*tls.Config, error) {
 	}
 	if p.TLS.SNIFromHost && !p.TLS.SkipVerify && p.Health.Host == "" && p.TLS.ServerName == "" {
 		// The certificate is for the hosts that clients request, and a health check knows none of them.
-		c.InsecureSkipVerify, c.VerifyConnection = true, verifyChain(c.RootCAs)
+		c.InsecureSkipVerify, c.VerifyConnection = true, verifyChain(c)
 	}
 	return c, nil
 }
 
-// verifyChain returns a function that verifies a server's certificate against roots, whatever names the certificate has.
-func verifyChain(roots *x509.CertPool) func(tls.ConnectionState) error {
+// verifyChain returns a function that verifies a server's certificate against c.RootCAs, whatever names the certificate has.
+// The function reads c.RootCAs during the handshake, because buildCheck sets that field after tlsConfig returns.
+func verifyChain(c *tls.Config) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
-		opts := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+		opts := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
 		for _, cert := range s.PeerCertificates[1:] {
 			opts.Intermediates.AddCert(cert)
 		}

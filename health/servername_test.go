@@ -13,7 +13,7 @@ import (
 )
 
 // A pool with tls.sni_from_host needs no server name for its health checks, which still verify the CA.
-func TestTLSConfig_sniFromHost(t *testing.T) {
+func TestBuildCheck_sniFromHost(t *testing.T) {
 	ca, other := certtest.New(t, "backends"), certtest.New(t, "others")
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.TLS, s.Config.ErrorLog = &tls.Config{Certificates: []tls.Certificate{ca.Leaf("shop.example").TLS(t)}}, log.New(io.Discard, "", 0)
@@ -29,10 +29,10 @@ func TestTLSConfig_sniFromHost(t *testing.T) {
 		{"wrong server name", state.BackendTLS{CA: ca.PEM(), SNIFromHost: true, ServerName: "blog.example"}, false},
 		{"without sni_from_host", state.BackendTLS{CA: ca.PEM()}, false},
 	} {
-		cfg, err := tlsConfig(state.Address{Host: "127.0.0.1"}, &state.PoolSpec{TLS: tc.tls})
-		if err != nil {
-			t.Fatal(err)
-		}
+		pool := &state.Pool{PoolSpec: state.PoolSpec{TLS: tc.tls, Health: state.HealthCheck{Type: state.CheckHTTP, Method: "GET", Path: "/"}}}
+		backend := &state.Backend{BackendSpec: state.BackendSpec{Address: s.URL}}
+		h := &Health{newCheck: newCheck}
+		cfg := tlsOf(h.buildCheck(&target{backend: backend, plan: newPlan(pool, role{voter: true})}))
 		conn, err := tls.Dial("tcp", s.Listener.Addr().String(), cfg)
 		if err == nil {
 			conn.Close()
