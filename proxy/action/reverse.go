@@ -116,9 +116,14 @@ func (v *reverser) url(u string) string {
 		if !all || origin != "" || !strings.HasPrefix(rest, "/") || startsWithHost(rest) {
 			return u
 		}
-	case v.isPublic(scheme, authority): // the scheme is kept, because the backend may be redirecting the client to HTTPS
+	case v.isPublic(scheme, authority):
 		if !all {
 			return u
+		}
+		// A backend without TLS writes http:// even for an HTTPS client. Otherwise the scheme is kept, because the
+		// backend may be redirecting the client to HTTPS.
+		if scheme == "http" && v.address.Scheme == "http" {
+			origin = v.q.Scheme + "://" + v.q.Host
 		}
 	case !v.isBackend(scheme, authority):
 		return u

@@ -28,6 +28,7 @@ func TestReverse(t *testing.T) {
 		{strip, "", "Location", "login", ""},
 		{strip, "", "Location", "HTTP://10.0.0.1:8080", "https://shop.example/app"},
 		{strip, "", "Location", "http://shop.example:8080/dir/", "https://shop.example/app/dir/"},
+		{strip, "", "Location", "http://shop.example/dir/", "https://shop.example/app/dir/"},
 		{strip, "", "Location", "https://SHOP.example:443/x", "https://SHOP.example:443/app/x"},
 		{strip, "", "Location", "http://10.0.0.1:80801/x", ""},
 		{strip, "", "Location", "http://10.0.0.1:8080@other.example/x", ""},
