@@ -48,7 +48,7 @@ func editAccounts[T account](list, add []T, remove []string) (edited []T, unknow
 	return list, unknown
 }
 
-// applyEdits merges Add and Remove into the account lists, which a must own. If the edits are invalid, it leaves Add or
+// applyEdits merges Add and Remove into the account lists. If the edits are invalid, it leaves Add or
 // Remove set, so that validation reports them.
 func (a *Auth) applyEdits() {
 	if a.Add == nil && a.Remove == nil {
@@ -60,17 +60,20 @@ func (a *Auth) applyEdits() {
 	}
 	basic, keys := orZero(a.Basic), orZero(a.Keys)
 	var unknown AccountNames
-	basic.Users, unknown.Users = editAccounts(basic.Users, add.Users, remove.Users)
-	keys.Keys, unknown.Keys = editAccounts(keys.Keys, add.Keys, remove.Keys)
+	basic.Users, unknown.Users = editAccounts(slices.Clone(basic.Users), add.Users, remove.Users)
+	keys.Keys, unknown.Keys = editAccounts(slices.Clone(keys.Keys), add.Keys, remove.Keys)
+	others := a.JWT != nil || a.Forward != nil
+	if !others && len(basic.Users)+len(keys.Keys) == 0 && len(remove.Users)+len(remove.Keys) > 0 && len(unknown.Users)+len(unknown.Keys) == 0 {
+		a.Add = nil
+		return // removing the last account would turn the login off
+	}
 	if a.Basic != nil || len(basic.Users) > 0 {
 		a.Basic = &basic
 	}
 	if a.Keys != nil || len(keys.Keys) > 0 {
 		a.Keys = &keys
 	}
-	// A method without accounts is turned off only if another method remains. Otherwise the route would be open, so
-	// validation rejects the empty list.
-	others := a.JWT != nil || a.Forward != nil
+	// A method without accounts is turned off only if another method remains.
 	if len(remove.Users) > 0 && len(basic.Users) == 0 && (others || len(keys.Keys) > 0) {
 		a.Basic = nil
 	}
@@ -96,11 +99,18 @@ func (a *Auth) checkEdits(c *checks, at string) {
 		c.add(at, "can add or remove at most %d users and %d keys at once", maxAccounts, maxAccounts)
 		return
 	}
-	if len(remove.Users) > 0 {
-		c.add(at+"/remove/users", "names a user that does not exist: %q", remove.Users[0])
-	}
-	if len(remove.Keys) > 0 {
-		c.add(at+"/remove/keys", "names a key that does not exist: %q", remove.Keys[0])
+	checkRemoval(c, at+"/remove/users", "user", orZero(a.Basic).Users, remove.Users)
+	checkRemoval(c, at+"/remove/keys", "key", orZero(a.Keys).Keys, remove.Keys)
+}
+
+// checkRemoval reports why applyEdits did not remove the named accounts from list.
+func checkRemoval[T account](c *checks, at, noun string, list []T, names []string) {
+	switch {
+	case len(names) == 0:
+	case accountIndex(list, names[0]) < 0:
+		c.add(at, "names a %s that does not exist: %q", noun, names[0])
+	default:
+		c.add(at, "would remove the last account; add another account first, or set auth to null to turn the login off")
 	}
 }
 

@@ -31,9 +31,15 @@ func (a *applier) checkScopedExemption(old Object, next Spec) *Refusal {
 		return nil
 	}
 	if was, ok := old.(*Route); ok && was.Auth.None == r.Auth.None && slices.Equal(was.Auth.TrustedClients, r.Auth.TrustedClients) &&
-		was.Priority == r.Priority && reflect.DeepEqual(was.Match, r.Match) && was.Rewrite == r.Rewrite && slices.Equal(was.Listeners, r.Listeners) {
+		was.Priority == r.Priority && reflect.DeepEqual(was.Match, r.Match) && requestRewrite(was.Rewrite) == requestRewrite(r.Rewrite) && slices.Equal(was.Listeners, r.Listeners) {
 		return nil
 	}
 	return &Refusal{Code: CodeForbidden, Message: fmt.Sprintf(
 		"a token that is bound to pools cannot change which requests route %q admits through auth.none or auth.trusted_clients; use a token without pools", r.ID)}
+}
+
+// requestRewrite returns w without the settings that only translate response headers.
+func requestRewrite(w Rewrite) Rewrite {
+	w.Location, w.CookiePath = "", false
+	return w
 }

@@ -32,6 +32,7 @@ func TestApply_scopedTokenCannotExempt(t *testing.T) {
 		{open, `{"rewrite":{"strip_prefix":"/open"}}`, false},
 		{trusting, `{"auth":{"trusted_clients":["0.0.0.0/0"]}}`, false},
 		{open, `{"retries":1}`, true},
+		{open, `{"rewrite":{"location":"all"}}`, true},
 		{open, `{"auth":null}`, true},
 		{trusting, `{"auth":{"add":{"keys":[{"name":"l","hash":"HASH"}]}}}`, true},
 	} {
@@ -45,6 +46,14 @@ func TestApply_scopedTokenCannotExempt(t *testing.T) {
 	}
 	if _, refusal := patchRoute(NewView(), VerbPut, open, "p"); refusal == nil {
 		t.Error("a bound token has created an open route")
+	}
+}
+
+func TestApply_scopedTokenAndRouteWithoutPool(t *testing.T) {
+	t.Parallel()
+	_, refusal := patchRoute(NewView(), VerbPut, `{"respond":{"status":200}}`, "p")
+	if refusal == nil || !strings.Contains(refusal.Message, "has no backend_pool") {
+		t.Errorf("refusal %+v, want a message about the missing backend_pool", refusal)
 	}
 }
 
@@ -62,7 +71,7 @@ func TestApply_editAccounts(t *testing.T) {
 		{auth: `{"add":{"users":[{"name":"v"}]}}`, problem: "/auth/basic/users/1/password_hash"},
 		{auth: `{"remove":{"keys":["a","typo"]}}`, problem: "/auth/remove/keys"},
 		{auth: `{"remove":{"keys":["a"],"users":["u"]}}`, changes: "removed user u, removed key a"},
-		{auth: `{"remove":{"keys":["b"]}}`, problem: "/auth/keys/keys"},
+		{auth: `{"remove":{"keys":["b"]}}`, problem: "/auth/remove/keys"},
 		{auth: `{"none":true}`, problem: "/auth/none"},
 		{auth: `{"keys":null,"trusted_clients":["10.0.0.1"]}`, problem: "/auth/trusted_clients"},
 	} {

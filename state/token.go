@@ -165,6 +165,9 @@ func (a *applier) outOfScope(op Op, old Object, next Spec) *Refusal {
 		return &Refusal{Code: CodeForbidden, Message: fmt.Sprintf("the token may change only backends and routes of %s, not %s %q", bound, op.Kind, op.ID)}
 	}
 	for _, p := range pools {
+		if p == "" && op.Kind == KindRoute {
+			return &Refusal{Code: CodeForbidden, Message: fmt.Sprintf("the token may change only backends and routes of %s; %s %q has no backend_pool before or after this change", bound, op.Kind, op.ID)}
+		}
 		if !contains(a.scope, p) {
 			return &Refusal{Code: CodeForbidden, Message: fmt.Sprintf("the token may change only backends and routes of %s; %s %q is of pool %q", bound, op.Kind, op.ID, p)}
 		}
