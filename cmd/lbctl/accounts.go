@@ -33,7 +33,7 @@ func (a *app) newUser(cmd *cobra.Command, arg string) ([]api.UserInput, error) {
 	return []api.UserInput{{Name: name, PasswordHash: hash}}, nil
 }
 
-// newKey returns the value for --add-key. The argument is NAME:HASH, or NAME to generate a key and print it.
+// newKey returns the value for --add-key. The argument is NAME:HASH, or NAME to generate a key for printNewKey.
 func (a *app) newKey(arg string) ([]api.KeyInput, error) {
 	name, hash, hasHash := strings.Cut(arg, ":")
 	switch {
@@ -42,9 +42,18 @@ func (a *app) newKey(arg string) ([]api.KeyInput, error) {
 	case !hasHash:
 		key := rand.Text()
 		hash = keyHash(key)
-		fmt.Fprintf(a.stderr, "API key for %s (shown only once): %s\n", name, key)
+		a.keyNotice = fmt.Sprintf("API key for %s (shown only once): %s\n", name, key)
 	case checkKey(hash) != nil:
 		return nil, usagef("--add-key takes NAME or NAME:HASH, not a key; hash an existing key with `lbctl hash %s --given-key`", name)
 	}
 	return []api.KeyInput{{Name: name, Hash: hash}}, nil
+}
+
+// printNewKey prints the key that --add-key generated, unless the exit code shows that the cluster did not store the key.
+func (a *app) printNewKey(code int) {
+	switch code {
+	case exitUsage, exitNotFound, exitConflict, exitAuth, exitNoLeader, exitInvalid:
+	default:
+		fmt.Fprint(a.stderr, a.keyNotice)
+	}
 }

@@ -49,6 +49,8 @@ type app struct {
 
 	confirmWithin time.Duration // time after which the cluster rolls back an unconfirmed "set"; 0 means never
 
+	keyNotice string // the line that shows the key that --add-key generated, or ""
+
 	args   []string           // the command line, with the flags last
 	cmd    *cobra.Command     // the command that ran; nil before execution
 	client *client.Client     // created on first use; see connect
@@ -72,6 +74,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	if a.client != nil {
 		a.client.Close()
 	}
+	a.printNewKey(exitCode(err))
 	a.report(err)
 	return exitCode(err)
 }

@@ -158,6 +158,7 @@ func (a *app) set(cmd *cobra.Command, n *resource, ref string) error {
 	if len(doc) == 0 && n.name != "frontend" {
 		return usagef("%s requires at least one field to set, as a flag or with -j; see --help", cmd.CommandPath())
 	}
+	resetDisabled(doc)
 	ctx := cmd.Context()
 	stored, before, err := n.lookup(ctx, a, ref)
 	if err == nil && n.name == "route" {
