@@ -110,6 +110,9 @@ func (c *call) adviseWrite(before *state.View, ops []state.Op) {
 func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 	a := adviser{warnings: &c.warnings, before: before, after: after, now: c.now(), usable: map[string]bool{}, members: sync.OnceValue(c.s.cfg.Cluster.Members), listeners: c.s.cfg.Listeners, ports: c.s.cfg.Ports}
 	for _, r := range refs {
+		if c.r.Method == http.MethodPut {
+			a.checkDroppedFields(r)
+		}
 		switch o := after.Get(r.kind, r.id).(type) {
 		case *state.Route:
 			a.route(o)
@@ -180,6 +183,8 @@ func (a *adviser) route(r *state.Route) {
 	a.checkSignInLoop(r)
 	a.checkEncodedSlash(r)
 	a.checkPreflightMatch(r)
+	a.checkWideOrigins(r)
+	a.checkUnusedByRespond(r)
 	a.weakHashes(r, &r.Auth)
 	a.checkEmptyAllowList(r)
 	a.checkSpoofableIdentity(r)
