@@ -111,8 +111,8 @@ func (k *call) round(ctx context.Context) (_ *Response, again bool) {
 	if k.pause == 0 {
 		k.pause = retryPause
 	}
-	// So far, the write is known not to have been applied. If the deadline interrupted another round, the outcome would
-	// be unknown instead.
+	// The write is known not to have been applied. Do not start a retry that the deadline could interrupt, because the
+	// write's outcome would then be unknown.
 	if deadline, ok := ctx.Deadline(); ok && k.r.isWrite() && !k.maybeApplied && time.Until(deadline) < k.pause+time.Since(started) {
 		return nil, false
 	}

@@ -13,7 +13,8 @@ func (c *Client) Expose(ctx context.Context, in api.ExposeInput, w Write) (api.E
 	return out, err
 }
 
-// Unexpose removes a site in one change. The host is the first one that the site was created with, or the site's ID.
+// Unexpose removes a site in one change. host is either the site's ID or the first host name that the site was created
+// with.
 func (c *Client) Unexpose(ctx context.Context, host string, w Write) (api.ExposeResult, error) {
 	out, _, err := callFor[api.ExposeResult](ctx, c, Request{Method: http.MethodDelete, Path: Path("expose", host), Key: w.Key, Note: w.Note})
 	return out, err

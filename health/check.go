@@ -306,7 +306,8 @@ func tlsConfig(addr state.Address, p *state.PoolSpec) (*tls.Config, error) {
 		}
 	}
 	if p.TLS.SNIFromHost && !p.TLS.SkipVerify && p.Health.Host == "" && p.TLS.ServerName == "" {
-		// The certificate is for the hosts that clients request, and a health check knows none of them.
+		// The backend's certificate is issued for the hosts that clients request. A health check has no such host name,
+		// so verify only the certificate chain.
 		c.InsecureSkipVerify, c.VerifyConnection = true, verifyChain(c)
 	}
 	return c, nil

@@ -106,7 +106,8 @@ func (d *database) log() []byte {
 	return text
 }
 
-// passes probes the server more often than MariaDB's max_connect_errors in these tests.
+// passes checks that repeated probes of the server succeed. It sends more probes than the max_connect_errors limit that
+// these tests set for MariaDB.
 func (d *database) passes(typ state.CheckType, options state.ServiceProbe) {
 	d.t.Helper()
 	p := checkedBy(typ, options)

@@ -15,7 +15,7 @@ const (
 	mySecure       = 1 << 15
 	myPluginAuth   = 1 << 19
 
-	myOK       = 0x00 // first bytes of packets
+	myOK       = 0x00 // packet types, sent as the first byte of the payload
 	myQuit     = 0x01
 	myGreeting = 0x0a
 	myError    = 0xff
@@ -63,7 +63,7 @@ func (m mysqlCheck) talk(conv *conversation) error {
 		return err
 	}
 	if number, err := mysqlError(greeting); number == myTooManyConnections {
-		return nil // a full server is running, and marking it down could close all its connections
+		return nil // the server is at its connection limit but alive; marking it down could close its connections
 	} else if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (m mysqlCheck) talk(conv *conversation) error {
 
 // logIn responds to the server's greeting, and starts TLS if the check requires it.
 func (m mysqlCheck) logIn(c *mysqlConn, greeting []byte) error {
-	const beforeFlags = 13 // the connection ID and the first part of the challenge follow the server's version
+	const beforeFlags = 13 // bytes between the server version and the capability flags in the greeting
 	_, rest, _ := bytes.Cut(greeting, []byte{0})
 	if greeting[0] != myGreeting || len(rest) < beforeFlags+2 {
 		return errProtocol

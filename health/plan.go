@@ -54,8 +54,8 @@ func (h *Health) buildCheck(t *target) check {
 	return c
 }
 
-// withStreamCheck returns pool with the check that replaces its default HTTP check if only streams use the pool. h.mu
-// must be held.
+// withStreamCheck returns a copy of pool with a TCP or UDP check instead of the default HTTP check, if only streams use
+// the pool. Otherwise it returns pool unchanged. h.mu must be held.
 func (h *Health) withStreamCheck(pool *state.Pool) *state.Pool {
 	replacement, ok := h.streamChecks[pool.ID]
 	if !ok {
@@ -68,8 +68,8 @@ func (h *Health) withStreamCheck(pool *state.Pool) *state.Pool {
 	return &p
 }
 
-// updateStreamChecks recomputes h.streamChecks, and returns the pools that had or have a replaced check. h.mu must be
-// held.
+// updateStreamChecks recomputes h.streamChecks. It returns the IDs of the pools that were in that map before or are in
+// it now. h.mu must be held.
 func (h *Health) updateStreamChecks(v, old *state.View) []string {
 	if v.ConfigGen == old.ConfigGen {
 		return nil

@@ -16,8 +16,9 @@ const (
 	pgMaxMessages      = 64      // limit on the messages read after the startup message
 )
 
-// postgresCheck passes if a PostgreSQL server responds to a request for TLS. With a user, the server must also be ready
-// to authenticate that user. The check stops where psql stops to ask for a password, which the server does not log.
+// postgresCheck passes if a PostgreSQL server responds to a request for TLS. If user is set, the server must also be
+// ready to authenticate that user. The check disconnects when it is asked for a password, as psql does, so the server
+// logs no error.
 type postgresCheck struct{ user string }
 
 func (p postgresCheck) talk(c *conversation) error {
@@ -48,7 +49,8 @@ func (p postgresCheck) talk(c *conversation) error {
 	return errProtocol
 }
 
-// negotiateTLS requests TLS and completes the handshake if the server agrees. The server logs an abandoned handshake.
+// negotiateTLS requests TLS and, if the server agrees, completes the handshake, because PostgreSQL would log an
+// abandoned handshake as an error.
 func (postgresCheck) negotiateTLS(c *conversation) error {
 	if err := c.send(pgRequest(pgSSLRequest, "")); err != nil {
 		return err

@@ -53,7 +53,7 @@ func newServiceCheck(addr state.Address, p *state.PoolSpec) (check, error) {
 		return newUDPCheck(addr, p, send, expect), nil
 	case h.Type == state.CheckPostgres:
 		talk = postgresCheck{user: h.User}.talk
-	case h.Type == state.CheckMySQL, h.Type == checkStream && addr.Port == portMySQL: // MySQL blocks hosts that only connect
+	case h.Type == state.CheckMySQL, h.Type == checkStream && addr.Port == portMySQL: // MySQL blocks hosts that repeatedly connect without logging in
 		talk = mysqlCheck{user: h.User}.talk
 	case h.Type == state.CheckRedis:
 		talk = redisCheck{user: h.User, password: h.Authorization, expect: expect}.talk

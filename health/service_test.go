@@ -176,7 +176,7 @@ func TestUDPCheck(t *testing.T) {
 	}
 }
 
-// A pool's default check follows the streams and routes that use the pool.
+// The type of a pool's default health check depends on whether streams or routes use the pool.
 func TestHealth_defaultCheckOfStreams(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, nil)

@@ -248,7 +248,7 @@ func sections(in api.ApplyInput) []section {
 	var out []section
 	for _, k := range state.KindsInWriteOrder() {
 		res := configResource(k)
-		if k == state.KindIssuer { // only exports have this marker for issuers
+		if k == state.KindIssuer { // an issuer has a secret_set field only in exports
 			res.readOnly = append(res.readOnly, "secret_set")
 		}
 		if s, ok := byPath[res.path]; ok && res.config {

@@ -68,7 +68,7 @@ func secretSlots(spec state.Spec, old state.Object, marked secretMarkers) (slots
 
 // isMarkedSecret reports whether the secret_set marker refers to the secret at pointer.
 func isMarkedSecret(spec state.Spec, pointer string) bool {
-	if s, ok := spec.(*state.IssuerSpec); ok && s.IsLocal() { // without its key, a local CA gets a new root certificate
+	if s, ok := spec.(*state.IssuerSpec); ok && s.IsLocal() { // for a local CA, the secret is the key that determines its root certificate
 		return pointer == "/account_key"
 	}
 	return pointer == "/secret" || pointer == "/health/authorization" || pointer == "/dns/secret"
@@ -85,8 +85,8 @@ func requiresSecret(spec state.Spec, pointer string) bool {
 	return false
 }
 
-// accountSlots returns the password and key hashes of a route or frontend. Their names contain the account's name
-// instead of its position, so that a file of secrets stays valid when accounts are added.
+// accountSlots returns a secretSlot for each password hash and API key hash of a route or frontend. Each slot is named
+// after the account rather than its index, so that a file of secrets stays valid when accounts are added.
 func accountSlots(spec state.Spec) (slots []secretSlot) {
 	var auth state.Auth
 	switch s := spec.(type) {

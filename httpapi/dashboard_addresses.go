@@ -68,7 +68,8 @@ func (m *siteMaker) clusterPorts() []clusterPort {
 	return m.ports
 }
 
-// portsOf returns the ports through which clients reach a site, each with the listener that is responsible for it.
+// portsOf returns the ports through which clients reach a site. Each port includes the listener, if any, that best
+// matches the site's first host.
 func (m *siteMaker) portsOf(s *siteGroup) (ports []clusterPort) {
 	patterns, routes := patternsCovering(s.hosts[0]), m.serving(s)
 	for _, p := range m.clusterPorts() {
@@ -89,7 +90,8 @@ func (m *siteMaker) portsOf(s *siteGroup) (ports []clusterPort) {
 		if p.listener == nil && hasListener || len(routes) > 0 && !slices.ContainsFunc(routes, accepts) && !s.redirects(p) {
 			continue
 		}
-		// Nodes on one host use different ports for the same purpose, so their own ports are merged by scheme.
+		// Nodes that share a machine use different port numbers, so merge the ports without a listener into one entry
+		// per scheme.
 		if i := slices.IndexFunc(ports, func(o clusterPort) bool { return o.scheme == p.scheme && o.listener == nil }); i >= 0 && p.listener == nil {
 			ports[i].addresses = slices.Concat(ports[i].addresses, p.addresses)
 		} else {
@@ -174,7 +176,8 @@ func shellQuoted(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// addressHops returns one box for each port of a site. Its next boxes are the certificates, or stand in for them.
+// addressHops returns one box of the request path diagram for each port of a site. Each box leads to the site's
+// certificates, or to a note such as "Redirects to HTTPS".
 func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 	const maxPorts = 6
 	var certificates []*hop

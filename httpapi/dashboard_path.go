@@ -10,21 +10,21 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// Limits on the size of a path. Objects that need attention are shown first.
+// Limits on the size of the dashboard's request path diagram. Objects that need attention are shown first.
 const (
 	maxPathRoutes   = 12
 	maxPathPools    = 8 // per route
 	maxPathBackends = 6 // per pool
 )
 
-// hop is one box in the picture of a request's path.
+// hop is one box in the dashboard's diagram of a request's path.
 type hop struct {
 	row
-	Kind  string `json:"kind,omitempty"` // the box links to the object with this kind and the row's ID, or to the list if the ID is empty
+	Kind  string `json:"kind,omitempty"` // kind of the object that the box links to; without an ID, it links to the list page
 	Title string `json:"title"`
 	Note  string `json:"note,omitempty"`
 	Label string `json:"label,omitempty"` // a pool's share, such as "10 %" or "mirror", or the number of a certificate's other names
-	Ends  bool   `json:"ends,omitempty"`  // addresses only: requests do not continue to the routes
+	Ends  bool   `json:"ends,omitempty"`  // set on a port's box if its requests do not continue to the routes
 	Next  []*hop `json:"next,omitempty"`
 	More  int    `json:"more,omitempty"` // the number of boxes omitted from Next
 }
@@ -35,7 +35,7 @@ type sitePath struct {
 	Command     string   `json:"command,omitempty"`      // a curl command that requests the site
 	LocalIssuer string   `json:"local_issuer,omitempty"` // the ID of the local CA, if it issues the site's certificate
 	Frontend    *hop     `json:"frontend,omitempty"`
-	Exposed     bool     `json:"exposed,omitempty"` // the site was created with POST /expose, and the frontend's ID identifies it there
+	Exposed     bool     `json:"exposed,omitempty"` // the site was created with POST /expose, and its ID is the frontend's ID
 	Addresses   []*hop   `json:"addresses,omitempty"`
 	Routes      []*hop   `json:"routes"`
 	More        int      `json:"more,omitempty"` // the number of omitted routes
@@ -90,7 +90,7 @@ func mostImportant[T comparable](items []T, limit int, rowOf func(T) *row) (kept
 		return items, 0
 	}
 	ranked := slices.SortedStableFunc(slices.Values(items), func(a, b T) int {
-		return cmp.Or(rowOf(b).severity()-rowOf(a).severity(), cmp.Compare(rowOf(b).Requests/100, rowOf(a).Requests/100)) // rounding keeps the choice steady
+		return cmp.Or(rowOf(b).severity()-rowOf(a).severity(), cmp.Compare(rowOf(b).Requests/100, rowOf(a).Requests/100)) // round so that small traffic changes do not reorder items
 	})[:limit]
 	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !slices.Contains(ranked, item) }), len(items) - limit
 }
@@ -101,7 +101,8 @@ func (m *siteMaker) hopOf(o state.Object) *hop {
 	return &hop{row: *r, Kind: string(o.Kind()), Title: r.ID}
 }
 
-// routeHop returns a route's box with its pools. drawn records the pools whose backends are already in the picture.
+// routeHop returns the diagram box for a route and its pools. drawn records the pools whose backends are already in the
+// diagram.
 func (m *siteMaker) routeHop(r *state.Route, drawn map[string]bool) *hop {
 	h := m.hopOf(r)
 	h.Title, h.Note = strings.Replace(h.Text, strings.Join(r.Match.AllHosts(), ","), "", 1), h.Detail

@@ -39,7 +39,7 @@ type row struct {
 
 	Pool    string   `json:"pool,omitempty"`    // backends only
 	Backend string   `json:"backend,omitempty"` // meetings only
-	URL     string   `json:"url,omitempty"`     // callbacks and sites; for nodes, the TLS address
+	URL     string   `json:"url,omitempty"`     // the URL of a callback or site, or the TLS address of a node
 	Off     bool     `json:"off,omitempty"`     // backends only: true unless admin_state is "ready"
 	Pools   []string `json:"pools,omitempty"`   // routes and sites only
 	Usable  int      `json:"usable,omitempty"`  // pools and sites only: the number of usable backends
@@ -72,7 +72,7 @@ type rowMaker struct {
 	v       *state.View
 	convert *converter
 	pools   map[string]diagnose.Pool // computed on first use
-	missing []string                 // nodes whose traffic is missing from the rows of sites
+	missing []string                 // nodes whose traffic could not be included in the site rows
 }
 
 func newRowMaker(c *call, v *state.View) *rowMaker {

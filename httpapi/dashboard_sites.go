@@ -80,8 +80,9 @@ func (x *siteIndex) add(hosts []string, f *state.Frontend) {
 	}
 }
 
-// sort puts routes in matching order. The proxy's order lists a route with several hosts only once, so a catch-all
-// route for exact hosts is also moved behind the other routes for exact hosts.
+// sort sorts routes into the order in which the proxy matches them. x.order has only one position for a route with
+// several hosts, so sort also moves routes that match every request for an exact host after the other routes for exact
+// hosts.
 func (x *siteIndex) sort(routes []*state.Route) {
 	rank := func(r *state.Route) int {
 		switch {
@@ -97,8 +98,8 @@ func (x *siteIndex) sort(routes []*state.Route) {
 	})
 }
 
-// serving returns the routes that can receive a site's requests, in matching order. In addition to the site's own
-// routes, these are the routes for a wider pattern that come before the first route that matches every request.
+// serving returns the routes that can receive a site's requests, in matching order. The result includes the site's own
+// routes and any applicable routes with a wildcard host or no host, unless an earlier catch-all route shadows them.
 func (x *siteIndex) serving(s *siteGroup) []*state.Route {
 	patterns, routes := patternsCovering(s.hosts[0]), slices.Clone(s.routes)
 	last := slices.IndexFunc(s.routes, matchesEveryRequest)
@@ -187,7 +188,8 @@ func (m *siteMaker) siteRows() (rows []*row) {
 	return rows
 }
 
-// site returns a site's row. Its traffic is that of the site's own routes, and its state is the worst state on its path.
+// site returns a site's dashboard row. The row shows the traffic of the site's own routes, and the worst state among
+// the objects that its requests pass through.
 func (m *siteMaker) site(s *siteGroup) *row {
 	r := &row{ID: s.hosts[0], Text: strings.Join(s.hosts[1:], ", ")}
 	if r.ID == anyHost {

@@ -46,7 +46,8 @@ func (c *call) addTraffic(kind string, rows []*row) (missing []string) {
 	return traffic.missing
 }
 
-// addTo adds the traffic to rows of one kind, and marks the rows that have too many errors or differ from their peers.
+// addTo adds the traffic figures to rows of one kind, and flags the rows that have too many errors or are outliers
+// among similar rows.
 func (t recentTraffic) addTo(kind string, rows []*row) {
 	scope, peers := timelineScope(kind), map[string][]*row{}
 	for _, r := range rows {

@@ -31,7 +31,7 @@ func exportDocument(c *call) (response, error) {
 	})}, nil
 }
 
-// sectionUploaded is the key of an export that lists the uploaded certificates.
+// sectionUploaded is the top-level key under which an export lists the uploaded certificates.
 const sectionUploaded = "uploaded_certificates"
 
 // uploadedCertificates returns the export's list of uploaded certificates. The list is empty while the nodes run
@@ -148,7 +148,7 @@ func (res resource) export(o state.Object) (json.RawMessage, error) {
 		return nil, err
 	}
 	whole = slices.DeleteFunc(whole, func(m documentField) bool { return slices.Contains(res.readOnly, m.name) && !isSecretIndicator(m.name) })
-	if s, ok := spec.(*state.IssuerSpec); ok && (s.DNS.Webhook != "" && s.DNS.Secret != "" || s.IsLocal() && s.AccountKey != "") { // issuer responses have no such field
+	if s, ok := spec.(*state.IssuerSpec); ok && (s.DNS.Webhook != "" && s.DNS.Secret != "" || s.IsLocal() && s.AccountKey != "") { // the GET response for an issuer has no secret_set field, so add it
 		whole = append(whole, documentField{"secret_set", json.RawMessage("true")})
 	}
 	// Some defaults depend on other fields, so check that the short form decodes to the same object. If it does not,

@@ -130,8 +130,8 @@ func (c *call) ownPorts() api.Served {
 	return api.Served{}
 }
 
-// commitSite validates a plan and, unless dry is set, commits it as one command. It returns the resulting view. part
-// names the change in the history.
+// commitSite validates a plan and, unless dry is set, commits it as one command. It returns the resulting view. part is
+// the label for the change in the configuration history.
 func (c *call) commitSite(p *sitePlan, part string, dry bool) (api.ExposeResult, *state.View, error) {
 	out := api.ExposeResult{ID: p.id, DryRun: dry, Index: p.v.Index, Objects: []api.ObjectChange{}, Kept: orEmptyList(p.kept)}
 	b, err := c.siteBatch(p)

@@ -37,7 +37,7 @@ type siteOp struct {
 	pointer string
 }
 
-// locate converts a JSON pointer into the operation to a pointer into the request.
+// locate converts a JSON pointer that is relative to op into the corresponding pointer in the request body.
 func (op siteOp) locate(pointer string) string {
 	if op.pointer != "/"+op.Kind || op.Kind == string(state.KindIssuer) {
 		return op.pointer
@@ -82,7 +82,7 @@ func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time) 
 		p.planListeners(own, https, needsPort80)
 	}
 	pool := fields{}
-	if p.frontend == nil { // otherwise, replacing all backends would cause 503s until their first health verdict
+	if p.frontend == nil { // start backends as up, or replacing them all would cause 503s until they are checked
 		pool["initial"] = state.InitialUp
 	}
 	p.write(state.KindPool, pool, in.Pool)
@@ -229,8 +229,8 @@ func (p *sitePlan) push(verb string, k state.Kind, id string, value fields, poin
 	p.ops = append(p.ops, op)
 }
 
-// write creates or patches the site's object of kind k with the derived fields, followed by the client's patch. Patching
-// preserves the fields that neither of them mentions.
+// write adds the operations that create or patch the site's object of kind k. The fields in derived are applied first,
+// and then the client's patch. An existing object keeps all other fields.
 func (p *sitePlan) write(k state.Kind, derived fields, patch json.RawMessage) {
 	pointer := "/" + string(k)
 	if p.v.Get(k, p.id) == nil {
@@ -245,7 +245,8 @@ func (p *sitePlan) write(k state.Kind, derived fields, patch json.RawMessage) {
 	}
 }
 
-// withHostChanges applies the changes of the site's hosts to a list that the operator may have extended.
+// withHostChanges returns list with the site's removed hosts dropped and its missing hosts appended. Hosts that the
+// operator added to list are kept.
 func (p *sitePlan) withHostChanges(list []string) []string {
 	return append(without(list, p.removed), without(p.in.Hosts, list)...)
 }
@@ -306,8 +307,8 @@ func (p *sitePlan) planBackends() error {
 	return nil
 }
 
-// planListeners opens ports 443 and 80 if the site cannot be reached otherwise. A cluster that serves on other ports
-// keeps them, unless the CA has to connect to port 80.
+// planListeners adds listeners on ports 443 and 80 if no existing port serves the site. If another HTTP port already
+// serves the site, port 80 is added only along with port 443 or for a CA's HTTP challenge.
 func (p *sitePlan) planListeners(own api.Served, https, needsPort80 bool) {
 	if https && len(sitePorts(p.v, p.id, p.in.Hosts, state.ListenHTTPS, own)) == 0 {
 		p.addListener(state.ListenHTTPS)
@@ -331,8 +332,8 @@ func (p *sitePlan) addListener(protocol state.ListenerProtocol) {
 	})
 }
 
-// optional keeps the operations that add appends to the plan only if state.Apply accepts them, and reports whether it
-// kept them. The plan's earlier operations must be valid without further preparation.
+// optional calls add, which appends operations to the plan, and discards those operations if state.Apply rejects them.
+// It reports whether they were kept. The plan's earlier operations must be valid without further preparation.
 func (p *sitePlan) optional(add func()) bool {
 	before := len(p.ops)
 	add()

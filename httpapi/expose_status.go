@@ -27,7 +27,7 @@ func getSiteStatus(c *call) (response, error) {
 	}
 	out := api.SiteStatus{ID: f.ID, URL: siteURL(v, f, c.ownPorts()), Hosts: f.Hosts}
 	var certificates []api.SiteCheck
-	validated := false // a CA has reached the cluster under all of the site's names
+	validated := false // whether an ACME CA has validated all of the site's host names
 	cert, own := v.Certificate(f.ID)
 	if !own && usesHTTPS(v, f) {
 		cert = certificateFor(v, strings.Trim(primaryHost(f), "[]"), c.now())
@@ -114,7 +114,7 @@ func (c *call) listenerChecks(v *state.View, f *state.Frontend, protocol state.L
 			Message: fmt.Sprintf("no port serves the site. Open one with `lbctl add listener --port %d`.", defaultPort(protocol)),
 		})
 	}
-	for i := range out { // the site's URL needs only the first port of its own protocol
+	for i := range out { // only a failure of the port in the site's URL is fatal; the others are warnings
 		if out[i].State == api.CheckFailed && (i > 0 || protocol == state.ListenHTTP && usesHTTPS(v, f)) {
 			out[i].State = api.CheckWarning
 		}

@@ -60,7 +60,7 @@ func fillListenerRow(r *row, l api.Listener) {
 	}
 }
 
-// addListenerFacts adds the listeners, and the certificates that need no listener, to f.
+// addListenerFacts adds the listeners to f, along with the client certificates that pools present to backends.
 func (s *Server) addListenerFacts(v *state.View, f *diagnose.Facts) {
 	for l := range v.Listeners() {
 		f.Listeners = append(f.Listeners, s.listenerWithStates(l))

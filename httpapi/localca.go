@@ -12,7 +12,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// issuerEndpoints returns the standard collection endpoints plus root.
+// issuerEndpoints returns the standard collection endpoints plus GET /issuers/{id}/root.
 func issuerEndpoints(res resource) []endpoint {
 	return append(res.collection(), endpoint{method: http.MethodGet, path: res.path + "/{id}/root", params: []string{paramMinIndex}, handle: getRoot})
 }

@@ -63,7 +63,7 @@ func (o *output) value(v any) {
 
 // appendMember adds a member to the JSON object that was just written. It does nothing if that value is not an object.
 func (o *output) appendMember(name string, texts []string) {
-	rest, ok := bytes.CutSuffix(o.buf.Bytes(), []byte("}")) // the closing brace is still buffered, because value flushes before it writes
+	rest, ok := bytes.CutSuffix(o.buf.Bytes(), []byte("}")) // the closing brace is still buffered, because o.value flushes only before writing
 	if !ok || o.err != nil {
 		return
 	}

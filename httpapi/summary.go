@@ -81,7 +81,7 @@ func describeChange(o api.ObjectChange, values bool) string {
 	for _, f := range o.Fields[:min(len(o.Fields), most)] {
 		text := strings.NewReplacer("/", ".", "~1", "/", "~0", "~").Replace(f[1:])
 		if o.Kind == string(state.KindRoute) && (f == "/split" || f == "/backend_pool") && slices.Contains(o.Fields, "/split") {
-			if f == "/split" { // this entry also covers a change to backend_pool
+			if f == "/split" { // the text for /split also describes any change to backend_pool
 				out = append(out, "split "+sharesText(o.Before)+" -> "+sharesText(o.After))
 			}
 			continue

@@ -11,7 +11,7 @@ import (
 // checkOpenRoute warns if clients can forge an identity header through a route with auth.none. The proxy removes the
 // headers of the frontend's auth, but not the headers that other routes set.
 func (a *adviser) checkOpenRoute(r *state.Route) {
-	if !a.after.HasFrontendAuth() || !r.Auth.None && len(r.UserHeaders()) == 0 { // without frontend auth, checkSpoofableIdentity applies
+	if !a.after.HasFrontendAuth() || !r.Auth.None && len(r.UserHeaders()) == 0 { // checkSpoofableIdentity handles clusters without frontend auth
 		return
 	}
 	for _, pool := range r.Destinations() {

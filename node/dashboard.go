@@ -27,7 +27,8 @@ func (n *Node) buildHistory() {
 	})
 }
 
-// runHistory records this node's traffic and sends each step's digest to the other nodes, until ctx is done.
+// runHistory records this node's traffic and sends a digest of each sampling interval to the other nodes, until ctx is
+// done.
 func (n *Node) runHistory(ctx context.Context) {
 	broadcast := n.broadcaster(digestMethod, queryTimeout)
 	n.history.Run(ctx, func(d timeline.Digest) {

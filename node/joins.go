@@ -7,7 +7,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// recordJoinTimeout limits how long a joining node waits for its history entry.
+// recordJoinTimeout limits how long a join waits for its entry in the configuration history to be committed.
 const recordJoinTimeout = time.Second
 
 // recordJoin adds a new member to the history. The node has already joined, so a failure is only logged.

@@ -17,7 +17,7 @@ import (
 const (
 	// portsMethod is the cluster method with which two nodes exchange their port reports.
 	portsMethod = "ports"
-	// portsInterval is the time between exchanges when nothing changes. It repairs lost exchanges.
+	// portsInterval is how often nodes exchange port reports when nothing has changed, to recover from lost messages.
 	portsInterval = 10 * time.Second
 )
 

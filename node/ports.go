@@ -61,10 +61,10 @@ func (n *Node) listenerCertificates(hello *tls.ClientHelloInfo) []string {
 // gatePorts keeps the virtual IP filter informed of the ports that the node listens on.
 type gatePorts struct {
 	mu   sync.Mutex
-	gate *gate.Gate // nil until the node needs a gate
+	gate *gate.Gate // the virtual IP packet filter; nil until the node needs it
 }
 
-// openGate opens the gate for virtual IPs. Later changes of the node's ports are passed on to it.
+// openGate opens the packet filter for virtual IPs, and keeps its port list up to date as the node's ports change.
 func (n *Node) openGate(cfg gate.Config) (*gate.Gate, error) {
 	g, err := gate.Open(cfg)
 	if err != nil {

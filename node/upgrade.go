@@ -224,7 +224,8 @@ func (n *Node) awaitKeepAlives(stop <-chan struct{}, next *handover.Successor) {
 	for !next.Hurried() && (n.engine.ExpectsRequests() || !n.opts.Before.Quiet()) {
 		select {
 		case <-time.After(idlePoll):
-			// BigBlueButton calls need the cluster, which this process has left, so their clients must reconnect.
+			// This process has left the cluster and can no longer serve BigBlueButton API calls, so make those clients
+			// reconnect.
 			if servesBBB && time.Since(begun) > bbbIdleGrace {
 				n.engine.CloseHandlerClients()
 			}

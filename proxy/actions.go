@@ -21,7 +21,7 @@ type actionRun struct {
 	next         int            // index of the next action
 	awaits       *Decision      // the pending decision of a worker, or nil
 	fixed        *Refusal       // the response to send if all actions accept the request, or nil to forward it
-	responder    string         // name of the action that responded, if that action is not the last step that ran
+	responder    string         // name of the action that produced the response; empty means the last action that ran
 
 	hooks     []action.ResponseHook
 	hookSpace [2]action.ResponseHook // backing array for hooks, which saves an allocation

@@ -327,7 +327,7 @@ func (q *Question) head() (head []byte, scheme string) {
 
 // splitURL returns the parts of q.URL, with defaults for the missing parts.
 func (q *Question) splitURL() (scheme, host, target string) {
-	url, _, _ := strings.Cut(q.URL, "#") // clients never send the fragment (RFC 9110 // Valid reports whether q4.2.5)
+	url, _, _ := strings.Cut(q.URL, "#") // clients never send the fragment (RFC 9110 §4.2.5)
 	scheme, host, target = "http", assumedHost, url
 	if !strings.HasPrefix(url, "/") && url != "*" {
 		rest := url

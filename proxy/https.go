@@ -45,8 +45,8 @@ func portOf(a net.Addr) string {
 	return port
 }
 
-// httpsPort returns the HTTPS port for a client that asked for the given host and HTTP port. If the node does not listen on that
-// HTTP port, a port mapping or another proxy is in front of the node, so the node's own HTTPS port does not apply either.
+// httpsPort returns the HTTPS port to redirect to, for a client that requested the given host and HTTP port. If the
+// node does not listen on that HTTP port, it must be behind a port mapping or another proxy, so httpsPort returns 443.
 func (s *ports) httpsPort(host, asked string) string {
 	if s == nil || !slices.Contains(s.http, cmp.Or(asked, "80")) {
 		return "443"
@@ -83,8 +83,9 @@ func (p *Proxy) redirectToHTTPS(h *action.HTTPS, r *route.Request) *Refusal {
 	return reply.New(http.StatusPermanentRedirect, "redirect", "", stats.OK, reply.Field{Name: "Location", Value: "https://" + host + target})
 }
 
-// mustRedirect reports whether the frontend redirects a routed request to HTTPS. An ACME challenge is exempt, because a
-// backend may run its own ACME client, unless the request would be asked for credentials over plain HTTP.
+// mustRedirect reports whether the frontend redirects a routed request to HTTPS. ACME challenges are not redirected,
+// because a backend may run its own ACME client. They are still redirected if the route requires a login, to keep
+// credentials off plain HTTP.
 func mustRedirect(m *route.Match, r *route.Request) bool {
 	if r.HTTPS || m.Site.HTTPS == nil || !m.Site.HTTPS.Redirect {
 		return false

@@ -16,7 +16,7 @@ var (
 	refuseMisdirected = refusal(421, "misdirected", "this connection was opened for a host of another listener; open a new connection", stats.BadRequest, false)
 )
 
-// refuseStray returns the response to a request that may not be routed on its socket.
+// refuseStray returns the response to a request whose host is not served on the socket where it arrived.
 func refuseStray(why route.Stray) *Refusal {
 	if why == route.Misdirected {
 		return refuseMisdirected

@@ -11,8 +11,8 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// This file routes and admits the connections of streams. A rejected connection gets no response. The status of its
-// Refusal only selects the class under which it is counted.
+// This file routes and admits the connections of streams. A rejected connection gets no response, so the status code of
+// its Refusal is used only for statistics.
 
 // StatusRelayed is the status under which a connection that reached a backend is counted, like an upgraded HTTP
 // connection.

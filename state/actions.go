@@ -71,7 +71,7 @@ type Redirect struct {
 type Share struct {
 	Pool   string `json:"pool"`
 	Weight int    `json:"weight"` // from 0 to [MaxWeight]
-	// Respond gives the share the route's fixed response. Pool must then be empty.
+	// Respond makes this share of the requests get the route's fixed response. Pool must then be empty.
 	Respond bool `json:"respond,omitempty" since:"5"`
 }
 

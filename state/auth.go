@@ -26,7 +26,7 @@ type Auth struct {
 	Preflight bool `json:"preflight,omitempty"`
 	// TrustedClients lists the client addresses that need no credentials, in the syntax of [Access].
 	TrustedClients []string `json:"trusted_clients,omitempty" since:"5"`
-	// None exempts a route from its frontend's authentication. It excludes all methods.
+	// None exempts a route from its frontend's authentication. It cannot be combined with any authentication method.
 	None bool `json:"none,omitempty" since:"5"`
 
 	// Add and Remove edit single accounts. Normalize merges them into Basic and Keys, so they are never stored.

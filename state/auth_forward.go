@@ -98,7 +98,8 @@ func (s *RouteSpec) IdentityHeaders() []string {
 	return s.UserHeaders()
 }
 
-// UserHeaders is like [RouteSpec.IdentityHeaders], but also counts the {user} variable if only the frontend authenticates.
+// UserHeaders is like [RouteSpec.IdentityHeaders], but includes the headers that use the {user} variable even if the
+// route has no authentication of its own, because its frontend may supply the user.
 func (s *RouteSpec) UserHeaders() []string {
 	out := s.Auth.Identity()
 	for _, headers := range []map[string]string{s.RequestHeaders.Set, s.RequestHeaders.Add} {

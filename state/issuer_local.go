@@ -15,7 +15,8 @@ func (s *IssuerSpec) newValues(protocol uint8) []FieldError {
 	return nil
 }
 
-// holdsRoot reports whether o is a local CA with a key. Clients may trust the root certificate of that key.
+// holdsRoot reports whether o is a local CA that has a signing key, and therefore a root certificate that clients may
+// already trust.
 func holdsRoot(o Object) bool {
 	i, ok := o.(*Issuer)
 	return ok && i.IsLocal() && i.AccountKey != ""

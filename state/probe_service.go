@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The check types for services other than HTTP, which protocol 5 added.
+// Health check types for services other than HTTP. They require cluster protocol version 5.
 const (
 	CheckPostgres CheckType = "postgres"
 	CheckMySQL    CheckType = "mysql" // also for MariaDB
@@ -18,7 +18,7 @@ const (
 	CheckUDP      CheckType = "udp"
 )
 
-// serviceChecks returns the check types that protocol 5 added.
+// serviceChecks returns the health check types that were added in cluster protocol version 5.
 func serviceChecks() []CheckType {
 	return []CheckType{CheckPostgres, CheckMySQL, CheckRedis, CheckDNS, CheckUDP}
 }
@@ -84,7 +84,7 @@ func (s *PoolSpec) newValues(protocol uint8) []FieldError {
 	return c.errs
 }
 
-// firstChecks returns the check types of protocols 3 and 4.
+// firstChecks returns the health check types that exist in cluster protocol versions 3 and 4.
 func firstChecks() []CheckType {
 	return []CheckType{CheckHTTP, CheckTCP, CheckGRPC, CheckBBB, CheckNone}
 }

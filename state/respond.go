@@ -18,7 +18,7 @@ type Respond struct {
 	Body    string            `json:"body,omitempty"`
 }
 
-// RespondShare stands for the route's fixed response wherever the shares of a split are listed by pool id.
+// RespondShare is the placeholder pool id for the share of a traffic split that gets the route's fixed response.
 const RespondShare = "@respond"
 
 func (r *Respond) normalize() {

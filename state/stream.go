@@ -123,7 +123,7 @@ func (s *StreamSpec) MaxSessions() int { return orDefault(s.MaxConnections, Defa
 // Pools returns every pool that the stream refers to.
 func (s *StreamSpec) Pools() []string { return s.targets().Pools() }
 
-// targets returns a route with the stream's pool or split, so that both kinds follow the same rules.
+// targets returns a RouteSpec with the stream's pool or split, so that streams can reuse the logic for routes.
 func (s *StreamSpec) targets() *RouteSpec {
 	return &RouteSpec{BackendPool: s.BackendPool, Split: s.Split, SplitBy: s.SplitBy}
 }

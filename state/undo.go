@@ -11,7 +11,7 @@ import (
 type Undoing struct {
 	Ops     []Op     // ordered so that each operation's dependencies exist
 	Changed []string // objects modified since the change, as kind/id; if there are any, the undo requires force
-	Kept    []string // local CAs, listeners and issuers of later sites, and pools whose backends are still draining
+	Kept    []string // objects not deleted: local CAs, draining pools, listeners and issuers that later sites may use
 }
 
 // Undo returns a plan for undoing ch on v. If force is true, later modifications are overwritten. Operations that

@@ -36,7 +36,7 @@ func (a *app) sendPatch(ctx context.Context, n *resource, id string, doc map[str
 		return resp, txn, err
 	}
 	op := api.TxnOp{Op: string(state.VerbPatch), Kind: n.name, ID: id}
-	op.IfMatch, a.ifMatch = a.ifMatch, 0 // a transaction has its condition in the operation, not in a header
+	op.IfMatch, a.ifMatch = a.ifMatch, 0 // transactions carry If-Match in the operation, not in a header
 	if op.Value, err = json.Marshal(doc); err != nil {
 		return nil, txn, fmt.Errorf("encode the request: %w", err)
 	}

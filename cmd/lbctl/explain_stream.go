@@ -7,8 +7,8 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// explainsConnection reports whether an explanation is about a stream's connection rather than an HTTP request. Only a
-// connection is rejected without a status.
+// explainsConnection reports whether an explanation is about a stream's connection rather than an HTTP request. A
+// refusal without an HTTP status code always concerns a connection.
 func explainsConnection(n api.NodeExplanation) bool {
 	return n.Stream != nil || n.Refusal != nil && n.Refusal.Status == 0
 }

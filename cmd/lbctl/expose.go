@@ -107,7 +107,7 @@ func exposeArgument(cmd *cobra.Command, pointer string) (name string, ok bool) {
 	case list == "hosts" && index == "":
 		return "the list of hosts", true
 	case list == "hosts":
-		return "each host", true // the server's message quotes the host
+		return "each host", true // no index is needed, because the server's message quotes the invalid host
 	case list == "backends" && index == "":
 		return "the BACKEND arguments", true
 	case list == "backends" && err == nil && i >= 0 && len(args) > 1 && i < len(splitCommas(args[1:])):
@@ -195,7 +195,7 @@ objects that something else uses are kept. To remove only one host, run lbctl ex
 	}
 	dry := cmd.Flags().Bool("dry-run", false, "show the changes without making them")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		host, _, _ := strings.Cut(args[0], ",") // accept the list that was given to expose
+		host, _, _ := strings.Cut(args[0], ",") // accept the same comma-separated hosts as "lbctl expose"
 		resp, err := a.do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: client.Path("expose", host), Query: dryRunQuery(*dry)})
 		if err != nil {
 			return withUpgradeHint(err)

@@ -30,7 +30,7 @@ func TestFormatFieldError_exposeArguments(t *testing.T) {
 func TestWithUpgradeHint(t *testing.T) {
 	t.Parallel()
 	for detail, want := range map[string]bool{
-		"there is nothing at /expose; GET /openapi.json lists what there is": true, // the response of version 0.2.0
+		"there is nothing at /expose; GET /openapi.json lists what there is": true, // the error that version 0.2.0 returns
 		`there is no site with the host "a.test"`:                            false,
 	} {
 		var hinted *hintedError

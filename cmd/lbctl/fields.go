@@ -20,7 +20,7 @@ type field struct {
 	typ        fieldType
 	usage      string
 	only       string // restricts the flag to this verb; "" means both add and set
-	single     string // for a list, the dotted path of the field that takes a single value instead
+	single     string // for a list flag, the dotted path of the alternative field that holds a single value
 }
 
 type fieldType int

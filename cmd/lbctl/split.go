@@ -9,8 +9,9 @@ import (
 	"github.com/lbnode/lbnode/client"
 )
 
-// replaceDestination extends a route patch so that a new split replaces the stored pool, and a new pool replaces the
-// stored split. A fixed response and a pool also replace each other. The API rejects a route that has both.
+// replaceDestination extends a route patch so that a new traffic split clears the stored pool, and a new pool clears
+// the stored split. Likewise, a new fixed response clears the pool, and a new pool clears the fixed response. The API
+// rejects a route that combines a pool with either.
 func replaceDestination(doc map[string]any, stored *client.Response) error {
 	r, err := client.Decode[api.Route](stored)
 	if err != nil {

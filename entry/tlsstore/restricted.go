@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// certificateAmong selects a certificate for name from the given ids. If none of those certificates covers the name, it
-// selects among all of them, so that a listener's certificates also serve as its default.
+// certificateAmong selects a certificate for name from those with the given ids. If none of them covers the name, it
+// falls back to any of them, so that a listener always presents one of its own certificates.
 func (t *table) certificateAmong(ids []string, name string, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	var allowed []*tls.Certificate
 	for _, id := range ids {

@@ -13,7 +13,7 @@ func (f Facts) streams() (out []api.Finding) {
 // Used reports whether a route or a stream sends traffic to the pool.
 func (p Pool) Used() bool { return len(p.Routes)+len(p.Streams) > 0 }
 
-// usage describes the users of the pool, such as "2 routes use it".
+// usage describes the routes and streams that use the pool, such as "2 routes use it".
 func (p Pool) usage() string {
 	switch {
 	case len(p.Streams) == 0:

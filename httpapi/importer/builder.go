@@ -47,9 +47,9 @@ type builder struct {
 	prefixes     map[string]Place      // the first configuration line that uses each path prefix
 	addresses    []string              // the IP addresses or host names that nodes must listen on
 	hostsOf      map[listener][]string // the addresses of each port
-	boundTo      map[int][]string      // the listener IDs of each port that has its own routes
+	boundTo      map[int][]string      // listener IDs by port, for ports that have port-specific routes
 	locks        []*lock
-	addressLocks map[*lock]bool // the locks from lockInternalSite, which a listener can make unnecessary
+	addressLocks map[*lock]bool // locks added by lockInternalSite; binding the site to a listener can lift them
 	lockOf       map[lock]*lock
 	lists        map[listKey][]string // network object IDs that replace each long address list
 }

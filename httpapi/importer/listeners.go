@@ -48,8 +48,8 @@ func (b *builder) addListener(at Place, host string, on listener) {
 	}
 }
 
-// adviseOnPort adds a remark on how to open a port that has the routes of all ports. The import leaves such a port closed,
-// because nodes usually serve it already, or the original proxy still does.
+// adviseOnPort adds a note to the report on how to open a port whose routes are not bound to a listener. The import
+// does not open such a port, because the nodes or the original proxy usually listen on it already.
 func (b *builder) adviseOnPort(s *site) {
 	for _, host := range b.hostsOf[s.listener] {
 		flags := fmt.Sprintf("--port %d --protocol %s", s.port, s.scheme())

@@ -67,8 +67,8 @@ func keepsHost(s *scope) bool {
 	return name == "$host" || name == "$http_host"
 }
 
-// reversePaths translates proxy_redirect and proxy_cookie_path, as far as they undo the proxy_pass directive pass. uri is
-// the path in that directive.
+// reversePaths translates the proxy_redirect and proxy_cookie_path directives that reverse the path mapping of
+// proxy_pass. pass is the proxy_pass directive, and uri is the path in its URL.
 func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 	kind, own := locationOf(s.d)
 	fixed := pass.words[0] == "proxy_pass" && !strings.Contains(pass.word(1), "$")

@@ -60,8 +60,8 @@ func rejectRule(at Place, conditions ...literal) rule {
 	return r
 }
 
-// respondRule returns a rule that sends a fixed response. An error that depends on the client's address becomes an
-// access list instead.
+// respondRule returns a rule that sends a fixed response. If the status is 400 or higher and the rule matches on the
+// client's address, the compiler later turns the rule into an access list.
 func respondRule(at Place, with api.RespondInput) rule {
 	return rule{at: at, rejects: with.Status >= 400, end: responded, change: func(d *draft) { d.in.Respond = &with }}
 }

@@ -28,7 +28,7 @@ type redirectHost struct {
 	before, after string         // literal text around the variable
 	variable      state.Variable // variable in the host template, if any; an empty template keeps the request's host
 	port          string         // if empty, the request's port is kept unless the scheme changes or the host is fixed
-	parents       []string       // the suffix after "*" in each of the route's hosts, longest first
+	parents       []string       // the suffix after "*" in each of the route's wildcard hosts, longest first
 }
 
 func compileRedirect(spec *state.RouteSpec, _ Action, _ *Env) Action {

@@ -81,7 +81,7 @@ func editValues(h ResponseFields, name string, edit func(string) string) {
 
 // reverser undoes a route's rewrite for one response.
 type reverser struct {
-	prefixMap // backend includes the base path of the backend's address
+	prefixMap // prefixMap.backend includes the base path of the backend's address
 	rewrite   *state.Rewrite
 	q         *Request
 	address   *state.Address
@@ -91,7 +91,7 @@ type reverser struct {
 // outside the backend's prefix, so that clients cannot reach the path through this route.
 func (v *reverser) path(p string) (string, bool) {
 	if v.rewrite.ForwardedPrefix && v.public != "" && hasPathPrefix(p, v.public) {
-		return p, true // the backend has used X-Forwarded-Prefix
+		return p, true // the backend has already added the prefix from X-Forwarded-Prefix
 	}
 	if !hasPathPrefix(p, v.backend) {
 		return "", false
@@ -206,7 +206,7 @@ func (v *reverser) cookie(value string) string {
 			continue
 		}
 		if to, ok := v.path(strings.TrimSuffix(path, "/")); ok {
-			if path != "/" && strings.HasSuffix(path, "/") && to != "/" { // the path / becomes /app, because /app/ would not cover /app itself
+			if path != "/" && strings.HasSuffix(path, "/") && to != "/" { // keep a trailing slash, but map / to /app, because /app/ would not cover /app
 				to += "/"
 			}
 			parts[i] = name + "=" + to

@@ -159,7 +159,7 @@ func (bc *backendConn) handleEvent(ev uint32) {
 	if bc.loop.slots[idx].gen != gen || bc.fd < 0 {
 		return
 	}
-	if ev&evErr != 0 && e.tunnel.backendEnded { // no read will report the error, because the input has ended
+	if ev&evErr != 0 && e.tunnel.backendEnded { // the backend has already sent EOF, so no read will report the error
 		e.tunnel.abort(upstream.Reset)
 		return
 	}

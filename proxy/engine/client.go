@@ -49,7 +49,7 @@ type client struct {
 	port             uint16 // the client's port; set only if proxied
 	peer             netip.Addr
 	via              *port      // the port that accepted the connection; nil for an HTTP/2 stream
-	local            netip.Addr // the local address; set only once a listener lookup has needed it
+	local            netip.Addr // the local address; filled in lazily by the first listener lookup
 	ex               *exchange
 	writeTimeout     time.Duration // how long the client may go without reading; 0 means StallTimeout
 	discarded        int           // bytes discarded during a lingering close

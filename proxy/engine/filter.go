@@ -12,7 +12,7 @@ import (
 // connections. A costly filter needs about 80 µs for this much.
 const maxFilterInput = 32 << 10
 
-// maxFilterDelay is how long a filter may hold back a piece of a body while it waits for more data.
+// maxFilterDelay is how long a body filter may buffer response data while it waits for more.
 const maxFilterDelay = 100 * time.Millisecond
 
 // frameFiltered chooses the framing for a filtered response body, whose length is unknown.
@@ -46,7 +46,7 @@ func (resp *response) filterPiece(piece []byte, why http1.Reason) []byte {
 	return l.tmp.filtered
 }
 
-// scheduleFlush makes sure that the data that the filter holds back is sent within maxFilterDelay.
+// scheduleFlush ensures that data buffered by the body filter is sent within maxFilterDelay.
 func (resp *response) scheduleFlush() {
 	if resp.flushTimer == nil {
 		resp.flushTimer = &timer{fire: resp.flushFilter}
@@ -56,7 +56,7 @@ func (resp *response) scheduleFlush() {
 	}
 }
 
-// flushFilter sends the data that the filter holds back.
+// flushFilter sends the data that the body filter has buffered.
 func (resp *response) flushFilter() {
 	e, l := resp.ex, resp.ex.loop
 	l.tmp.filtered = resp.filter.Flush(l.tmp.filtered[:0])

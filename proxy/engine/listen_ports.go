@@ -14,7 +14,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 )
 
-// This file opens and closes ports while the engine is running. On both socket back ends, such a port is served by an
+// This file opens and closes ports while the engine is running. With or without epoll, such a port is served by an
 // accept goroutine, so its protocol can change without closing the socket.
 
 // errNotServing is returned by OpenPort before Start and once the engine has stopped accepting connections.
@@ -27,8 +27,8 @@ type binding struct {
 	port    atomic.Pointer[port]
 }
 
-// port determines how the connections of a binding are served. Each connection keeps the port that accepted it, so a
-// closed listener's remaining requests are still routed as before.
+// port holds the settings for serving the connections of a listening address. Each connection keeps a pointer to the
+// port that accepted it, so its requests are routed the same way after the listener is closed.
 type port struct {
 	settings atomic.Pointer[ports.Socket]
 	retired  atomic.Bool // the socket has been closed or has changed its protocol, so the connections are draining
@@ -48,7 +48,7 @@ type arrival struct {
 	proxy bool
 }
 
-// arrive returns the arrival of a new connection from peer.
+// arrive describes a connection that b has just accepted from peer, including whether to expect a PROXY header.
 func (e *Engine) arrive(b *binding, peer netip.Addr) arrival {
 	p := b.port.Load()
 	own := proxyproto.Trust(p.settings.Load().ProxyFrom)
@@ -164,7 +164,8 @@ func (e *Engine) announcePorts() {
 	var secure []proxy.HTTPSPort
 	for _, b := range e.bindings {
 		if b.settings().Protocol == ports.HTTPS {
-			// Serves reads the current settings, because a listener's hosts can change without another announcement.
+			// The Serves callback reads the current settings, because a listener's hosts can change without another
+			// call to announcePorts.
 			secure = append(secure, proxy.HTTPSPort{Addr: b.addr, Serves: func(host string) bool { return b.settings().Serves(host) }})
 		}
 	}

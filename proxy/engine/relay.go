@@ -23,7 +23,8 @@ type relay struct {
 	keepAliveTimer timer
 }
 
-// greeting describes the start of a client's connection. It is immutable, so dialing goroutines may read it.
+// greeting describes how a stream's client began its connection, such as its TLS server name and ALPN protocol. It is
+// immutable, so dialing goroutines may read it.
 type greeting struct {
 	serverName  string
 	protocol    string // the ALPN protocol that the proxy negotiated; empty unless terminated
@@ -102,8 +103,8 @@ func (r *relay) dialsAsync(ep *upstream.Endpoint) bool {
 	return r.ex.loop.engine.cfg.Portable || !ep.IP.IsValid() || r.encrypts(ep) || r.requestsTLS(ep)
 }
 
-// encrypts reports whether the proxy encrypts the connection to ep. Only decrypted data is encrypted again, so that TLS
-// passes untouched to an https backend.
+// encrypts reports whether the proxy uses TLS to connect to ep. It does so only if it terminated the client's TLS;
+// otherwise the client's bytes pass through unchanged, even to an https backend.
 func (g *greeting) encrypts(ep *upstream.Endpoint) bool { return g.terminated && ep.Scheme == "https" }
 
 // requestsTLS reports whether the connection to ep begins with PostgreSQL's SSLRequest.
@@ -159,7 +160,7 @@ func (r *relay) start() bool {
 	}
 	e.tunnel.count(len(c.in), 0)
 	c.saveInput(nil)
-	e.resp.firstByte = e.attempt.Elapsed() // the connect time stands in for the backend's latency
+	e.resp.firstByte = e.attempt.Elapsed() // record the connect time as the backend's latency
 	e.resp.status, e.resp.started, e.tunnel.active = proxy.StatusRelayed, true, true
 	e.err, bc.timer.deadline = nil, 0
 	e.resetIdleTimer()
@@ -231,9 +232,9 @@ func (r *relay) end(k upstream.Kind, err error) {
 	r.finish()
 }
 
-// passOnReset handles a broken connection. It relays the peer's last data, which often explains the reset, and then
-// resets the other connection too, unless the peer had finished sending. It returns OK if either peer had finished,
-// because a reset is then an ordinary way to close, and k otherwise.
+// passOnReset handles a broken connection. Unless its peer had already finished sending, passOnReset relays the
+// remaining data, which often explains the reset, and resets the other connection too. It returns OK if either peer had
+// finished sending, because a reset is then a normal way to close. Otherwise it returns k.
 func (r *relay) passOnReset(broken, other *sock, k upstream.Kind) upstream.Kind {
 	t := &r.ex.tunnel
 	finished := t.backendEnded
@@ -266,7 +267,7 @@ func (r *relay) finish() {
 	l, c := e.loop, e.client
 	l.readClock()
 	o := stats.Outcome{Status: e.resp.status, Kind: e.kind, Duration: -1, End: l.wallTime, Shard: l.shard}
-	r.conn.Finish(&e.core, o) // without the bytes, which tunnel.count has already added
+	r.conn.Finish(&e.core, o) // o has no byte counts yet, because tunnel.count has already recorded them
 	o.BytesIn, o.BytesOut = e.req.bytes, e.resp.bytes
 	l.total.Record(o)
 	if log := l.engine.log; log != nil && log.Wants(e.resp.status) {

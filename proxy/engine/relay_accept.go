@@ -35,7 +35,7 @@ type streamClient struct {
 	match   *route.StreamMatch
 	input   []byte         // data that has been read from raw and must be relayed first
 	tls     *tlsConn       // nil unless the proxy has terminated TLS
-	refusal *proxy.Refusal // if not nil, the connection is counted on its stream and then closed
+	refusal *proxy.Refusal // if not nil, the connection is counted as rejected and then closed
 	err     error          // the cause of the refusal, if known
 }
 
@@ -95,7 +95,7 @@ func (e *Engine) routeUnread(s *streamClient, l *loop) {
 		e.rejectUnmatched(s)
 		return
 	}
-	if s.match.Stream.Spec.TerminateTLS { // the stream was changed after the port was looked up
+	if s.match.Stream.Spec.TerminateTLS { // the stream began to require TLS after the port was looked up
 		s.refusal = proxy.RefuseNotTLS
 	}
 	e.passToRelay(s, l, nil)
@@ -111,7 +111,7 @@ func (e *Engine) routeInspected(s *streamClient, l *loop, p *route.Port) {
 		return
 	}
 	if e.cfg.Proxy.IsOwnChallenge(hello) {
-		if _, err := e.terminate(in, e.cfg.TLS); err != nil { // the handshake itself is the response to the challenge
+		if _, err := e.terminate(in, e.cfg.TLS); err != nil { // completing the handshake answers the ACME TLS-ALPN-01 challenge
 			e.cfg.Proxy.HandshakeFailed(s.client(), err)
 		}
 		e.dropStreamClient(s)
@@ -123,7 +123,7 @@ func (e *Engine) routeInspected(s *streamClient, l *loop, p *route.Port) {
 	terminates := s.match != nil && s.match.Stream.Spec.TerminateTLS
 	s.postgres = isPostgres && (start == preamble.PostgresStartTLS || start == preamble.PostgresDirectTLS && terminates)
 	if s.match == nil || terminates && hello == nil && start != preamble.PostgresCancel {
-		if len(in.Buffered()) == 0 && !errors.Is(err, os.ErrDeadlineExceeded) { // a TCP health check is not an error
+		if len(in.Buffered()) == 0 && !errors.Is(err, os.ErrDeadlineExceeded) { // closed without sending data, as TCP health checks do, so not an error
 			e.dropStreamClient(s)
 			return
 		}

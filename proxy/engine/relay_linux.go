@@ -9,7 +9,8 @@ import (
 // setKeepAlive enables TCP keep-alive on a socket.
 func setKeepAlive(fd int32, cfg net.KeepAliveConfig) {
 	seconds := func(d time.Duration) int { return max(int(d/time.Second), 1) }
-	// The idle time is set last, because the kernel then subtracts the time for which the connection has been idle.
+	// Set TCP_KEEPIDLE last. If keep-alive is already on, the kernel takes into account how long the connection has
+	// been idle.
 	for _, o := range [...][3]int{
 		{syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1},
 		{syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, seconds(cfg.Interval)},

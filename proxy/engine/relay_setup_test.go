@@ -47,7 +47,8 @@ func (l entryLog) Log(e proxy.Entry) {
 	}
 }
 
-// eachBackEnd runs a test on both socket back ends. The change functions may modify the engine's Config.
+// eachBackEnd runs a test with both the epoll and the portable socket implementation. The change functions may modify
+// the engine's Config.
 func eachBackEnd(t *testing.T, test func(*testing.T, *streamLab), change ...func(*Config)) {
 	t.Parallel()
 	for name, backEnd := range map[string]func(*Config){"epoll": func(*Config) {}, "portable": portable} {

@@ -126,7 +126,7 @@ func TestRelay_backPressure(t *testing.T) {
 		}
 		w.logged("")
 	}, func(c *Config) {
-		if !c.Portable { // on the portable back end, the timeout also limits the writes after a close
+		if !c.Portable { // without epoll, StallTimeout also limits the final writes after a close
 			c.Limits.StallTimeout = stall
 		}
 	})

@@ -56,9 +56,9 @@ func TestPassthrough_sharesHTTPSPort(t *testing.T) {
 			{"admin.example.com", "xmpp-client", "xmpp"},
 			{"example.org", "h2", "proxy"},
 			{"", "h2", "proxy"},
-			{"admin.example.com", "h2", "proxy"}, // a frontend's name beats a wildcard
-			{"shop.example.com", "h2", "proxy"},  // a route's name beats a wildcard
-			{"login.example.com", "h2", "proxy"}, // a stream cannot check client certificates
+			{"admin.example.com", "h2", "proxy"}, // a frontend's exact host takes precedence over a wildcard stream
+			{"shop.example.com", "h2", "proxy"},  // a route's exact host takes precedence over a wildcard stream
+			{"login.example.com", "h2", "proxy"}, // the frontend wins, because a stream cannot check client certificates
 			{"office.example.com", "h2", ""},     // the frontend's access list applies
 		} {
 			conn, got := handshakeOver(w.dial(w.https), tc.name, tc.alpn)

@@ -30,7 +30,7 @@ type response struct {
 	framing reframing
 	filter  proxy.BodyFilter // transforms the body, or nil
 
-	flushTimer *timer // nil until the filter holds data back
+	flushTimer *timer // nil until the body filter first buffers data
 
 	reusable    bool // the backend connection can carry another request
 	closeClient bool // the client connection closes after this response

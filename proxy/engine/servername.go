@@ -11,7 +11,7 @@ import (
 // so no state is kept for a host that has no connection. The HTTP/1.1 connections for all hosts share their backend's
 // idle list and its size limit.
 
-// maxIdleNamed limits a loop's idle HTTP/2 connections that were opened for a request's host.
+// maxIdleNamed limits the number of idle HTTP/2 connections per event loop for pools with tls.sni_from_host.
 const maxIdleNamed = 256
 
 // serverName returns the TLS server name for the current attempt, or "" if the name does not depend on the request.
@@ -33,8 +33,8 @@ func (e *exchange) serverNameFromHost() string {
 	return e.core.ServerName(e.req.host, e.attempt.Endpoint)
 }
 
-// limitNamedConns makes room for a connection to another host, by closing the HTTP/2 connections that have been idle the
-// longest.
+// limitNamedConns enforces maxIdleNamed before a new connection is opened, by closing the per-host HTTP/2 connections
+// that have been idle the longest.
 func (b *backendPool) limitNamedConns() {
 	if len(b.groups) < maxIdleNamed {
 		return

@@ -169,8 +169,8 @@ func (t *tunnel) count(in, out int) {
 }
 
 // forwardEnd passes a half-close from one socket to the other, and reports whether it did. If earlier data is still
-// unsent, the end of the input is read again after the flush. If the other socket is broken, forwardEnd aborts the tunnel
-// with the given kind.
+// unsent, it leaves from marked readable, so that the EOF is read again after the flush. If the other socket is broken,
+// forwardEnd aborts the tunnel with the given kind.
 func (t *tunnel) forwardEnd(from, to *sock, broken upstream.Kind) bool {
 	if !to.sendQueuedWrite() {
 		t.abort(broken)

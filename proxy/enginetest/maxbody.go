@@ -28,7 +28,7 @@ func testMaxBody(t *testing.T, mk New) {
 					return
 				}
 				completed.Add(1)
-				_, _ = w.Write(body) // the client reports a lost response
+				_, _ = w.Write(body) // the client's checks detect a failed write
 			})).pool(pool)
 
 			w.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 11\r\n\r\n0123456789a").want(413, "*")
@@ -41,7 +41,7 @@ func testMaxBody(t *testing.T, mk New) {
 
 			c := w.dial()
 			c.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\n0123456789").want(200, "0123456789")
-			c.send(chunked+strings.Repeat("1\r\nx\r\n", 10)+"0\r\n\r\n").want(200, "xxxxxxxxxx") // the framing does not count
+			c.send(chunked+strings.Repeat("1\r\nx\r\n", 10)+"0\r\n\r\n").want(200, "xxxxxxxxxx") // chunk framing does not count toward the limit
 			c.send(chunked+"b\r\n0123456789a\r\n0\r\n\r\n").want(413, "*")
 
 			c = w.dial().send(chunked + "6\r\n012345\r\n")

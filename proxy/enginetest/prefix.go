@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// testBehindPrefix checks that an application behind a prefix learns the prefix, and that its URLs and cookies stay inside it.
+// testBehindPrefix checks that an application served under a path prefix receives X-Forwarded-Prefix, and that the
+// prefix is added to its redirect URLs and cookie paths.
 func testBehindPrefix(t *testing.T, mk New) {
 	const rewrite = `,"rewrite":{"strip_prefix":"/app","host":"backend","location":"all","cookie_path":true,"forwarded_prefix":true}`
 	w := newWorld(t, mk, rewrite, httpBackend(t, func(w http.ResponseWriter, r *http.Request) {

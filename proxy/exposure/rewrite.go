@@ -11,8 +11,8 @@ func guardsBackendPath(r *state.Route) bool {
 	return (r.Access.Restricts() || r.Auth.Asks()) && !r.RewritesPrefix() && r.Rewrite.Regex == ""
 }
 
-// checkRewrites reports the prefix rewrites through which a client reaches a guarded path of the same host and pool. r is
-// a changed route, which may have either role.
+// checkRewrites reports the prefix rewrites that let a client reach a protected path of the same host and pool. r is a
+// changed route, and may be either the rewriting route or the protected route.
 func (c *comparison) checkRewrites(r *state.Route) {
 	switch {
 	case r.RewritesPrefix():
@@ -39,7 +39,7 @@ func (c *comparison) checkRewrites(r *state.Route) {
 func (c *comparison) checkRewrite(rewriting, guarded *state.Route) {
 	pattern, ok := narrowerHost(rewriting.Match.Host, guarded.Match.Host)
 	if !ok || guarded.Match.PathType == state.PathPrefix && guarded.Match.Path == "/" && rewriting.Rewrite.StripPrefix == "" {
-		return // a replaced prefix below a guard for the whole host is a deliberate exception
+		return // if a guard covers the whole host, treat replace_prefix as a deliberate exception
 	}
 	for _, w := range c.witnesses(guarded, guarded) {
 		w.Host = sampleHost(pattern)

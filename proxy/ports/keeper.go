@@ -29,9 +29,9 @@ type Engine interface {
 // Config configures a Keeper.
 type Config struct {
 	Engine  Engine
-	Allowed listen.PortRanges // ports that wants may open; empty allows all
-	// Reserved lists the addresses of the node's other servers. The Keeper never opens them, because it could get there
-	// first when the node starts.
+	Allowed listen.PortRanges // ports that listeners and streams may open; empty allows all
+	// Reserved lists the addresses of the node's other servers. The Keeper never binds them, because at startup it
+	// could otherwise take an address before its server does.
 	Reserved []Reserved
 	// Changed, if not nil, is called after the report has changed. It must not block.
 	Changed func()
@@ -52,7 +52,7 @@ type Report struct {
 	Owners map[string]Status `json:"owners"` // by Want.Owner
 }
 
-// Status is the outcome for the wants of one object.
+// Status is the result of opening the ports that one object needs.
 type Status struct {
 	Version uint64         `json:"version"`
 	Addr    netip.AddrPort `json:"addr"`  // address of the object's first socket
@@ -67,16 +67,16 @@ type key struct {
 
 func (s Socket) key() key { return key{s.Addr, s.Protocol == UDP} }
 
-// Keeper keeps a node's sockets in line with the replicated state. It is safe for concurrent use.
+// Keeper opens and closes a node's sockets to match the replicated state. It is safe for concurrent use.
 type Keeper struct {
 	cfg     Config
 	changes chan struct{}
 	report  atomic.Pointer[Report]
-	sockets atomic.Pointer[map[key]Socket] // an immutable copy of open
+	sockets atomic.Pointer[map[key]Socket] // an immutable snapshot of the open map, for lock-free reads
 
 	mu      sync.Mutex // guards the fields below
 	started bool
-	gen     uint64 // View.ConfigGen of wants
+	gen     uint64 // the ConfigGen of the view that wants was computed from
 	wants   []Want
 	fixed   []Socket
 	open    map[key]Socket

@@ -142,7 +142,8 @@ func TestKeeper_wildcardAndSpecificAddress(t *testing.T) {
 	f.remove("all")
 	f.wantEvents("open 10.0.0.1:80", "close 10.0.0.1:80", "open :80", "close :80", "open 10.0.0.1:80")
 
-	// A wildcard that cannot be bound must not keep closing the socket that works.
+	// If the wildcard address cannot be bound, retries must not keep closing the working socket on the specific
+	// address.
 	f.engine.foreign = []netip.AddrPort{Addr("10.0.0.2", 80)}
 	f.put(`{"id":"all","port":80}`)
 	f.wantEvents("close 10.0.0.1:80", "open 10.0.0.1:80")

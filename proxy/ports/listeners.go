@@ -24,7 +24,7 @@ type hostTable struct {
 	any    *state.Listener
 }
 
-// add adds a listener to the socket that is bound to the address socket.
+// add registers l as a listener on the socket. The socket argument is the address that the socket is bound to.
 func (ls *Listeners) add(l *state.Listener, socket netip.AddrPort) {
 	t := &ls.others
 	if addr := Addr(l.Address, l.Port); !isWildcard(addr) && isWildcard(socket) {

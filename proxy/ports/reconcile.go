@@ -16,7 +16,7 @@ import (
 // reconcile opens, updates and closes sockets to match k.wants, and publishes the outcome.
 func (k *Keeper) reconcile() {
 	k.status = map[string]Status{}
-	groups := map[key][]Want{} // by wildcard address of the port
+	groups := map[key][]Want{} // keyed by port, in the form of its wildcard address
 	shared := make([][]Want, len(k.fixed))
 	for _, w := range k.wants {
 		if k.shareFixed(w, shared) {
@@ -67,8 +67,8 @@ func (k *Keeper) checkPermitted(w Want) error {
 	return nil
 }
 
-// openGroup opens the sockets for the wants of one port. The kernel does not allow a wildcard socket alongside sockets
-// with specific addresses, so all wants share the wildcard socket if any of them needs it.
+// openGroup opens the sockets for all Wants with the same port. The kernel does not allow a wildcard socket alongside
+// sockets with specific addresses, so the Wants share the wildcard socket if any of them needs it.
 func (k *Keeper) openGroup(wildcard key, wants []Want) {
 	var broad []Want
 	byAddr := map[netip.AddrPort][]Want{}
@@ -100,9 +100,9 @@ func (k *Keeper) openGroup(wildcard key, wants []Want) {
 	}
 }
 
-// makeRoomForWildcard closes the sockets with specific addresses that would prevent binding the wildcard address. If
-// the same wants have already failed, it leaves the sockets open and returns that failure, because each attempt drains
-// their connections.
+// makeRoomForWildcard closes the sockets with specific addresses that would prevent binding the wildcard address.
+// Closing a socket drains its connections, so if binding has already failed for the unchanged Wants in broad, it leaves
+// the sockets open and returns the earlier error.
 func (k *Keeper) makeRoomForWildcard(wildcard key, broad []Want, byAddr map[netip.AddrPort][]Want) error {
 	for addr := range byAddr {
 		s, open := k.open[key{addr, wildcard.udp}]
@@ -122,11 +122,11 @@ func (k *Keeper) makeRoomForWildcard(wildcard key, broad []Want, byAddr map[neti
 type outcome struct {
 	socket   Socket
 	served   []Want
-	rejected []Want // wants whose protocol differs from the socket's
+	rejected []Want // the Wants that need a different protocol than the socket has
 	err      error
 }
 
-// openSocket opens or updates s for the given wants.
+// openSocket opens s, or updates its settings, to serve the objects in wants.
 func (k *Keeper) openSocket(s Socket, wants []Want) (out outcome) {
 	for _, w := range wants {
 		protocol, ok := s.Protocol.merge(w.Protocol)
@@ -163,7 +163,7 @@ func (k *Keeper) closeSocket(s Socket) {
 	k.cfg.Logger.Info("closed a port", "addr", s.HostPort(), "protocol", s.Protocol)
 }
 
-// explainBindError adds the fix to the common reasons why a socket cannot be bound.
+// explainBindError replaces common bind errors with messages that tell the operator how to fix them.
 func explainBindError(s Socket, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -185,8 +185,8 @@ func (k *Keeper) recordAll(out outcome) {
 	}
 }
 
-// record merges the outcome of one want into its owner's status. It keeps the lowest address and the first error in
-// lexical order, so that the status does not depend on the order in which sockets are opened.
+// record merges the result for w into the status of the object that requested the port. It keeps the lowest address and
+// the first error in lexical order, so that the status does not depend on the order in which sockets are opened.
 func (k *Keeper) record(w Want, addr netip.AddrPort, err error) {
 	s := k.status[w.Owner]
 	s.Version = w.Version

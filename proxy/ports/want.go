@@ -43,7 +43,8 @@ type Want struct {
 	listener *state.Listener // nil if the owner is not a listener
 }
 
-// Wants returns the ports that the objects in v need. If two wants cannot share a socket, the earlier want gets it.
+// Wants returns the ports that the objects in v need. If two entries cannot share a socket, the earlier entry takes
+// precedence.
 func Wants(v *state.View) (out []Want) {
 	for l := range v.Listeners() {
 		out = append(out, Want{

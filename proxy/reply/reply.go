@@ -26,7 +26,8 @@ type Refusal struct {
 	Close  bool    // the client connection must be closed after the response
 	Header []Field // in addition to the headers that every generated response has
 	Own    []byte  // if not nil, a body to send verbatim; Header must hold its Content-Type
-	// Deliberate marks a route's fixed response, which is the operator's content and is never treated as an error or a redirect.
+	// Deliberate is true for a fixed response that the operator configured on a route. Such a response is never treated
+	// as an error or a redirect.
 	Deliberate bool
 }
 

@@ -180,7 +180,7 @@ func (c *Compiler) revise(v *state.View, routes []routeChange, pools map[string]
 // place updates the entries of the changed routes. It returns false if no free rank is left for one of them.
 func (c *Compiler) place(t *edit, v *state.View, routes []routeChange) bool {
 	for _, r := range routes {
-		had := map[string]uint64{} // the previous rank for each host
+		had := map[string]uint64{} // the route's previous rank in the matching order, by host
 		for _, rule := range r.old.perHost() {
 			old, _ := t.entries.Last(func(e *entry) bool { return compareRules(e.rule, rule) <= 0 })
 			had[rule.host] = old.rank

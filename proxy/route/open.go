@@ -12,7 +12,7 @@ func (m *Match) RequiresLoginAt(r *Request, path string) bool {
 	direct, host := *r, normalHost(r.Host)
 	direct.Path = path
 	if taken, err := m.table.findUnusual(r, host); err == nil && taken != nil && taken.rule.route.Match.PathType == state.PathExact {
-		return false // the operator has chosen the only path that the route can reach
+		return false // an exact-path route can reach only the one path that the operator chose
 	}
 	e, err := m.table.findUnusual(&direct, host)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 type Stream struct {
 	Spec   *state.Stream
 	Load   *StreamLoad // shared by all versions of the stream
-	target *Target     // Target.RouteID holds the stream's id, and Target.Upgraded its idle timeout
+	target *Target     // Target.RouteID holds the stream's id, and Target.Upgraded holds its idle timeout
 	filter action.Filter
 }
 

@@ -44,8 +44,9 @@ func (t *Table) addPorts(streams []*Stream) {
 			t.ports[at].add(s)
 		}
 	}
-	// An address also serves the streams that listen on all addresses, unless it has a default stream of its own. That
-	// stream's server may speak first, so its clients must not have to wait for a ClientHello.
+	// A specific address also serves the streams that listen on all addresses, unless it has its own default stream. A
+	// default stream may carry a protocol in which the server speaks first, so the proxy must not wait for a
+	// ClientHello there.
 	for at, p := range t.ports {
 		if all := t.ports[netip.AddrPortFrom(netip.Addr{}, at.Port())]; all != nil && all != p && p.Default == nil {
 			for _, s := range all.streams {
@@ -112,7 +113,7 @@ func (t *Table) MatchStream(c *Connection) *StreamMatch {
 }
 
 func (t *Table) matchHello(p *Port, c *Connection) *StreamMatch {
-	claimed := false // a frontend or route has a stronger claim to the name than the remaining streams
+	claimed := false // whether a frontend or route takes precedence over the remaining streams
 	for pattern := range patternsOf(c.Hello.ServerName) {
 		f, hasFrontend, hasRoute := t.hostPattern(pattern)
 		claimed = claimed || c.HTTPS && hasFrontend && f.site.Authenticates()
@@ -124,7 +125,7 @@ func (t *Table) matchHello(p *Port, c *Connection) *StreamMatch {
 				continue
 			}
 			m := t.MatchClient(s, c.Client)
-			if c.HTTPS && s.filter.Empty() { // like a route, a stream without an access list inherits the frontend's
+			if c.HTTPS && s.filter.Empty() { // like a route, a stream without an access list uses the frontend's list
 				f := t.frontend(c.Hello.ServerName)
 				m.Frontend, m.Denied = f.id, !f.site.Filter().Admits(c.Client)
 			}

@@ -30,7 +30,7 @@ type flow struct {
 	queued  int           // memory used by queue, in bytes
 	stats   *stats.Handle // the counters of the current session's stream
 	backend string        // id of the current session's backend, or ""
-	cut     bool          // CutOff was called for backend
+	cut     bool          // Server.CutOff has been called for the current session's backend
 }
 
 // dispatch queues a copy of a datagram, and starts a flow if the client has none. Only readLoop calls it.

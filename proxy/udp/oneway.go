@@ -71,7 +71,7 @@ func (s *session) sendOneWay(m *route.StreamMatch, datagram []byte) *proxy.Refus
 	})
 	if refusal == nil {
 		s.attempt.End(upstream.Outcome{Status: proxy.StatusRelayed, Duration: -1, BytesIn: uint64(len(datagram))})
-	} else if avoided != nil { // no other backend is left, and the avoided backend may have recovered
+	} else if avoided != nil { // no other backend is left, so try the one that recently failed
 		_ = avoided.write(payload) // the Refusal already reports a failure
 	}
 	return refusal

@@ -33,7 +33,7 @@ type Server struct {
 	stopping chan struct{} // closed by Shutdown
 	wg       sync.WaitGroup
 
-	mu     sync.Mutex // guards the fields below, port.flows, and the marked fields of each flow
+	mu     sync.Mutex // guards the fields below, port.flows, and the queue and session state of each flow
 	ports  map[netip.AddrPort]*port
 	queued int // memory used by the queues of all flows, in bytes
 }

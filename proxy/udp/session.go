@@ -110,8 +110,9 @@ func (s *session) wait(stop <-chan struct{}) bool {
 	return false
 }
 
-// tryBackends begins attempts on x until try succeeds. The successful attempt stays open in s.attempt. If failed is not
-// OK, the previous attempt on x ended with that kind, and the first new attempt counts as a retry.
+// tryBackends picks backends for x and calls try for each until it succeeds. The successful attempt stays open in
+// s.attempt. If failed is not OK, it is the outcome of the previous attempt on x, and the first new attempt counts as a
+// retry.
 func (s *session) tryBackends(x *proxy.Exchange, failed upstream.Kind, try func() error) *proxy.Refusal {
 	for failed == upstream.OK || x.Retry(failed, true) {
 		a, refusal := x.AwaitNext(s.port.ctx)

@@ -22,7 +22,7 @@ import (
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
-// patience limits every wait. Only a failing test reaches it.
+// patience is the timeout for every wait in these tests. It expires only if a test fails.
 const patience = 20 * time.Second
 
 // lab is a Server with one port on all addresses, and a pool named p.

@@ -34,7 +34,7 @@ type link struct {
 
 	recent       [][]byte // the latest datagrams that were sent
 	lastSend     time.Time
-	lastReceived int64 // the value of received at lastSend
+	lastReceived int64 // the value of the received counter at the time of lastSend
 }
 
 // runTwoWay forwards datagrams in both directions between the client and one backend. If the backend is unreachable,

@@ -208,7 +208,7 @@ func TestServer_closePortEndsSessions(t *testing.T) {
 	l.client().ask("hello")
 }
 
-// A datagram that arrives between the two servers waits in the inherited socket.
+// A datagram that arrives after the old server stops and before the new server starts waits in the inherited socket.
 func TestServer_handsOverItsPorts(t *testing.T) {
 	l := newLab(t, "", `,"responses":1`)
 	l.backend("a", "p")

@@ -107,8 +107,9 @@ func (p *Peers) Expire(step int64) {
 	}
 }
 
-// Complete extends the responses to a chart query with the steps that their nodes no longer have, and adds reports for
-// the nodes that did not respond. step is the newest step of the local history.
+// Complete fills gaps in reports, the nodes' responses to a chart query, from the stored copies. It adds the older
+// samples that a restarted node has lost, and whole reports for nodes that did not respond. step is the newest step of
+// the local history.
 func (p *Peers) Complete(step int64, q Query, reports map[string]Report) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// dashboardSites follows the first-run guide: it adds a site with HTTPS and a login, and then follows the site's path.
+// dashboardSites follows the first-run guide: it adds a site with HTTPS and a login, and then inspects the site's
+// request path diagram.
 func dashboardSites(t *testing.T) {
 	t.Parallel()
 	secure := freeAddr(t)
@@ -42,7 +43,7 @@ func dashboardSites(t *testing.T) {
 	p.click("Hide the guide")
 	p.see("main", "!Get started")
 
-	// A failing canary appears on the path, with its share of the requests.
+	// A failing canary pool appears in the request path diagram, with its share of the requests.
 	canary.set(modeFail)
 	n.must(2, http.MethodPut, "/pools/canary", cdp{"initial": "up", "health": cdp{"type": "none"}})
 	var added api.Backend
@@ -90,7 +91,8 @@ func TestDashboard_pastOfDeadNode(t *testing.T) {
 		}
 		return chart.Nodes[victim.name].Requests, chart.Missing
 	}
-	// A step is shared right after it is recorded, so two recorded steps with traffic imply that one was shared.
+	// A node sends each sample to its peers right after recording it. Once two samples with traffic are visible, the
+	// first must have been sent.
 	for range 2 {
 		before, _ := served()
 		eventually(t, tabTimeout, "the chart shows new requests", func() error {

@@ -92,7 +92,7 @@ func summarize(t *testing.T, resp *guardResponse, p guardPorts) proxyResult {
 	if resp.StatusCode == http.StatusOK && !out.forwarded() {
 		copyHeaders(resp.Header, "Content-Type", "Content-Length")
 	}
-	if out.forwarded() { // a route gives a cookie for / the path /app, and nginx gives it /app/
+	if out.forwarded() { // lbnode rewrites the cookie path / to /app, whereas nginx uses /app/
 		out["Set-Cookie"] = strings.TrimSuffix(resp.Header.Get("Set-Cookie"), "/")
 	}
 	return out

@@ -140,7 +140,8 @@ func testPlainListeners(t *testing.T, n *node) {
 		t.Errorf("GET /explain = %+v", x.Nodes[0])
 	}
 
-	// Moving a listener drains its own connections, whose last requests still reach its routes.
+	// Moving a listener to another address drains only that listener's connections. Their last requests still reach the
+	// listener's routes.
 	n.putListener("office", second, api.ListenerInput{Hosts: []string{"*.example"}, ProxyProtocol: []string{"127.0.0.0/8"}}, api.PortListening)
 	old.want("a.example", "office close")
 	bystander.want("a.example", "200")
@@ -183,7 +184,7 @@ func testTLSListeners(t *testing.T, n *node) {
 	}
 }
 
-// The nodes share a host, so only the first can open the listener's port.
+// All nodes run on one machine, so only the first node can open the listener's port.
 func TestListeners_lifecycle(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2)

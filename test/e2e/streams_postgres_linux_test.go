@@ -32,7 +32,7 @@ type postgresPair struct {
 }
 
 func newPostgresPair(t *testing.T) *postgresPair {
-	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // the pattern is valid
+	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // Glob fails only for a malformed pattern
 	initdb, err := filepath.EvalSymlinks(testenv.Program(t, append(debian, "initdb")...))
 	if err != nil {
 		t.Fatal(err)
@@ -177,7 +177,7 @@ func TestStream_postgres(t *testing.T) {
 		t.Errorf("pgbench failed during the drain:\n%s", out)
 	}
 
-	// Open sessions keep a drain waiting, and are closed when their server stops being the primary.
+	// Open database sessions prevent a drain from finishing. They are closed when their server stops being the primary.
 	_, writerExited := pg.pgbench(to("write"))
 	prints(t, "t", pg.psql(to("write"), "select count(*) > 10 from pgbench_history"))
 	n.must(202, http.MethodPost, "/backends/write0/disable?wait=idle&timeout=200ms", nil)

@@ -11,7 +11,7 @@ import (
 // traffic is a client that sends a light stream of requests and counts the successes and failures. Like a browser that
 // has several addresses for a name, it tries the next node if a node does not respond.
 type traffic struct {
-	urls       []string // the client's own node comes first
+	urls       []string // node URLs in the order in which they are tried
 	ok, failed atomic.Uint64
 }
 
