@@ -11,7 +11,7 @@ type Stream struct {
 	Protocol string `json:"protocol" enum:"tcp,udp"` // The transport protocol. The default is tcp.
 	// The local IP address to listen on, such as a virtual IP. Empty means all addresses.
 	Address string `json:"address" example:"10.0.0.100"`
-	Port    int    `json:"port" min:"1" max:"65535" example:"5432"` // The port to listen on, or the first port of a range.
+	Port    int    `json:"port" min:"1" max:"65535"` // The port to listen on, or the first port of a range.
 	// The last port of a range of up to 1024 ports. The default, 0, opens a single port.
 	LastPort int `json:"last_port" min:"0" max:"65535"`
 	// Whether to connect to backends on the port that the client used, instead of the port in the backend's address.

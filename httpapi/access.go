@@ -151,6 +151,7 @@ func accessTable() map[string]access {
 		"GET /dashboard/chart":     viewer,
 		"GET /dashboard/object":    viewer,
 		"GET /dashboard/defaults":  viewer,
+		"GET /dashboard/path":      viewer,
 		"POST /dashboard/preview":  bound,
 		"POST /dashboard/manifest": bound,
 		"POST /dashboard/hash":     bound,

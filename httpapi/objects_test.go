@@ -311,6 +311,7 @@ func TestRoute(t *testing.T) {
 		RequestHeaders: noHeaderOps, ResponseHeaders: noHeaderOps, Rewrite: api.Rewrite{Host: "preserve"}, Split: []api.Share{}, SplitBy: "random",
 		Mirror: api.Mirror{Percent: 100}, RateLimit: api.RateLimit{Per: "route", Status: 429}, Access: api.Access{Allow: []string{}, Deny: []string{}},
 		ErrorPages: api.ErrorPages{Pages: map[string]string{}}, Maintenance: api.Maintenance{Allow: []string{}}, Compress: api.Compress{Types: []string{}},
+		Respond: api.Respond{Headers: map[string]string{}}, CORS: api.CORS{Origins: []string{}, Methods: []string{}, Headers: []string{}, Expose: []string{}, MaxAge: "0s"},
 		CreateIndex: 2, ModifyIndex: 2, Actions: []api.RouteAction{},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -2013,6 +2013,9 @@ components:
           pool: {type: string, description: The pool's ID. Required unless respond is true.}
           respond: {type: boolean, description: Whether this share gets the route's fixed response instead of a pool.}
           weight: {type: integer, minimum: 0}
+        anyOf:
+          - {required: [pool], properties: {pool: {$ref: "#/components/schemas/ObjectID"}}}
+          - {required: [respond], properties: {respond: {type: boolean, enum: [true]}}}
     # Exceptions to the generated schemas, as merge patches.
     TokenInput: {additionalProperties: false, description: The writable form of Token.}
     CertificateInput: {properties: {issuer: &issuer {type: string, description: Shorthand for issuers with a single entry.}}}

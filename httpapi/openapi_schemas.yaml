@@ -1892,7 +1892,7 @@ Stream:
     max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
     modify_index: {type: integer, format: int64, minimum: 0}
     node_states: {type: array, items: {$ref: '#/components/schemas/PortState'}, description: 'The state of the ports on each node, as last reported to the responding node.'}
-    port: {type: integer, minimum: 1, maximum: 65535, example: "5432", description: 'The port to listen on, or the first port of a range.'}
+    port: {type: integer, minimum: 1, maximum: 65535, description: 'The port to listen on, or the first port of a range.'}
     protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
     responses: {type: integer, minimum: -1, maximum: 1000, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
@@ -1917,7 +1917,7 @@ StreamInput:
     last_port: {type: integer, minimum: 0, maximum: 65535, description: 'The last port of a range of up to 1024 ports. The default, 0, opens a single port.'}
     max_connections: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions on each node. The default, 0, means no limit for TCP and 10,000 sessions for UDP.'}
     max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
-    port: {type: integer, minimum: 1, maximum: 65535, example: "5432", description: 'The port to listen on, or the first port of a range.'}
+    port: {type: integer, minimum: 1, maximum: 65535, description: 'The port to listen on, or the first port of a range.'}
     protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
     responses: {type: integer, minimum: -1, maximum: 1000, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
@@ -1942,7 +1942,7 @@ StreamPatch:
     last_port: {type: integer, minimum: 0, maximum: 65535, nullable: true, description: 'The last port of a range of up to 1024 ports. The default, 0, opens a single port.'}
     max_connections: {type: integer, minimum: 0, maximum: 1000000, nullable: true, description: 'The maximum number of TCP connections or UDP sessions on each node. The default, 0, means no limit for TCP and 10,000 sessions for UDP.'}
     max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, nullable: true, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
-    port: {type: integer, minimum: 1, maximum: 65535, example: "5432", nullable: true, description: 'The port to listen on, or the first port of a range.'}
+    port: {type: integer, minimum: 1, maximum: 65535, nullable: true, description: 'The port to listen on, or the first port of a range.'}
     protocol: {type: string, enum: [tcp, udp], nullable: true, description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
     responses: {type: integer, minimum: -1, maximum: 1000, nullable: true, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}

@@ -232,6 +232,9 @@ func TestNodes(t *testing.T) {
 		{ID: "n2", Address: "10.0.0.2:7946", API: "10.0.0.2:9080", Proxy: "10.0.0.2:8080", Version: "1", Status: "alive", Voter: true, Leader: true, LastContact: "5ms", AppliedIndex: 50, Lag: lag(0)},
 		{ID: "n3", Address: "10.0.0.3:7946", Status: "dead"},
 	}
+	for i := range want {
+		want[i].Serves = &api.Served{HTTP: []string{"192.0.2.1:80"}, HTTPS: []string{"192.0.2.1:443"}}
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("GET /nodes (-want +got)\n%s", diff)
 	}

@@ -69,7 +69,7 @@ func TestWarnings(t *testing.T) {
 		{"another server of the node's host", "PUT", "/backends/b", `{"address":"localhost:8082"}`, ""},
 		{"a server name with scheme", "PUT", "/pools/p", `{"tls":{"server_name":"https://app.example"}}`, `write "app.example"`},
 		{"a server name with port", "PUT", "/pools/p", `{"tls":{"server_name":"app.example:443"}}`, `write "app.example"`},
-		{"a server name with a variable", "PUT", "/pools/p", `{"tls":{"server_name":"{host}"}}`, `omit it to use the backend's host name`},
+		{"a server name with a variable", "PUT", "/pools/p", `{"tls":{"server_name":"{host}"}}`, `set tls.sni_from_host instead`},
 		{"a server name", "PUT", "/pools/p", `{"tls":{"server_name":"app.example"}}`, ""},
 		{"a health path with a space", "PUT", "/pools/p", `{"health":{"path":"/a b"}}`, `write "/a%20b"`},
 		{"the match of another route", "PUT", "/routes/r", route(`{"path":"/needs"}`), `routes "needs" and "r" match the same requests, so "needs" gets all of them and "r" gets none`},

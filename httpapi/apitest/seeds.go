@@ -85,7 +85,7 @@ func (f Field) InputOnly() bool {
 // ReadOnly reports whether clients cannot set a field.
 func (f Field) ReadOnly() bool {
 	switch f.Name {
-	case "token.hash", "certificate.until", "certificate.automatic", "stream.split.respond":
+	case "token.hash", "certificate.until", "certificate.automatic", "stream.split.*.respond":
 		return true
 	}
 	return f.Name == "backend.source."+f.Path[len(f.Path)-1]
