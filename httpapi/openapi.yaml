@@ -2006,16 +2006,24 @@ components:
       description: Pools that share the requests by weight. Use it instead of backend_pool.
       maxItems: 16
       items:
-        type: object
-        required: [weight]
-        additionalProperties: false
-        properties:
-          pool: {type: string, description: The pool's ID. Required unless respond is true.}
-          respond: {type: boolean, description: Whether this share gets the route's fixed response instead of a pool.}
-          weight: {type: integer, minimum: 0}
         anyOf:
-          - {required: [pool], properties: {pool: {$ref: "#/components/schemas/ObjectID"}}}
-          - {required: [respond], properties: {respond: {type: boolean, enum: [true]}}}
+          - type: object
+            required: [pool, weight]
+            additionalProperties: false
+            properties:
+              pool: {$ref: "#/components/schemas/ObjectID"}
+              weight: {type: integer, minimum: 0}
+              respond: {type: boolean, enum: [false]}
+          - $ref: "#/components/schemas/FixedShare"
+    FixedShare:
+      type: object
+      description: A share of a split that gets the route's fixed response instead of a pool.
+      required: [respond, weight]
+      additionalProperties: false
+      properties:
+        pool: {type: string, enum: [""]}
+        weight: {type: integer, minimum: 0}
+        respond: {type: boolean, enum: [true]}
     # Exceptions to the generated schemas, as merge patches.
     TokenInput: {additionalProperties: false, description: The writable form of Token.}
     CertificateInput: {properties: {issuer: &issuer {type: string, description: Shorthand for issuers with a single entry.}}}

@@ -76,7 +76,7 @@ func seeds() map[state.Kind][]string {
 // InputOnly reports whether a field is never stored, because it changes other fields or is invalid for the kind.
 func (f Field) InputOnly() bool {
 	switch f.Name {
-	case "frontend.auth.none", "network.add", "network.remove", "route.maintenance.for", "frontend.maintenance.for", "settings.maintenance.for":
+	case "frontend.auth.none", "stream.split.*.respond", "network.add", "network.remove", "route.maintenance.for", "frontend.maintenance.for", "settings.maintenance.for":
 		return true
 	}
 	return strings.Contains(f.Name, ".auth.add.") || strings.Contains(f.Name, ".auth.remove.")
@@ -85,7 +85,7 @@ func (f Field) InputOnly() bool {
 // ReadOnly reports whether clients cannot set a field.
 func (f Field) ReadOnly() bool {
 	switch f.Name {
-	case "token.hash", "certificate.until", "certificate.automatic", "stream.split.*.respond":
+	case "token.hash", "certificate.until", "certificate.automatic":
 		return true
 	}
 	return f.Name == "backend.source."+f.Path[len(f.Path)-1]

@@ -35,6 +35,7 @@ func promises() map[string][]promise {
 		"respond":          {{config: `null`}}, // a route with a pool cannot have a fixed response; see testRespond
 		"cors":             {{`{"origins":["*"]}`, func(_ *responsePath, want http.Header) { want.Set("Access-Control-Allow-Origin", "*") }}},
 		"client_auth":      {{config: `{"ca":$CA,"mode":"optional"}`}},
+		"https":            {{config: `null`}}, // HSTS depends on the scheme, so it has its own test
 		"auth": {{forwardAuth("/allow"), func(p *responsePath, want http.Header) {
 			if !p.beforeAuth {
 				want["Set-Cookie"] = append(want["Set-Cookie"], "renewed", "renewed_1")

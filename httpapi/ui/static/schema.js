@@ -47,7 +47,7 @@ function fieldsOf(schemas, input, answer, pointer) {
     const shown = resolve(schemas, answer?.properties?.[name]);
     if (own.properties) return fieldsOf(schemas, own, shown, `${pointer}/${name}`).map((f) => ({ ...f, about: shown.description }));
     const secret = own.writeOnly || ['authorization', 'private_key'].includes(name);
-    return { ...shown, ...own, name, secret, pointer: `${pointer}/${name}`, items: own.items && resolve(schemas, own.items) };
+    return { ...shown, ...own, name, secret, pointer: `${pointer}/${name}`, items: own.items && resolve(schemas, own.items.anyOf?.[0] ?? own.items) };
   });
 }
 
