@@ -51,7 +51,7 @@ func TestListeners_warnings(t *testing.T) {
 		{"/routes/r", `{"backend_pool":"p"}`, "now applies on every port", true},
 		{"/backends/b", `{"address":"192.0.2.1:443"}`, "proxy", true},
 	} {
-		if got := string(h.do(http.MethodPut, tt.path, tt.body).body); strings.Contains(got, tt.warning) != tt.want {
+		if got := h.do(http.MethodPut, tt.path, tt.body).body; strings.Contains(got, tt.warning) != tt.want {
 			t.Errorf("PUT %s %s = %s; want the warning %q: %v", tt.path, tt.body, got, tt.warning, tt.want)
 		}
 	}

@@ -18,8 +18,8 @@ func (open) Do(q *Request) *reply.Refusal {
 	return nil
 }
 
-// IsOpen reports whether the route has auth.none. p may be nil.
-func (p *Plan) IsOpen() bool { return p != nil && p.open }
+// IsOpen reports whether the route has auth.none. s may be nil.
+func (s *Plan) IsOpen() bool { return s != nil && s.open }
 
 // RequiresLogin reports whether the route with plan p, or else its site, has an authentication method. s and p may be nil.
 func (s *Site) RequiresLogin(p *Plan) bool {

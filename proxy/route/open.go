@@ -16,7 +16,7 @@ func (m *Match) RequiresLoginAt(r *Request, path string) bool {
 	}
 	e, err := m.table.findUnusual(&direct, host)
 	if err != nil {
-		return err != ErrNoRoute //nolint:errorlint // findUnusual does not wrap errors
+		return err != ErrNoRoute
 	}
 	return e != nil && m.Site.RequiresLogin(e.rule.plan) && slices.Contains(e.rule.route.Destinations(), m.First())
 }
