@@ -32,7 +32,7 @@ func (p *Proxy) AccessLog() AccessLog { return p.cfg.AccessLog }
 // Upstream returns the configuration of backend connections.
 func (p *Proxy) Upstream() upstream.Config { return p.cfg.Upstream }
 
-// Mounted reports whether a handler is mounted for a kind of pool.
+// Mounted reports whether a handler has been registered with Proxy.Handle for the given kind of pool.
 func (p *Proxy) Mounted(kind string) bool {
 	m := *p.mounted.Load()
 	return len(m) > 0 && m[kind] != nil

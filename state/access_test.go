@@ -216,7 +216,7 @@ func TestScope_bindsCommands(t *testing.T) {
 	}
 }
 
-// A pool-restricted token cannot confirm another actor's change.
+// A token that is restricted to certain pools cannot confirm a change that someone else made.
 func TestScope_bindsConfirmations(t *testing.T) {
 	t.Parallel()
 	l := newLog(t)

@@ -140,7 +140,7 @@ type applier struct {
 	protocol     uint8    // command protocol version that selects the validation rules
 	deletedPools []string // pools that the command deletes
 
-	config, state bool // whether the configuration or the observed state changed
+	config, state bool // whether the command changed the configuration and the observed state, respectively
 	journal       journal
 }
 
@@ -230,7 +230,7 @@ func (a *applier) op(op Op) (OpResult, *Refusal) {
 func specForOp(op Op, old Object) (Spec, *Refusal) {
 	raw, base := op.Value, old
 	if op.Verb == VerbPatch {
-		base = nil // do not inherit fields from old, so that null in a patch resets a field
+		base = nil // do not inherit fields from the stored object, so that null in a patch resets a field
 		merged, err := mergePatch(patchTarget(old, op.Value), op.Value)
 		if err != nil {
 			return nil, &Refusal{Code: CodeInvalid, Message: "the patch cannot be merged", Errors: []FieldError{{Message: err.Error()}}}

@@ -156,7 +156,8 @@ func (s *RouteSpec) check(a *applier, _ Object) *Refusal {
 	return s.checkUser(a)
 }
 
-// checkUser rejects the {user} variable and a per-user rate limit unless the route or some frontend has authentication.
+// checkUser rejects the {user} variable and per-user rate limits if neither the route nor any frontend requires
+// authentication.
 func (s *RouteSpec) checkUser(a *applier) *Refusal {
 	if s.Auth.Asks() || a.protocol < 4 || a.t.index.has(authFrontends) {
 		return nil

@@ -65,7 +65,7 @@ func (a *Auth) applyEdits() {
 	others := a.JWT != nil || a.Forward != nil
 	if !others && len(basic.Users)+len(keys.Keys) == 0 && len(remove.Users)+len(remove.Keys) > 0 && len(unknown.Users)+len(unknown.Keys) == 0 {
 		a.Add = nil
-		return // removing the last account would turn the login off
+		return // refuse to remove the last account, because that would disable authentication
 	}
 	if a.Basic != nil || len(basic.Users) > 0 {
 		a.Basic = &basic
@@ -73,7 +73,7 @@ func (a *Auth) applyEdits() {
 	if a.Keys != nil || len(keys.Keys) > 0 {
 		a.Keys = &keys
 	}
-	// A method without accounts is turned off only if another method remains.
+	// Removing the last account of an authentication method disables that method, but only if another method remains.
 	if len(remove.Users) > 0 && len(basic.Users) == 0 && (others || len(keys.Keys) > 0) {
 		a.Basic = nil
 	}

@@ -24,7 +24,7 @@ func (a *Auth) checkExemptions(c *checks, at string) {
 }
 
 // checkScopedExemption rejects a pool-restricted command that could let more requests through without authentication.
-// The command may still edit the other settings of a route that an operator has opened.
+// If an operator has exempted a route from authentication, the command may still edit the route's other settings.
 func (a *applier) checkScopedExemption(old Object, next Spec) *Refusal {
 	r, ok := next.(*RouteSpec)
 	if !ok || !r.Auth.exempts() {

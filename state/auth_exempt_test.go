@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// patchRoute applies a merge patch to route r, as a token that is bound to the given pools.
+// patchRoute applies a merge patch to route r on behalf of an API token that is restricted to the given pools.
 func patchRoute(v *View, verb Verb, value string, scope ...string) (*View, *Refusal) {
 	value = strings.ReplaceAll(value, "HASH", KeyHashPrefix+strings.Repeat("0", 64))
 	op := Op{Verb: verb, Kind: KindRoute, ID: "r", Value: json.RawMessage(value)}

@@ -13,7 +13,7 @@ const (
 
 var hashKey = KeyHashPrefix + strings.Repeat("0a", 32)
 
-// TestAuth checks that accounts keep their hashes when they are written back without them.
+// TestAuth checks that accounts keep their stored credential hashes when an update omits the hashes.
 func TestAuth(t *testing.T) {
 	t.Parallel()
 	l := newLog(t)

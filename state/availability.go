@@ -19,7 +19,7 @@ const (
 	ineligibleDown      // the health verdict is down
 	ineligibleNoVerdict // the backend has no health verdict yet, and its pool requires one
 	ineligibleVeto
-	ineligibleAsked   // the backend itself asked to be drained
+	ineligibleAsked   // the backend asked to be drained in its health check response
 	ineligibleMissing // the backend is no longer in DNS
 
 	ineligibleByHealth = ineligibleDown | ineligibleNoVerdict | ineligibleVeto
@@ -92,7 +92,7 @@ const (
 	FromDrain     = "drain"      // the progress of a drain
 	FromQuorum    = "quorum"     // the health verdict of a majority of voters
 	FromPool      = "pool"       // the pool's "initial" and "on_empty" settings
-	FromLocal     = "local"      // this node's own health observations
+	FromLocal     = "local"      // the local node's own health observations
 	FromEject     = "outlier"    // this node ejected the backend after consecutive failures
 	FromLimit     = "limit"      // this node has reached the backend's max_connections
 	FromSlowStart = "slow_start" // the backend gets a reduced share during slow start

@@ -326,7 +326,7 @@ func (a *applier) markStale(backend, serverID, internalID string) {
 	if a.t.get(KindBackend, backend) == nil || checkMeetingID(serverID) != "" || len(internalID) > maxMeetingID {
 		return
 	}
-	if _, ok := a.t.v.MeetingOnServer(backend, serverID); ok { // a live meeting now uses this id
+	if _, ok := a.t.v.MeetingOnServer(backend, serverID); ok { // the server now hosts an active meeting with this id, which must not be ended
 		return
 	}
 	a.t.v.bbb.putStale(&Stale{BackendID: backend, MeetingID: serverID, InternalID: internalID, At: a.at})

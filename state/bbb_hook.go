@@ -40,8 +40,8 @@ type Hook struct {
 	PutHook
 	ID string    `json:"hook_id"` // numeric, like BigBlueButton's hook ids
 	At time.Time `json:"at"`
-	// Over is the time at which the meeting ended, for a hook that is restricted to one meeting. Otherwise it is zero.
-	// Hooks whose meeting has ended are no longer listed.
+	// Over is the time at which the hook's meeting ended. It is zero if that meeting is still running or the hook
+	// covers all meetings. Hooks whose meeting has ended are no longer listed.
 	Over time.Time `json:"over,omitzero"`
 }
 

@@ -56,8 +56,8 @@ func (m *Meeting) Reservation() MeetingKey {
 type MeetingKey struct {
 	Frontend string `json:"frontend"`
 	ID       string `json:"id"`
-	// Reserved, if not zero, must equal [Meeting.Reserved] for the key to match. This keeps outdated observations from
-	// affecting a meeting that has moved to another backend.
+	// Reserved, if not zero, must equal [Meeting.Reserved] for the key to match. This keeps a command based on outdated
+	// information from affecting a meeting that has moved to another backend.
 	Reserved uint64 `json:"reserved,omitzero"`
 }
 

@@ -277,8 +277,8 @@ func (a *applier) putRecordings(op *PutRecordings) (BBBResult, *Refusal) {
 	return res, nil
 }
 
-// mergeFormats replaces old formats with new formats of the same type. A new format without files keeps the file
-// information of the old format.
+// mergeFormats merges new playback formats into old, replacing formats of the same type. If a new format has no files,
+// it keeps the file information of the format that it replaces.
 func mergeFormats(old, in []RecordingFormat) []RecordingFormat {
 	byType := map[string]RecordingFormat{}
 	for _, f := range old {

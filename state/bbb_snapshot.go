@@ -33,7 +33,7 @@ func (s *snapshotWriter) bbb(v *View) error {
 	return nil
 }
 
-// loadBBB loads a BigBlueButton snapshot record. The result known is false if rec is another kind of record.
+// loadBBB loads a BigBlueButton snapshot record. It returns known == false if rec is another kind of record.
 func (v *View) loadBBB(rec snapshotRecord) (known bool, err error) {
 	switch {
 	case rec.Meeting != nil:

@@ -105,7 +105,7 @@ func TestBind_refusals(t *testing.T) {
 	if res := l.bbb(BBBOp{}); res.Refusal == nil || res.Refusal.Code != CodeInvalid {
 		t.Errorf("an operation that says nothing: %+v", res.Refusal)
 	}
-	// A meeting that already runs on a stopped server is adopted.
+	// A meeting that is already running on a stopped server can still be registered on that server.
 	adopted := l.one(BBBOp{Bind: &BindMeeting{Frontend: "school", ID: "m", BackendID: "c", InternalID: "i-1", CreateTime: 5}})
 	if m := adopted.Meeting; !adopted.Won || !m.Confirmed || m.InternalID != "i-1" {
 		t.Errorf("adopted: %+v", adopted)
@@ -195,7 +195,7 @@ func TestMove_fencesWhatItLeaves(t *testing.T) {
 	if r := l.one(moveOp("uni", "nothing", "a", "b", "y")); r.Won || r.Meeting != nil {
 		t.Errorf("moved what is not there: %+v", r)
 	}
-	// ClearStale has no effect if its internal id differs from that of the stale record.
+	// ClearStale removes the record of a leftover meeting only if the internal meeting ids match.
 	l.one(BBBOp{Clear: &ClearStale{Stales: []Stale{{BackendID: "a", MeetingID: "uni/room", InternalID: "i-0"}}}})
 	if l.stales() == "" {
 		t.Error("cleared by another copy")
@@ -204,7 +204,7 @@ func TestMove_fencesWhatItLeaves(t *testing.T) {
 	if !l.one(moveOp("uni", "room", "b", "a", "w")).Won || l.stales() != "b:uni/room" {
 		t.Errorf("after it was cleared: stale %s", l.stales())
 	}
-	// A move with Clean set adds no stale record for the old server.
+	// If a move sets Clean, no leftover meeting is recorded for the old server.
 	clean := moveOp("uni", "room", "a", "b", "v")
 	clean.Move.Clean = true
 	l.one(BBBOp{Clear: &ClearStale{Stales: []Stale{{BackendID: "b", MeetingID: "uni/room"}}}})

@@ -95,7 +95,7 @@ type Op struct {
 // outdated information changes nothing.
 type StateChange struct {
 	ID      string  `json:"id"`
-	Gen     uint64  `json:"gen,omitempty"`  // the BackendStatus.Gen for which the health verdict was reached
+	Gen     uint64  `json:"gen,omitempty"`  // the health verdict applies only if BackendStatus.Gen still has this value
 	From    Verdict `json:"from,omitempty"` // the expected current verdict
 	To      Verdict `json:"to,omitempty"`   // the new verdict; empty leaves it unchanged
 	Text    string  `json:"text,omitempty"`

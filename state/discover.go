@@ -52,7 +52,7 @@ type Discovery struct {
 
 // DiscoveryState is the discovery status that the leader reports. The leader commits it only when it changes.
 type DiscoveryState struct {
-	Answered time.Time `json:"answered,omitzero"` // time of the last successful lookup as of this report; zero if none
+	Answered time.Time `json:"answered,omitzero"` // time of the last successful lookup when the status was committed; zero if none
 	Failing  bool      `json:"failing,omitzero"`  // recent lookups failed, so the backends are left unchanged
 	Text     string    `json:"text,omitzero"`     // the error or other details
 }
@@ -60,7 +60,7 @@ type DiscoveryState struct {
 // DiscoveryChange replaces a pool's discovery status, provided that its epoch still equals Was.
 type DiscoveryChange struct {
 	Pool string `json:"pool"`
-	Was  uint64 `json:"was"` // the expected current epoch
+	Was  uint64 `json:"was"` // the Discovery.Epoch that the pool must still have for the change to apply
 	DiscoveryState
 }
 

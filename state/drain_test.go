@@ -156,8 +156,8 @@ func TestGolden_drain(t *testing.T) {
 	}
 }
 
-// Creating a decommissioned backend again cancels its removal. Older log entries, which lack Undelete, keep their
-// original meaning.
+// Recreating a decommissioned backend cancels its removal. In older log entries, which lack the Undelete field, the
+// backend is still removed.
 func TestRevive(t *testing.T) {
 	t.Parallel()
 	const gone = `delete backend a {"drain":{"sticky":"release"}}`

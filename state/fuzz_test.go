@@ -87,7 +87,7 @@ func check(t *testing.T, a, b Command) {
 	}
 }
 
-// history returns a view with an object of each main kind.
+// history returns a view that contains one object of each of the main kinds.
 func history(t testing.TB) *View {
 	t.Helper()
 	v := NewView()

@@ -122,7 +122,7 @@ func TestGolden_snapshotOfOldCanBeRead(t *testing.T) {
 	for range old.ChangesAfter(0) {
 		t.Error("a snapshot of version 1 has a history")
 	}
-	// Apart from the history, the old and current snapshot formats must hold the same state.
+	// Snapshots in the old and current formats must hold the same state, apart from the change history.
 	for _, c := range slices.Collect(current.ChangesAfter(0)) {
 		current.history.Delete(nil, c.Index)
 	}

@@ -51,11 +51,11 @@ type ObjectChange struct {
 	After  json.RawMessage `json:"after,omitempty"`
 }
 
-// NoteSeparator separates the two parts of a Change.Note: a description of the larger operation that made the change,
+// NoteSeparator separates the two parts of a Change.Note: a description of the operation that the change was part of,
 // and the reason that the user gave.
 const NoteSeparator = "\n"
 
-// NoteOf builds a Change.Note from a description of the larger operation that made the change, and the reason that the
+// NoteOf builds a Change.Note from a description of the operation that the change was part of, and the reason that the
 // user gave. Either may be empty.
 func NoteOf(part, why string) string {
 	if why == "" {

@@ -186,7 +186,7 @@ func TestHistory_tooLarge(t *testing.T) {
 	}
 }
 
-// A cluster event is a history entry without objects. Nodes of the first release skip the command, and reach the same
+// A cluster event is a history entry without objects. Nodes running release 0.1.0 skip the command, and reach the same
 // state except for the history.
 func TestHistory_event(t *testing.T) {
 	t.Parallel()

@@ -56,7 +56,7 @@ type OrderToken struct {
 // IssuanceChange replaces a certificate's issuance status, provided that its epoch still equals Was.
 type IssuanceChange struct {
 	ID  string `json:"id"`
-	Was uint64 `json:"was"` // the expected current epoch
+	Was uint64 `json:"was"` // the Issuance.Epoch that the certificate must still have for the change to apply
 	IssuanceState
 	// Certificate and PrivateKey hold a newly issued certificate and its encrypted key. If they are empty, the current
 	// pair is kept.

@@ -114,7 +114,7 @@ func TestIssuance(t *testing.T) {
 		t.Errorf("the account's key is %q with modify_index %d, want the first one and 1", i.AccountKey, i.ModifyIndex)
 	}
 	l.give("shop", c.Issuance.Epoch, 1, at.Add(time.Hour))
-	l.give("shop", c.Issuance.Epoch, 2, at.Add(2*time.Hour)) // the epoch is now outdated, as in a late update from a former leader
+	l.give("shop", c.Issuance.Epoch, 2, at.Add(2*time.Hour)) // rejected as outdated, like a late update from a former leader
 	c = l.certificate("shop")
 	if c.PrivateKey != "lb1.0000000a.KEY1" || c.ModifyIndex != 2 || c.Issuance.Issuer != "le" || c.Issuance.Pair != c.Issuance.Epoch {
 		t.Errorf("%+v %+v", c, c.Issuance)

@@ -32,8 +32,8 @@ const (
 type kindRow struct {
 	kind   Kind
 	rank   int           // objects may refer only to kinds with a lower rank; gaps leave room for new kinds
-	since  uint8         // protocol version that introduced the kind; 0 for versions 1 and 2
-	spec   func() Spec   // returns an empty spec, with numbers that have a nonzero default marked as unset
+	since  uint8         // protocol version that introduced the kind; 0 if it already existed in version 1 or 2
+	spec   func() Spec   // returns an empty spec, in which numeric fields with a nonzero default are set to unset
 	object func() Object // returns an empty object to decode a snapshot record into
 }
 

@@ -31,8 +31,8 @@ func (m Match) PerHost() []Match {
 	return out
 }
 
-// normalizeHosts stores a single host in Host, and several hosts in Hosts with the first repeated in Host. A client that
-// does not know Hosts and writes the route back thus narrows it to one host, instead of widening it to all hosts.
+// normalizeHosts stores a single host in Host. It stores several hosts in Hosts, and copies the first to Host. If an
+// older client drops the Hosts field when it updates the route, the route then matches one host instead of all hosts.
 func (m *Match) normalizeHosts() {
 	m.Host = strings.ToLower(strings.TrimSpace(m.Host))
 	var hosts []string
@@ -44,7 +44,7 @@ func (m *Match) normalizeHosts() {
 	}
 	m.Hosts = hosts
 	if len(hosts) == 0 || seen[""] || m.Host != "" && !seen[m.Host] {
-		return // either there is no list, or validation rejects the list
+		return // Hosts is either empty or invalid; Validate reports invalid lists
 	}
 	if m.Host = hosts[0]; len(hosts) == 1 {
 		m.Hosts = nil
@@ -94,7 +94,7 @@ func patchTarget(old Object, patch json.RawMessage) Spec {
 		} `json:"match"`
 	}
 	if json.Unmarshal(patch, &given) != nil {
-		return spec // decoding the merged spec reports the error
+		return spec // the patch is invalid; the error is reported when the merged spec is decoded
 	}
 	if given.Match.Host != nil {
 		r.Match.Hosts = nil

@@ -150,7 +150,7 @@ func (x index) onPath(host string, s span, found func(key string) bool) bool {
 	}
 	last := len(s.stem)
 	if !s.exact && s.below == s.stem {
-		last-- // exclude the whole path prefix, because the range scan after the loop covers it
+		last-- // skip the full path prefix, which the range scan after this loop covers
 	}
 	full := host + s.stem
 	for n := len(host); n <= len(host)+last; n++ {

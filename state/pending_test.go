@@ -101,7 +101,8 @@ delete! backend c`,
 		{
 			name: "others took what was freed", between: `patch frontend f4 {"hosts":["four.example.org"]}
 put frontend mine {"hosts":["two.example.org"]}`,
-			// f1 cannot be reverted: its old host is still held by f2, whose revert is blocked too.
+			// Frontend f1 cannot be reverted, because its old host still belongs to frontend f2, which cannot be
+			// reverted either.
 			differs: []string{`+backend c`, `+frontend f4`, `+frontend mine`, `+pool new`, `~frontend f1`, `~frontend f2`},
 			note:    []string{"changed since: frontend/f4, frontend/f1, frontend/f2"},
 		},
@@ -260,7 +261,8 @@ func TestPending_refused(t *testing.T) {
 	l.must(parse(t, `patch backend a {"weight":9}`)) // allowed, because this change does not use confirm_within
 }
 
-// A retry takes effect once. Reusing the request id with a different confirm_within is a different request.
+// A retried command takes effect only once. A command with the same request id but a different confirm_within does not
+// count as a retry.
 func TestPending_repeated(t *testing.T) {
 	t.Parallel()
 	l := newLog(t)

@@ -304,8 +304,8 @@ func (s *PoolSpec) checkRefs(a *applier) *Refusal {
 	}}}
 }
 
-// delete removes the pool's backends. Unless the deletion is forced, it fails if other objects refer to the pool.
-// Backends found by DNS discovery do not block the deletion.
+// delete removes the pool's backends along with the pool. Unless the deletion is forced, it fails if other objects
+// refer to the pool. Backends found by DNS discovery do not block the deletion.
 func (p *Pool) delete(a *applier, op Op) (*OpResult, *Refusal) {
 	refs := slices.Concat(a.poolRefs(p), a.fallbackRefs(p.ID), a.streamRefs(p.ID))
 	if len(refs) > 0 && !op.Force {

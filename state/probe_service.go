@@ -95,9 +95,9 @@ func (h HealthCheck) isDefaultHTTP() bool {
 	return reflect.DeepEqual(h, HealthCheck{Type: CheckHTTP, Method: "GET", Path: "/"})
 }
 
-// StreamChecks returns the pools whose default HTTP check is replaced, with [CheckTCP] or [CheckUDP] as the
-// replacement. These are the pools, including fallbacks, that streams use and routes do not. The replacement is derived
-// instead of stored, so that it does not depend on the order in which the objects were created.
+// StreamChecks returns the pools that use [CheckTCP] or [CheckUDP] instead of the default HTTP health check, mapped to
+// that check type. These are the pools, including fallbacks, that are used by streams but not by routes. The check type
+// is derived rather than stored, so that it does not depend on the order in which the objects were created.
 func (v *View) StreamChecks() map[string]CheckType {
 	out := map[string]CheckType{}
 	for s := range v.Streams() {

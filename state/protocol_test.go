@@ -53,7 +53,7 @@ func says(t *testing.T) map[string]bool {
 	for _, v := range HostVariables() {
 		out["route.redirect.host={"+string(v)+"}"] = true
 	}
-	out["route.rate_limit.per="+PerUser] = true // a keyword in a free-form field
+	out["route.rate_limit.per="+PerUser] = true // "user" is a keyword in a free-form string field, so it has to be added manually
 	out["issuer.directory="+DirectoryLocal] = true
 	for _, v := range newVariables() {
 		out["route.request_headers={"+string(v)+"}"], out["route.response_headers={"+string(v)+"}"] = true, true
@@ -168,7 +168,7 @@ func TestProtocol_everythingHasOne(t *testing.T) {
 		old, released := known[thing]
 		kind, _, _ := strings.Cut(thing, ".")
 		field, _, _ := strings.Cut(thing, "=")
-		switch got := max(since[thing], since[field], since[kind]); { // a field inherits its kind's protocol, and a value its field's
+		switch got := max(since[thing], since[field], since[kind]); { // a field inherits the protocol version of its kind, and a value that of its field
 		case released && got != old:
 			t.Errorf("newer[%q] = %d: this was released with protocol %d (0 = one of the first two), which stays", thing, got, old)
 		case thing == "command=8" || thing == "command.event": // exempt, because older nodes skip these commands; see TypeEvent

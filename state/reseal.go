@@ -195,7 +195,7 @@ func resealedIn(k Kind, raw json.RawMessage, to map[string]string) json.RawMessa
 	}
 	for _, f := range sealedFields(s) {
 		for _, text := range f.Texts {
-			if next, ok := to[*text]; ok { // replace the raw text so that the rest of the JSON stays identical
+			if next, ok := to[*text]; ok { // replace the ciphertext textually, so that the rest of the JSON stays identical
 				raw = bytes.ReplaceAll(raw, []byte(`"`+*text+`"`), []byte(`"`+next+`"`))
 			}
 		}

@@ -25,7 +25,7 @@ func secretsOf(v *View) (all []string) {
 	return all
 }
 
-// A re-encrypted secret replaces every occurrence of the old one, and nothing else changes.
+// Resealing replaces every occurrence of a secret's old ciphertext with the new ciphertext, and changes nothing else.
 func TestReseal_everywhere(t *testing.T) {
 	t.Parallel()
 	l := newLog(t)
@@ -84,14 +84,14 @@ func TestReseal_comparesAndSets(t *testing.T) {
 		if res := l.do(Command{Type: TypeReseal, Reseal: []Reseal{{oldKey2, newKey2}, bad}}); res.Refusal == nil || res.Refusal.Op != 1 {
 			t.Errorf("%.40q: %+v, want a refusal", bad, res.Refusal)
 		}
-		if l.view.Index--; Hash(l.view) != before { // apart from the log index, the view must be unchanged
+		if l.view.Index--; Hash(l.view) != before { // apart from the log index, the state must be unchanged
 			t.Errorf("%.40q was refused and changed something", bad)
 		}
 		l.view.Index++
 	}
 }
 
-// Every kind with encrypted secrets can be resealed.
+// The secrets of every object kind can be re-encrypted after a cluster key rotation.
 func TestReseal_everyKind(t *testing.T) {
 	t.Parallel()
 	if len(sealingKinds()) == 0 {

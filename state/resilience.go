@@ -80,7 +80,7 @@ type Outlier struct {
 	ConsecutiveErrors int      `json:"consecutive_errors,omitzero"` // consecutive failures that trigger an ejection; 0 disables ejection
 	BaseEjection      Duration `json:"base_ejection,omitzero"`      // multiplied by the number of recent ejections; defaults to [DefaultBaseEjection]
 	MaxEjection       Duration `json:"max_ejection,omitzero"`       // defaults to [DefaultMaxEjection]
-	MaxPercent        int      `json:"max_percent,omitzero"`        // share of the pool that may be ejected, but at least one backend; defaults to [DefaultEjectPercent]
+	MaxPercent        int      `json:"max_percent,omitzero"`        // percentage of backends that may be ejected (at least one); defaults to [DefaultEjectPercent]
 }
 
 // Default settings for outlier ejection.
@@ -154,7 +154,7 @@ func (s *PoolSpec) normalizeProtection() {
 	switch on := s.Retry.On; {
 	case len(on) == 0 || slices.Equal(on, []RetryOn{RetryConnect}):
 		s.Retry.On = nil
-	case !slices.Contains(on, RetryConnect): // append it last, so that validation errors cite the user's indexes
+	case !slices.Contains(on, RetryConnect): // append RetryConnect last, so that list indexes in errors match the input
 		s.Retry.On = append(slices.Clip(on), RetryConnect)
 	}
 	clearDefault(&s.Retry.BudgetPercent, DefaultBudgetPercent)

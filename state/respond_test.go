@@ -8,7 +8,7 @@ import (
 
 func TestRoute_responseActions(t *testing.T) {
 	const pool = `"backend_pool":"web",`
-	for fields, want := range map[string]string{ // the pointers of the expected errors
+	for fields, want := range map[string]string{ // maps each input to the JSON Pointers of its expected errors
 		`"respond":{"status":200,"body":"{x","headers":{"Link":"{"}}`:                             "",
 		`"respond":{"status":500},"split":[{"pool":"a","weight":1},{"respond":true,"weight":1}]`:  "",
 		`"respond":{"status":500},"split":[{"pool":"a","weight":1}]`:                              "/respond",
@@ -47,7 +47,7 @@ func TestParseAddress_unixSocket(t *testing.T) {
 			t.Errorf("ParseAddress(%q) = %v, want an error about unix sockets", s, err)
 		}
 	}
-	for _, s := range []string{"http://unix:/run/app.sock", "unix:8080"} { // released versions accept these as the host "unix"
+	for _, s := range []string{"http://unix:/run/app.sock", "unix:8080"} { // earlier releases parse these addresses as a host named "unix"
 		if _, err := ParseAddress(s); err != nil {
 			t.Errorf("ParseAddress(%q) = %v, want no error", s, err)
 		}

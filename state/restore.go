@@ -77,7 +77,7 @@ func (v *View) SpecsProtocol() uint8 { return v.specsProtocol(newerFields()) }
 
 func (v *View) specsProtocol(newer additions) uint8 {
 	needs := uint8(FirstProtocol)
-	if v.Protocol() == needs { // only first-release commands have been applied, so skip the scan
+	if v.Protocol() == needs { // no command newer than release 0.1.0 has been applied, so skip scanning the objects
 		return needs
 	}
 	for s := range v.Specs() {

@@ -252,7 +252,7 @@ func TestRestore_tenThousandBackends(t *testing.T) {
 	if !ok || ch.Truncated {
 		t.Error("the change is too large for the history")
 	}
-	// In the worst case, every object differs.
+	// The worst case is a backup in which every object differs from the current state.
 	changed := func(yield func(Spec) bool) {
 		for s := range tenThousand {
 			if b, ok := s.(*BackendSpec); ok {

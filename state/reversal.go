@@ -24,7 +24,7 @@ func Reversal(v *View, p *Pending) Command {
 	r.run()
 	if len(r.repairs.recreated) > 0 || !slices.Equal(sortedSet(r.changed), sortedSet(plain.changed)) {
 		cmd := Command{Type: TypeTxn, Ops: r.plan.ops, Confirm: &Confirmation{Index: p.Index}, Note: r.note(p)}
-		if _, res := Apply(v, v.Index+1, v.Term, cmd); res.Refusal == nil { // a partial undo is better than endless retries
+		if _, res := Apply(v, v.Index+1, v.Term, cmd); res.Refusal == nil { // accept a partial undo, because otherwise the leader would retry forever
 			return cmd
 		}
 	}
@@ -93,12 +93,12 @@ func (r *reverter) recreate(at ref) {
 		raw, label = json.RawMessage(`{}`), name+" (empty)"
 	}
 	spec, errs := decodeSpec(at.kind, at.id, raw, nil)
-	if len(errs) > 0 || slices.Contains(r.repairs.recreated, label) { // skipping recreated objects stops cycles of fallback pools
+	if len(errs) > 0 || slices.Contains(r.repairs.recreated, label) { // recreate each object only once, so that a cycle of fallback pools terminates
 		return
 	}
 	r.repairs.recreated = append(r.repairs.recreated, label)
 	r.recreateDependencies(spec)
-	if r.check(spec, nil) != nil { // the failure is reported for the object that depends on this one
+	if r.check(spec, nil) != nil { // the error is reported later, for the object that refers to this dependency
 		r.repairs.recreated = slices.DeleteFunc(r.repairs.recreated, func(s string) bool { return s == label })
 		return
 	}
@@ -182,9 +182,9 @@ func (r *reverter) dropTakenNames(s *FrontendSpec) (dropped []string) {
 	return dropped
 }
 
-// dropUserHeaders replaces the header rules that use the {user} variable, which is invalid if no frontend has auth,
-// with rules that remove those headers, so that clients cannot forge them. It returns a description of each replaced
-// rule.
+// dropUserHeaders replaces each header rule that uses the {user} variable with a rule that removes the header, so that
+// clients cannot forge it. The variable is invalid if no frontend has authentication. It returns a description of each
+// replaced rule.
 func (s *RouteSpec) dropUserHeaders() (dropped []string) {
 	for _, ops := range []*HeaderOps{&s.RequestHeaders, &s.ResponseHeaders} {
 		for _, values := range []map[string]string{ops.Set, ops.Add} {

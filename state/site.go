@@ -8,8 +8,8 @@ import (
 // SitePrefix starts the id of every object that POST /expose creates for a single site.
 const SitePrefix = "site-"
 
-// sharedBySites reports whether o is a listener or issuer that was created along with a site, and that sites created
-// later may depend on. The frontends created by the change being undone must already have been removed.
+// sharedBySites reports whether o is a listener or issuer that POST /expose created for one site and that other sites
+// may now depend on. The caller must first remove the frontends that were created by the change being undone.
 func (r *reverter) sharedBySites(o ObjectChange) bool {
 	createsSite := func(c ObjectChange) bool {
 		return c.Kind == KindFrontend && c.Before == nil && strings.HasPrefix(c.ID, SitePrefix)

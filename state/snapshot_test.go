@@ -37,7 +37,7 @@ func TestSnapshot_version(t *testing.T) {
 		t.Fatal(err)
 	}
 	part := parts[0]
-	part.Protocol = Requires(encoded) // as Decode would set it
+	part.Protocol = Requires(encoded) // set Protocol as Decode would
 	for _, tc := range []struct {
 		name     string
 		commands []Command

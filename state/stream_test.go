@@ -46,7 +46,8 @@ func TestStream_validate(t *testing.T) {
 	}
 }
 
-// A stream creates its pool, and keeps the pool and its networks from being deleted.
+// Storing a stream creates its pool if necessary. The pool and the networks that the stream refers to cannot be
+// deleted.
 func TestStream_references(t *testing.T) {
 	t.Parallel()
 	l := newLog(t)

@@ -11,7 +11,7 @@ import (
 type Undoing struct {
 	Ops     []Op     // ordered so that each operation's dependencies exist
 	Changed []string // objects modified since the change, as kind/id; if there are any, the undo requires force
-	Kept    []string // objects not deleted: local CAs, draining pools, listeners and issuers that later sites may use
+	Kept    []string // objects that the undo keeps: local CAs, draining pools, and shared listeners and issuers
 }
 
 // Undo returns a plan for undoing ch on v. If force is true, later modifications are overwritten. Operations that
@@ -29,8 +29,8 @@ func Undo(v *View, ch *Change, force bool) Undoing {
 type reverter struct {
 	*applier
 	change  *Change
-	changed []string // objects modified since the change
-	kept    []string // objects that other objects now depend on
+	changed []string // objects that were modified after the change being undone
+	kept    []string // objects that are not deleted, because other objects now depend on them
 	plan    *undoPlan
 	repairs *repairs // non-nil only when building a [Reversal]; plan is then set too
 }
@@ -63,9 +63,9 @@ func KindsInWriteOrder() []Kind {
 	return order
 }
 
-// run restores every object of the change to its previous version, except for objects that have been modified since. It
-// first restores objects in dependency order, and then deletes created objects in reverse order. Deleted backends drain
-// first.
+// run restores the previous version of every object that the change modified, unless the object has been modified again
+// since. It first restores objects in dependency order, and then deletes created objects in reverse order. Deleted
+// backends drain first.
 func (r *reverter) run() {
 	order := KindsByDependency()
 	if r.plan != nil {
@@ -160,14 +160,14 @@ func (r *reverter) restoreObject(o ObjectChange, cur Object) bool {
 		}
 		r.store(spec, cur)
 	}
-	if r.plan != nil { // plan even a no-op put, so that the undo response lists the object
+	if r.plan != nil { // add a put even if it changes nothing, so that the undo response lists the object
 		r.plan.put(o)
 	}
 	return true
 }
 
-// restoreFrontends restores frontends as their hosts and keys become free. A frontend whose host now belongs to another
-// frontend is not restored.
+// restoreFrontends restores each frontend as soon as its previous hosts and key are no longer used by another frontend.
+// A frontend is not restored if one of those hosts stays in use.
 func (r *reverter) restoreFrontends() {
 	waiting := map[string]ObjectChange{}
 	r.each(KindFrontend, func(o ObjectChange, cur Object) {
@@ -192,7 +192,8 @@ func (r *reverter) restoreFrontends() {
 	}
 }
 
-// restoreWaitingFrontends restores as many frontends as possible and removes them from waiting.
+// restoreWaitingFrontends restores each frontend in waiting whose previous hosts and key are available, and removes it
+// from waiting.
 func (r *reverter) restoreWaitingFrontends(waiting map[string]ObjectChange) {
 	for progress := true; progress; {
 		progress = false
@@ -274,8 +275,9 @@ func (p *undoPlan) put(o ObjectChange) {
 	p.push(op)
 }
 
-// withoutInherited returns a merge patch that removes the secrets and maintenance setting that cur has and its earlier
-// version, before, lacks. A put alone would carry them over from cur. It returns nil if there is nothing to remove.
+// withoutInherited returns a merge patch that removes the secrets and the maintenance setting that were added to cur
+// after its earlier version, before. A put of that version would otherwise inherit them from cur. It returns nil if
+// there is nothing to remove.
 func withoutInherited(before json.RawMessage, cur Object) json.RawMessage {
 	if cur == nil {
 		return nil

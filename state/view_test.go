@@ -152,7 +152,7 @@ func TestView_readers(t *testing.T) {
 	if noPool || noRoute || noFrontend {
 		t.Error("an object was found as another kind")
 	}
-	for range v.Backends() { // stopping early is allowed
+	for range v.Backends() { // breaking out of the iterator must not panic
 		break
 	}
 	for range v.PoolBackends("default") {

@@ -81,7 +81,7 @@ type VIP struct {
 // information therefore changes nothing.
 type VIPChange struct {
 	ID     string `json:"id"`
-	Was    uint64 `json:"was"` // the expected current epoch
+	Was    uint64 `json:"was"` // the VIPStatus.Epoch that the virtual IP must still have for the change to apply
 	Holder string `json:"holder"`
 	Last   string `json:"last,omitempty"`
 	Why    string `json:"why"`

@@ -164,7 +164,8 @@ func TestVIP_moves(t *testing.T) {
 	}
 }
 
-// Virtual IPs require a newer protocol, because nodes of the first release would drop them and diverge.
+// Virtual IPs require a newer protocol version, because nodes running release 0.1.0 would ignore them and their state
+// would diverge.
 func TestVIP_protocol(t *testing.T) {
 	t.Parallel()
 	for _, c := range []Command{

@@ -86,7 +86,7 @@ func newSmallHandle(r *Registry) *Handle {
 // block holds a handle and the data that it points to in one allocation. With thousands of handles, keeping each on a
 // single memory page reduces TLB misses.
 type block[S any] struct {
-	_      [7]uint64 // pads the allocator's one-word header to a full cache line
+	_      [7]uint64 // with the allocator's one-word header, this padding fills a cache line
 	handle Handle
 	_      [(64 - unsafe.Sizeof(Handle{})%64) / 8]uint64
 	hists  [1]Hist
@@ -300,7 +300,7 @@ func (r *ring) tick(sec uint64) {
 			slot.Add(1)
 			return
 		case v>>32 > sec+1:
-			return // the slot already holds a later second, so drop the count
+			return // the ring buffer slot has been reused for a later second, so drop this count
 		case slot.CompareAndSwap(v, (sec+1)<<32|1):
 			return
 		}

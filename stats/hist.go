@@ -37,7 +37,7 @@ type Hist struct {
 	// groups holds the buckets for each power of two. The array is rotated to start at commonGroup, so that sum and the
 	// pointers for latencies up to 8 ms share one cache line.
 	groups [groups]atomic.Pointer[group]
-	spare  atomic.Pointer[group] // preallocated buckets for the first power of two recorded, or nil
+	spare  atomic.Pointer[group] // preallocated bucket group that is used for the first recorded value, or nil
 	_      [4]uint64             // padding that keeps the elements of a []Hist aligned to cache lines
 }
 

@@ -131,7 +131,7 @@ func TestHandle_rate(t *testing.T) {
 	want("part of a second counts as such", float64(20*1000*2/21)/1000)
 	c.advance(10 * time.Second)
 	want("idle", 0)
-	// A reused ring slot must not keep its old count.
+	// When a slot of the per-second ring buffer is reused, its old count must be discarded.
 	for range 40 {
 		c.advance(time.Second)
 		hit(7)
@@ -169,7 +169,7 @@ func TestRegistry_handlesOutliveTheirConfiguration(t *testing.T) {
 	r.Backend("open").ConnOpened()
 	r.Backend("idle")
 	keep := func(k Key) bool { return k == (Key{Backend, "a"}) }
-	if got := r.Prune(keep); got != 2 { // route "a" and backend "idle"
+	if got := r.Prune(keep); got != 2 { // Prune must remove route "a" and backend "idle"
 		t.Errorf("Prune = %d, want 2", got)
 	}
 	if r.Backend("a") != a {

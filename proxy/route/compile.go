@@ -96,7 +96,7 @@ func (c *Compiler) Compile(v *state.View) *Table {
 func (c *Compiler) Skip(v *state.View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if v.ClusterID == c.view.ClusterID { // otherwise keep the old view, so that the next Compile notices the new cluster id
+	if v.ClusterID == c.view.ClusterID { // otherwise keep the old view, so that the next Compile detects the changed cluster id
 		c.view = v
 	}
 }
@@ -161,7 +161,7 @@ func (c *Compiler) revise(v *state.View, routes []routeChange, pools map[string]
 		}
 	}
 	for id := range pools {
-		for _, alg := range append(state.Algorithms(), "") { // the algorithm is empty if a route's pool was missing
+		for _, alg := range append(state.Algorithms(), "") { // "" is the algorithm of routes whose pool did not exist when they were compiled
 			if i, ok := c.slots[groupKey{alg, id}]; ok {
 				b := newBalancer(c.poolOrEmpty(id), alg, t.tags)
 				b.warm(t.balancers[i])
@@ -260,7 +260,7 @@ func (c *Compiler) changedRoutes(v *state.View, pools, networks map[string]bool)
 			}
 		}
 	}
-	if len(pools) == 0 || c.table == nil || c.table.Len() == 0 { // no route has an entry yet
+	if len(pools) == 0 || c.table == nil || c.table.Len() == 0 { // no pool changed, or the routing table has no routes to update
 		return out
 	}
 	affected := slices.Clone(c.builtIns)
@@ -414,7 +414,7 @@ func (c *Compiler) target(table *edit, v *state.View, r *state.Route, poolID str
 		Runtime:   c.set.Pool(poolID),
 		slot:      c.reg.Slot(stats.Total, ""),
 	}
-	if r.ID != "" { // the target of an auth service has no route id
+	if r.ID != "" { // forward-auth targets have no route id, so they count toward the node's totals
 		t.slot = c.reg.Slot(stats.Route, r.ID)
 	}
 	if c := (ClientTimeouts{time.Duration(r.Timeouts.Body), time.Duration(r.Timeouts.Write)}); c != (ClientTimeouts{}) {
@@ -445,8 +445,8 @@ func newBalancer(p *pool, alg state.Algorithm, tags []string) *balancer {
 	return &balancer{pool: p, alg: alg, tags: tags, groups: make([]atomic.Pointer[Group], len(tags))}
 }
 
-// warm prebuilds the backend groups that were in use in the old balancer, so that requests are not delayed by building
-// them.
+// warm builds in advance each backend group that was in use in the old balancer, so that no request has to wait for a
+// group to be built.
 func (b *balancer) warm(old *balancer) {
 	for n := range old.groups {
 		if old.groups[n].Load() == nil {

@@ -204,7 +204,7 @@ func TestCompile_noRoomBetween(t *testing.T) {
 		docs[i] = fmt.Sprintf(`{"id":"r%03d","backend_pool":"p","match":{"path":"/"}}`, i)
 	}
 	b.routes(docs[0], docs[len(docs)-1]).table()
-	for _, doc := range docs[1 : len(docs)-1] { // each new route is inserted into the same gap, just before the last route
+	for _, doc := range docs[1 : len(docs)-1] { // insert each route just before the last one, to use up the free ranks there
 		b.routes(doc).table()
 	}
 	if got := routeOf(b.table(), get("/")); got != "r000" {

@@ -67,7 +67,7 @@ func (t *Table) NearMisses(r *Request, taken string, limit int) []NearMiss {
 	order := func(a, b scored) int {
 		return cmp.Or(cmp.Compare(a.fails, b.fails), cmp.Compare(b.holds, a.holds), cmp.Compare(b.common, a.common))
 	}
-	seen := map[string]bool{taken: true} // a route has one entry per host
+	seen := map[string]bool{taken: true} // avoids duplicates, because a route has one table entry per host
 	for _, e := range t.entries.Ascend(0) {
 		rule := e.rule
 		if seen[rule.route.ID] {

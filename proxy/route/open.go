@@ -6,8 +6,9 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// RequiresLoginAt reports whether a client that asked for path instead of r.Path would need a login to reach the matched
-// pool. An open route uses it to check its rewritten path. An ambiguous path counts as protected.
+// RequiresLoginAt reports whether a client that requested path instead of r.Path would have to authenticate to reach
+// the matched pool. A route without authentication calls it to check that its path rewrite does not expose a protected
+// path. An ambiguous path counts as protected.
 func (m *Match) RequiresLoginAt(r *Request, path string) bool {
 	direct, host := *r, normalHost(r.Host)
 	direct.Path = path

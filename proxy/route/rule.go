@@ -28,8 +28,8 @@ type rule struct {
 	plan   *action.Plan          // nil if the route has no actions
 	// listeners holds the ids of the listeners that the route is bound to. It is nil if the route applies on every port.
 	listeners []string
-	// further holds a copy of the rule for each of the route's hosts after the first. Each copy has its own rank, because
-	// precedence depends on the host pattern.
+	// further holds a copy of the rule for each additional host of a route with several hosts. Each copy has its own
+	// rank, because precedence depends on the host pattern.
 	further []*rule
 }
 
@@ -76,7 +76,8 @@ func (c *rule) setHost(pattern string) {
 	c.order = c.sortKey()
 }
 
-// addFurtherHosts fills c.further. The rest of the rule must be complete.
+// addFurtherHosts creates a copy of the rule for each additional host and stores the copies in c.further. All other
+// fields of c must already be set.
 func (c *rule) addFurtherHosts() {
 	for _, pattern := range c.route.Match.Hosts {
 		next := *c
@@ -102,7 +103,7 @@ func anchored(expr string) *regexp.Regexp {
 	if re, err := regexp.Compile(`^(?s:` + expr + `)$`); err == nil {
 		return re
 	}
-	return regexp.MustCompile(`^(?s:` + expr + `\E)$`) // expr ends in an open \Q quote, which \E must close
+	return regexp.MustCompile(`^(?s:` + expr + `\E)$`) // expr ends inside a \Q...\E literal, so add the missing \E
 }
 
 func conditions(m map[string]string, name func(string) string) []condition {

@@ -86,7 +86,7 @@ func (c *Compiler) compileStream(t *edit, v *state.View, spec *state.Stream) *St
 	return s
 }
 
-// carriesHTTP reports whether a web client could reach the stream.
+// carriesHTTP reports whether an HTTP client, such as a browser, could reach the stream.
 func (s *Stream) carriesHTTP() bool {
 	return len(s.Spec.ALPN) == 0 || slices.ContainsFunc(s.Spec.ALPN, func(p string) bool { return p == "h2" || p == "http/1.1" || p == "http/1.0" })
 }

@@ -17,11 +17,11 @@ type Port struct {
 	// Inspects reports whether the client's first messages must be read before a connection can be relayed.
 	Inspects bool
 	StartTLS state.StartTLS
-	// Default is the stream without sni and alpn, or nil.
+	// Default is the stream that has no SNI or ALPN condition, or nil if there is none.
 	Default *Stream
 
 	streams []*Stream
-	byName  map[string][]*Stream // streams that match on the ClientHello, by sni entry; the key is "" if they have none
+	byName  map[string][]*Stream // streams with an SNI or ALPN condition, keyed by server name pattern ("" for any name)
 }
 
 // Connection holds the attributes of a TCP connection that streams match on.
@@ -44,9 +44,9 @@ func (t *Table) addPorts(streams []*Stream) {
 			t.ports[at].add(s)
 		}
 	}
-	// A specific address also serves the streams that listen on all addresses, unless it has its own default stream. A
-	// default stream may carry a protocol in which the server speaks first, so the proxy must not wait for a
-	// ClientHello there.
+	// A socket on a specific IP address also serves the streams that listen on all addresses, unless that address has
+	// its own default stream. A default stream may carry a protocol in which the server speaks first, so the proxy must
+	// not wait for a ClientHello on such an address.
 	for at, p := range t.ports {
 		if all := t.ports[netip.AddrPortFrom(netip.Addr{}, at.Port())]; all != nil && all != p && p.Default == nil {
 			for _, s := range all.streams {
@@ -74,7 +74,7 @@ func (p *Port) add(s *Stream) {
 	for _, name := range names {
 		list := p.byName[name]
 		at := len(list)
-		if len(s.Spec.ALPN) > 0 { // a stream with alpn takes precedence over a stream without it
+		if len(s.Spec.ALPN) > 0 { // a stream with an ALPN condition takes precedence over a stream without one
 			if i := slices.IndexFunc(list, func(o *Stream) bool { return len(o.Spec.ALPN) == 0 }); i >= 0 {
 				at = i
 			}

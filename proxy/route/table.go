@@ -86,7 +86,7 @@ type Target struct {
 	Upgraded time.Duration // idle timeout of upgraded connections
 	Connect  time.Duration
 	fallback *Target // target for the fallback pool, or nil
-	Kind     string  // the pool's type or health check type, which selects a mounted handler
+	Kind     string  // the pool's type or health check type; selects a handler registered with Proxy.Handle
 	RouteID  string
 	Pool     string
 	Hash     state.HashKey

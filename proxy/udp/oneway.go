@@ -64,15 +64,15 @@ func (s *session) sendOneWay(m *route.StreamMatch, datagram []byte) *proxy.Refus
 			}
 			if err := socket.write(out); s.countDropped(err) {
 				return nil
-			} else if !errors.Is(err, net.ErrClosed) { // a closed socket has just expired, so open a new socket
+			} else if !errors.Is(err, net.ErrClosed) { // the shared socket was just closed because of its age, so open a new one
 				return err
 			}
 		}
 	})
 	if refusal == nil {
 		s.attempt.End(upstream.Outcome{Status: proxy.StatusRelayed, Duration: -1, BytesIn: uint64(len(datagram))})
-	} else if avoided != nil { // no other backend is left, so try the one that recently failed
-		_ = avoided.write(payload) // the Refusal already reports a failure
+	} else if avoided != nil { // no other backend is left, so try the backend that recently failed
+		_ = avoided.write(payload) // ignore the error, because the datagram is already reported as failed
 	}
 	return refusal
 }

@@ -55,7 +55,7 @@ func newPort(s *Server, conn *net.UDPConn) (*port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the destination address of datagrams (%w); set the stream's address", err)
 	}
-	_ = conn.SetReadBuffer(socketBuffer) // the default size also works
+	_ = conn.SetReadBuffer(socketBuffer) // ignore the error, because the default buffer size is sufficient
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p, nil
 }

@@ -41,7 +41,7 @@ type result struct {
 
 func refused(f *proxy.Refusal) result { return result{f.Status, f.Kind, f.Code} }
 
-// relayed returns the result of a session that reached a backend and ended with k.
+// relayed returns the result of a session that reached a backend. k says how the session ended.
 func relayed(k upstream.Kind) result {
 	r := result{status: proxy.StatusRelayed, kind: k.Stats()}
 	if k != upstream.OK {
@@ -179,7 +179,7 @@ func (s *session) withHeader(datagram []byte) []byte {
 // finish records the session in the statistics and the access log.
 func (s *session) finish(r result) {
 	o := stats.Outcome{Status: r.status, Kind: r.kind, Duration: -1}
-	s.conn.Finish(&s.exchange, o) // the stream's bytes have already been counted
+	s.conn.Finish(&s.exchange, o) // o omits byte counts, because the stream's counters already include them
 	o.BytesIn, o.BytesOut = s.bytesIn, s.bytesOut.Load()
 	s.proxy.Stats().Total().Record(o)
 	log := s.proxy.AccessLog()

@@ -125,10 +125,10 @@ func (l *lab) backend(id, pool string) *net.UDPConn {
 			in := string(buf[:n])
 			l.received <- id + " " + in
 			if in == "twice" {
-				_, _ = conn.WriteToUDPAddrPort([]byte(id+" first"), from) // the client detects a failure
+				_, _ = conn.WriteToUDPAddrPort([]byte(id+" first"), from) // a failed write shows up as a missing response in the test
 			}
 			if !strings.HasPrefix(in, "quiet") {
-				_, _ = conn.WriteToUDPAddrPort([]byte(id+" "+in), from) // the client detects a failure
+				_, _ = conn.WriteToUDPAddrPort([]byte(id+" "+in), from) // a failed write shows up as a missing response in the test
 			}
 		}
 	}()

@@ -34,7 +34,7 @@ type link struct {
 
 	recent       [][]byte // the latest datagrams that were sent
 	lastSend     time.Time
-	lastReceived int64 // the value of the received counter at the time of lastSend
+	lastReceived int64 // number of datagrams received from the backend at the time of lastSend
 }
 
 // runTwoWay forwards datagrams in both directions between the client and one backend. If the backend is unreachable,
@@ -73,7 +73,7 @@ func (s *session) runTwoWay() result {
 // only in the latter case.
 func (s *session) forward(l *link) (upstream.Kind, error) {
 	for {
-		expected := l.sent * int64(s.spec.Responses) // negative if the number of responses is unknown
+		expected := l.sent * int64(s.spec.Responses) // negative if the stream does not specify how many responses to expect
 		switch err := l.failure.Load(); {
 		case expected > 0 && l.received.Load() >= expected:
 			return upstream.OK, nil

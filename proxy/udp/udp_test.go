@@ -144,7 +144,7 @@ func TestSession_proxyHeader(t *testing.T) {
 	want := []byte("a \r\n\r\n\x00\r\nQUIT\n\x21\x12\x00\x0c\x7f\x00\x00\x05\x7f\x00\x00\x06")
 	want = binary.BigEndian.AppendUint16(want, c.conn.LocalAddr().(*net.UDPAddr).AddrPort().Port())
 	want = binary.BigEndian.AppendUint16(want, l.addr.Port())
-	c.send(strings.Repeat("x", 65507)) // too large with a header, so only this datagram is dropped
+	c.send(strings.Repeat("x", 65507)) // too large once the PROXY header is added; dropped without ending the session
 	for range 2 {
 		c.send("hello")
 		equal(t, "datagram", next(t, l.received), string(want)+"hello")
@@ -183,7 +183,7 @@ func TestOneWay_balancesEachDatagram(t *testing.T) {
 		c.send("quiet")
 	}
 	equal(t, "failed backend", next(t, l.failures), "a")
-	for range 15 { // without retries, b would get only 10 datagrams
+	for range 15 { // backend b would get only 10 datagrams if failed sends were not retried
 		equal(t, "datagram", next(t, l.received), "b quiet")
 	}
 }

@@ -89,6 +89,6 @@ func (u *Upstream) release() {
 	}
 	u.inflight.Add(-1)
 	if limited && p != nil {
-		p.dispatch(u) // a request may have entered the queue since transferSlot checked
+		p.dispatch(u) // a request may have been queued since the call to transferSlot
 	}
 }

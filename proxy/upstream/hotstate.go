@@ -41,8 +41,7 @@ func (s *Set) newHotState() *HotState {
 	return v
 }
 
-// Prefetch loads u into the CPU cache, along with the Upstream fields that Begin reads. The argument is the Upstream
-// that u belongs to.
+// Prefetch loads u into the CPU cache, along with the fields that Begin reads from the Upstream that owns u.
 func (u *HotState) Prefetch(whose *Upstream) {
 	prefetch.Lines(unsafe.Pointer(u), unsafe.Add(unsafe.Pointer(u), cacheLine), unsafe.Pointer(whose), unsafe.Pointer(whose))
 }

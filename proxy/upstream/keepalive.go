@@ -29,7 +29,7 @@ const (
 // concurrent use.
 type KeepAlive struct {
 	initial  time.Duration
-	wait     atomic.Int64 // learned time for which an idle connection may be reused; 0 if unknown
+	wait     atomic.Int64 // how long an idle connection may be reused, as learned so far; 0 if unknown
 	watching atomic.Bool
 	pause    atomic.Int64 // Watch returns false until this time, in Unix nanoseconds
 	short    atomic.Int64 // idle time of the last connection that a backend closed unexpectedly early
@@ -82,8 +82,8 @@ func (p *KeepAlive) RecordClosed(age time.Duration, now time.Time) {
 	p.pause.Store(now.Add(pause).UnixNano())
 }
 
-// confirmed reports whether an earlier connection was closed after about the same idle time but at a different moment,
-// which indicates an idle timeout. A restart closes all connections at the same moment instead.
+// confirmed reports whether the backend previously closed another connection after about the same idle time, but not at
+// the same moment. That pattern indicates an idle timeout, whereas a restart closes all connections at once.
 func (p *KeepAlive) confirmed(age time.Duration, now time.Time) bool {
 	if age < minTimeoutAge {
 		return false

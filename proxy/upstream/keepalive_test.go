@@ -79,8 +79,8 @@ func TestKeepAlive_short(t *testing.T) {
 	if p.Watch(now.Add(30 * time.Second)) {
 		t.Error("one is watched again half a minute later")
 	}
-	// Measuring the idle timeout resumes later, in case the connections were closed for another reason or the timeout
-	// was raised.
+	// The measurement of the backend's idle timeout resumes after a pause, in case the connections were closed for
+	// another reason or the timeout was raised.
 	if !p.Watch(now.Add(2 * time.Minute)) {
 		t.Fatal("none is watched 2 minutes later")
 	}

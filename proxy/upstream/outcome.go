@@ -27,7 +27,7 @@ const (
 	DrainClosed           // the request was aborted because the backend's drain reached its deadline
 	Raced                 // the backend closed an idle connection just as it was being reused
 	NoSocket              // this node ran out of file descriptors or ports; nothing was sent, and the backend is not at fault
-	NameRejected          // the TLS handshake failed for the request's host; the client chose that name, so the backend is not at fault
+	NameRejected          // the backend failed the TLS handshake for a client-chosen server name; not a health failure
 )
 
 var kinds = [...]struct {

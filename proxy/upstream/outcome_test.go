@@ -6,8 +6,8 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// TestKind_statsKnows checks that package stats knows every Kind as a backend counter and agrees on which kinds are
-// failures. Exporters rely on this to list all counters before any request has been counted.
+// TestKind_statsKnows checks that package stats has a backend counter for every Kind, and that both packages agree on
+// which kinds are failures. Exporters rely on this to list all counters before any request has been counted.
 func TestKind_statsKnows(t *testing.T) {
 	t.Parallel()
 	for k := range kinds {

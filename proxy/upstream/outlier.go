@@ -83,8 +83,8 @@ func (p *Pool) eject(u *Upstream) {
 	})
 }
 
-// readmit returns an ejected backend to service. If until is nonzero, readmit does nothing unless it equals the end
-// time of the current ejection.
+// readmit returns an ejected backend to service. If until is nonzero, the backend is readmitted only if its current
+// ejection ends at that time.
 func (u *Upstream) readmit(until time.Duration) {
 	s := u.set
 	s.ejectMu.Lock()

@@ -239,7 +239,7 @@ func TestSlowStart(t *testing.T) {
 				t.Errorf("%s in slow start = %t, want %t", id, got, want)
 			}
 		}
-		slow("a", false) // backends in a node's first view get no slow start
+		slow("a", false) // backends that exist when the node starts skip slow start
 		s.Update(b.Verdict(state.VerdictDown, "a").View())
 		s.Update(b.Verdict(state.VerdictUp, "a").View())
 		slow("a", true)

@@ -10,7 +10,7 @@ import (
 // reuse records how long one backend keeps idle connections open. [KeepAlive] does the same for a whole pool.
 type reuse struct {
 	advertised atomic.Int64 // the backend's Keep-Alive timeout minus a safety margin; 0 if it sent none
-	observed   atomic.Int64 // 3/4 of the last idle time after which a connection was still open; 0 if unknown
+	observed   atomic.Int64 // 3/4 of the idle time that a connection was last seen to survive; 0 if unknown
 }
 
 // ReuseTime returns how long a connection that becomes idle now may be reused. The argument is the connection's age.

@@ -78,15 +78,15 @@ type Set struct {
 	waiting   atomic.Int64 // number of queued requests in all pools
 	growth    http2.Growth
 
-	lastNoSocketLog atomic.Int64 // second in which logNoSocket last logged; see oncePerSecond
-	lastFreed       atomic.Int64 // second in which freeDescriptors last ran
+	lastNoSocketLog atomic.Int64 // when logNoSocket last logged, in whole seconds; see oncePerSecond
+	lastFreed       atomic.Int64 // when freeDescriptors last ran, in whole seconds; see oncePerSecond
 	sticky          atomic.Pointer[stickyKeys]
 	stickyGen       atomic.Uint64
 
 	mu            sync.RWMutex // guards the fields below and some fields of Upstream
 	byID          map[string]*Upstream
 	transports    map[transportKey]*transport
-	pendingVetoes map[string]veto // vetoes for backends that have not appeared in a view yet
+	pendingVetoes map[string]veto // this node's "down" marks for backends that are not in the configuration yet
 	pools         map[string]*Pool
 	view          *state.View          // the last view applied; the next view is compared with it
 	leaving       map[*Upstream]bool   // removed backends that still have in-flight requests
@@ -151,7 +151,7 @@ func (s *Set) updateEndpoint(u *Upstream, b *state.Backend, pool *state.Pool) {
 		return
 	}
 	if old != nil && old.Address != addr {
-		u.latency.reset() // the old latency belongs to a different server
+		u.latency.reset() // the address changed, so the measured latency belongs to a different server
 	}
 	ip, _ := netip.ParseAddr(addr.Host)
 	t := s.transport(key)
@@ -196,8 +196,9 @@ func (s *Set) InFlight(id string) int64 {
 	return 0
 }
 
-// SetLocal sets or clears this node's veto on a backend. It may be called before the backend appears in a view. The
-// veto is dropped when the backend is removed.
+// SetLocal sets or clears this node's veto, which marks a backend as down on this node regardless of the cluster's
+// health verdict. It may be called before the backend appears in a view. The veto is dropped when the backend is
+// removed.
 func (s *Set) SetLocal(id string, down bool, reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -299,7 +300,8 @@ func (s *Set) runtime(u *Upstream) Runtime {
 	return r
 }
 
-// oncePerSecond returns true at most once per second. last stores the second in which it last did, counted from 1.
+// oncePerSecond returns true at most once per second. last records when it last returned true, as the number of whole
+// seconds since the Set was created, plus one.
 func (s *Set) oncePerSecond(last *atomic.Int64) bool {
 	now := int64(s.clock()/time.Second) + 1
 	before := last.Load()

@@ -21,7 +21,7 @@ func (u *Upstream) ramp() uint64 {
 	over := time.Duration(u.slowFor.Load())
 	s := share(u.set.clock()-time.Duration(u.slowAt.Load()), over)
 	if s == FullShare {
-		u.flags.And(^bitSlow) // this may cancel a slow start that begins concurrently, which is harmless
+		u.flags.And(^bitSlow) // races harmlessly with a new slow start, which may be canceled
 	}
 	return s
 }

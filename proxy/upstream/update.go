@@ -97,7 +97,7 @@ func (s *Set) updateBackend(v *state.View, id string) {
 	s.applyFlags(u, s.warm && !(fresh && b.Verdict == state.VerdictUp))
 }
 
-// newNumber returns a number for a new backend, reusing that of a removed backend if possible.
+// newNumber allocates an Endpoint.Number for a new backend. It reuses the number of a removed backend if possible.
 func (s *Set) newNumber() int {
 	if n := len(s.unused); n > 0 {
 		number := s.unused[n-1]

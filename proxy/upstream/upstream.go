@@ -17,13 +17,13 @@ type Mode uint8
 
 // The modes of an attempt.
 const (
-	// New is for a request that is not tied to a backend. The backend must be enabled, have a nonzero weight and a good
-	// verdict, and not be vetoed by this node.
+	// New is for a request that is not tied to a backend. The backend must be enabled, have a nonzero weight, and be
+	// considered healthy by both the cluster and this node.
 	New Mode = iota
 	// Sticky is for a request whose sticky session is on the backend. It is like New, but also allows backends with
 	// weight 0, and stopped backends unless their drain settings move sessions elsewhere.
 	Sticky
-	// Panic is like New, but ignores verdicts and vetoes. It is for pools in which all backends are unhealthy.
+	// Panic is like New, but ignores the backend's health. It is for pools in which all backends are unhealthy.
 	Panic
 )
 
@@ -52,7 +52,7 @@ type Upstream struct {
 	ejectedTimes uint64
 	readmission  *time.Timer
 
-	// The flag word is computed from these fields, which are guarded by Set.mu.
+	// The eligibility bits in HotState.flags are computed from these fields, which are guarded by Set.mu.
 	backend *state.Backend // nil if the backend has been removed
 	pool    *state.Pool
 	veto    veto

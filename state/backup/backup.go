@@ -52,7 +52,7 @@ type Header struct {
 	Version   int       `json:"version"`
 	Lbnode    string    `json:"lbnode"` // version of lbnode that wrote the backup
 	ClusterID string    `json:"cluster_id"`
-	FormerIDs []string  `json:"former_cluster_ids,omitempty"` // cluster ids before any quorum recovery
+	FormerIDs []string  `json:"former_cluster_ids,omitempty"` // earlier ids of the cluster, which gets a new id at each quorum recovery
 	Index     uint64    `json:"index"`                        // last log index included in the backup
 	Term      uint64    `json:"term"`
 	ConfigGen uint64    `json:"config_gen"` // log index of the last configuration change
@@ -130,8 +130,8 @@ func (b *Backup) Specs(keyring *seal.Keyring) ([]state.Spec, error) {
 	return out, nil
 }
 
-// resealSpec returns a copy of a decrypted spec in which the secrets that the replicated state stores encrypted have
-// been encrypted again. The second argument is the same object as it appears in the backup.
+// resealSpec returns a copy of the decrypted spec plain, with the secrets re-encrypted that the replicated state keeps
+// in encrypted form. The second argument is the same object as it appears in the backup.
 func resealSpec(plain, was state.Spec, keyring *seal.Keyring) (state.Spec, error) {
 	copied, secrets := withSecrets(plain)
 	_, before := withSecrets(was)

@@ -372,7 +372,7 @@ func TestWrite_protocol(t *testing.T) {
 	}
 }
 
-// An object without a secret does not gain one, even when restored with another key.
+// An object that has no secret still has none after it is restored, even with a different cluster key.
 func TestBackup_withoutSecret(t *testing.T) {
 	t.Parallel()
 	op := state.Op{Verb: state.VerbPut, Kind: state.KindZone, ID: "lb.example.com", Value: json.RawMessage(`{}`)}

@@ -83,7 +83,7 @@ func TestRequests_series(t *testing.T) {
 	reg := newRequests(t)
 	reg.Backend("new")
 	reg.Route("new")
-	reg.Route("odd").Count(stats.HTTP2Flood) // routes never see this error, but a nonzero count is still exported
+	reg.Route("odd").Count(stats.HTTP2Flood) // this error does not apply to routes, but a nonzero count must still be exported
 	for _, h := range []*stats.Handle{reg.Total(), reg.Route("used"), reg.Backend("used")} {
 		serve(h, stats.Outcome{Status: 200, Duration: 3 * time.Millisecond, BytesOut: 7})
 		serve(h, stats.Outcome{Status: 502, Kind: stats.ConnectFailed, Duration: 900 * time.Microsecond})

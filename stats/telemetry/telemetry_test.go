@@ -43,7 +43,7 @@ func TestExportLibraries_reachesTheSameRegistry(t *testing.T) {
 	}
 }
 
-// A series that a library has reported once is exported for the life of the process.
+// Once Raft or memberlist has reported a metric, it is exported for the life of the process.
 func TestLibraries_stay(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

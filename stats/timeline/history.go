@@ -60,8 +60,8 @@ func (h *History) Run(ctx context.Context, share func(Digest)) {
 	}
 }
 
-// Receive stores another node's digest under the sampling step nearest to the local time, so the nodes' clocks need not
-// agree.
+// Receive stores another node's latest traffic samples. They are assigned to the sampling interval nearest to the local
+// time, so the nodes' clocks need not agree.
 func (h *History) Receive(d Digest) { h.peers.Add(int64(h.clock().Round(Step)/Step), d) }
 
 // Complete adds the past traffic of dead and restarted nodes to the responses to a chart query.

@@ -56,7 +56,8 @@ type Peers struct {
 	copies map[string]*Recorder
 }
 
-// Add stores a digest as the given step of the local history. A second digest for the same step is ignored.
+// Add stores another node's digest under the given sampling step of the local history. A second digest from that node
+// for the same step is ignored.
 func (p *Peers) Add(step int64, d Digest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,8 +93,8 @@ func (p *Peers) Add(step int64, d Digest) {
 	r.age()
 }
 
-// Expire discards the samples that are too old at the given step, and the nodes that have no samples left. A digest for
-// that step can still be added afterward.
+// Expire discards the samples that have expired as of the given sampling step, and forgets the nodes that have no
+// samples left. A digest for that step can still be added afterward.
 func (p *Peers) Expire(step int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -71,7 +71,7 @@ func (r *Recorder) begin(step int64) bool {
 	if step <= r.step {
 		return false
 	}
-	if r.step%perLong != 0 && step > (r.step/perLong+1)*perLong { // a gap in sampling skipped the end of a LongStep interval
+	if r.step%perLong != 0 && step > (r.step/perLong+1)*perLong { // sampling was interrupted across a LongStep boundary, so aggregate that interval now
 		r.step = (r.step/perLong + 1) * perLong
 		r.age()
 	}

@@ -11,7 +11,7 @@ import (
 // Indexes into a Sample. They must never change, because nodes of different versions exchange samples.
 const (
 	Unanswered  = 0 // requests without a status; indexes 1 to 5 count the status classes
-	Failed      = 6 // 5xx, or no response although the client waited; maintenance pages are not failures
+	Failed      = 6 // requests that got a 5xx (except maintenance pages), or no response while the client waited
 	BytesIn     = 7
 	BytesOut    = 8
 	Running     = 9  // in-flight requests, read once per Step and summed

@@ -20,7 +20,8 @@ The last column lists the lbnode packages that each package may import. The rule
 |---|---|---|
 `
 
-// TestReference checks that the package table matches the package comments and the import rules.
+// TestReference checks that the table of packages in the documentation matches the package comments and the import
+// rules.
 func TestReference(t *testing.T) {
 	t.Parallel()
 	const file = "../../docs/internals/packages.md"

@@ -44,7 +44,8 @@ func (l *controlLab) propagation(ctx context.Context) (string, error) {
 		"Steal is the share of CPU time that the hypervisor withheld.\n\n" + t.String(), nil
 }
 
-// delays returns the table rows for one configuration size.
+// delays measures how long changes take to reach all proxies with one configuration size, and returns the results as
+// table rows.
 func (l *controlLab) delays(ctx context.Context, s size) (rows [][]string, _ error) {
 	q, err := l.startNodes(ctx, l.cfg.Node, 3)
 	defer q.stop()

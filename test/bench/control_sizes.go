@@ -67,7 +67,7 @@ func (l *controlLab) sizes(ctx context.Context) (string, error) {
 	return "\n### Large configurations\n\nOne node and one `POST /apply`, without health checks, traffic or a memory limit. Memory is the resident set size.\n\n" + t.String(), nil
 }
 
-// costs returns the table column for one configuration size.
+// costs measures a node's CPU and memory use with one configuration size, and returns the results as a table column.
 func (l *controlLab) costs(ctx context.Context, s size) ([]string, error) {
 	q, err := l.startNodes(ctx, l.cfg.Node, 1)
 	defer q.stop()

@@ -71,7 +71,7 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t), nil
 }
 
-// writers starts the clusters that are compared.
+// writers starts the clusters whose write performance is compared.
 func (l *controlLab) writers(ctx context.Context) (all []*controlCluster, _ error) {
 	if version, err := exec.CommandContext(ctx, "etcd", "--version").Output(); err != nil {
 		l.notes = append(l.notes, "etcd was not installed (package etcd-server)")

@@ -112,7 +112,7 @@ func (l *farLab) serveBodies() (*http.Server, error) {
 	l.origin = ln.Addr().(*net.TCPAddr).Port
 	mib := make([]byte, 1<<20)
 	s := &http.Server{Protocols: new(http.Protocols), ReadHeaderTimeout: nodeUp, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // the client reports any failure
+		_, _ = io.Copy(io.Discard, r.Body) // the client reports a failed upload, so the error is ignored here
 		n, _ := strconv.Atoi(r.URL.RawQuery)
 		for range n {
 			_, _ = w.Write(mib)
@@ -124,7 +124,7 @@ func (l *farLab) serveBodies() (*http.Server, error) {
 	return s, nil
 }
 
-// addEngine adds the HTTP/1.1 and HTTP/2 columns for one engine.
+// addEngine measures one proxy engine and adds its HTTP/1.1 and HTTP/2 columns to the table.
 func (l *farLab) addEngine(ctx context.Context, t *table, engine string) error {
 	q := &controlCluster{}
 	defer q.stop()

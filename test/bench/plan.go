@@ -57,7 +57,7 @@ const (
 // idleH2Conns returns the number of idle HTTP/2 connections to open.
 func (c Config) idleH2Conns() int { return min(c.idleConns(), 2000) }
 
-// scaled reports whether the workload needs a proxy with its own configuration.
+// scaled reports whether the workload needs a dedicated proxy process with its own configuration, such as extra routes.
 func (w workload) scaled() bool { return w.Routes > 0 || w.Servers > 0 }
 
 // workloads returns the workloads to measure, in the order in which the report lists them.

@@ -82,7 +82,7 @@ func (l *lab) measurePulseOf(ctx context.Context) (pulseSample, error) {
 func (l *lab) pulseOnce(ctx context.Context, r *running, done int) (pulseSample, error) {
 	w := workload{Path: smallPath, Conns: 64, Expect: small}
 	length := 3 * l.cfg.Time
-	var before, asking float64 // asking is the allocation count of one metrics scrape
+	var before, asking float64 // allocation counts: before the run, and for one metrics scrape
 	begin := func() error {
 		first, err := mallocs(ctx, r.site)
 		if err != nil {

@@ -54,7 +54,7 @@ func Start(t testing.TB) *Server {
 				return
 			}
 			if out := s.answer(b[:n], false); out != nil {
-				_, _ = packets.WriteTo(out, from) // the client may be gone
+				_, _ = packets.WriteTo(out, from) // ignore the error, because the client may have disconnected
 			}
 		}
 	})
@@ -136,7 +136,7 @@ func (s *Server) stream(c net.Conn) {
 		return
 	}
 	if out := s.answer(b, true); out != nil {
-		_, _ = c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(out))), out...)) // the client may be gone
+		_, _ = c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(out))), out...)) // ignore the error, because the client may have disconnected
 	}
 }
 

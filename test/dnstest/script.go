@@ -88,7 +88,7 @@ func (s *Script) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	if m.Len() > dns.MaxMsgSize { // truncate oversized responses, as a real server does
 		m.Truncate(dns.MaxMsgSize)
 	}
-	_ = w.WriteMsg(m) // the client may be gone
+	_ = w.WriteMsg(m) // ignore the error, because the client may have disconnected
 }
 
 // Records parses records in zone file syntax, one per line.

@@ -179,7 +179,7 @@ func (c *cluster) needsPrivileges() {
 	})
 }
 
-// holding waits until a node other than the one named by not holds the virtual IP, and returns that node.
+// holding waits until the virtual IP is held by any node except the named one, and returns that node.
 func (c *cluster) holding(not string) *node {
 	c.t.Helper()
 	return c.holderOf("web", func(name string) bool { return name != not })

@@ -92,7 +92,7 @@ func TestVIP_anycast(t *testing.T) {
 		router += fmt.Sprintf("protocol bgp n%d { local 10.199.2.254 as 65000; neighbor 10.199.2.%d as 65010; hold time 3; ipv4 { import all; export none; }; }\n", i+1, i+1)
 	}
 	l.bird(l.sw(), router)
-	if out, err := exec.CommandContext(t.Context(), "ip", "netns", "exec", l.sw(), "sh", "-c", "echo 1 >/proc/sys/net/ipv4/fib_multipath_hash_policy").CombinedOutput(); err != nil { // choose the path per connection
+	if out, err := exec.CommandContext(t.Context(), "ip", "netns", "exec", l.sw(), "sh", "-c", "echo 1 >/proc/sys/net/ipv4/fib_multipath_hash_policy").CombinedOutput(); err != nil { // hash on ports too, so that the router picks a next hop for each connection
 		t.Fatalf("%v: %s", err, out)
 	}
 	c.formed(c.nodes...)

@@ -30,7 +30,7 @@ const (
 	serverSecret = "server-secret"
 )
 
-// tenant creates a tenant, a route, and a BigBlueButton server that is never contacted.
+// tenant creates a BigBlueButton tenant, a route, and a BigBlueButton server that the test never contacts.
 func (c *cluster) tenant() *state.Frontend {
 	c.t.Helper()
 	n := c.alive()[0]

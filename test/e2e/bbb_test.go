@@ -148,8 +148,8 @@ func (c *campus) sameMeeting() {
 	}
 }
 
-// leaderDies kills the leader while two create calls are blocked in their servers. One call was sent to the leader and
-// the other to a follower.
+// leaderDies kills the leader while two create-meeting calls are waiting for their BigBlueButton servers to respond.
+// One call was sent to the leader and the other to a follower.
 func (c *campus) leaderDies() {
 	l := c.leader()
 	f := c.followers()

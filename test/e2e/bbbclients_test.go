@@ -154,8 +154,8 @@ func TestBBB_clients(t *testing.T) {
 	}
 }
 
-// A BigBlueButton server that is added with the commands in b3scale's manual starts to receive meetings once the
-// operator follows lbctl's hint and puts it in a pool of type bbb. The pool's health check type does not matter.
+// A BigBlueButton server is added with the commands in b3scale's manual. It starts to receive meetings once the
+// operator moves it to a pool of type bbb, as lbctl suggests. The pool's health check type does not matter.
 func TestBBB_poolType(t *testing.T) {
 	t.Parallel()
 	m := newMoveOf(t, newCluster(t, 1), 1)

@@ -114,8 +114,8 @@ func (m *move) seesPeople(class string, server, people int) {
 	})
 }
 
-// untouched waits for several more polls and checks that the cluster has ended no meeting. It also checks that each
-// given meeting runs only on its expected server, with all its attendees.
+// untouched waits until the cluster has polled the BigBlueButton servers several more times, and checks that it has
+// ended no meeting. It also checks that each given meeting runs only on its expected server, with all its attendees.
 func (m *move) untouched(classes map[string]int) {
 	m.t.Helper()
 	lists := func() (n []int) {

@@ -113,7 +113,7 @@ func (s *sideBySide) forecast(words ...string) {
 // dies kills a BigBlueButton server and its meetings, after reviving the previously killed server.
 func (s *sideBySide) dies(server int) {
 	if s.dead >= 0 {
-		s.health(formTime, backendOf(s.dead), api.Unhealthy) // wait for the outage to be detected before ending it
+		s.health(formTime, backendOf(s.dead), api.Unhealthy) // wait until the cluster detects the dead server before reviving it
 		s.servers[s.dead].Down(false)
 		s.health(formTime, backendOf(s.dead), api.Healthy)
 	}

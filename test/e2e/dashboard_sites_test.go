@@ -73,7 +73,7 @@ func dashboardSites(t *testing.T) {
 	n.shows("/frontends/site-shop.localhost", "404")
 }
 
-// The charts of the surviving nodes keep the requests that a dead node has served.
+// After a node dies, the traffic charts on the surviving nodes still include the requests that it served.
 func TestDashboard_pastOfDeadNode(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -91,7 +91,7 @@ func TestDashboard_pastOfDeadNode(t *testing.T) {
 		}
 		return chart.Nodes[victim.name].Requests, chart.Missing
 	}
-	// A node sends each sample to its peers right after recording it. Once two samples with traffic are visible, the
+	// A node sends each traffic sample to its peers right after recording it. Once the chart shows two new samples, the
 	// first must have been sent.
 	for range 2 {
 		before, _ := served()

@@ -203,7 +203,7 @@ func dashboardObjects(t *testing.T) {
 	var settings api.Settings
 	n.read("/settings", &settings)
 	for i, view := range append(views, fmt.Sprint("history/", settings.ModifyIndex)) {
-		p.screen([]int{1440, 390, 390, 1440}[i%4], []string{"light", "dark"}[i%2]) // views share components, so check each in one width and theme
+		p.screen([]int{1440, 390, 390, 1440}[i%4], []string{"light", "dark"}[i%2]) // pages share components, so one width and theme per page is enough
 		p.visit(view)
 		p.audit()
 	}
@@ -429,8 +429,8 @@ func dashboardMeetings(t *testing.T) {
 // hostileText is a cross-site scripting payload for object names.
 const hostileText = `<img src=x onerror=document.title='owned'><script>document.title='owned'</script>`
 
-// dashboardHostile puts a proxy in front of the node that injects hostileText into every name, because the page must
-// not rely on the API's validation. The proxy then drops the response to a change.
+// dashboardHostile puts a proxy in front of the node. The proxy injects hostileText into every object name, because the
+// page must not rely on the API's validation. It then drops the response to a write request.
 func dashboardHostile(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1).nodes[0]
@@ -477,7 +477,7 @@ func dashboardHostile(t *testing.T) {
 	p.until("tab.submit")
 	p.see("dialog", "The outcome is unknown", "Try again")
 	p.submit("Added network once")
-	p.do("Undo", "Undid change") // Undo finds the change by the first attempt's idempotency key
+	p.do("Undo", "Undid change") // the change is found by the idempotency key of the request whose response was lost
 	n.shows("/networks/once", "404")
 	dead.Store(true)
 	p.see("#banners", "ssh -L", "127.0.0.1:9080 192.0.2.2")

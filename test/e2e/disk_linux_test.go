@@ -121,7 +121,7 @@ func TestDisk_full(t *testing.T) {
 		return err
 	})
 	p := leader.must(503, http.MethodPut, "/frontends/refused", `{}`).problem(t)
-	named := false // the error may name any node, because the leader can still change
+	named := false // the disk-full error may name any node, because the leader can still change
 	for n, d := range disks {
 		named = named || strings.Contains(p.Detail, "the leader "+n.name) && strings.Contains(p.Detail, "free up space under "+d.dir)
 	}

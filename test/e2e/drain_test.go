@@ -88,7 +88,7 @@ func TestDrain_lifecycle(t *testing.T) {
 		})
 	}
 	l.stop()
-	l.wantAtMost(t, 0, time.Time{}, c.nodes...) // no request may fail, because b1 was down only while disabled
+	l.wantAtMost(t, 0, time.Time{}, c.nodes...) // no request may fail, because backend b1 was disabled for as long as it was down
 	c.same()
 }
 

@@ -157,7 +157,7 @@ func (l *guideLab) startBackends(ca *certtest.Authority) {
 			w.WriteHeader(status)
 		}
 		fmt.Fprintf(w, "%s %s %s\nHost: %s\n", r.Context().Value(http.LocalAddrContextKey), r.Method, r.URL, r.Host)
-		_ = r.Header.Write(w) // the client may be gone
+		_ = r.Header.Write(w) // ignore the error, because the client may have disconnected
 	})
 	for _, port := range []string{":80", ":3000", ":8000", ":8080", ":9000", ":9091"} {
 		l.serve(port, echo)
@@ -200,7 +200,7 @@ func (l *guideLab) startDNS() {
 		for _, data := range resolveExample(strings.ToLower(q.Question[0].Name), q.Question[0].Qtype) {
 			m.Answer = append(m.Answer, dnstest.Records(q.Question[0].Name+" 5 IN "+data)...)
 		}
-		_ = w.WriteMsg(m) // the client may be gone
+		_ = w.WriteMsg(m) // ignore the error, because the client may have disconnected
 	})}
 	go func() { _ = srv.ActivateAndServe() }() // returns only when conn is closed
 	l.t.Cleanup(func() { conn.Close() })

@@ -18,7 +18,7 @@ type guide struct {
 	steps     []guideStep
 	coveredBy []string // names of the tests that cover the page's skipped code blocks
 
-	noWarnings bool // parser state: copied to the noWarnings field of each later step
+	noWarnings bool // set by a "warnings: none" directive; applies to all later steps
 }
 
 // A guideStep is a command with its expected outcome. Writing a file is a command too.

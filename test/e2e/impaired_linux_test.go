@@ -160,7 +160,7 @@ func TestVIP_impairedHolder(t *testing.T) {
 	for _, n := range l.c.nodes {
 		repairs = append(repairs, l.loseBackends(n), l.isolatePort(n))
 	}
-	l.c.health(formTime, "b1", api.Unhealthy) // this wait gives the virtual IP enough time to move by mistake
+	l.c.health(formTime, "b1", api.Unhealthy) // also gives the cluster time to move the virtual IP, which it must not do
 	l.c.health(formTime, "b2", api.Unhealthy)
 	if got := l.status(l.c.nodes[0]); strings.Contains(got, "node_impaired") {
 		t.Errorf("findings during a shared outage = %s, want no impaired node", got)

@@ -132,9 +132,9 @@ func (x observation) verdict(plan *importer.Plan) string {
 	return "caused by a reported line"
 }
 
-// respelledVerdict is like verdict for an equivalent spelling of a request, such as /%61 for /a. usual is the result
-// for the normal spelling. The node must reject the request, or choose the backend that the original proxy chooses for
-// either spelling.
+// respelledVerdict is like verdict, for a request whose URL is encoded differently, such as /%61 for /a. usual is the
+// result for the normal encoding. The node must reject the request, or choose the backend that the original proxy
+// chooses for either encoding.
 func (x observation) respelledVerdict(usual observation, plan *importer.Plan) string {
 	isReported := slices.ContainsFunc(plan.Remarks, func(r importer.Remark) bool { return strings.Contains(r.Text, spellingRemark) })
 	switch backend := x.node["backend"]; {
@@ -154,8 +154,9 @@ const spellingRemark = "routes match the decoded path"
 
 var prefixRemark = regexp.MustCompile(`^a prefix matches whole segments: (\S+)`)
 
-// explains reports whether a remark in the import report accounts for the two proxies' difference in one proxyResult
-// key. known is false for remarks that this function does not recognize.
+// explains reports whether a remark in the import report accounts for the difference between lbnode and the original
+// proxy in one aspect of a response, such as its status. known is false for remarks that this function does not
+// recognize.
 func explains(r importer.Remark, x observation, aspect string) (ok, known bool) {
 	has := func(text string) bool { return strings.Contains(r.Text, text) }
 	bothReject := x.original.rejected() && x.node.rejected()

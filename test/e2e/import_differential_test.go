@@ -211,8 +211,9 @@ func (d *differ) apply(t *testing.T, text string) *importer.Plan {
 	return plan
 }
 
-// withoutReportedLines removes the lines and location blocks that the import report says were not imported faithfully,
-// except those whose remarks [explains] recognizes. offset is the position of lines[0] in the imported file.
+// withoutReportedLines removes the lines and location blocks that the import report lists as not imported faithfully.
+// It keeps those for which [explains] recognizes the report's remark. offset is the position of lines[0] in the
+// imported file.
 func withoutReportedLines(lines []string, offset int, plan *importer.Plan) (out []string) {
 	reported := map[int]bool{}
 	for _, r := range plan.Remarks {

@@ -295,8 +295,9 @@ func (l *guardLab) closeIdle() {
 	}
 }
 
-// The importer locks a route (denies all requests) for each access rule that it cannot translate. Each lock is removed
-// only by its own command from the import report, and the access rules that were translated stay in effect.
+// If the importer cannot translate an access rule, it locks the route so that all requests are denied. The import
+// report gives a separate unlock command for each such rule. Each command removes only that rule's lock, and the
+// translated access rules stay in effect.
 func TestImport_unlock(t *testing.T) {
 	t.Parallel()
 	lab, ports := newGuardLab(t, "nginx"), newGuardPorts(t)

@@ -275,7 +275,7 @@ func TestDataDir_damagedOrForeign(t *testing.T) {
 		})
 	}
 
-	// The undamaged directories still work.
+	// The nodes still start from their undamaged data directories.
 	origin.start()
 	c.formed(origin)
 	origin.must(200, http.MethodGet, "/backends/kept", nil)

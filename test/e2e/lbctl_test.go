@@ -156,7 +156,7 @@ func TestLbctl_commandsAndExitCodes(t *testing.T) {
 // A configuration of many megabytes is applied as a single change. The test is CPU-intensive, so it does not run in
 // parallel.
 func TestLbctl_applyLarge(t *testing.T) {
-	const routes = 1200 // more than a truncated history entry can list by name
+	const routes = 1200 // more objects than a truncated history entry can list
 	l := ctl{t: t, env: []string{"LBCTL_API=" + newCluster(t, 1).nodes[0].api}}
 	doc, file := []byte("routes:\n"), filepath.Join(t.TempDir(), "lb.yaml")
 	for i := range routes {

@@ -23,7 +23,8 @@ import (
 // portOfAddr returns the port of a host:port address.
 func portOfAddr(addr string) int { return int(netip.MustParseAddrPort(addr).Port()) }
 
-// putListener stores a listener for a loopback address, and waits until n reports the state want for itself.
+// putListener creates or replaces a listener on a loopback address, and waits until n reports that its own port is in
+// the state want.
 func (n *node) putListener(id, addr string, in api.ListenerInput, want string) {
 	n.t.Helper()
 	in.Address, in.Port = "127.0.0.1", portOfAddr(addr)
@@ -178,7 +179,7 @@ func testTLSListeners(t *testing.T, n *node) {
 	www.want("shop.example.org", "421")
 	www.want("example.com", "404")
 	shop := keepConn(t, addr, &tls.Config{RootCAs: ca.Pool(), ServerName: "shop.example.org"})
-	shop.want("shop.example.org", "200") // served by the unbound route, and not by the broader listener's route
+	shop.want("shop.example.org", "200") // served by the route without a listener, not by the wildcard listener's route
 	if got := shop.Conn.(*tls.Conn).ConnectionState().PeerCertificates[0].DNSNames[0]; got != "*.example.org" {
 		t.Errorf("the listener presented the certificate for %s, which it does not list", got)
 	}
@@ -214,7 +215,7 @@ func TestListeners_lifecycle(t *testing.T) {
 		t.Errorf("lbctl show listener prints:\n%s", out)
 	}
 
-	// A reload that names a busy port must leave the node running.
+	// Reloading a settings file that specifies a port already in use must not stop the node.
 	writeSettings("proxy-tls-addr: [" + addr + "]\n")
 	if refused := b.must(http.StatusConflict, http.MethodPost, "/nodes/"+b.name+"/upgrade", nil); !strings.Contains(string(refused.body), addr) {
 		t.Errorf("reloading with a busy port = %s", refused)

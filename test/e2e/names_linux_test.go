@@ -117,7 +117,7 @@ func TestNames(t *testing.T) {
 	a := c.nodes[0]
 	a.must(201, http.MethodPost, "/zones", `{"id":"lb.example.com","ttl":"2s"}`)
 	a.must(201, http.MethodPost, "/zones", `{"id":"vip.example.com","ttl":"2s","point":"vips"}`)
-	a.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q,"nodes":["n9"]}`, virtualAddr)) // no node n9 exists, so DNS must return an unassigned virtual IP
+	a.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q,"nodes":["n9"]}`, virtualAddr)) // node n9 does not exist, so the virtual IP is unassigned; DNS must still return it
 	for _, n := range c.nodes {
 		l.named(n, "lb.example.com", at...)
 		l.named(n, "vip.example.com", virtualAddr)

@@ -22,8 +22,9 @@ import (
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
-// The test runs the nginx configuration from docs/bigbluebutton/b3scale-api.md, changing only addresses and paths. It
-// must forward only the b3scale API and tenant calls, and servers must be given the public address.
+// The test runs the nginx configuration from docs/bigbluebutton/b3scale-api.md, changing only addresses and paths.
+// nginx must forward only b3scale API calls and tenant calls, and the BigBlueButton servers must be given the cluster's
+// public URL.
 func TestLocal_nginx(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)

@@ -126,7 +126,7 @@ func openReleased(t *testing.T, dir string) (*node, issued) {
 	return n, h
 }
 
-// open starts the node and waits until it is the leader of its single-node cluster.
+// open starts the node and waits until it has become the leader of its single-node cluster.
 func (n *node) open(token string) {
 	n.t.Helper()
 	n.client.Transport = bearer{token, n.client.Transport}
@@ -174,8 +174,8 @@ func readJSON(t *testing.T, file string, v any) {
 	}
 }
 
-// waiting checks that the release's unconfirmed changes are still pending, or were undone if their deadline has passed.
-// It returns the IDs of the objects in the undone changes.
+// waiting checks that the unconfirmed changes in an older release's data directory are still pending, or were undone if
+// their deadline has passed. It returns the IDs of the objects in the undone changes.
 func (n *node) waiting(dir string) (touched []string) {
 	n.t.Helper()
 	var was map[string]json.RawMessage

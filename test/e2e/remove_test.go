@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// forceOut starts three nodes, kills one, and removes the other follower. The removal must be rejected unless it is
-// forced. Forcing it leaves two voters, one of them dead, and so no leader.
+// forceOut starts three nodes, kills one follower, and removes the other follower from the cluster. The removal must be
+// rejected unless it is forced. Forcing it leaves two voters, one of them dead, so the cluster has no leader.
 func forceOut(t *testing.T) (c *cluster, left, dead, out *node) {
 	t.Helper()
 	c = newCluster(t, 3)

@@ -82,7 +82,8 @@ type soakClient struct {
 	seen   map[string]seenValue // last value read, by register name
 }
 
-// seenValue is the last value that a client saw in a register, for its next compare-and-set.
+// seenValue is the last value that a client read from a register. The client uses it as the expected value of its next
+// compare-and-set.
 type seenValue struct {
 	value int
 	index uint64
@@ -97,8 +98,8 @@ func (c *soakClient) run(stop <-chan struct{}) {
 			return
 		case <-tick.C:
 		}
-		// Registers are short-lived, because the cost of the linearizability check grows with the operations per
-		// register.
+		// Each register (a key under test) is used only briefly, because the cost of the linearizability check grows
+		// with the number of operations per register.
 		register := fmt.Sprintf("r%d-%d", c.rng.IntN(3), c.epoch.Load())
 		switch c.rng.IntN(4) {
 		case 0, 1:

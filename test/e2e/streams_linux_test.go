@@ -94,7 +94,7 @@ func TestStream_redis(t *testing.T) {
 		}
 		t.Fatalf("the subscription ended before %q: %v", want, lines.Err())
 	}
-	_, _ = io.WriteString(subscriber, "SUBSCRIBE news\r\n") // readUntil detects a failure
+	_, _ = io.WriteString(subscriber, "SUBSCRIBE news\r\n") // a failed write makes readUntil fail, so the error is ignored
 	readUntil(":1")
 	eventually(t, formTime, "the metrics show the subscription", func() error {
 		if a := n.must(2, http.MethodGet, "/metrics", nil); !strings.Contains(string(a.body), `lb_stream_open_connections{stream="cache"} 1`+"\n") {
@@ -148,13 +148,13 @@ func TestStream_survivesMove(t *testing.T) {
 	first := c.nodes[0]
 	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
 	c.needsPrivileges()
-	// Each node relays to its own proxy port, whose responses identify the node.
+	// On each node, the stream forwards to that node's own HTTP proxy port, so the response identifies the node.
 	first.must(2, http.MethodPut, "/pools/self", `{"id":"self","health":{"type":"none"}}`)
 	first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "self", Address: "127.0.0.1:8080", Pool: "self"})
 	first.must(2, http.MethodPost, "/streams", fmt.Sprintf(`{"id":"s","address":%q,"port":5432,"backend_pool":"self"}`, virtualAddr))
 	servedBy := func(n *node, conn net.Conn) error {
 		_ = conn.SetDeadline(time.Now().Add(formTime))
-		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\n") // the read below detects a failure
+		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\n") // a failed write makes the next read fail, so the error is ignored
 		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
 			return err

@@ -120,7 +120,7 @@ func (p *postgresPair) pgbench(conninfo string, args ...string) (*exec.Cmd, <-ch
 	}
 	exited := make(chan string, 1)
 	go func() {
-		_ = cmd.Wait() // the output reports any failure
+		_ = cmd.Wait() // ignore the exit status; any failure appears in pgbench's output
 		exited <- out.String()
 	}()
 	return cmd, exited
@@ -172,7 +172,7 @@ func TestStream_postgres(t *testing.T) {
 	awaitStats("only the other server gets connections", func(b map[string]api.Summary) bool {
 		return b["read0"].Requests > drained.Backends["read0"].Requests+10 && b["read1"].Requests == drained.Backends["read1"].Requests
 	})
-	_ = reader.Process.Kill() // if pgbench has already failed, its output is not empty
+	_ = reader.Process.Kill() // ignore the error; an earlier pgbench failure shows up in its output
 	if out := <-readerExited; strings.Contains(out, "error") {
 		t.Errorf("pgbench failed during the drain:\n%s", out)
 	}

@@ -27,7 +27,7 @@ func serveTXT(t *testing.T, addr, text string) (stop func()) {
 	server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		r := new(dns.Msg).SetReply(q)
 		r.Answer = []dns.RR{&dns.TXT{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeTXT, Class: dns.ClassINET}, Txt: []string{text}}}
-		_ = w.WriteMsg(r) // the client detects a failure
+		_ = w.WriteMsg(r) // a failed write shows up as a missing response in the test
 	})}
 	go func() { _ = server.ActivateAndServe() }() // returns when conn is closed
 	stop = func() { conn.Close() }
@@ -184,7 +184,7 @@ func TestUDP_virtualIP(t *testing.T) {
 	first := c.nodes[0]
 	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
 	c.needsPrivileges()
-	// Each node forwards to its own name server.
+	// On each node, the stream forwards to a DNS server on that node's own host.
 	first.must(2, http.MethodPut, "/pools/self", `{"id":"self","health":{"type":"none"}}`)
 	first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "self", Address: "127.0.0.1:5300", Pool: "self"})
 	first.must(2, http.MethodPost, "/streams", fmt.Sprintf(`{"id":"one","protocol":"udp","address":%q,"port":53,"backend_pool":"self"}`, virtualAddr))

@@ -177,7 +177,7 @@ func (b *addressBed) to(n *node) {
 		})
 		b.c.holds(id, n.name)
 	}
-	pause(b.t.Context(), 2*time.Second) // give the previous node time to report that its connections have ended
+	pause(b.t.Context(), 2*time.Second) // give the virtual IP's previous node time to report that its connections have ended
 }
 
 // measure injects a fault into the node that holds the virtual IPs and records the effect on clients.
@@ -307,7 +307,7 @@ func (b *addressBed) plannedMoves() {
 			n.term(40 * time.Second)
 			n.start()
 			b.c.formed(b.c.nodes...)
-			pause(b.t.Context(), 5*time.Second) // space out the restarts, so that a 3 s connection sees at most one move
+			pause(b.t.Context(), 5*time.Second) // space out the restarts, so that no 3 s connection spans two virtual IP moves
 		}
 	})
 }

@@ -89,7 +89,8 @@ func (h *History) Add(op Op) {
 	h.ops = append(h.ops, op)
 }
 
-// Settled records that all running nodes were in the same term. at is the time of the first query that showed this.
+// Settled records that all running nodes were in the same Raft term. The argument is the time of the first status query
+// that showed this.
 func (h *History) Settled(at time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
