@@ -105,7 +105,7 @@ func (c *creation) search(ctx context.Context) {
 
 // releaseEnded removes an ended meeting from the state, so that a new meeting with the same ID gets a fresh entry. If
 // the old entry were reused, the leader's cleanup of ended meetings could delete it. The entry is kept if the meeting
-// has an active webhook, because the hook would be deleted with it and may be intended for the next meeting.
+// has an active webhook, because removing the entry would also delete the webhook, which the next meeting may need.
 func (c *creation) releaseEnded(ctx context.Context, v *state.View, m *state.Meeting) {
 	for h := range v.Hooks(m.Frontend) {
 		if h.Room == m.ID && h.Over.IsZero() {

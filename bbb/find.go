@@ -24,8 +24,8 @@ const (
 	absentFor = 2 * time.Second
 	// maxSetSize limits the number of entries in an expiringSet.
 	maxSetSize = 10_000
-	// queryCost is the minimum average interval between the server queries made for read-only calls. It allows 500
-	// queries per second.
+	// queryCost is the rate limit, expressed as the average interval between queries, on the BigBlueButton server
+	// queries that read-only API calls cause. It allows 500 queries per second.
 	queryCost = 2 * time.Millisecond
 	// maxBurst sets the burst size of the rate limit on server queries: maxBurst/queryCost queries can be made at once.
 	maxBurst = time.Second
@@ -75,10 +75,10 @@ func (n *expiringSet) contains(what string, now time.Time) bool {
 	return now.Before(n.until[what])
 }
 
-// find searches the servers for a meeting that is not in the state, or is no longer on the server that the state names.
-// Another load balancer may have created the meeting, or the state may have been restored from a backup. find adds the
-// best match to the state and returns it, or returns nil if it finds nothing new. The look function performs the
-// search; it is queryAll or searchLists.
+// find searches the BigBlueButton servers for a meeting that is missing from the replicated state or is no longer on
+// its assigned server. Another load balancer may have created the meeting, or the state may have been restored from a
+// backup. find adds the best match to the state and returns it, or returns nil if it finds nothing new. The look
+// function performs the search; it is queryAll or searchLists.
 func (g *Gateway) find(ctx context.Context, t tenant, id string, look func(ctx context.Context, v *state.View, serverID string) []*instance.Instance) *state.Meeting {
 	if t.checkID(id) != "" {
 		return nil
@@ -97,8 +97,8 @@ func (g *Gateway) find(ctx context.Context, t tenant, id string, look func(ctx c
 	return g.adopt(ctx, t, id, slices.MinFunc(all, func(a, b *instance.Instance) int { return instance.Compare(v, a, b) }))
 }
 
-// adopt records a meeting that was found on a server in the state, as the tenant's meeting. If there is no leader, it
-// returns an unsaved meeting so that users can still join.
+// adopt adds a meeting that was found running on a server to the replicated state, under the given tenant. If there is
+// no leader, it returns an unsaved meeting so that users can still join.
 func (g *Gateway) adopt(ctx context.Context, t tenant, id string, i *instance.Instance) *state.Meeting {
 	res, err := g.cfg.Store.Do(ctx, state.BBB(i.Adopt(g.cfg.Store.View(), t.ID, id)...))
 	if err == nil && len(res.BBB) > 0 {

@@ -16,17 +16,18 @@ import (
 // when there is no leader.
 const takeOverAgain = 5 * time.Second
 
-// takeOver tracks the gateway's attempts to end watching mode, in which another load balancer controls the servers.
+// takeOver tracks the gateway's attempts to clear the pools' bbb.watching setting, and so take control of the servers
+// from another load balancer.
 type takeOver struct {
-	done atomic.Uint64 // last configuration generation in which no pool was in watching mode (bbb.watching)
+	done atomic.Uint64 // latest configuration generation in which no pool had bbb.watching set
 
 	mu   sync.Mutex // held while clearing bbb.watching; guards next
 	next time.Time
 }
 
 // endWatching clears bbb.watching on all pools, so that this cluster takes over the servers from the previous load
-// balancer. It is called on a tenant's API call, which shows that traffic has moved here. A failure does not affect
-// that call.
+// balancer. It is called when a tenant's API call arrives, because that shows that traffic has moved to this cluster. A
+// failure does not affect the API call.
 func (g *Gateway) endWatching(ctx context.Context, f *state.Frontend) {
 	v, t := g.cfg.Store.View(), &g.takeOver
 	if t.done.Load() == v.ConfigGen || !t.mu.TryLock() {

@@ -27,9 +27,10 @@ func (c *Client) switchBackend(ctx context.Context, ref, verb string, w Write) (
 	return out, err
 }
 
-// Wait blocks until a change to a backend has reached level (api.WaitApplied or api.WaitIdle) on all nodes, or until
-// timeout expires. The result's Reached field is false if the level was not reached. index is the change's log index,
-// or 0 for the responding node's current index. timeout must be shorter than Config.Timeout.
+// Wait blocks until a change to a backend has reached the given level on all nodes, or until timeout expires. The level
+// is api.WaitApplied (every node uses the change) or api.WaitIdle (the backend also has no requests in flight). The
+// result's Reached field is false if the level was not reached. index is the change's log index, or 0 for the
+// responding node's current index. timeout must be shorter than Config.Timeout.
 func (c *Client) Wait(ctx context.Context, ref, level string, index uint64, timeout time.Duration) (api.WaitResult, error) {
 	q := url.Values{"wait": {level}, "timeout": {timeout.String()}}
 	if index > 0 {

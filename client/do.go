@@ -87,7 +87,7 @@ type call struct {
 // pause and try all nodes again.
 func (k *call) round(ctx context.Context) (_ *Response, again bool) {
 	order := k.c.nodesFrom(int(k.c.current.Load()))
-	nodes := len(order) // the original count; nodes that are slow to connect are appended to order for a retry
+	nodes := len(order) // order grows during the loop, as nodes that are slow to connect are appended for a retry
 	k.last, k.noReply, k.pause = nil, nil, 0
 	started := time.Now()
 	for i := 0; i < len(order); i++ {
@@ -125,7 +125,7 @@ type verdict int
 const (
 	final        verdict = iota
 	tryNext              // another node may succeed
-	waitAndRetry         // any node, including this one, may succeed after a pause
+	waitAndRetry         // the same or another node may succeed after a pause
 )
 
 // try sends the request to one node. others is the number of nodes left to try. If it is positive, this attempt is

@@ -139,7 +139,7 @@ func TestDo_errors(t *testing.T) {
 	tests := []struct {
 		name string
 		step http.HandlerFunc
-		want error // nil if no sentinel should match
+		want error // expected sentinel error; nil if the error must match none
 		text string
 	}{
 		{"invalid", problem(400, api.CodeInvalid, api.OutcomeNotApplied), ErrInvalid, "/weight is wrong"},
@@ -310,7 +310,7 @@ func TestDo_waitsForLeader(t *testing.T) {
 	}
 }
 
-// A gateway error from a reverse proxy means that the node is unreachable.
+// A read that gets a gateway error from a reverse proxy treats the node behind that proxy as unreachable.
 func TestDo_gatewayOfRead(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{502, 503, 504} {

@@ -68,8 +68,8 @@ func (b *addressBook) merge(claims map[string]addressClaim) (updates bool) {
 	for id, c := range claims {
 		old, known := b.entries[id]
 		if id == b.self && c.Epoch >= old.Epoch && c.Addr != old.Addr {
-			// Another process with this node's ID announced a different address. Raise this node's epoch above the
-			// announced epoch, so that the other nodes use this node's address.
+			// Another process has announced a different address under this node's ID. The announcement with the higher
+			// epoch (a version counter) wins, so raise this node's epoch to override it.
 			b.entries[id] = addressClaim{Addr: old.Addr, Epoch: c.Epoch + 1, Proto: old.Proto}
 		}
 		if id == "" || id == b.self || c.Addr == "" || known && c.Epoch <= old.Epoch {

@@ -22,10 +22,11 @@ import (
 // partition cannot produce two clusters.
 
 const (
-	// promiseTTL is how long a node that has promised to join one founder rejects other founders.
+	// promiseTTL is how long a node that has promised to join one node's new cluster rejects such requests from other
+	// nodes.
 	promiseTTL = 10 * time.Second
-	// decideTimeout is how long the founder may take to collect all promises. It is well below promiseTTL, so that no
-	// promise expires meanwhile.
+	// decideTimeout is how long the node that starts a cluster may take to collect the other nodes' promises to join.
+	// It is well below promiseTTL, so that no promise expires in the meantime.
 	decideTimeout = promiseTTL / 3
 )
 
@@ -148,7 +149,7 @@ func (n *Node) collectPromises(ctx context.Context, clusterID string, servers []
 	return first
 }
 
-// servePrepare handles a founder's request for a promise to join its new cluster.
+// servePrepare handles the RPC in which a node that is starting a cluster asks this node to promise to join it.
 func (n *Node) servePrepare(_ context.Context, p transport.Peer, req prepareRequest) (empty, error) {
 	no := func(format string, args ...any) (empty, error) {
 		return empty{}, fmt.Errorf("%w: %s", errNotAccepted, fmt.Sprintf(format, args...))
@@ -181,8 +182,8 @@ func (n *Node) servePrepare(_ context.Context, p transport.Peer, req prepareRequ
 	return empty{}, nil
 }
 
-// promiseTable records the founder that this node has promised to join, and the addresses of other nodes that are
-// waiting to form a cluster.
+// promiseTable records which node's new cluster this node has promised to join, and the addresses of other nodes that
+// are waiting to form a cluster.
 type promiseTable struct {
 	mu      sync.Mutex
 	founder string
@@ -191,8 +192,8 @@ type promiseTable struct {
 }
 
 // promise records that this node has promised to join the cluster that founder is starting. If an unexpired promise to
-// a different node exists, it records nothing and returns that node's ID. The same founder may ask again, because a
-// founder asks again only after abandoning its earlier attempt.
+// a different node exists, it records nothing and returns that node's ID. A repeated request from the same founder is
+// granted, because it means that the founder has abandoned its earlier attempt.
 func (t *promiseTable) promise(founder string, now time.Time) (other string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -168,8 +168,8 @@ func TestJoin_wipedNode(t *testing.T) {
 	waitVoters(t, []*member{all[0], all[1], wiped}, "a", "b", "c")
 }
 
-// A node can join with the ID of a removed node, even while other members still relay the removed node's address
-// announcement, whose higher epoch makes it look newer.
+// A new node can join with the ID of a removed node, even while other members still spread the removed node's old
+// address with a higher version number (epoch).
 func TestJoin_formerClaim(t *testing.T) {
 	t.Parallel()
 	all := three(t)

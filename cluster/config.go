@@ -31,7 +31,7 @@ type Config struct {
 	BootstrapExpect int      // form a new cluster once this many nodes have found each other
 	NonVoter        bool     // replicate the log without voting
 
-	Keys []transport.Key // cluster keys; if empty, the public lab key is used, on loopback only
+	Keys []transport.Key // encryption keys; if empty, a publicly known test key is used, on loopback only
 	Meta gossip.Meta     // metadata about this node that is spread by gossip
 	FSM  raft.FSM        // its Apply method must return []byte or error
 
@@ -78,10 +78,10 @@ type Config struct {
 
 // Timing holds the package's timeouts and intervals. Zero fields default to the values of DefaultTiming.
 type Timing struct {
-	Heartbeat time.Duration // a follower starts an election after 1x to 2x this duration without a leader
-	Election  time.Duration // a candidate retries after 1x to 2x this duration; must be >= Heartbeat
+	Heartbeat time.Duration // a follower calls an election after 1 to 2 times this long without a leader
+	Election  time.Duration // a candidate retries after 1 to 2 times this long; at least Heartbeat
 	Lease     time.Duration // a leader without a quorum steps down after this long; at most Heartbeat
-	Commit    time.Duration // Raft resends the commit index to idle followers after 1x to 2x this duration
+	Commit    time.Duration // idle followers are sent the commit index after 1 to 2 times this long
 
 	SnapshotInterval time.Duration // how often to check whether a snapshot is due
 

@@ -51,7 +51,7 @@ func (n *notifier) sentEarly(id raft.ServerID, req *raft.AppendEntriesRequest, r
 		return false
 	}
 	if !f.feed.awaitAck(p) {
-		f.feed.cancel() // close the connection: the queued commit updates depend on the failed entries
+		f.feed.cancel() // close the connection, because its queued commit updates refer to the failed entries
 		return false
 	}
 	req.Entries, req.LeaderCommitIndex = req.Entries[:min(len(req.Entries), len(p.req.Entries))], p.req.LeaderCommitIndex

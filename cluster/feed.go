@@ -18,11 +18,12 @@ import (
 // the commit index) sooner than Raft's own replication would. Requests arrive in order, so a commit notice needs no
 // response. If a feed loses a request, Raft sends the same data slightly later.
 
-// feedQueue is the capacity of a feed's send queue. Normally the queue holds at most one batch of entries and the
-// commit notices around it.
+// feedQueue is the capacity of the send queue for the leader's extra replication connection (feed) to a follower.
+// Normally the queue holds at most one batch of log entries and a few commit index updates.
 const feedQueue = 8
 
-// feed is the leader's end of a feed connection.
+// feed is the leader's end of an extra connection to a follower, which carries log entries and commit index updates
+// ahead of Raft's own replication.
 type feed struct {
 	queue  chan *feedRequest
 	open   atomic.Bool // set once dialing has finished; conn does not change afterward
@@ -41,15 +42,15 @@ type feed struct {
 type feedRequest struct {
 	req    raft.AppendEntriesRequest
 	seq    uint64    // sequence number among the requests that carry entries
-	stored chan bool // reports whether the follower stored the entries, if sent over Raft's transport
+	stored chan bool // receives whether the follower stored the entries; used only with Raft's transport
 }
 
 // feedRoute holds the functions with which a feed reaches its follower: dial opens a dedicated connection, and call is
 // the fallback.
 type feedRoute struct {
 	dial func() (net.Conn, error)
-	// call sends a request over Raft's transport. It is the fallback for followers without feed support, such as
-	// version 0.1.0.
+	// call sends a request over Raft's own transport. It is the fallback for followers that do not accept a dedicated
+	// connection, such as version 0.1.0.
 	call func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 }
 

@@ -68,8 +68,8 @@ func FuzzReadRequest(f *testing.F) {
 	})
 }
 
-// A feed returns the follower's responses to log entries in order, both on its own connection and over Raft's
-// transport. Requests that only update the commit index get no response.
+// The leader's extra replication channel (feed) returns the follower's responses in order, whether it uses a dedicated
+// connection or Raft's transport. Requests that only update the commit index get no response.
 func TestFeed_answers(t *testing.T) {
 	t.Parallel()
 	for _, takesFeed := range []bool{true, false} {
@@ -201,7 +201,7 @@ func TestFeed_tellsOfCommits(t *testing.T) {
 	eventually(t, "a follower that takes no feed is told", func() bool { return told() && follower.feeds() == 0 })
 }
 
-// feeds returns the number of open feed connections on the node.
+// feeds returns the number of extra replication connections (feeds) that are open on the node.
 func (m *member) feeds() (n int) {
 	layer := m.layer.Load()
 	layer.mu.Lock()

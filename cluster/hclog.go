@@ -84,11 +84,11 @@ func slogLevel(l hclog.Level) slog.Level {
 // isRoutine reports whether a Raft message describes normal operation and belongs at the debug level.
 func isRoutine(msg string, args []any) bool {
 	switch msg {
-	case "failed to get previous log": // a follower is catching up, or got a commit index before its entries
+	case "failed to get previous log": // normal if a follower is catching up or learns a commit index before its entries
 		return true
 	case "initial configuration", "pre-vote successful, starting election", "entering leader state": // other log lines report the same events
 		return true
-	case "heartbeat timeout reached, starting election": // a node that has just started has no leader to lose
+	case "heartbeat timeout reached, starting election": // normal right after startup, when the node has not had a leader yet
 		i := slices.Index(args, any("last-leader-id"))
 		return i >= 0 && i+1 < len(args) && fmt.Sprint(args[i+1]) == ""
 	}
@@ -113,7 +113,7 @@ func (h *hclogger) emit(level slog.Level, msg string, args []any) {
 		if i%2 == 0 {
 			a = strings.ReplaceAll(fmt.Sprint(a), "-", "_")
 		} else if k := attrs[i-1]; level < slog.LevelWarn || k == "peer" || k == "target" || k == "server_id" {
-			limitKey += fmt.Sprint(a) // warnings and errors are rate limited per peer, lower levels per set of attributes
+			limitKey += fmt.Sprint(a) // rate limit warnings and errors per peer, and other messages per set of attributes
 		}
 		attrs[i] = a
 	}

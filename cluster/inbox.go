@@ -29,7 +29,7 @@ type inbox struct {
 	stallTimeout time.Duration          // how long to wait for more data in the middle of a snapshot
 	done         <-chan struct{}
 
-	deliverMu sync.Mutex // serializes requests from Raft's transport and from feeds
+	deliverMu sync.Mutex // serializes requests from Raft's transport and the extra replication connections
 }
 
 // run delivers incoming requests to Raft one at a time.
@@ -84,7 +84,7 @@ func (b *inbox) startElection() {
 func (b *inbox) skipApplied(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	r := b.raft()
 	if r == nil || req.PrevLogEntry == 0 || req.PrevLogEntry >= r.LastIndex() {
-		return req // the usual case: the request does not overlap this node's log
+		return req // the usual case: the request contains no entries that this node already has
 	}
 	known := r.AppliedIndex()
 	if req.PrevLogEntry > known || !b.hasGap(req.PrevLogEntry, min(known, req.PrevLogEntry+uint64(len(req.Entries)))) {

@@ -46,7 +46,7 @@ type joinRequest struct {
 	Version   string   `json:"version,omitempty"`
 	Proto     [2]uint8 `json:"proto"`                // lowest and highest supported command protocol
 	Replaces  string   `json:"replaces,omitempty"`   // the node's ID before Rejoin; the leader removes that member first
-	NotBefore uint64   `json:"not_before,omitempty"` // the configuration index that the leader returned for the first join request
+	NotBefore uint64   `json:"not_before,omitempty"` // Raft configuration index at which the leader confirmed that the ID was unused
 }
 
 type joinResponse struct {
@@ -175,7 +175,7 @@ func (n *Node) tryJoin(ctx context.Context) error {
 		addrs := clusters[id.ClusterID]
 		switch {
 		case id.Promise == id.ClusterID:
-			return nil // this node is a founding member, so the leader will contact it
+			return nil // this node is in the initial Raft configuration, so the leader will contact it
 		case len(addrs) > 0:
 			return n.join(ctx, stepAdd, addrs)
 		case len(clusters) > 0:

@@ -26,7 +26,7 @@ const generationMark = "# generation "
 // keyRing is a node's list of cluster keys. The first key is the one in use. Every change increments the generation,
 // and nodes adopt the highest generation they see, so a node that was down catches up on the changes it missed.
 type keyRing struct {
-	generation uint64 // 0 if the keys come from the key file and were never rotated
+	generation uint64 // number of key changes; 0 if the keys still come from the configured key file
 	keys       []transport.Key
 }
 
@@ -177,5 +177,5 @@ func (n *Node) setRing(ring keyRing) (keyRing, error) {
 }
 
 // KeyRing returns the keys that this node accepts, starting with the key in use. If no key is configured, it returns
-// the public lab key.
+// the publicly known default key.
 func (n *Node) KeyRing() []transport.Key { return slices.Clone(n.keys.get().keys) }

@@ -68,7 +68,7 @@ func TestRingSummary_supersedes(t *testing.T) {
 		a, b keyRing
 		want bool
 	}{
-		{ringOf(0, 1, 2), ringOf(0, 1), false}, // a ring with generation 0 never supersedes another
+		{ringOf(0, 1, 2), ringOf(0, 1), false}, // keys that were never rotated (generation 0) never replace another node's keys
 		{ringOf(1, 1), ringOf(0, 1, 2), true},
 		{ringOf(2, 1), ringOf(1, 1, 2), true},
 		{ringOf(1, 1, 2), ringOf(2, 1), false},

@@ -40,7 +40,7 @@ func patientThree(t *testing.T) (a *member, all []*member, wall *atomic.Bool) {
 		if id == "b" {
 			cfg.dial = behind(&atA)
 		} else {
-			cfg.Timing.Lease = 5 * time.Hour // keep this node from starting an early election, which prevents split votes
+			cfg.Timing.Lease = 5 * time.Hour // a long lease keeps c from running for leader, so that b and c cannot split the vote
 		}
 		all = append(all, start(t, cfg))
 	}

@@ -152,7 +152,8 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	for ctx.Err() == nil {
 		term = r.CurrentTerm()
 		err := n.barrier(ctx)
-		// The barrier counts only if this node was the leader in the same term before and after it.
+		// Trust the result of the Raft barrier only if this node remained the leader in the same term while waiting for
+		// it.
 		if err == nil && r.CurrentTerm() == term && r.State() == raft.Leader {
 			if err = n.initCluster(ctx); err == nil {
 				return term, true

@@ -28,7 +28,7 @@ func TestLeadership_workHangs(t *testing.T) {
 		return []byte("init")
 	}
 	b := start(t, cfg)
-	t.Cleanup(end) // unblock InitCommand, or the node could not stop
+	t.Cleanup(end) // unblock the test's InitCommand callback, so that the node can stop
 	all := []*member{a, b}
 	waitVoters(t, all, "a", "b")
 

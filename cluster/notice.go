@@ -12,10 +12,10 @@ import (
 // A notice is an AppendEntries request without entries, like the one Raft would send later. It never commits past its
 // PrevLogEntry, so a lost or delayed notice is harmless.
 type notifier struct {
-	// committed returns the commit index if this node is the leader in term and peer is a member. Otherwise it returns
-	// 0.
+	// committed returns Raft's commit index if this node is the leader in the given term and peer is a member.
+	// Otherwise it returns 0.
 	committed func(term uint64, peer raft.ServerID) uint64
-	connect   func(raft.ServerID) *feed // opens a feed to a follower without blocking
+	connect   func(raft.ServerID) *feed // opens an extra replication connection to a follower without blocking
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*replica
@@ -65,7 +65,7 @@ func (n *notifier) forget(id raft.ServerID) {
 	}
 }
 
-// commit sends notices to the followers after the commit index has advanced. It does not block.
+// commit tells the followers that the commit index has advanced. It does not block.
 func (n *notifier) commit() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -74,7 +74,7 @@ func (n *notifier) commit() {
 	}
 }
 
-// sendNotice sends a commit notice if the follower can commit more entries. The caller must hold n.mu.
+// sendNotice sends the follower a new commit index if that lets it commit more entries. The caller must hold n.mu.
 func (n *notifier) sendNotice(id raft.ServerID, f *replica) {
 	committed := n.committed(f.last.Term, id)
 	if committed == 0 {
@@ -85,7 +85,7 @@ func (n *notifier) sendNotice(id raft.ServerID, f *replica) {
 		return
 	}
 	notice := &feedRequest{req: f.last}
-	if notice.req.LeaderCommitIndex = index; index > f.last.PrevLogEntry { // the index covers unacknowledged entries, which arrive before this request
+	if notice.req.LeaderCommitIndex = index; index > f.last.PrevLogEntry { // the follower has not acknowledged these entries yet, but gets them before this request
 		notice.req.PrevLogEntry, notice.req.PrevLogTerm = index, f.last.Term
 	}
 	if f.feed.post(notice) {

@@ -110,8 +110,8 @@ func (n *Node) ownStatus(id disk.Identity) nodeStatus {
 	return s
 }
 
-// mergeClaims merges the address claims received from another node of this cluster. Relayed claims of non-members are
-// ignored; otherwise two nodes would pass a removed node's address back and forth forever.
+// mergeClaims adds the member addresses received from another node of this cluster to the address book. Relayed
+// addresses of non-members are ignored; otherwise two nodes would pass a removed node's address back and forth forever.
 func (n *Node) mergeClaims(id string, c addressClaim, known map[string]addressClaim) {
 	if servers := n.servers(); len(servers) > 0 {
 		known = maps.Clone(known)
@@ -128,8 +128,8 @@ func (n *Node) fetchStatus(ctx context.Context, addr string) (nodeStatus, error)
 	return n.fetchStatusWithDigest(ctx, addr, 0)
 }
 
-// fetchStatusWithDigest is like fetchStatus, but leaves this node's list of member addresses out of the request if the
-// list's hash equals digest, the hash that the remote node last reported.
+// fetchStatusWithDigest is like fetchStatus, but omits the member addresses from the request if the remote node already
+// has the same ones. digest is the hash of the addresses that the remote node last reported.
 func (n *Node) fetchStatusWithDigest(ctx context.Context, addr string, digest uint64) (nodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.RPC)
 	defer cancel()

@@ -190,7 +190,7 @@ func (n *Node) applied() uint64 {
 		done = max(done, lastSnapshot(r))
 	}
 	if done >= n.store.LastFSMIndex() {
-		return max(done, sent) // any entries after index done are internal to Raft and need not be applied
+		return max(done, sent) // the entries after index done are internal to Raft, so they count as applied
 	}
 	return done
 }

@@ -100,7 +100,7 @@ func (r Recovery) rewrite(d *disk.Dir, self SurveyMember) (err error) {
 	}
 	next := d.Identity()
 	next.ClusterID, next.NonVoter, next.MemberSince, next.Servers, next.Promise, next.NotBefore = r.ClusterID, false, 1, nil, "", 0
-	next.QuarantinedAt = 0 // the recovered node is the only member, so its state cannot have diverged
+	next.QuarantinedAt = 0 // lift the quarantine: the only member's state cannot differ from a majority's
 	if err := s.Own(next); err != nil || failed != nil {
 		return firstErr(failed, err)
 	}

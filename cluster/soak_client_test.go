@@ -72,7 +72,7 @@ func (c *soakClient) read(n *soakNode, register string, level linear.Level) {
 		err = n.WaitApplied(ctx, index)
 	}
 	if err != nil {
-		return // a failed read is not recorded in the history
+		return // a failed read is left out of the history for the linearizability check
 	}
 	got := valueOf(n.store.View(), register)
 	op.Got, op.Return = got.value, c.h.Now()

@@ -134,7 +134,7 @@ func (m *nemesis) removeWhenFull() string {
 
 func (m *nemesis) fill() string {
 	id := m.pick().ID()
-	m.diskOf(id).left.Store(int64(m.rng.IntN(2)) * testReserve) // randomly leave either no free space or just enough for the reserve file
+	m.diskOf(id).left.Store(int64(m.rng.IntN(2)) * testReserve) // randomly leave the disk with no free space or just enough for the reserve file
 	return "fill " + id
 }
 

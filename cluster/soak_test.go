@@ -203,7 +203,8 @@ func idsOf(nodes []*soakNode) (ids []string) {
 	return ids
 }
 
-// settled records in h, until stop is closed, the times at which all running nodes are in the same Raft term.
+// settled samples the running nodes until stop is closed, and records in h each time at which they are all in the same
+// Raft term.
 func (c *soakCluster) settled(h *linear.History, stop <-chan struct{}) {
 	for {
 		select {

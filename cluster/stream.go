@@ -27,7 +27,7 @@ type streamLayer struct {
 	cancel context.CancelFunc
 
 	mu     sync.Mutex
-	conns  map[*trackedConn]struct{} // open connections; nil once the fence method has closed them
+	conns  map[*trackedConn]struct{} // open connections; nil after streamLayer.fence has closed them all
 	closed chan struct{}
 }
 

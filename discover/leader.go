@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	lookupTimeout = 15 * time.Second // limits one lookup, including its follow-up queries
-	storeTimeout  = 15 * time.Second // limits one commit
+	lookupTimeout = 15 * time.Second // timeout for one DNS lookup, including its follow-up queries
+	storeTimeout  = 15 * time.Second // timeout for committing one change to the Raft log
 
-	// minTTL and maxTTL limit the time between two successful lookups.
+	// minTTL and maxTTL are the shortest and longest interval between two successful DNS lookups.
 	minTTL = time.Second
 	maxTTL = time.Minute
 	// maxRetry limits the delay after a failed lookup.
 	maxRetry = 5 * time.Second
 
 	failureThreshold = 3                // consecutive failures after which a working pool is reported as failing
-	rewordDelay      = 10 * time.Minute // minimum interval between status updates that change only the text
+	rewordDelay      = 10 * time.Minute // minimum interval between discovery status updates that differ only in their message
 	// maxReports limits a pool's status updates per reportWindow, so that flapping lookups cannot flood the Raft log.
 	maxReports   = 4
 	reportWindow = 10 * time.Minute
@@ -225,7 +225,7 @@ func (f *poolWatcher) reportStatus(ctx context.Context, said state.DiscoveryStat
 	if said.Failing {
 		f.l.cfg.Log.Warn("DNS lookup for a pool failed; keeping its current backends", "pool", f.pool, "error", said.Text)
 	}
-	_ = f.l.do(ctx, state.Command{Type: state.TypeStates, Discoveries: []state.DiscoveryChange{{Pool: f.pool, Was: p.Discovery.Epoch, DiscoveryState: said}}}) // on error, the next lookup tries again
+	_ = f.l.do(ctx, state.Command{Type: state.TypeStates, Discoveries: []state.DiscoveryChange{{Pool: f.pool, Was: p.Discovery.Epoch, DiscoveryState: said}}}) // ignore the error: the status is reported again after the next lookup
 }
 
 // worthReporting reports whether a pool's new discovery status (said) differs enough from the committed status (known)

@@ -124,7 +124,7 @@ func plan(v *state.View, p *state.Pool, a Answer, m *presence, now time.Time) (o
 	}
 	for _, id := range slices.Sorted(maps.Keys(wanted)) {
 		switch _, taken := v.Backend(id); {
-		case taken: // an operator created this ID, or moved the backend to another pool
+		case taken: // an operator created a backend with this ID, or moved it to another pool
 		case room <= 0:
 			out.omitted++
 		default:

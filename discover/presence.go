@@ -9,11 +9,12 @@ const (
 	minMissingResponses = 3                // consecutive responses that must lack a server before it is removed
 	minMissingTime      = 10 * time.Second // minimum time that a server must be missing before it is removed
 
-	// gapFactor delays removals if the name server returns a different subset of the records each time. A server is
-	// then removed only after it has been missing gapFactor times as long as any server that later reappeared.
+	// gapFactor delays the removal of backends if the name server returns a different subset of the records each time.
+	// A missing server is then removed only after gapFactor times the longest absence of any server that later
+	// reappeared.
 	gapFactor = 4
 	maxGap    = 25  // a server that returns after missing more DNS responses than this counts as new
-	gapsKept  = 200 // number of DNS responses after which presence.gaps starts a new period
+	gapsKept  = 200 // length, in DNS responses, of each period over which the longest absence is tracked
 )
 
 // presence tracks for how many DNS responses each server has been missing. Some name servers return a different subset
@@ -22,7 +23,7 @@ const (
 type presence struct {
 	answers int    // number of complete responses seen
 	returns uint32 // bit i is set if a missing server reappeared i responses ago
-	gaps    [2]int // most consecutive responses that lacked a server, in the current and previous period
+	gaps    [2]int // longest absence of a server, in DNS responses, in the current and previous period
 	last    map[string]sighting
 }
 

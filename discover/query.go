@@ -156,7 +156,7 @@ func describeError(err error) string {
 	var op *net.OpError
 	var timeout net.Error
 	switch {
-	case errors.Is(err, net.ErrClosed), errors.As(err, &timeout) && timeout.Timeout(): // ErrClosed means that the whole lookup timed out
+	case errors.Is(err, net.ErrClosed), errors.As(err, &timeout) && timeout.Timeout(): // the connection is closed (ErrClosed) when the whole lookup times out
 		return "does not answer"
 	case errors.As(err, &code):
 		return "cannot be reached: " + code.Error()

@@ -25,15 +25,15 @@ type principal struct {
 	ref    string // identifies the caller's b3scale account or agent
 	actor  string // name recorded in the change history
 	scopes []scope
-	// readOnly and hideSecrets restrict lbnode tokens that do not have the admin role.
+	// readOnly and hideSecrets are restrictions that apply to a caller whose lbnode token lacks the admin role.
 	readOnly, hideSecrets bool
 	open                  bool // the request was accepted without a token because authentication is off
 }
 
 func (p principal) has(s scope) bool { return slices.Contains(p.scopes, s) }
 
-// agent reports whether the caller is an agent. An agent sees only its own backend, even if it also has the admin
-// scope.
+// agent reports whether the caller is b3scaleagent, which runs on a BigBlueButton server. An agent sees only its own
+// backend, even if it also has the admin scope.
 func (p principal) agent() bool { return p.has(scopeNode) }
 
 // identify authenticates a request.

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// told is a fake implementation of Callbacks that records the last callback it received.
+// told is a fake implementation of Callbacks that records the most recent callback.
 type told struct{ got string }
 
 func (c *told) ServeB3scale(_ http.ResponseWriter, r *http.Request, frontend, to string) {

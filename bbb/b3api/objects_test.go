@@ -103,7 +103,7 @@ func TestBackends_refusals(t *testing.T) {
 	}
 }
 
-// The host filter matches equivalent URLs unless the match is ambiguous.
+// The host query parameter also matches a differently spelled URL of a backend, unless it would match several backends.
 func TestBackends_byHost(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -32,7 +32,8 @@ func changedFields(v *state.View, body []byte, kind state.Kind, id string, updat
 	return body
 }
 
-// without returns the JSON object body with every member removed that has the same value in other, recursively.
+// without removes from the JSON object body every member that has the same value in other, including members of nested
+// objects.
 func without(body []byte, other any) []byte {
 	var sent, had map[string]any
 	seen, err := json.Marshal(other)

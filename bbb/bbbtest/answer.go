@@ -193,8 +193,8 @@ func (m *Meeting) write() string {
 	return text + "<notInAnyVersion a=\"1\"/>\n"
 }
 
-// known handles the API calls that only check for a meeting: it responds with SUCCESS if the meeting exists, and with
-// notFound otherwise.
+// known handles the API calls for which the fake server only checks that the meeting exists. It responds with SUCCESS
+// or notFound.
 func (s *Server) known(w http.ResponseWriter, _ *http.Request, c Call) {
 	if _, ok := s.meetings[c.Params["meetingID"]]; !ok {
 		write(w, failed("notFound", "A meeting with that ID does not exist"))

@@ -14,7 +14,7 @@ type Fault struct {
 	Call  string // name of the affected call; empty means all calls
 	Times int    // number of calls to affect; 0 means unlimited
 
-	Act       bool          // process the call normally before injecting the fault into its response
+	Act       bool          // execute the API call before failing, so that the call still takes effect
 	Slow      time.Duration // delay the response
 	Hang      bool          // block until the client disconnects
 	Gate      chan struct{} // respond once the channel is closed

@@ -468,7 +468,7 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// Callbacks for existing meetings still work after a tenant's secret changes or a server is deleted.
+// Callbacks for existing meetings still work after a tenant's secret is changed or a BigBlueButton server is deleted.
 func TestProxy_formerSecrets(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)

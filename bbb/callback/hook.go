@@ -45,7 +45,7 @@ func (p *Proxy) event(w http.ResponseWriter, r *http.Request, v *state.View, f *
 		}
 	}
 	if via, err := url.Parse(h.Via); err == nil && form.Has("domain") {
-		form.Set("domain", via.Hostname()) // replace the BigBlueButton server's host name with the cluster's, which the tenant knows
+		form.Set("domain", via.Hostname()) // show the tenant the cluster's host name, not the BigBlueButton server's
 	}
 	status, err := p.forwardEvent(r.Context(), f, h, form, style)
 	switch Decide(status) {

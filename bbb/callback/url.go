@@ -46,7 +46,7 @@ func sealOf(text, secret string) []byte {
 	return mac.Sum(nil)[:16]
 }
 
-// unseal decodes a token produced by target.seal and verifies it against the tenant's current and former secrets.
+// unseal decodes a token produced by target.seal and verifies it against the tenant's current and previous secrets.
 func (p *Proxy) unseal(token string) (target, *state.Frontend, bool) {
 	v := p.Store.View()
 	var t target

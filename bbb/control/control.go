@@ -36,8 +36,8 @@ type Config struct {
 	Subscription func(f *state.Frontend, h *state.Hook, m *state.Meeting) sign.Params
 	// Timeout limits each call to a server.
 	Timeout time.Duration
-	// ReserveFor is how long an unconfirmed meeting stays in the state while the server that it was assigned to does
-	// not list it. A meeting is unconfirmed until its create call is known to have succeeded.
+	// ReserveFor is how long a meeting is kept in the replicated state if its create call is not known to have
+	// succeeded and its assigned server does not list it.
 	ReserveFor time.Duration
 	// At is the maximum number of meetings that End ends concurrently.
 	At int

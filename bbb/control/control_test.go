@@ -34,7 +34,7 @@ type world struct {
 	servers map[string]map[string]string // server -> meeting ID -> internal ID, which starts with "b3-" if b3scale created the meeting
 	people  map[string]int               // attendee counts by internal ID
 	dead    map[string]bool
-	come    string // internal ID of a meeting that gains an attendee when its server is queried for it
+	come    string // internal ID of a meeting that a user joins just before the server is asked about it
 	ends    []string
 	calls   int
 }

@@ -20,8 +20,8 @@ func TestReconcile_copies(t *testing.T) {
 		want string
 		ends int
 	}{
-		// b3scale, still running alongside this cluster, recreates the meeting on another server when the first server
-		// fails.
+		// b3scale, which still runs alongside this cluster, recreates the meeting on a second server after the first
+		// server fails.
 		{"of b3scale, moved by b3scale", func(w *world) {
 			w.servers["a"][sid("room")], w.people["b3-0"] = "b3-0", 5
 			w.poll("a", 3)
@@ -81,7 +81,7 @@ func TestReconcile_copies(t *testing.T) {
 		}, "room@a!", 0},
 		{"ours that was left, while the pool is watched", func(w *world) { w.left(); w.watching("true"); w.poll("a", 4) }, "room@b!, stale room@a", 0},
 		{"until it no longer is", func(w *world) { w.left(); w.watching("true"); w.poll("a", 4); w.watching("false"); w.poll("a", 4) }, "room@b!", 1},
-		// Version 0.1.0 marked a duplicate meeting to be ended even if b3scale had created it.
+		// lbnode 0.1.0 scheduled duplicate meetings to be ended even if b3scale had created them.
 		{"b3scale's that was noted", func(w *world) {
 			both(w)
 			w.do(state.BBBOp{Confirm: &state.ConfirmMeeting{Frontend: "uni", ID: "room", ServerID: sid("room"), BackendID: "b", InternalID: "b3-1"}})

@@ -14,7 +14,7 @@ import (
 type seen struct {
 	missing map[string]absence      // meetings in the replicated state that the poll did not return, by server-side ID
 	unknown map[string]string       // internal IDs of polled meetings that are not in the replicated state, by server-side ID
-	clean   map[string]*state.Stale // stale copies of meetings; the poll no longer lists these copies
+	clean   map[string]*state.Stale // meeting copies that were waiting to be ended and that the poll did not return
 	hooks   map[string]bool         // hooks registered on the server; see [Control.subscribe]
 }
 
@@ -209,7 +209,7 @@ func (r *reconciliation) checkUnknown(on *load.Running) {
 	case elsewhere && m.InternalID == on.InternalID: // same meeting, not a duplicate: two backends point to one BigBlueButton server
 	case !elsewhere, on.Attendees > 0 && !r.occupied(m):
 		r.change(i.Adopt(r.v, f.ID, id)...)
-	case i.Spare(r.v) && m.InternalID != "": // without the stored meeting's internal ID, i cannot be identified as a duplicate
+	case i.Spare(r.v) && m.InternalID != "": // i is a duplicate only if m's internal ID is known and differs from i's
 		r.change(state.BBBOp{Confirm: &state.ConfirmMeeting{
 			Frontend: f.ID, ID: id, BackendID: r.poll.Backend, ServerID: on.ServerID, InternalID: on.InternalID, CreateTime: on.CreateTime,
 		}})

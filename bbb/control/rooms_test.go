@@ -40,7 +40,7 @@ func TestReconcile_breakoutRooms(t *testing.T) {
 	}
 }
 
-// The leader registers each missing hook on a server exactly once.
+// The leader registers each of a tenant's webhooks on a meeting's BigBlueButton server exactly once.
 func TestPolled_tellsOfHooks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

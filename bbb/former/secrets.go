@@ -16,8 +16,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Secrets holds the former secrets of servers and tenants. The zero value is ready to use, and it is safe for
-// concurrent use.
+// Secrets holds the replaced and deleted secrets of BigBlueButton servers and tenants. The zero value is ready to use,
+// and it is safe for concurrent use.
 type Secrets struct {
 	servers place.Servers
 
@@ -37,7 +37,7 @@ type owner struct {
 	} `json:"bbb"`
 }
 
-// secret is a former secret and the time at which it was removed.
+// secret is a secret that is no longer configured, with the time at which it was removed.
 type secret struct {
 	Tenant string    `json:"frontend,omitempty"` // frontend ID; empty for a server's secret
 	Text   string    `json:"secret"`
@@ -48,7 +48,8 @@ func (x secret) expired(v *state.View, now time.Time) bool {
 	return now.Sub(x.Until) >= time.Duration(v.Settings().KeepsSecrets())
 }
 
-// Accepted returns the current and unexpired former secrets of all BigBlueButton servers.
+// Accepted returns the current secrets of all BigBlueButton servers, and their previous secrets that have not expired
+// yet.
 func (s *Secrets) Accepted(v *state.View, now time.Time) (out []string) {
 	for _, b := range s.servers.All(v) {
 		out = append(out, b.BBB.Secrets...)
@@ -56,10 +57,10 @@ func (s *Secrets) Accepted(v *state.View, now time.Time) (out []string) {
 	return append(out, s.Servers(v, now)...)
 }
 
-// Servers returns the unexpired former secrets of BigBlueButton servers.
+// Servers returns the previous secrets of BigBlueButton servers that have not expired yet.
 func (s *Secrets) Servers(v *state.View, now time.Time) []string { return s.Tenant(v, "", now) }
 
-// Tenant returns the unexpired former secrets of a frontend.
+// Tenant returns the previous secrets of a frontend that have not expired yet.
 func (s *Secrets) Tenant(v *state.View, id string, now time.Time) (out []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +112,7 @@ func dropped(was, is []byte) []string {
 	if !bytes.Contains(was, []byte(`"secret`)) || json.Unmarshal(was, &before) != nil || is != nil && json.Unmarshal(is, &after) != nil {
 		return nil
 	}
-	if after.AdminState == state.AdminDecommissioned { // count the secrets as removed now, because deleting the drained backend adds no history entry
+	if after.AdminState == state.AdminDecommissioned { // record the secrets now: the backend's later automatic deletion is not in the history
 		after = owner{}
 	}
 	return slices.DeleteFunc(append(before.BBB.Secrets, before.Secret), func(x string) bool {

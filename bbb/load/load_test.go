@@ -154,7 +154,7 @@ func TestTable_load(t *testing.T) {
 	check("one of them has come", place.Load{Meetings: 2, Attendees: 13, Shortfall: 17, Joins: 1})
 	now = now.Add(time.Second)
 	tab.Report("a", Report{Counted: true, Meetings: 7, Attendees: 70})
-	tab.Report("a", Report{}) // a heartbeat without counts
+	tab.Report("a", Report{}) // an agent heartbeat, which has no meeting or attendee counts
 	if l := load(); l.Meetings != 8 || l.Attendees != 70 || l.Joins != 0 {
 		t.Errorf("by the agent: %+v", l)
 	}

@@ -18,7 +18,7 @@ type Report struct {
 	Counted   bool    `json:"counted,omitempty"`
 	Meetings  int     `json:"meetings,omitempty"`
 	Attendees int     `json:"attendees,omitempty"`
-	Load      float64 `json:"load,omitempty"` // in agent-defined units, for the least_load algorithm
+	Load      float64 `json:"load,omitempty"` // server load in units that the agent chooses; used by the least_load algorithm
 }
 
 // Event is an agent's report about one meeting.
@@ -108,8 +108,9 @@ func (t *Table) AskedAt(id string, index uint64) {
 	t.server(id).index = index
 }
 
-// Lacks reports whether the server is known not to have the meeting: its last poll succeeded, began at log index since
-// or later, and did not list the meeting. The since argument must be positive.
+// Lacks reports whether a BigBlueButton server is known not to have a meeting. That requires a successful last poll
+// that did not list the meeting and that began when the Raft log index was at least since. The since argument must be
+// positive.
 func (t *Table) Lacks(backendID, serverID string, since uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,7 +152,7 @@ func (t *Table) Report(id string, r Report) {
 		t.updates.Reports = map[string]Report{}
 	}
 	if !r.Counted && t.updates.Reports[id].Counted {
-		return // a heartbeat has no counts, so keep the pending report, which other nodes have yet to receive
+		return // do not overwrite a report that is waiting to be shared with a mere heartbeat
 	}
 	t.updates.Reports[id] = r
 }
@@ -218,7 +219,7 @@ func (t *Table) TakeUpdates() Updates {
 	return n
 }
 
-// Keep deletes from the table every server for whose ID the given function returns false.
+// Keep removes from the table the servers whose IDs do not satisfy the predicate there.
 func (t *Table) Keep(there func(id string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -56,7 +56,7 @@ func Recordings(v *state.View, frontend string, in api.RecordingsInput) (changes
 		changes = append(changes, ops)
 	}
 	for r := range v.RecordingsOf(frontend, "") {
-		if r.Published && !listed[r.ID] && fromList(r) { // the other load balancer has deleted the recording, but its files may remain
+		if r.Published && !listed[r.ID] && fromList(r) { // deleted in the other load balancer, although the recording's files may remain
 			out.Withdrawn++
 			changes = append(changes, []state.BBBOp{unpublish(r.ID)})
 		}
@@ -132,7 +132,7 @@ func visible(old, next *state.Recording) (ops []state.BBBOp) {
 		return nil
 	}
 	ops = append(ops, state.BBBOp{PatchRecordings: &state.PatchRecordings{IDs: []string{old.ID}, Visibility: next.Visibility}})
-	if !next.Published { // setting a visibility also publishes the recording, so unpublish it afterward
+	if !next.Published { // changing the visibility publishes the recording, so unpublish it afterward
 		ops = append(ops, unpublish(old.ID))
 	}
 	return ops

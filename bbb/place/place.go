@@ -44,7 +44,7 @@ type Verdict struct {
 	ID      string
 	OK      bool
 	Stress  float64        // weighted load; the server with the lowest value gets the meeting
-	Reasons []state.Reason // why the server is ineligible, or its load if it is eligible
+	Reasons []state.Reason // the reasons why the server is ineligible, or a description of its load
 }
 
 // Rank evaluates the candidates and sorts them with eligible servers first, in order of increasing load.

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	maxSingleCopy  = 5 << 30        // S3 copies larger objects only in parts
-	commitTimeout  = time.Hour      // limits the copying of one upload
-	cleanupTimeout = time.Minute    // limits the removal of one upload's temporary objects
-	abandonedAfter = 48 * time.Hour // the age at which a temporary object can no longer belong to a running upload
+	maxSingleCopy  = 5 << 30        // size in bytes above which S3 requires a multipart copy
+	commitTimeout  = time.Hour      // timeout for copying an upload's files to their final keys
+	cleanupTimeout = time.Minute    // timeout for removing an upload's temporary objects
+	abandonedAfter = 48 * time.Hour // age after which a temporary S3 object is assumed to be left over from a crash
 )
 
 // bucketUpload stores files under a temporary key prefix until Commit, so that a failed upload leaves an earlier upload
 // of the same recording intact.
 type bucketUpload struct {
 	b        *Bucket
-	temp, to string           // key prefixes
+	temp, to string           // S3 key prefixes for the temporary and the final location of the files
 	sizes    map[string]int64 // the size of each uploaded file, by name
 }
 

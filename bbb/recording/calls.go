@@ -81,7 +81,7 @@ func (s *Service) answer(r *http.Request, f *state.Frontend, call string, p sign
 		_, err = s.do(r.Context(), state.BBBOp{PatchRecordings: &state.PatchRecordings{IDs: ids, Frontend: f.ID, Published: &publish}})
 		return xml.Answer(xml.Field{Name: "published", Text: strconv.FormatBool(publish)}), err
 	case "updateRecordings":
-		if behind != nil && p.Get("protect") != "" { // with stale state, applying the protect parameter could republish an unpublished recording
+		if behind != nil && p.Get("protect") != "" { // if this node lags, changing the protection could republish a hidden recording
 			return nil, behind
 		}
 		return s.update(r, f, v, ids, p)

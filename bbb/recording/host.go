@@ -41,7 +41,7 @@ func (s *Service) Allows(r *http.Request, target string) bool {
 		return false
 	}
 	v := s.cfg.Store.View()
-	for _, segment := range segments { // use the first recording ID in the path, because slide directories later in it also look like IDs
+	for _, segment := range segments { // use the first match, because slide directory names also look like recording IDs
 		id := segment
 		if _, known := v.Recording(id); !known {
 			id = recordIDs.FindString(segment)

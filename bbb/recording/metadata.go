@@ -89,7 +89,7 @@ func Parse(doc []byte) (state.Recording, error) {
 	r.Start, r.End = millis(m.Start), millis(m.End)
 	r.Participants = int(number(m.Participants))
 	r.Visibility = state.VisibilityOf(r.Metadata)
-	r.Published = (m.State == "" || m.State == "published") && m.Published != "false" // metadata.xml has a different state if the recording was unpublished or deleted
+	r.Published = (m.State == "" || m.State == "published") && m.Published != "false" // metadata.xml records whether the recording was unpublished or deleted
 	for _, p := range m.Playback {
 		f, err := p.format()
 		if err != nil {

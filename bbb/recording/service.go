@@ -44,8 +44,8 @@ type Config struct {
 	MaxUpload int64
 	// CatchUp blocks until Store has caught up with the leader. If it is nil, Store is assumed to be current.
 	CatchUp func(ctx context.Context) error
-	// Former provides the servers' replaced secrets that are still valid. If it is nil, only the replaced secrets that
-	// are still in the change history are accepted.
+	// Former provides the previous secrets of BigBlueButton servers, which remain valid for a while. If it is nil, a
+	// previous secret is accepted only while it is in the change history.
 	Former *former.Secrets
 }
 

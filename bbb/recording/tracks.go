@@ -16,9 +16,9 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Each text track that a tenant adds is stored as a separate format named track.KIND.LANG, so it can be stored and
-// replaced like any other format. As in uploaded recordings, captions.json lists the track and caption_LANG.vtt holds
-// its text.
+// A text track (subtitles or captions) that a tenant uploads is stored as an extra playback format of the recording,
+// named track.KIND.LANG, so it can be stored and replaced like any other format. As in uploaded recordings,
+// captions.json lists the track and caption_LANG.vtt holds its text.
 const (
 	trackType    = "track."
 	captionsFile = "captions.json"

@@ -98,7 +98,7 @@ func (s *Service) closeUpload(up Upload) {
 // verifyUpload checks that a request is signed with a server's secret and has not expired.
 func (s *Service) verifyUpload(r *http.Request, call string) (sign.Params, error) {
 	v := s.cfg.Store.View()
-	secrets := s.cfg.Former.Accepted(v, s.cfg.Now()) // accept former secrets too, because a deleted server may still upload recordings
+	secrets := s.cfg.Former.Accepted(v, s.cfg.Now()) // previous secrets are accepted too: a deleted server may still upload recordings
 	p, _, err := sign.Check(sign.Request{Call: call, Query: r.URL.RawQuery}, secrets)
 	if err != nil {
 		return nil, errUpload{http.StatusUnauthorized, "the checksum does not match any server's secret"}

@@ -11,8 +11,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// justMade is the age up to which a recording counts as newly produced by its server, rather than migrated from another
-// load balancer.
+// justMade is the maximum age of a recording that is treated as newly produced by its server. Older recordings may have
+// been migrated from another load balancer.
 const justMade = 15 * time.Minute
 
 // moved reports whether a recording was previously managed by another load balancer. Such a recording may have been

@@ -78,7 +78,7 @@ type Client struct {
 type key struct {
 	secret string
 	hash   sign.Algorithm
-	failed time.Time // when the server last rejected all secret and hash combinations; zero if this one worked
+	failed time.Time // when the server last rejected every key; zero if it accepted this key
 }
 
 // maxKnown limits the number of servers whose keys are cached.
@@ -262,7 +262,7 @@ func (c *Client) callWithKey(ctx context.Context, s Server, call string, p sign.
 		var head, rest sign.Params
 		for _, q := range p {
 			if q.Name == "meetingID" || q.Name == "name" {
-				head = append(head, q) // keep these in the URL: some server versions reject the checksum of an empty query
+				head = append(head, q) // keep these parameters in the URL: some servers reject a checksum over an empty query
 			} else {
 				rest = append(rest, q)
 			}

@@ -49,7 +49,7 @@ func (s *Service) sweepRecordings(ctx context.Context) {
 			}
 			last = v
 			continue
-		case <-tick.C: // catch deletions that happened while this node was down
+		case <-tick.C: // periodically remove the files of recordings deleted while this node was down
 			if s.cfg.Stale() {
 				continue
 			}

@@ -50,7 +50,7 @@ type Config struct {
 	Files            recording.Files
 	MaxUpload        int64
 	OwnDir           string // the recordings directory if it is local to this node; empty if it is shared
-	SecretsFile      string // file that stores the former secrets of tenants and servers
+	SecretsFile      string // file that stores the previous secrets of tenants and servers
 }
 
 // Service provides a node's BigBlueButton features.
@@ -161,7 +161,8 @@ func (s *Service) Run(ctx context.Context) {
 	work.Wait()
 }
 
-// keepSecrets saves former secrets before they drop out of the change history. It runs until ctx is canceled.
+// keepSecrets saves replaced and deleted secrets to a file before they drop out of the change history. It runs until
+// ctx is canceled.
 func (s *Service) keepSecrets(ctx context.Context) {
 	for v := range s.cfg.Store.Watch(ctx) {
 		if v.ClusterID == "" { // the node has not loaded the cluster's state yet

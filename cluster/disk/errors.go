@@ -15,6 +15,7 @@ var (
 	ErrFailed = errors.New("raft store failed")
 	// ErrRemoved means that the node is no longer a member of its cluster.
 	ErrRemoved = errors.New("node was removed from the cluster")
-	// ErrNoSpace means that the disk is full and the reserve is used up. Nothing was written.
+	// ErrNoSpace means that the disk is full, even after the space set aside in the reserve file was released. Nothing
+	// was written.
 	ErrNoSpace = errors.New("no disk space left for the log")
 )

@@ -33,8 +33,8 @@ type Identity struct {
 	NodeID    string `json:"node_id"`
 	ClusterID string `json:"cluster_id,omitempty"`
 	Phase     Phase  `json:"phase"`
-	// Epoch increases with every start and orders the node's address announcements. It is at least the current Unix
-	// time, so a node that reuses an ID with an empty data directory still has the higher epoch.
+	// Epoch is a version number for the node's address announcements. It increases with every start and is at least the
+	// current Unix time, so a new node that reuses an ID has a higher epoch than the old node.
 	Epoch uint64 `json:"epoch"`
 	// NonVoter records whether the node joined as a non-voter.
 	NonVoter bool `json:"non_voter,omitempty"`

@@ -62,7 +62,7 @@ func (r *Log) DeleteRange(lo, hi uint64) error {
 	if err != nil {
 		return err
 	}
-	tail := hi >= last // true if the end of the log is deleted, which compaction never does
+	tail := hi >= last // true if Raft is truncating the end of the log rather than compacting its start
 	if tail {
 		if err := r.space.Check(r.space.floor() / 4); err != nil {
 			return err

@@ -120,7 +120,7 @@ func (s *Space) Check(need int64) error {
 	switch {
 	case s.held && free < s.floor()+need:
 		s.releaseReserve()
-		free += s.reserve // the file system may not report the released space immediately
+		free += s.reserve // add the deleted reserve file, which the file system may not count as free yet
 		s.setFull(true, free)
 	case !s.held && free >= s.reserve+s.reserve/2:
 		if s.createReserve(); s.held {

@@ -70,7 +70,8 @@ func TestSpace(t *testing.T) {
 			if serr == nil && st.Size() != testReserve {
 				t.Errorf("the reserve has %d bytes", st.Size())
 			}
-			// The reserve is restored only when 1.5 times its size is free, which prevents flapping.
+			// The reserve file is recreated only when 1.5 times its size is free, so that it is not deleted and
+			// recreated in a loop.
 			d.left.Store(testReserve + testReserve/2 - 1)
 			if err := s.Check(0); s.Full() != tc.full || err != nil {
 				t.Errorf("with nearly enough: full %v, error %v", s.Full(), err)

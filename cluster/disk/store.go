@@ -16,7 +16,8 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// Keys in the stable store. The "lb." keys tie the log to identity.json.
+// Keys in Raft's stable store. The keys that start with "lb." hold the node and cluster IDs, which must match
+// identity.json.
 var (
 	keyClusterID = []byte("lb.cluster_id")
 	keyNodeID    = []byte("lb.node_id")

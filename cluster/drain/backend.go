@@ -16,7 +16,7 @@ const (
 	drainTimeout   = time.Second            // timeout for one member's response
 	drainPauseMin  = 2 * time.Millisecond   // initial polling interval
 	drainPauseMax  = 100 * time.Millisecond // maximum polling interval in a small cluster
-	drainPauseEach = 5 * time.Millisecond   // in a large cluster, the maximum polling interval is this times the member count
+	drainPauseEach = 5 * time.Millisecond   // maximum polling interval per member, used if the total exceeds drainPauseMax
 	commitTimeout  = time.Second            // how long to wait for the leader to commit the end of a drain
 )
 
@@ -135,7 +135,7 @@ func (b *Backends) poll(ctx context.Context, backendID string, index uint64, idl
 			st.Dead = append(st.Dead, m.ID)
 			return false
 		}
-		return m.Status != "left" // skip members that shut down; they cannot proxy until they get a new lease
+		return m.Status != "left" // skip members that have shut down; after a restart, they need a new lease to proxy
 	}) {
 		var a drainResponse
 		if r.Err == nil {

@@ -11,9 +11,9 @@ import (
 
 var _ gossip.State = (*acks)(nil)
 
-// acks records, for each node, the modify_index of the latest settings that the node has acknowledged. It is spread by
-// gossip, so that a new leader can compute when a node's lease expires even if it has never been in contact with that
-// node.
+// acks records, for each node, the modify_index of the latest fence_after setting that the node has confirmed it
+// enforces. It is spread by gossip, so that a new leader can compute when a node's lease expires even if it has never
+// been in contact with that node.
 type acks struct {
 	mu        sync.Mutex
 	by        map[string]ackEntry

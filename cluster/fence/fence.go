@@ -43,7 +43,7 @@ type Config struct {
 	Lease   Lease
 	Await   func(ctx context.Context, index uint64) error // blocks until the proxy has applied the state at index
 	Log     *slog.Logger
-	// Acknowledged is the Ack that was saved before the restart. Keep saves a newer Ack to disk.
+	// Acknowledged is the fence_after value that the node saved before it restarted. Keep saves a new value to disk.
 	Acknowledged Ack
 	Keep         func(Ack) error
 }
@@ -65,7 +65,7 @@ type Fence struct {
 	mu        sync.Mutex
 	mine      Ack
 	until     time.Time            // when the lease expires; zero if there is no lease yet
-	lapsed    bool                 // whether the lease had expired as of the last log message about it
+	lapsed    bool                 // whether the lease was last logged as expired
 	granted   map[string]time.Time // when this node, as the leader, last granted a lease to each member
 	term      uint64               // the most recent term in which this node was the leader
 	termStart time.Time            // when this node last became the leader
@@ -133,7 +133,7 @@ func (f *Fence) adopt(s *state.Settings) {
 		f.cfg.Lease.SetLease(time.Time{})
 	} else {
 		if limit := time.Now().Add(p.after()); f.until.IsZero() || f.until.After(limit) {
-			f.until = limit // fence_after was just enabled or shortened
+			f.until = limit // shorten the current lease, because fence_after was just enabled or reduced
 		}
 		f.cfg.Lease.SetLease(f.until)
 	}
@@ -178,8 +178,8 @@ func (f *Fence) catchUp(ctx context.Context, within time.Duration) error {
 	if err := f.cfg.Await(ctx, f.cfg.Store.View().Index); err != nil {
 		return err
 	}
-	// Restoring a snapshot can roll the settings back to an older version than this node has acknowledged, so check for
-	// any difference in the index.
+	// Compare the indexes with != rather than >, because restoring a snapshot can roll the settings back to an older
+	// version than this node has acknowledged.
 	if s := f.cfg.Store.View().Settings(); s.ModifyIndex != f.current().Index {
 		f.adopt(s)
 	}
@@ -331,7 +331,7 @@ func (f *Fence) Fenced(ctx context.Context) []string {
 	var ids []string
 	b, err := f.cfg.Cluster.Call(ctx, leader, fencedMethod, nil)
 	if err != nil || json.Unmarshal(b, &ids) != nil {
-		return nil // without a response, no member is known to be fenced
+		return nil // the leader did not respond, so no member's lease is known to have expired
 	}
 	return ids
 }

@@ -23,7 +23,7 @@ func TestLeaseExpired(t *testing.T) {
 	}
 }
 
-// The acknowledgment with the higher index wins, and only new acknowledgments are rebroadcast.
+// For each node, the acknowledgment of the newest settings index is kept, and only new acknowledgments are rebroadcast.
 func TestPromises(t *testing.T) {
 	t.Parallel()
 	p := newAcks()

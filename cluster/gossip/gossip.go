@@ -65,7 +65,7 @@ type Gossip struct {
 // Stats counts the messages that were lost since New.
 type Stats struct {
 	InboundDropped uint64 // received messages dropped from a full queue
-	PacketsDropped uint64 // small messages dropped before all their retransmissions were sent
+	PacketsDropped uint64 // small messages dropped from the queue before they were fully retransmitted
 	LargeDropped   uint64 // large messages dropped from a full queue
 	SendFailed     uint64 // failed attempts to send a large message to a member
 	Malformed      uint64 // messages or states that could not be merged

@@ -65,7 +65,8 @@ func TestAddState_smallMessages(t *testing.T) {
 			p.add(fmt.Sprintf("n%d/%d", i, j), uint64(j+1))
 		}
 	}
-	// Without full exchanges, lost packets are not repaired, so require only that most deltas arrive.
+	// Full state exchanges are disabled, so nothing repairs lost UDP packets. Require only that most of the updates
+	// arrive.
 	eventually(t, "deltas arrive", func() bool {
 		for _, p := range ps {
 			if len(p.set.snapshot()) < 3*each*9/10 {

@@ -27,7 +27,7 @@ const (
 // Member describes a node as seen from this node.
 type Member struct {
 	ID     string
-	Addr   string // ip:port of the cluster port
+	Addr   string // IP address and port for cluster traffic
 	Meta   Meta
 	Status Status
 	Since  time.Time // when Status last changed, by this node's clock

@@ -107,7 +107,7 @@ func decodeMeta(b []byte) (wireMeta, error) {
 	switch {
 	case len(b) >= 8:
 		m.Started = int64(readUint64(b))
-	case len(b) > 0: // Started is truncated; only a fully absent field, as in version 0.1.0, is valid
+	case len(b) > 0: // the Started field is truncated; it may be missing entirely (version 0.1.0), but not in part
 		return wireMeta{}, errMeta
 	}
 	if err := m.Validate(); err != nil {

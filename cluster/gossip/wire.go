@@ -5,11 +5,11 @@ import (
 	"errors"
 )
 
-// A message carries one delta of one state:
+// A gossip message carries one update (delta) to one registered State:
 //
 //	kind:u8 | len:u8 key | payload
 //
-// A full exchange carries all states in sequence:
+// A full state exchange carries every State in sequence:
 //
 //	( kind:u8 | len:u8 key | length:u32 | payload )*
 const (

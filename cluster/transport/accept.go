@@ -93,7 +93,7 @@ func (m *Mux) authorize(c *Conn, proto, proved string) (refusal, string) {
 	case m.full():
 		return refusedOther, fmt.Sprintf("too many connections (%d)", m.cfg.MaxConns)
 	case proto == ProtoRPC:
-		return accepted, "" // RPCs are authorized per request, because non-members may call some methods
+		return accepted, "" // RPC connections are authorized per request, because non-members may call some methods
 	case proto == "":
 		return refusedHello, "no protocol was requested"
 	}

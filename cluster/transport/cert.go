@@ -32,7 +32,7 @@ type credentials struct {
 	leaves    []*tls.Certificate  // this node's certificate for each key, in the order of keys
 	roots     []*x509.Certificate // the CA certificate for each key, in the order of keys
 	pools     []*x509.CertPool    // one pool per CA certificate, to tell which key signed a peer's certificate
-	clientCAs *x509.CertPool      // all roots
+	clientCAs *x509.CertPool      // pool with the CA certificates of all cluster keys
 }
 
 func newCredentials(keys []Key, nodeID string) (*credentials, error) {

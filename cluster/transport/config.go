@@ -17,8 +17,8 @@ type Config struct {
 	Addr string
 	// Advertise is the host or host:port that other nodes dial. If empty, it is derived from the bound address.
 	Advertise string
-	// Keys are the accepted cluster keys. The first key signs this node's certificate. If Keys is empty, the public
-	// LabKey is used, which is safe only on loopback.
+	// Keys are the accepted cluster keys. The first key signs this node's certificate. If Keys is empty, the publicly
+	// known LabKey is used, which is safe only on loopback.
 	Keys []Key
 	// Identity returns this node's identity. The node ID must never change, and the cluster ID may change only from ""
 	// to the joined cluster. Identity is called concurrently for every connection and request, and must not block.

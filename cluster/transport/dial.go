@@ -85,7 +85,7 @@ func (m *Mux) clientHandshake(ctx context.Context, raw net.Conn, proto string) (
 	c := &Conn{Conn: tc, mux: m, raw: mt, key: key, self: m.identity()}
 	ans, err := m.exchangeHello(c)
 	if !stop() && err == nil {
-		err = context.Cause(ctx) // the cancellation of ctx expired the connection's deadline, making it unusable
+		err = context.Cause(ctx) // canceling ctx set a past deadline on the connection, so it is now unusable
 	}
 	if err != nil {
 		if ctx.Err() != nil {

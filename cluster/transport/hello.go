@@ -11,7 +11,7 @@ import (
 // ALPN names of the protocols on the cluster port.
 const (
 	ProtoRaft   = "lb-raft/1"
-	ProtoFeed   = "lb-feed/1" // log entries and commit notices that the leader sends ahead of Raft
+	ProtoFeed   = "lb-feed/1" // log entries and commit index updates, sent ahead of Raft's own replication
 	ProtoRPC    = "lb-rpc/1"
 	ProtoGossip = "lb-gossip/1"
 )

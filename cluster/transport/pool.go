@@ -18,7 +18,7 @@ type pool struct {
 type slot struct {
 	addr  string
 	turns chan struct{} // semaphore with one token per in-flight call
-	users int           // callers that hold or wait for a token
+	users int           // number of calls that are in flight or waiting for the semaphore
 	idle  []*clientConn // most recently used last
 }
 
@@ -69,8 +69,8 @@ func (p *pool) reap(s *slot) {
 	}
 }
 
-// take returns a live idle connection, or nil. It discards connections whose hello carried an outdated cluster ID. It
-// also discards connections that use a key other than the primary key, because removing that key would abort their
+// take returns a live idle connection, or nil. It discards connections that were opened under a different cluster ID.
+// It also discards connections that use a key other than the primary key, because removing that key would abort their
 // calls.
 func (p *pool) take(s *slot, clusterID string, key Key) *clientConn {
 	p.mu.Lock()

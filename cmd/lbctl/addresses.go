@@ -19,7 +19,7 @@ func (m objectMeta) label() string { return state.BackendLabel(m.ID, m.Address) 
 func changeLabel(o api.ObjectChange) string {
 	var m objectMeta
 	if o.Kind != string(state.KindBackend) || json.Unmarshal(o.After, &m) != nil || m.Address == "" {
-		_ = json.Unmarshal(o.Before, &m) // a truncated history entry has no address, and the id alone is shown
+		_ = json.Unmarshal(o.Before, &m) // if the history entry is truncated and does not parse, only the ID is shown
 	}
 	return state.BackendLabel(o.ID, m.Address)
 }

@@ -22,7 +22,8 @@ func arrange(root *cobra.Command, args []string) []string {
 		}
 		last := args[len(args)-1]
 		before := arrange(root, args[1:len(args)-1])
-		// Once the verb, noun and object are given, the word after --wait is the flag's value.
+		// If the command already has its three positional words, as in "disable backend b1", complete the word after
+		// --wait as that flag's value.
 		if args[len(args)-2] == "--"+flagWait && len(before) > 3 && !strings.HasPrefix(before[2], "-") && !strings.HasPrefix(last, "-") {
 			before, last = before[:len(before)-1], "--"+flagWait+"="+last
 		}

@@ -21,7 +21,8 @@ import (
 	"github.com/lbnode/lbnode/client"
 )
 
-// exposeResource returns the flags of "lbctl expose". Most are borrowed from the objects that make up a site.
+// exposeResource returns the flags of "lbctl expose". Most are reused from the commands for the objects that make up a
+// site.
 func exposeResource() *resource {
 	n := &resource{name: "site", input: reflect.TypeFor[api.ExposeInput](), fields: []field{
 		{flag: "issuer", path: "issuer", usage: "issuer of the certificate: local, letsencrypt or an issuer's id (default: local for private names such as *.test, otherwise a public CA)"},
@@ -31,7 +32,7 @@ func exposeResource() *resource {
 	}}
 	for _, from := range []struct {
 		*resource
-		names string // the top-level JSON fields whose flags are borrowed
+		names string // names of the top-level JSON fields whose flags "lbctl expose" reuses
 	}{
 		{frontendResource(), "access auth rate_limit error_pages https"},
 		{routeResource(), "timeouts request_headers response_headers compress max_body cors"},
@@ -96,7 +97,8 @@ The command waits up to two minutes for the site to work. If something is missin
 
 func splitCommas(args []string) []string { return strings.Split(strings.Join(args, ","), ",") }
 
-// exposeArgument describes the argument of "lbctl expose" that a JSON pointer into the request refers to.
+// exposeArgument returns a description of the "lbctl expose" argument that corresponds to a JSON pointer in the request
+// body.
 func exposeArgument(cmd *cobra.Command, pointer string) (name string, ok bool) {
 	args := cmd.Flags().Args()
 	if cmd.Name() != "expose" || len(args) == 0 {
@@ -131,7 +133,8 @@ func dryRunQuery(dry bool) url.Values {
 	return nil
 }
 
-// expose sends a site's description. If the CA needs consent and standard input is a terminal, it asks and tries again.
+// expose sends the request that creates or updates a site. If the CA's terms of service must be accepted and standard
+// input is a terminal, it prompts the user and retries.
 func (a *app) expose(ctx context.Context, doc map[string]any, dry bool) (api.ExposeResult, error) {
 	body, err := json.Marshal(doc)
 	if err != nil {

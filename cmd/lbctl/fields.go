@@ -20,7 +20,7 @@ type field struct {
 	typ        fieldType
 	usage      string
 	only       string // restricts the flag to this verb; "" means both add and set
-	single     string // for a list flag, the dotted path of the alternative field that holds a single value
+	single     string // for a list flag, the dotted path of the JSON field to set if there is only one value
 }
 
 type fieldType int
@@ -46,7 +46,7 @@ const (
 // register adds one flag per field to cmd, plus -j.
 func register(cmd *cobra.Command, verb string, fields []field) {
 	f := cmd.Flags()
-	f.SortFlags = false // the field tables list the most common flags first
+	f.SortFlags = false // keep the declaration order, which lists the most common flags first
 	for _, fd := range fields {
 		if fd.only != "" && fd.only != verb {
 			continue
@@ -88,7 +88,7 @@ func (a *app) document(cmd *cobra.Command, n *resource) (doc map[string]any, fro
 			return nil, from, err
 		}
 	}
-	delete(doc, "warnings") // -j may contain the response to an earlier write
+	delete(doc, "warnings") // -j may be given a previous API response, which includes read-only warnings
 	if n.translate != nil {
 		from.renamed = n.translate(doc)
 	}

@@ -63,8 +63,8 @@ func (a *app) readBytes(path string, limit int) ([]byte, error) {
 	return b, nil
 }
 
-// readAddresses reads a file with one address per line, or in the first column of a CSV file. Comments start with # or
-// ;.
+// readAddresses reads IP addresses from a text file with one per line, or from the first column of a CSV file. Comments
+// start with # or ;.
 func (a *app) readAddresses(path string) ([]string, error) {
 	text, err := a.readText(path, 2*api.MaxNetworkBody) // allow twice the API's limit, because comments are stripped
 	if err != nil {

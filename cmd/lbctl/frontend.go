@@ -53,8 +53,9 @@ func frontendResource() *resource {
 	}
 }
 
-// placeFrontend stores arg, the argument of "lbctl add frontend", in doc. If arg is a valid ID and doc has none, arg
-// becomes the ID, and also the key if doc has neither a key nor hosts. Otherwise arg becomes the key.
+// placeFrontend stores arg, the positional argument of "lbctl add frontend", in the request body doc. If arg is a valid
+// ID and doc has no ID, arg becomes the frontend's ID; it also becomes the BigBlueButton tenant key if doc has neither
+// a key nor hosts. Otherwise arg becomes only the tenant key.
 func placeFrontend(doc map[string]any, arg string) error {
 	if canBeID(arg) && doc["id"] == nil {
 		doc["id"] = arg

@@ -62,8 +62,8 @@ func flagSections() []section {
 const manyFlags = 25
 
 // printUsage prints the part of the help below a command's description. On a terminal it groups commands and flags into
-// sections, and lists the global flags only in lbctl --help. Otherwise it uses cobra's layout, which programs parse,
-// after an index of the commands by task.
+// sections, and lists the global flags only in lbctl --help. Otherwise it prints an index of the commands by task,
+// followed by cobra's standard layout, which other programs parse.
 func (a *app) printUsage(cmd *cobra.Command) error {
 	t := a.terminal()
 	if t == nil {

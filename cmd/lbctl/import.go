@@ -161,7 +161,8 @@ func (a *app) postImport(ctx context.Context, m *b3Import, path string, doc any)
 	if m.dry {
 		q.Set("dry_run", "true")
 	}
-	// With an explicit ContentType, the client allows a request body as large as a backup.
+	// Set ContentType explicitly, because the client then raises its limit on the request body size to the limit for
+	// backups.
 	return a.do(ctx, client.Request{Method: http.MethodPost, Path: path, Query: q, Body: body, ContentType: "application/json"})
 }
 

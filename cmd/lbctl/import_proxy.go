@@ -26,7 +26,7 @@ import (
 type proxyImport struct {
 	name, title, files string
 	read               func(ctx context.Context, files importer.Files, paths []string, rest string) (*importer.Plan, error)
-	rest               bool // whether --rest can forward unsupported traffic to the old proxy
+	rest               bool // whether this importer supports --rest, which sends unconverted traffic to the old proxy
 }
 
 func proxyImports() []proxyImport {

@@ -45,7 +45,7 @@ func TestKinds(t *testing.T) {
 			w.says(n.name+"\n", "__complete", "add", n.name[:2])
 			w.says(n.name+"\n", "__complete", "history", "--kind", "")
 			w.says("updated "+n.name+" x", "history", "--kind", n.name)
-			if slices.Contains(jsonNames(reflect.TypeFor[api.ApplyInput]()), n.path) && k != state.KindCertificate { // the example certificate includes a private key
+			if slices.Contains(jsonNames(reflect.TypeFor[api.ApplyInput]()), n.path) && k != state.KindCertificate { // skip certificates, because the sample certificate includes a private key
 				w.stdin = fmt.Sprintf(`{%q:[{"id":"x",%s]}`, n.path, s.Body[1:])
 				w.says("~ "+n.name+" x", "plan", "-f", "-")
 				w.says("applied", "apply", "-f", "-", "--prune")

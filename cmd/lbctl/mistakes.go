@@ -163,7 +163,7 @@ func formatFieldError(cmd *cobra.Command, e api.FieldError) string {
 		return fmt.Sprintf("the %s %s", e.Pointer[1:], e.Message)
 	case best == nil:
 		return e.String()
-	case best.Changed && !inJSON && strings.HasPrefix(e.Message, "unknown field "): // the node does not know a field that lbctl's flag sets, so it runs an older version
+	case best.Changed && !inJSON && strings.HasPrefix(e.Message, "unknown field "): // the node rejects a field that lbctl knows, so it must be running an older version
 		return fmt.Sprintf("--%s is not supported by this node's version (%s); upgrade the nodes", best.Name, e.Message)
 	case strings.HasPrefix(e.Message, "the "): // the message is already a full sentence
 		return fmt.Sprintf("--%s: %s", best.Name, e.Message)

@@ -36,8 +36,8 @@ type resource struct {
 	// find, if set, replaces the default lookup by id.
 	find func(ctx context.Context, a *app, ref string) (*client.Response, error)
 
-	// settle, if set, waits until a write has taken effect, and enables the --wait flag. The until field holds that
-	// flag's help text.
+	// settle, if set, waits until a write has taken effect. Setting it adds a --wait flag to the commands, with the
+	// until field as its help text.
 	settle func(ctx context.Context, a *app, id string) error
 	until  string
 

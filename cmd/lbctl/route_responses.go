@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// responseFields returns the route flags for fixed responses, body limits, CORS and applications behind a prefix.
+// responseFields returns the route flags for fixed responses, body size limits, CORS, and applications that are served
+// under a path prefix.
 func responseFields() []field {
 	return []field{
 		{flag: "rewrite-location", path: "rewrite.location", usage: "translate URLs in Location, Content-Location and Refresh headers: all, or backend for only the URLs that name the backend"},

@@ -32,8 +32,8 @@ func replaceDestination(doc map[string]any, stored *client.Response) error {
 	return nil
 }
 
-// printShares prints the percentage of a route's requests that each pool gets. It prints nothing unless doc, the request
-// that wrote the route, affects the route's split.
+// printShares prints the percentage of a route's requests that each pool gets. doc is the body of the write request,
+// and nothing is printed unless it changes the route's traffic split.
 func (a *app) printShares(n *resource, doc map[string]any, written *client.Response) error {
 	if _, ok := doc["split"]; !ok || n.name != "route" || a.output != "" {
 		return nil

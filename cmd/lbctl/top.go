@@ -91,8 +91,8 @@ func (t *top) draw(ctx context.Context, height int) ([]string, error) {
 	return t.lines(fr, height), nil
 }
 
-// heads returns a printer that knows the column names of the backend and node tables. It is used to validate and
-// complete --sort-by.
+// heads returns a printer that knows the column names of the backend and node tables. It is used to validate --sort-by
+// and for its shell completion.
 func (t *top) heads() *printer {
 	p := &printer{Writer: io.Discard, sortBy: t.sortBy}
 	printTable(p, t.backendColumns(nil), nil, true)
@@ -299,7 +299,7 @@ func whyText(b api.Backend) string {
 	}
 	if b.AdminState == "ready" {
 		for _, r := range b.Reasons {
-			if r.Source != "admin" { // report the first reason other than the admin state, which is "ready"
+			if r.Source != "admin" { // skip the admin state, which is "ready" and so is not the cause
 				return r.Text
 			}
 		}

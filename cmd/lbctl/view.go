@@ -99,7 +99,7 @@ func (v *view) completeColumns(cmd *cobra.Command, args []string, typed string) 
 	defer cancel()
 	cmd.SetContext(ctx)
 	v.output, v.sortBy = formatTable, ""
-	_, heads, _ := v.render(cmd, args) // on error there are no columns to offer
+	_, heads, _ := v.render(cmd, args) // ignore the error: a failed command yields no column names to complete
 	return offerColumns(heads, typed)
 }
 

@@ -72,8 +72,8 @@ func waitOf(cmd *cobra.Command, last goal) (wait, error) {
 	return wait{}, usagef("%s --wait must be committed, applied or %s, got %q", cmd.CommandPath(), last, v)
 }
 
-// waitFor blocks until all backends in w have reached w.goal. sent is the error from the preceding write requests.
-// waitFor returns sent afterward, except that errUnchanged becomes nil if the wait completes.
+// waitFor blocks until all backends in w have reached w.goal. The sent argument is the error from the preceding write
+// requests. waitFor returns that error after waiting, except that errUnchanged becomes nil if the wait completes.
 func (a *app) waitFor(ctx context.Context, n *resource, w wait, sent error) error {
 	// There is nothing to wait for if the goal is "committed", because a successful write is already committed.
 	if w.goal == "" || w.goal == goalCommitted || len(w.targets) == 0 || a.dry {

@@ -184,7 +184,7 @@ func (l *Leader) coverHostsLoop(ctx context.Context) {
 // createForHost creates a certificate object for a host, to be ordered from issuer.
 func (l *Leader) createForHost(ctx context.Context, v *state.View, host, issuer string) error {
 	id := host
-	if _, taken := v.Certificate(id); taken || state.CheckID(id) != "" { // the ID is taken, perhaps by an expired upload, or the host name is too long for an ID
+	if _, taken := v.Certificate(id); taken || state.CheckID(id) != "" { // the ID is in use, perhaps by an expired uploaded certificate, or is too long
 		sum := sha256.Sum256([]byte(host))
 		id = "host-" + hex.EncodeToString(sum[:8])
 	}

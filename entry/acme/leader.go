@@ -142,7 +142,7 @@ func (l *Leader) Lead(ctx context.Context) {
 			switch {
 			case order:
 				at = latest(at, last.notBefore)
-			case c.Issuance.Failing(), !tlsstore.Satisfies(leaf, c), seen.IssuerChanged(c): // an order is already scheduled, so ignore the CA's renewal window
+			case c.Issuance.Failing(), !tlsstore.Satisfies(leaf, c), seen.IssuerChanged(c): // dueAt has already scheduled a new order, so the CA's renewal window is irrelevant
 			case c.Issuance.Due.IsZero(): // no renewal time has been scheduled yet
 				at = last.notBefore
 			case last.window.Before(at):

@@ -287,7 +287,7 @@ func (f *issuanceRun) authorize(ctx context.Context, s *session, order ca.Order)
 			if _, err := s.InitiateChallenge(ctx, s.account, challenges[i]); err != nil {
 				if now, again := s.GetAuthorization(ctx, s.account, a.Location); again != nil || now.Status == ca.StatusPending {
 					return order, err
-				} // the authorization is no longer pending, so a previous leader started the challenge
+				} // otherwise, a previous leader already started the challenge, so ignore the error
 			}
 		}
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxRefusals limits the failed orders per hour. Let's Encrypt allows five failed validations per hour for each
-	// name and account, and one attempt is reserved for the operator.
+	// maxRefusals limits the failed certificate orders per hour. Let's Encrypt allows five failed validations per hour
+	// for each name and account, so this leaves one for a manual retry by the operator.
 	maxRefusals    = 4
 	refusalsWithin = time.Hour
 )
@@ -23,8 +23,8 @@ var retryDelays = [...]time.Duration{time.Minute, 5 * time.Minute, 15 * time.Min
 // Let's Encrypt suspends issuance for a name after 1,152 consecutive failures, until a person lifts the suspension. Its
 // failure count drops by one per day, so these thresholds slow retries down to one per day.
 const (
-	eagerTries = 12 // after this many failures, TLS handshakes trigger at most one retry per hour
-	dailyTries = 50 // after this many failures, retry once a day and never because of a TLS handshake
+	eagerTries = 12 // after this many failures, client handshakes can trigger only one new order per hour
+	dailyTries = 50 // after this many failures, order once a day, and never in response to a handshake
 
 	minOnDemandDelay = 10 * time.Second // minimum time between a failed order and a retry triggered by a TLS handshake
 )
@@ -34,7 +34,8 @@ const (
 	// minRenewalDelay is the minimum age of a certificate before a scheduled renewal. Let's Encrypt allows one more
 	// certificate for the same names every 34 hours.
 	minRenewalDelay = 34 * time.Hour
-	// Retry-After is limited to this range, as in RFC 9773 §4.3.2. The minimum applies only to renewal windows.
+	// The CA's Retry-After value is clamped to this range, as in RFC 9773 §4.3.2. The minimum applies only when polling
+	// for the renewal window.
 	minRetryAfter, maxRetryAfter = time.Minute, 24 * time.Hour
 )
 
@@ -79,8 +80,8 @@ func lastRenewal(leaf *x509.Certificate) time.Time {
 	return leaf.NotAfter.Add(-leaf.NotAfter.Sub(leaf.NotBefore) / 4).Truncate(time.Second)
 }
 
-// firstRenewal limits the suggested renewal time of a certificate that has just been issued. It also returns when to
-// first check the CA's renewal window.
+// firstRenewal returns the renewal time for a newly issued certificate, based on the time that the CA suggested. It
+// also returns when to first check the CA's renewal window.
 //
 // If a new certificate is already due for renewal, the CA is faulty or a clock is wrong. The next certificate would be
 // due as well, so both the renewal and the check are postponed. If the CA later moves the window into the past, as it

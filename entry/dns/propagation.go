@@ -49,7 +49,7 @@ func (p *Propagation) Await(ctx context.Context, texts map[string][]string) erro
 			if err == nil {
 				break
 			}
-			if end, ok := ctx.Deadline(); cause == nil || !ok || time.Now().Before(end) { // keep the earlier error if this query only hit the deadline
+			if end, ok := ctx.Deadline(); cause == nil || !ok || time.Now().Before(end) { // do not replace an informative error with the timeout of the last query
 				cause = err
 			}
 			select {

@@ -100,7 +100,7 @@ func watchDeath(t *testing.T, name, addr, dead string, died <-chan time.Time, tt
 	for death.IsZero() || time.Since(death) < 2*ttl {
 		select {
 		case death = <-died:
-			died = nil // receive only once; the other values are for other resolvers' goroutines
+			died = nil // stop receiving: each resolver's goroutine takes one value from the channel
 		case <-time.After(20 * time.Millisecond):
 		}
 		q := new(dns.Msg)

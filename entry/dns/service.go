@@ -39,12 +39,12 @@ type ServiceConfig struct {
 	Log     *slog.Logger
 }
 
-// Service keeps the cluster's zones in step with the replicated state, on this node's name server and, while the node
-// is the leader, on external name servers.
+// Service keeps the cluster's DNS zones in sync with the replicated state. It updates this node's name server and,
+// while the node is the leader, any external name servers.
 type Service struct {
 	cfg       ServiceConfig
 	table     atomic.Pointer[Table]
-	removedAt atomic.Pointer[time.Time] // when this node's address was removed from DNS responses; nil while it is included
+	removedAt atomic.Pointer[time.Time] // when this node's address was removed from DNS responses; nil if it is still listed
 
 	updatesOK, updatesFailed atomic.Uint64
 }
@@ -149,7 +149,7 @@ func (s *Service) Leave() {
 		if earlier := s.removedAt.Load(); earlier != nil {
 			left = *earlier
 		}
-		<-time.After(time.Until(left.Add(min(ttl, maxTTLWait) + time.Second))) // TTLs are rounded to whole seconds
+		<-time.After(time.Until(left.Add(min(ttl, maxTTLWait) + time.Second))) // wait one extra second, because resolvers count TTLs in whole seconds
 		return
 	}
 	s.cfg.Log.Warn("no leader removed this node from the DNS answers; clients will keep connecting to it until it is detected as down")

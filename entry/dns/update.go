@@ -88,7 +88,7 @@ func (u Updater) rejected(name string, rcode int) error {
 	return fmt.Errorf("%s rejected the update of %s: %s; check that the key %q is allowed to change it", u.Server, name, dns.RcodeToString[rcode], u.Key)
 }
 
-// markFormat is the format of the marker TXT record.
+// markFormat is the format of the TXT record that identifies the cluster and log index of the last dynamic DNS update.
 const markFormat = "lbnode cluster=%s index=%d"
 
 // parseMark parses a marker TXT record. ok is false if text is not in the marker format.
@@ -127,7 +127,7 @@ func (u Update) records() []dns.RR {
 // serverRecords holds the records that the name server currently has for a name.
 type serverRecords struct {
 	zone    string // the zone that contains the name
-	mark    string // text of the marker record, or "" if there is none
+	mark    string // text of the TXT record with the cluster ID and log index, or "" if there is none
 	records []dns.RR
 }
 

@@ -25,7 +25,7 @@ func ClusterOf(v *state.View) Cluster {
 		}
 		c.VIPs = append(c.VIPs, vip.IP())
 	}
-	if len(c.VIPs) == 0 { // fall back to addresses that may be down, rather than return none
+	if len(c.VIPs) == 0 { // no virtual IP is available, so return addresses that may be down rather than none
 		c.VIPs = unheld
 	}
 	for _, n := range v.Nodes() {

@@ -88,7 +88,7 @@ func (c *Checker) Run(ctx context.Context) {
 		}
 		last, begun := c.cut.Load(), time.Now()
 		suspects := c.suspects(last)
-		pause := min(max(pollInterval, 50*time.Since(begun)), retryInterval) // poll less often if thousands of backends fail
+		pause := min(max(pollInterval, 50*time.Since(begun)), retryInterval) // poll less often if the check is slow, as when thousands of backends fail
 		results := make([]*cutOff, len(suspects))
 		var round sync.WaitGroup
 		for i, backends := range suspects {
@@ -120,8 +120,8 @@ func (c *Checker) record(last *cutOff, found []*cutOff) {
 	}
 }
 
-// suspects returns up to maxBackends backends for each pool that this node may be unable to reach. The pool in last, if
-// any, comes first, and the others are in random order.
+// suspects returns up to maxBackends backends for each pool that this node may be unable to reach. If the last argument
+// names a pool that was unreachable before, that pool comes first. The others are in random order.
 func (c *Checker) suspects(last *cutOff) (out [][]*state.Backend) {
 	v := c.cfg.View()
 	if !v.NeedsNodes() {
@@ -150,8 +150,9 @@ func (c *Checker) suspects(last *cutOff) (out [][]*state.Backend) {
 	return out
 }
 
-// usableBackends returns the backends of a pool that the cluster sends requests to. If there are none and orDown is set,
-// it returns the backends that were voted down instead, because a majority of the voters may be cut off together.
+// usableBackends returns the backends of a pool that the cluster sends requests to. If there are none and orDown is
+// set, it returns the backends that the cluster considers unhealthy instead, because a majority of the voters may have
+// lost their connection to those backends at the same time.
 func usableBackends(v *state.View, pool string, orDown bool) []*state.Backend {
 	p, _ := v.Pool(pool)
 	var usable, down []*state.Backend

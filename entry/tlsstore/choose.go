@@ -89,7 +89,7 @@ func choose(candidates []*tls.Certificate, hello tls.ClientHelloInfo, now time.T
 	if len(candidates) == 1 {
 		return candidates[0]
 	}
-	hello.ServerName = "" // skip the name check, because the hosts setting can add names that the certificate lacks
+	hello.ServerName = "" // skip the name check: a certificate can be configured for hosts that it does not list
 	var supported *tls.Certificate
 	for _, c := range candidates {
 		if hello.SupportsCertificate(c) != nil {

@@ -80,8 +80,8 @@ func TestStore_choiceByKeyType(t *testing.T) {
 		{"www.a.example", anyKey, "ecdsa"},
 		{"www.a.example", rsaOnly, "rsa"},
 		{"old.example", anyKey, "rsa"},
-		{"alias.a.example", anyKey, "ecdsa"}, // a match in the hosts setting takes precedence over a wildcard
-		{"alias.example", anyKey, "alias"},   // a certificate that contains the name beats a match in the hosts setting
+		{"alias.a.example", anyKey, "ecdsa"}, // a certificate configured for this host takes precedence over a wildcard
+		{"alias.example", anyKey, "alias"},   // a certificate that lists the name beats one that is only configured for it
 	} {
 		if got := chosen(t, s, tt.name, tt.schemes); got != tt.want {
 			t.Errorf("%s with %v: got %s, want %s", tt.name, tt.schemes, got, tt.want)

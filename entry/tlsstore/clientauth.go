@@ -13,9 +13,9 @@ import (
 // by ".suffix".
 type clientAuthHosts struct {
 	exact, suffix map[string]*tls.Config
-	// byIP is the configuration for clients that send no server name and connect to an IP address that is not a key of
-	// the exact map. Behind NAT, such a client may intend any frontend host that is an IP address, so byIP trusts the
-	// CAs of all those hosts. The proxy checks the CA again for each request. byIP is nil if no such host requests
+	// byIP is the TLS configuration for clients that send no server name and connect to an unconfigured IP address.
+	// Behind NAT, such a client may be trying to reach any frontend whose host is an IP address, so byIP trusts the CAs
+	// of all those frontends. The proxy checks the CA again for each request. byIP is nil if no such frontend requests
 	// client certificates.
 	byIP *tls.Config
 }

@@ -29,7 +29,7 @@ func TestStore_await(t *testing.T) {
 	for name, tc := range map[string]struct {
 		asks    string
 		tries   int                  // number of failed attempts
-		worth   bool                 // whether Config.Order starts a retry
+		worth   bool                 // whether the Config.Order callback reports that it started a new order
 		then    state.IssuanceChange // change to the certificate's order, applied after one second
 		waits   time.Duration
 		ordered int
@@ -101,7 +101,7 @@ func TestStore_awaitReturnsHandshakeToken(t *testing.T) {
 			return tls.Client(client, &tls.Config{ServerName: name, InsecureSkipVerify: true}).HandshakeContext(ctx)
 		}
 		for range runtime.GOMAXPROCS(0) {
-			go func() { _ = connect(t.Context(), "new.example") }() // this name never gets a certificate
+			go func() { _ = connect(t.Context(), "new.example") }() // the handshake keeps waiting, because no certificate is issued for this name
 		}
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), maxWait/2)

@@ -287,7 +287,7 @@ func (a *Agent) waitIdle(ctx context.Context) error {
 			return nil
 		}
 		idle := err == nil && b.Idle
-		if r, lerr := a.source.Load(ctx); lerr == nil && r.BBB { // also require that the server itself reports no meetings
+		if r, lerr := a.source.Load(ctx); lerr == nil && r.BBB { // a BigBlueButton server is idle only if it also reports no meetings itself
 			idle = idle && r.Meetings == 0
 		}
 		if idle {

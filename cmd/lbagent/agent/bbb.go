@@ -23,7 +23,7 @@ const (
 )
 
 // bbbSource counts a BigBlueButton server's meetings and attendees. It polls getMeetings and applies Redis events
-// between polls. If the server does not respond, no load is reported, so the cluster's value expires.
+// between polls. If the server does not respond, the agent reports no load, and its last report to the cluster expires.
 type bbbSource struct {
 	server Server
 	every  time.Duration

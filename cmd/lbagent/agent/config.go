@@ -25,7 +25,7 @@ type Config struct {
 	Tags       []string
 	Weight     int
 	LoadFactor float64
-	AdminState string // initial state of a new backend: init or ready
+	AdminState string // initial admin state of a new backend: "init" or "ready"
 
 	Properties  []string // BigBlueButton properties files; later files override earlier ones
 	BBB         Switch   // whether the server is a BigBlueButton server
@@ -37,7 +37,7 @@ type Config struct {
 	Poll         time.Duration // time between getMeetings calls
 	OnStop       OnStop
 	DrainTimeout time.Duration // maximum duration of a drain
-	StateDir     string        // directory for the file that records a drain by the agent; if empty, none is written
+	StateDir     string        // directory for the file that marks the server as drained by the agent; may be empty
 
 	LogLevel  slog.Level
 	LogFormat string

@@ -171,7 +171,7 @@ func (d *demo) backendLines(ctx context.Context) []string {
 	lines := make([]string, 0, len(list))
 	for _, b := range list {
 		name := b.ID
-		if b.Address == d.shop.addr { // the generated ID is too long for the column
+		if b.Address == d.shop.addr { // show this backend by name, because its generated ID is too long for the column
 			name, pids[b.ID] = d.shop.name, pidText(d.shop.process)
 		}
 		lines = append(lines, fmt.Sprintf("%-10s %-9s %7.0f %8d %8d %8s  %s", name, b.NodeState, total.Backends[b.ID].RPS, b.Weight, b.InFlight, b.AdminState, pids[b.ID]))
