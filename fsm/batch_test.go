@@ -18,7 +18,7 @@ func TestApplyBatch_asOneByOne(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		singly, together, want := newFSM(t), newFSM(t), map[uint64]*state.View{}
 		var logs []*raft.Log
-		for i := range 1200 { // more entries than the history keeps
+		for i := range 1200 { // apply more entries than the change history can hold
 			c := putBackend(fmt.Sprint("b", i%1100%7), i%1100%50-1) // some commands are rejected and some are retries
 			c.RequestID = fmt.Sprint(i % 1100)
 			data, err := state.Encode(c)

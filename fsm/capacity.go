@@ -17,7 +17,8 @@ const (
 	// bytesPerByte is how many bytes of memory are needed to validate, plan and apply each byte of a configuration
 	// document.
 	bytesPerByte = 40
-	// smallDocument is the document size that is always accepted, so that operators can still act on a node that is low on memory.
+	// smallDocument is the size up to which a configuration document is always accepted, so that operators can still
+	// make changes on a node that is low on memory.
 	smallDocument = 16 << 10
 )
 

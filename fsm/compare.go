@@ -76,7 +76,8 @@ const (
 	// notifyTimeout is how long a node may take to accept the result. A node that misses it gets the next comparison's
 	// result.
 	notifyTimeout = 2 * time.Second
-	// hashCostFactor limits the CPU time spent on hashing: comparisons are at least this many hash durations apart.
+	// hashCostFactor limits the CPU time spent on hashing: the interval between comparisons is at least this factor
+	// times the duration of one hash computation.
 	hashCostFactor = 200
 )
 
@@ -87,7 +88,7 @@ type Compared struct {
 	Same      []string          `json:"same"`
 	Different map[string]uint64 `json:"different,omitempty"` // diverged nodes, each with the index at which it last differed
 	Unknown   []string          `json:"unknown,omitempty"`
-	Majority  *Majority         `json:"majority,omitempty"` // nil if Same is not a majority, or if the leader runs 0.2.0
+	Majority  *Majority         `json:"majority,omitempty"` // nil if the nodes in Same do not form a majority, or if the leader runs 0.2.0
 }
 
 // stateAt is the hash of a node's state at a log index.
@@ -128,7 +129,7 @@ func (c *Comparison) Serve(ctx context.Context, body []byte) ([]byte, error) {
 
 // Lead runs comparisons periodically until ctx is done. The leader calls it.
 func (c *Comparison) Lead(ctx context.Context, m Members) {
-	t := time.NewTimer(c.cfg.Every / 6) // compare soon after the election, since operators check the status after startup
+	t := time.NewTimer(c.cfg.Every / 6) // run the first comparison early, since operators check the status right after startup
 	defer t.Stop()
 	for {
 		select {
@@ -165,8 +166,8 @@ func (c *Comparison) Compare(ctx context.Context, m Members) error {
 		}
 	}
 	result.At = time.Now().UTC()
-	// If this node has diverged, recordResult makes it step down, which cancels ctx. The other nodes must still get the
-	// result.
+	// If this node's state has diverged, recordResult makes it step down as leader, which cancels ctx. The other nodes
+	// must still get the result.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), notifyTimeout)
 	defer cancel()
 	c.recordResult(result)

@@ -123,7 +123,7 @@ func TestStore_largeChanges(t *testing.T) {
 		{[]string{""}, nil, true},
 		{[]string{"deaf", "", "lost", ""}, nil, true},
 		{[]string{"", "deaf", ""}, nil, true},
-		{[]string{"lost"}, state.ErrNoLeader, false}, // the first part of the split command is lost, so it is certain not to be applied
+		{[]string{"lost"}, state.ErrNoLeader, false}, // the first part of the split command is lost, so the command is definitely not applied
 		{[]string{"", "lost"}, state.ErrOutcomeUnknown, false},
 	} {
 		f := newFSM(t)

@@ -82,8 +82,8 @@ func (s *Store) send(ctx context.Context, c state.Command) (state.Result, uint64
 	}
 	for tries := 1; ; tries++ {
 		res, index, err := s.sendParts(ctx, parts)
-		// The cluster discards buffered parts if other large commands arrive in between, so retry an incomplete
-		// command.
+		// The cluster discards the buffered parts of a split command if other large commands arrive before its last
+		// part. In that case, send the whole command again.
 		if err != nil || res.Refusal == nil || res.Refusal.Code != state.CodeIncomplete {
 			return res, index, err
 		}

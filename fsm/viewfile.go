@@ -28,7 +28,7 @@ func (f ViewFile) Load() (*state.View, error) {
 	}
 	defer r.Close()
 	v, err := state.ReadSnapshot(r)
-	if errors.Is(err, state.ErrNewerSnapshot) { // deleting the file would not help, because the Raft store is newer too
+	if errors.Is(err, state.ErrNewerSnapshot) { // deleting the file would not help, because a newer version also wrote the Raft store
 		return nil, fmt.Errorf("%s: %w", f.Path, err)
 	}
 	if err != nil {
@@ -53,7 +53,7 @@ const (
 // report and retries in the next interval.
 func (f ViewFile) Follow(ctx context.Context, s *Store, interval time.Duration, report func(error)) {
 	var saved weak.Pointer[state.View]
-	var owed, behind int64 // intervals to wait because of the file's size, and intervals that the file is stale
+	var owed, behind int64 // owed: save intervals left to skip after a large write; behind: intervals since the file was current
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for last := false; !last; owed-- {

@@ -29,14 +29,14 @@ var ErrClosed = errors.New("health: closed")
 type arbiter struct {
 	h        *Health
 	damper   *damper
-	pending  map[string]pending // changes that were committed but are not in a view yet, by backend ID
+	pending  map[string]pending // committed health changes that the state does not reflect yet, by backend ID
 	outliers []string
 	backoff  time.Duration
 
 	tally  *tally
 	view   *state.View   // the view from which the health votes were last counted
 	voters []voterStatus // the voters whose health votes were last counted
-	idle   bool          // the last pass found no verdict to change
+	idle   bool          // the last evaluation found no backend whose health verdict must change
 }
 
 type pending struct {
@@ -100,7 +100,7 @@ func (a *arbiter) wait(ctx context.Context, next time.Time) error {
 	}
 }
 
-// pass decides and commits one round of changes, and returns the time of the next pass.
+// pass evaluates backend health once and commits the resulting changes. It returns when the next evaluation is due.
 func (a *arbiter) pass(ctx context.Context) time.Time {
 	now := time.Now()
 	next := now.Add(arbiterInterval)

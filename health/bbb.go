@@ -7,16 +7,16 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// bbbCheck passes if a BigBlueButton server responds to a signed API call. The caller supplies the call, because the
-// server's secret can change between probes.
+// bbbCheck is a health check that passes if a BigBlueButton server responds to a signed API call. The function that
+// makes the call is passed in, because the server's secret can change between probes.
 type bbbCheck struct {
 	id      string
 	call    func(ctx context.Context, backendID string) error
 	timeout time.Duration
 }
 
-// withBBB wraps the check constructor build, so that backends in pools with the BigBlueButton check type are probed
-// with the call function.
+// withBBB wraps build, a health check constructor, so that pools with the BigBlueButton check type probe their backends
+// by invoking call.
 func withBBB(build func(*state.Backend, *state.Pool, string) check, call func(context.Context, string) error) func(*state.Backend, *state.Pool, string) check {
 	return func(b *state.Backend, p *state.Pool, version string) check {
 		if p.Health.Type != state.CheckBBB || call == nil {

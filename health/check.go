@@ -68,7 +68,7 @@ func (d dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// withDial wraps the check constructor build, so that its checks connect with dial.
+// withDial wraps build, a health check constructor, so that the checks it creates use dial to connect.
 func withDial(build func(*state.Backend, *state.Pool, string) check, dial dialer) func(*state.Backend, *state.Pool, string) check {
 	return func(b *state.Backend, p *state.Pool, version string) check {
 		c := build(b, p, version)
@@ -178,7 +178,7 @@ type httpCheck struct {
 	drains        []state.StatusRange
 	drainHeader   string // response header with which a backend asks to be drained, if any
 	drainValue    string // required value of drainHeader
-	drainAnyValue bool   // any value of drainHeader is accepted
+	drainAnyValue bool   // the header named by drainHeader requests a drain regardless of its value
 }
 
 // probeResponse is the part of a response that a probe has read.
@@ -188,7 +188,7 @@ type probeResponse struct {
 	body   []byte // the start of the body
 }
 
-// PROXY protocol headers for a connection that does not relay a client.
+// PROXY protocol headers for connections that are not made on behalf of a client, such as health probes.
 const (
 	proxyUnknown = "PROXY UNKNOWN\r\n"
 	proxyLocal   = "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"

@@ -41,9 +41,9 @@ type Peers interface {
 	Pull(ctx context.Context, node string, request []byte) ([]byte, error)
 }
 
-// Overlay receives this node's local vetoes. A veto stops this node's traffic to a backend regardless of the cluster's
-// verdict. SetLocal must not block or call back into this package, and must ignore unknown IDs. Calls for the same
-// backend are never concurrent.
+// Overlay receives this node's vetoes: local decisions to stop sending traffic to a backend, regardless of the
+// cluster's health verdict. SetLocal must not block or call back into this package, and must ignore unknown IDs. Calls
+// for the same backend are never concurrent.
 type Overlay interface {
 	SetLocal(backendID string, down bool, reason string)
 }
@@ -72,9 +72,9 @@ type Config struct {
 
 	// Concurrency limits the number of concurrent probes. It must be between 1 and 65536.
 	Concurrency int
-	// ErrorRun is the number of consecutive 5xx responses to proxied requests after which this node vetoes a backend,
-	// as it does after a failed connection. Zero disables this. If it is set, the caller must also report successful
-	// responses to [Health.Passive].
+	// ErrorRun is the number of consecutive 5xx responses to proxied requests after which this node stops using a
+	// backend, as it does after a failed connection. Zero disables the limit. If ErrorRun is set, the caller must also
+	// report successful responses to [Health.Passive].
 	ErrorRun int
 	Timing   Timing
 
@@ -94,11 +94,11 @@ type Config struct {
 type Timing struct {
 	Heartbeat  time.Duration // how often a node confirms that its observations are still current
 	Fresh      time.Duration // how long an observation counts after it was last confirmed; at least two heartbeats
-	Gather     time.Duration // minimum time between two publications of changes
+	Gather     time.Duration // minimum time between two messages that publish changed observations
 	DrainPoll  time.Duration // how often the in-flight requests of draining backends are counted
 	Quiet      time.Duration // the leader decides verdicts once no observation has changed for this long
 	MaxQuiet   time.Duration // the leader decides verdicts after this long even if observations keep changing
-	MaxHold    time.Duration // longest delay of an up verdict for a flapping backend
+	MaxHold    time.Duration // maximum delay before a flapping backend is marked up again
 	EntryEvery time.Duration // minimum average time between two Raft log entries with health verdicts
 	EntryBurst int           // number of log entries allowed in a burst before EntryEvery applies
 	CommitWait time.Duration // timeout of one commit

@@ -26,8 +26,8 @@ const firstHold = time.Second
 // flaps is the recent failure history of one backend.
 type flaps struct {
 	gen     uint64
-	falls   int       // number of down verdicts, decremented for each maxHold period without a new one
-	last    time.Time // time of the last down verdict or the last reduction of falls
+	falls   int       // number of times the backend was marked down; decays by one per failure-free maxHold
+	last    time.Time // when the backend was last marked down, or when its failure count last decayed
 	upSince time.Time // when a quorum began to see the backend up while its verdict is still down
 }
 

@@ -21,7 +21,7 @@ func TestDamper_upIsHeldLongerAfterEachFall(t *testing.T) {
 			t.Fatalf("fall %d was delayed", i+1)
 		}
 		d.committed(ready, now)
-		// A brief recovery must not shorten the delay before the up verdict.
+		// A brief recovery must not shorten the delay before the backend is marked up.
 		now = now.Add(time.Millisecond)
 		d.filter(v, up, now)
 		d.filter(v, nil, now)

@@ -8,12 +8,13 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// vetoMemory is how long a backend without probes counts as failing after a passive veto. The vetoes of a pool's
-// backends expire at different times, so they may never all be in effect at once.
+// vetoMemory is how long a backend without health probes still counts as failing after failed requests have excluded
+// it. The exclusions of a pool's backends expire at different times, so without this period they might never all count
+// as failing at once.
 const vetoMemory = 10 * time.Second
 
-// Failing returns the IDs of the backends that this node vetoes or whose latest probe has failed. It is an early
-// warning: a single failed probe does not change this node's vote.
+// Failing returns the IDs of the backends that this node has stopped using or whose latest probe has failed. It is an
+// early warning: a single failed probe does not change the health status that this node reports.
 func (h *Health) Failing() map[string]bool {
 	out, now := map[string]bool{}, time.Now()
 	for _, s := range h.shards {

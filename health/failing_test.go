@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A backend counts as failing from its first failed probe, before this node vetoes it, until a probe passes.
+// A backend counts as failing from its first failed probe until a probe passes, even before this node stops using it.
 func TestFailing(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]

@@ -16,7 +16,7 @@ type plainProbe struct {
 	addr    netip.AddrPort
 	check   *httpCheck // nil for a TCP check
 	timeout time.Duration
-	done    func(outcome) // called once, on the group's goroutine
+	done    func(outcome) // called once with the result, on the goroutine that runs the batch of probes
 
 	fd       int
 	begun    time.Time

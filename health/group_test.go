@@ -45,7 +45,7 @@ func silent(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// In a group with responsive, silent and refusing backends, no probe waits for another.
+// When responsive, unresponsive and connection-refusing backends are probed in one batch, no probe waits for another.
 func TestProbeAll_slowOnes(t *testing.T) {
 	t.Parallel()
 	if !canGroup {

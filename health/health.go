@@ -33,7 +33,7 @@ type Health struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	wake  chan struct{} // signals that the arbiter may have something to decide
+	wake  chan struct{} // signals the leader that a backend's health verdict may need to change
 	dirty chan struct{} // signals that local changes are waiting to be published
 	drain chan struct{} // signals that the set of draining backends has changed
 

@@ -12,7 +12,7 @@ import (
 // role holds the properties of this node that affect how it checks every pool.
 type role struct {
 	voter  bool
-	legacy bool // a member runs 0.1.0, which as leader needs votes even for pools without health checks
+	legacy bool // a member runs 0.1.0; as leader, it needs health votes even for unchecked pools
 }
 
 // plan describes how this node checks the backends of one pool. It is immutable and shared by those backends.

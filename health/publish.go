@@ -118,8 +118,8 @@ func (h *Health) watchDrains() {
 }
 
 // countDrains counts this node's in-flight requests to the draining backends. It publishes a count if it has changed to
-// or from zero, or if it is the first since the proxy applied the drain. Other changes are published only if sc is
-// withDetails.
+// or from zero, or if it is the first count since the proxy stopped sending new requests to the backend. Other changes
+// are published only if sc is withDetails.
 func (h *Health) countDrains(draining []*state.Backend, sc scope) {
 	if len(draining) == 0 {
 		return

@@ -17,12 +17,12 @@ import (
 // the counts of all backends that have in-flight requests.
 const (
 	maxPulled  = 4096 // maximum new observations per pull response; keeps it under 1 MiB
-	sampleSize = 32   // older observations resent per response, to refresh latencies and errors
+	sampleSize = 32   // number of older observations resent per response, to refresh latencies and errors
 	maxBusy    = 1 << 15
 	// detailRate limits the bytes per second that a node pulls for display purposes.
 	detailRate = 8 << 10
-	// countAge, multiplied by the number of backends scanned, is how long the in-flight request counts are cached. The
-	// counts are thus recomputed less often when there are many backends.
+	// countAge is the cache lifetime of the in-flight request counts, per backend scanned. The more backends there are,
+	// the less often the counts are recomputed.
 	countAge = 100 * time.Microsecond
 )
 

@@ -13,9 +13,9 @@ const (
 	// minOutlierBackends is the number of backends that a voter must report on before it can be treated as an outlier.
 	// With fewer, "nearly all backends are down" is not meaningful.
 	minOutlierBackends = 3
-	// passing is the reason given for an up verdict.
+	// passing is the reason that is recorded when a backend is marked up.
 	passing = "passing"
-	// notChecked is the reason given for an up verdict in a pool without a health check.
+	// notChecked is the reason that is recorded when a backend is marked up because its pool has no health check.
 	notChecked = "the pool has no health check"
 )
 
@@ -30,7 +30,7 @@ type tally struct {
 }
 
 // voteCount holds one voter's totals: the number of backends that it has voted on, how many of them it sees as down,
-// and how many of those down votes most other voters contradict.
+// and how many of those down votes are contradicted by most other voters.
 type voteCount struct{ total, down, contradicted int }
 
 // isOutlier reports whether the voter sees at least 90% of its backends as down, with the other voters contradicting
@@ -139,7 +139,7 @@ func (t *tally) selectReports(reports []report) (fit []report, outliers []string
 		return fit, outliers
 	}
 	slices.Sort(scores)
-	worst := max(scores[need-1], 0) // highest (worst) gossip health score needed to form a majority
+	worst := max(scores[need-1], 0) // worst gossip health score that must be accepted for the voters to form a majority
 	return slices.DeleteFunc(fit, func(r report) bool { return r.score > worst }), outliers
 }
 

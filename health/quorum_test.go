@@ -68,7 +68,7 @@ func TestTally(t *testing.T) {
 		view    string
 		voters  string
 		reports []string
-		want    string // "a→down (text)", joined by "; "
+		want    string // expected verdict changes, each written as "a→down (reason)" and joined by "; "
 		sick    string
 	}{
 		{"nobody says anything", "a=up", "n1 n2 n3", nil, "", ""},

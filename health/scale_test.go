@@ -181,7 +181,7 @@ func TestPull_pagesAndIncarnations(t *testing.T) {
 	for i := range maxPulled + 1 {
 		say(a, backendID(i), StatusUp)
 	}
-	for _, want := range []int{0, maxPulled + 1} { // observations are ignored until the last page has been pulled
+	for _, want := range []int{0, maxPulled + 1} { // the node's observations do not count until the last page of them has been fetched
 		inc, seq, _ := b.position("a")
 		if err := b.Merge(a.encodeAbove(inc, seq, changesOnly)); err != nil || counts(b, "a") != want {
 			t.Fatalf("%d observations count (%v), want %d", counts(b, "a"), err, want)

@@ -16,7 +16,8 @@ import (
 // checkStream is the check type that replaces the default HTTP check in the pools of TCP streams. It is never stored.
 const checkStream state.CheckType = "stream"
 
-// The well-known ports at which the default check of a stream's pool speaks the service's protocol.
+// Well-known ports. If a backend of a TCP stream listens on one of them, the default health check uses that service's
+// protocol.
 const (
 	portDNS   = 53
 	portMySQL = 3306
@@ -33,7 +34,7 @@ type serviceCheck struct {
 	talk    func(*conversation) error
 }
 
-// conversation is the connection of one service probe.
+// conversation is the connection over which one health probe exchanges protocol messages with a backend.
 type conversation struct {
 	net.Conn
 	tls *tls.Config // nil unless TLS is required

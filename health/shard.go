@@ -10,8 +10,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// firstProbeGap is the spacing between first probes. Without it, probing thousands of new backends at once, for example
-// after a restart, would take the CPU away from requests for 300 ms.
+// firstProbeGap is the time between the initial probes of new backends. Without it, probing thousands of new backends
+// at once, for example after a restart, would starve requests of CPU time for 300 ms.
 const firstProbeGap = time.Millisecond
 
 // shard probes a subset of the backends. One goroutine takes due targets from a priority queue, up to a concurrency
@@ -164,7 +164,7 @@ func (s *shard) record(t *target, o outcome, lifts bool) {
 	case t.passive && o.ok: // the probe predates the failed request, so probe again now
 		s.schedule(t, time.Time{})
 	case first && !t.counters.inDoubt():
-		// Spread out the backends that were added together, or they would always be probed together.
+		// Add a random delay, or backends that were added at the same time would always be probed at the same time.
 		s.schedule(t, now.Add(scale(pause, 0.1+0.9*s.h.cfg.Jitter())))
 	default:
 		s.schedule(t, now.Add(scale(pause, 0.9+0.2*s.h.cfg.Jitter())))

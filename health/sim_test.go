@@ -463,7 +463,7 @@ func TestCluster_firstProbesAreSpread(t *testing.T) {
 			ops = append(ops, backendOp(t, fmt.Sprintf("b%d", i)))
 		}
 		w.ops(ops...)
-		after(backends * firstProbeGap * 3 / 2) // the extra half allows for unevenly filled probe queues
+		after(backends * firstProbeGap * 3 / 2) // allow 50% more time, because backends are spread unevenly over the probe queues
 		mu.Lock()
 		defer mu.Unlock()
 		if len(seen) != backends {

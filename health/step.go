@@ -39,13 +39,13 @@ func policyOf(h state.HealthCheck) policy {
 // counters tracks a backend's status and its consecutive probe results. The zero value has no status.
 type counters struct {
 	status Status
-	passes int16 // consecutive passes that contradict the status
-	fails  int16 // consecutive failures that contradict the status
+	passes int16 // consecutive passed probes that disagree with the current status
+	fails  int16 // consecutive failed probes that disagree with the current status
 	drains int16 // consecutive probe responses that ask for a drain
 }
 
-// after returns the counters after one more probe. A backend must ask to be drained rise times in a row, so that a
-// single stray response has no effect.
+// after returns the counters updated with one more probe result. A backend with a known status must request a drain
+// in p.rise consecutive probes, so that a single stray response has no effect.
 func (c counters) after(o outcome, p policy) counters {
 	if !o.drain {
 		c.drains = 0
@@ -61,9 +61,9 @@ func (c counters) after(o outcome, p policy) counters {
 	return c
 }
 
-// step applies the rise and fall rule to one probe result. From the unknown status, one pass is enough, so that a new
-// backend gets traffic immediately. Marking it down still takes fall failures, because the backend may just be
-// starting.
+// step updates the status for one probe result, using the rise and fall thresholds (consecutive passes and failures).
+// If the status is unknown, one pass is enough, so that a new backend gets traffic immediately. Marking it down still
+// requires the full fall threshold, because the backend may just be starting.
 func step(c counters, ok bool, p policy) counters {
 	if c.status == "" {
 		c.status = StatusUnknown

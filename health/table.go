@@ -53,12 +53,13 @@ type reporter struct {
 	head       head
 	headAt     time.Time // when the node's latest message header arrived
 	known      spans
-	completeAt time.Time          // arrival time of the latest message after which no update from the node was missing
+	completeAt time.Time          // when a message last arrived that left no gap in the node's updates
 	obs        map[string]*record // by backend ID
 	inFlight   map[string]int64   // the node's in-flight requests by backend ID; nil until first fetched
 }
 
-// complete reports whether the table has every update that the node's latest message header announces.
+// complete reports whether the table has received all of the node's updates, up to the sequence number in its latest
+// message header.
 func (r *reporter) complete() bool { return r.known.completeUpTo() >= r.head.seq }
 
 // newTable returns an empty table for the node self with incarnation inc.

@@ -10,7 +10,7 @@ import (
 type urgency int
 
 const (
-	lazy   urgency = iota // the change is only for display, so it is sent only on request
+	lazy   urgency = iota // the change is informational, so it is sent only when another node requests it
 	urgent                // the change can affect a verdict or a drain, so it is sent immediately
 )
 
@@ -102,8 +102,8 @@ func (t *Table) heartbeat(score int) {
 	t.send(score, from, t.sent < t.nodes[t.self].head.seq)
 }
 
-// send publishes this node's observations with sequence numbers greater than from. Normally they go out as at most
-// smallBurst gossip messages. If there are too many for that, send uses large messages when updates is true, and
+// send publishes this node's observations whose sequence numbers are greater than from. Normally they go out as at most
+// smallBurst gossip messages. If they do not fit, send uses large messages if the updates parameter is true, and
 // otherwise sends only the newest observations. The caller must hold t.mu, and send releases it.
 func (t *Table) send(score int, from uint64, updates bool) {
 	own := t.nodes[t.self]

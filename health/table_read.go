@@ -47,7 +47,7 @@ func (t *Table) reports(nodes, backends []string, now time.Time, fresh time.Dura
 // votes are recounted.
 type voterStatus struct {
 	node  string
-	part  *reporter // replaced when the voter restarts
+	part  *reporter // the voter's observations; the pointer changes when the voter restarts
 	fresh bool
 }
 
@@ -75,8 +75,8 @@ func (t *Table) touch(backend string) {
 	}
 }
 
-// needPull returns the nodes whose observations must be requested, because updates are missing or because nothing has
-// arrived within the duration silent. It modifies the nodes slice.
+// needPull returns the nodes whose observations must be requested, because updates from them are missing or because
+// they have sent nothing for longer than the silent parameter allows. It modifies the nodes slice.
 func (t *Table) needPull(nodes []string, now time.Time, silent time.Duration) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -295,12 +295,12 @@ func TestTable_nodeGone(t *testing.T) {
 	say(a, "x", StatusUp)
 	a.heartbeat(0)
 	b.drop("a")
-	b.drop("b") // a table never drops its own node
+	b.drop("b") // has no effect: a table never drops the local node's observations
 	exchange(t, b, c)
 	if got := b.observations("x", time.Now()); len(got) != 0 {
 		t.Errorf("what a gone node had said came back: %+v", got)
 	}
-	a.heartbeat(0) // the node was alive after all
+	a.heartbeat(0) // a heartbeat shows that the dropped node is still alive
 	exchange(t, a, b)
 	if got := b.observations("x", time.Now()); len(got) != 1 {
 		t.Error("a node that came back is not heard")

@@ -56,9 +56,9 @@ func (t *target) verdict(lastError string) (down bool, why string) {
 // milliseconds.
 const maxGroup = 16
 
-// earlyBy returns how far ahead of schedule t may be probed in order to join a group of probes; begun is the group's
-// current size. Grouped probes share one scheduler wake-up, which costs more than a probe. Without grouping, probing
-// 10,000 backends once a minute made each request on a saturated core 12% more expensive.
+// earlyBy returns how far ahead of schedule t may be probed in order to join a batch of probes that currently has begun
+// members. A batch needs only one scheduler wake-up, which costs more than a probe. Without batching, probing 10,000
+// backends once a minute made each request on a saturated core 12% more expensive.
 func (t *target) earlyBy(begun int) time.Duration {
 	if begun == 0 || begun >= maxGroup || t.passive { // probing early would readmit a backend with failed requests too soon
 		return 0

@@ -14,7 +14,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// refusalWait is the longest time that a UDP probe which expects no response waits for an ICMP error.
+// refusalWait is how long a UDP probe that expects no response waits for an ICMP error.
 const refusalWait = 250 * time.Millisecond
 
 // errSilent reports that neither a response nor an ICMP error arrived. Such a probe passes but has no latency.
@@ -122,8 +122,8 @@ func (q dnsQuery) encode() []byte {
 	return append(out, 0, 0, recordType, 0, dnsClassIN)
 }
 
-// judge accepts any response to a query for the root, which authoritative servers refuse. A query for a name must
-// return NOERROR.
+// judge checks a DNS server's response. For a query about the root zone, any response passes, because authoritative
+// servers refuse such queries. A query for a specific name must return NOERROR.
 func (q dnsQuery) judge(response []byte) error {
 	if len(response) < dnsHeaderLen || binary.BigEndian.Uint16(response) != q.id || binary.BigEndian.Uint16(response[2:])&dnsResponse == 0 {
 		return errProtocol

@@ -23,7 +23,7 @@ type Access struct {
 	// Open gives every client full access while no token exists (neither in the state nor as Bootstrap) and Secret is
 	// false.
 	Open bool
-	// Insecure extends Open to the network, including requests that a proxy has forwarded.
+	// Insecure extends the token-free access of Open to remote clients, including requests that a proxy has forwarded.
 	Insecure bool
 	// Secret is true if this node's b3scale API is protected by a secret. It disables Open, because an operator who
 	// protects that API expects the admin API to be protected too.
@@ -222,7 +222,7 @@ func forbidden(detail string) error {
 	return &failure{status: http.StatusForbidden, code: api.CodeForbidden, detail: detail, challenge: challenge + `, error="insufficient_scope"`}
 }
 
-// challenge is the WWW-Authenticate header of RFC 6750 §3.
+// challenge is the value of the WWW-Authenticate header (RFC 6750 §3).
 const challenge = `Bearer realm="lbnode"`
 
 // authenticate identifies the caller of a request. A valid token is always accepted; only invalid tokens count toward

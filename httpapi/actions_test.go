@@ -75,7 +75,7 @@ func TestRouteAuth_roundTrip(t *testing.T) {
 	h.do(http.MethodPatch, "/routes/s", `{"auth":null}`).want(http.StatusBadRequest).at("/request_headers/set/X-User", "auth")
 }
 
-// TestJWT_roundTrip checks that JWT settings survive a read followed by a write.
+// TestJWT_roundTrip checks that JWT settings are unchanged after they are read from the API and written back.
 func TestJWT_roundTrip(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -153,8 +153,8 @@ func TestRouteShape_badInput(t *testing.T) {
 	}
 }
 
-// TestWriteBack_olderNodes checks that 0.1.0 nodes understand the command that results from sending a GET response back
-// with PUT, provided that the object uses no newer feature.
+// TestWriteBack_olderNodes checks that sending a GET response back with PUT produces a command that 0.1.0 nodes
+// understand, provided that the object uses no newer feature.
 func TestWriteBack_olderNodes(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

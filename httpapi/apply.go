@@ -56,7 +56,7 @@ func applyDocument(c *call) (response, error) {
 	v := c.latestView()
 	d := planner{c: c, v: v, progress: progress, wanted: map[string]bool{}, pools: map[string]bool{}, specs: map[string]*state.PoolSpec{}, kept: []string{}}
 	d.secrets.given = in.Secrets
-	if err := d.addUploadedCertificates(in.UploadedCertificates); err != nil { // pools may refer to these certificates
+	if err := d.addUploadedCertificates(in.UploadedCertificates); err != nil { // add the certificates first, because pools may refer to them
 		return response{}, err
 	}
 	wanted := sections(in)
@@ -144,8 +144,8 @@ func (d *planner) plan() ([]state.ObjectChange, error) {
 // progressStep is the number of objects that are validated between two progress messages.
 const progressStep = 10_000
 
-// progress returns a function that sends interim 102 responses. The function does nothing unless the body is large and
-// the client asked for progress.
+// progress returns a function that sends interim 102 Processing responses. The function does nothing unless the request
+// body is large and the client asked for progress updates.
 func (c *call) progress(size int) func(format string, args ...any) {
 	wanted := size > api.MaxBody && c.r.ProtoAtLeast(1, 1) && strings.Contains(c.r.Header.Get("Prefer"), api.PreferProgress)
 	return func(format string, args ...any) {
@@ -258,7 +258,8 @@ func sections(in api.ApplyInput) []section {
 	return out
 }
 
-// minObjectSize is the minimum size, in bytes, that is assumed for an object when the node checks its free memory.
+// minObjectSize is the smallest size, in bytes, that the node assumes for an object when it checks whether a document
+// fits in memory.
 const minObjectSize = 48
 
 // addSection adds the operations for the objects of one kind. It collects validation errors in d.errs, and returns an

@@ -24,7 +24,7 @@ type secretMarkers struct {
 	BBBSecrets int  `json:"bbb_secrets"`
 }
 
-// maxSecretList limits the number of secrets that a bbb_secrets marker can ask for.
+// maxSecretList limits the number of secrets that an exported object's bbb_secrets field can declare.
 const maxSecretList = 8
 
 // secretSlot is one secret that an object in a document can have.
@@ -66,9 +66,9 @@ func secretSlots(spec state.Spec, old state.Object, marked secretMarkers) (slots
 	return slots
 }
 
-// isMarkedSecret reports whether the secret_set marker refers to the secret at pointer.
+// isMarkedSecret reports whether an export's secret_set field describes the secret at the given JSON pointer.
 func isMarkedSecret(spec state.Spec, pointer string) bool {
-	if s, ok := spec.(*state.IssuerSpec); ok && s.IsLocal() { // for a local CA, the secret is the key that determines its root certificate
+	if s, ok := spec.(*state.IssuerSpec); ok && s.IsLocal() { // a local CA's secret is the private key of its root certificate
 		return pointer == "/account_key"
 	}
 	return pointer == "/secret" || pointer == "/health/authorization" || pointer == "/dns/secret"
@@ -135,7 +135,8 @@ func (s *secretSupply) take(name string) string {
 // withSecrets returns the JSON of an object with the supplied secrets filled in. at is the object's JSON pointer in the
 // document. It reports whether the object has all the secrets that it requires.
 func (d *planner) withSecrets(k state.Kind, raw json.RawMessage, at string) (_ json.RawMessage, complete bool) {
-	// Large documents consist mostly of backends and routes without secrets. Avoid decoding those twice.
+	// Large documents consist mostly of backends and routes that have no secrets. Skip those objects, to avoid decoding
+	// them twice.
 	plain := k == state.KindBackend && !bytes.Contains(raw, []byte("bbb_secrets")) || k == state.KindRoute && !bytes.Contains(raw, []byte("auth"))
 	if plain || k == state.KindCertificate {
 		return raw, true

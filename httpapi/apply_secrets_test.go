@@ -15,7 +15,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// secrets returns every secret that the site stores, except for tokens, by its name in a document's secrets map.
+// secrets returns every secret that the test cluster stores, except tokens, keyed by the name it has in the "secrets"
+// map of POST /apply.
 func (s *site) secrets() map[string]string {
 	out := map[string]string{}
 	accounts := func(object string, a state.Auth) {
@@ -58,8 +59,8 @@ func (s *site) secrets() map[string]string {
 	return out
 }
 
-// wantMissingSecrets checks that one attempt to apply an export names exactly the given secrets, and returns them.
-// An ACME account key is not reported, because a new account works just as well.
+// wantMissingSecrets applies an export once and checks that exactly the given secrets are reported as missing. It
+// returns those secrets. An ACME account key is not reported, because a new account works just as well.
 func (s *site) wantMissingSecrets(export string, secrets map[string]string) map[string]string {
 	s.t.Helper()
 	before := s.store.View().Index

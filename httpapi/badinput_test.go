@@ -120,7 +120,8 @@ func TestBadInput_size(t *testing.T) {
 	h.do(http.MethodPost, "/backends", pad(api.MaxBody)).want(http.StatusCreated)
 }
 
-// The form Content-Type of `curl -d` is treated as JSON, but a cross-origin form post from a browser is rejected.
+// The form Content-Type that `curl -d` sends is treated as JSON, but a cross-origin form post from a browser is
+// rejected.
 func TestMediaType_curlDefault(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -39,7 +39,7 @@ func observationResponse(o Observation) api.Observation {
 	if status == "" {
 		status = state.VerdictUnknown
 	}
-	age := "" // an empty age means that it is unknown
+	age := "" // remains empty if the age is unknown
 	if o.Age > 0 {
 		age = o.Age.String()
 	}

@@ -176,8 +176,8 @@ func shellQuoted(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// addressHops returns one box of the request path diagram for each port of a site. Each box leads to the site's
-// certificates, or to a note such as "Redirects to HTTPS".
+// addressHops returns one box of the dashboard's request path diagram for each port of a site. Each box points to the
+// site's certificates, or to a note such as "Redirects to HTTPS".
 func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 	const maxPorts = 6
 	var certificates []*hop

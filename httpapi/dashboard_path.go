@@ -23,8 +23,8 @@ type hop struct {
 	Kind  string `json:"kind,omitempty"` // kind of the object that the box links to; without an ID, it links to the list page
 	Title string `json:"title"`
 	Note  string `json:"note,omitempty"`
-	Label string `json:"label,omitempty"` // a pool's share, such as "10 %" or "mirror", or the number of a certificate's other names
-	Ends  bool   `json:"ends,omitempty"`  // set on a port's box if its requests do not continue to the routes
+	Label string `json:"label,omitempty"` // a pool's share of traffic ("10 %", "mirror"), or how many more names a certificate has
+	Ends  bool   `json:"ends,omitempty"`  // in the diagram, requests to this port stop here instead of reaching the routes
 	Next  []*hop `json:"next,omitempty"`
 	More  int    `json:"more,omitempty"` // the number of boxes omitted from Next
 }

@@ -26,7 +26,7 @@ const (
 // httpapi/ui/static/kinds.js.
 type row struct {
 	ID      string    `json:"id"`
-	Name    string    `json:"name,omitempty"` // shown instead of an ID that means nothing to the user
+	Name    string    `json:"name,omitempty"` // display name, used if the ID is not meaningful to the user
 	State   string    `json:"state,omitempty"`
 	Tone    string    `json:"tone,omitempty"`
 	Why     string    `json:"why,omitempty"`

@@ -80,9 +80,9 @@ func (x *siteIndex) add(hosts []string, f *state.Frontend) {
 	}
 }
 
-// sort sorts routes into the order in which the proxy matches them. x.order has only one position for a route with
-// several hosts, so sort also moves routes that match every request for an exact host after the other routes for exact
-// hosts.
+// sort sorts routes into the order in which the proxy matches them. x.order records only one position per route, which
+// can be wrong for a route with several hosts. To compensate, sort moves catch-all routes for an exact host after the
+// other routes for exact hosts.
 func (x *siteIndex) sort(routes []*state.Route) {
 	rank := func(r *state.Route) int {
 		switch {

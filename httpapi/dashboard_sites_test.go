@@ -117,7 +117,7 @@ func TestDashboard_path(t *testing.T) {
 	for i := range 7 {
 		h.do(http.MethodPut, fmt.Sprint("/backends/c", i), fmt.Sprintf(`{"address":"%d.test:80","pool":"b"}`, i)).want(http.StatusCreated)
 	}
-	const poolB = "10 % b[0.test:80 1.test:80 2.test:80 3.test:80 4.test:80 b1.test:80]+2" // the failing backend is never omitted
+	const poolB = "10 % b[0.test:80 1.test:80 2.test:80 3.test:80 4.test:80 b1.test:80]+2" // the truncated backend list always includes the failing backend
 	for query, want := range map[string]string{
 		"site&id=shop.test": "[HTTPS port 8443[+1 shop.test] HTTP port 80[Redirects to HTTPS]] " +
 			"[/admin[a[a1.test:80]] Any path[90 % a[Same backends as above] " + poolB + "]] curl --connect-to ::192.0.2.1:8443 https://shop.test:8443/",

@@ -107,7 +107,7 @@ func (s *Server) handler(e endpoint) http.Handler {
 			r = r.WithContext(ctx)
 		}
 		a, err := s.run(e, caller, w, r)
-		if e.isRead() && a.stream == nil { // streams check for revocation before each event
+		if e.isRead() && a.stream == nil { // streaming responses check for token revocation themselves, before each event
 			err = cmp.Or(s.revoked(r, caller), err)
 		}
 		if err != nil {

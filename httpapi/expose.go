@@ -38,7 +38,7 @@ func expose(c *call) (response, error) {
 	}
 	v := c.latestView()
 	own := c.s.cfg.Ports.Served(c.s.cfg.NodeID)
-	if own == nil { // without the node's ports, the plan could add listeners that the site does not need
+	if own == nil { // the node's ports are unknown, so the plan might add listeners that the site does not need
 		return response{}, &failure{status: http.StatusServiceUnavailable, code: api.CodeBusy, retryAfter: time.Second, detail: "this node is still starting; nothing was changed, try again"}
 	}
 	plan, err := planSite(v, in, *own, c.now())

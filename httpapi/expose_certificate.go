@@ -32,7 +32,7 @@ func isPrivateName(host string) bool {
 		return true
 	}
 	suffix, listed := publicsuffix.PublicSuffix(host)
-	return !listed && !strings.Contains(suffix, ".") // an unlisted suffix with a dot is a hosting provider's domain
+	return !listed && !strings.Contains(suffix, ".") // a multi-label suffix that is not an ICANN suffix is a hosting provider's domain
 }
 
 func issuerError(format string, args ...any) error {

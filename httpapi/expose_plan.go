@@ -82,7 +82,7 @@ func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time) 
 		p.planListeners(own, https, needsPort80)
 	}
 	pool := fields{}
-	if p.frontend == nil { // start backends as up, or replacing them all would cause 503s until they are checked
+	if p.frontend == nil { // let new backends start as up, or replacing all of them later would cause 503s until probed
 		pool["initial"] = state.InitialUp
 	}
 	p.write(state.KindPool, pool, in.Pool)
@@ -193,8 +193,8 @@ func without(list, other []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(other, s) })
 }
 
-// checkOtherRoutes rejects adding a host that another route already serves in full. It also rejects removing a host that
-// another route names, because that route would lose the frontend's login, redirect and certificate.
+// checkOtherRoutes rejects adding a host if another route already serves all of its requests. It also rejects removing
+// a host that another route refers to, because that route would lose the frontend's login, redirect and certificate.
 func (p *sitePlan) checkOtherRoutes() error {
 	for r := range p.v.Routes() {
 		m := &r.Match
@@ -333,7 +333,7 @@ func (p *sitePlan) addListener(protocol state.ListenerProtocol) {
 }
 
 // optional calls add, which appends operations to the plan, and discards those operations if state.Apply rejects them.
-// It reports whether they were kept. The plan's earlier operations must be valid without further preparation.
+// It reports whether they were kept. The operations already in the plan must be acceptable to state.Apply as they are.
 func (p *sitePlan) optional(add func()) bool {
 	before := len(p.ops)
 	add()

@@ -214,7 +214,7 @@ func (c *call) clusterAddresses(v *state.View) []netip.Addr {
 			}
 		}
 	}
-	local, _ := net.InterfaceAddrs() // on error, the addresses that the nodes report have to suffice
+	local, _ := net.InterfaceAddrs() // on error, use only the addresses that the nodes report
 	for _, a := range local {
 		host, _, _ := strings.Cut(a.String(), "/")
 		texts = append(texts, host)

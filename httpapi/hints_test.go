@@ -48,7 +48,8 @@ func TestWarnings_inBody(t *testing.T) {
 	}
 }
 
-// A backend that was added without a pool is the likely fix for a route to an empty pool.
+// If a route points to an empty pool and a backend was added without a pool, the status and GET /explain mention that
+// backend as the likely fix.
 func TestStrayBackend_inStatusAndExplain(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

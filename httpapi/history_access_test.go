@@ -10,7 +10,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Only admins see the role, pools and description of tokens. Other roles see that a token changed.
+// In the change history, only admins see a token's role, pools and description. Other roles see only that the token
+// changed.
 func TestHistory_tokensAreForAdmins(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

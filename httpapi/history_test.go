@@ -258,7 +258,8 @@ func TestRollback_frontendsThatTookHosts(t *testing.T) {
 			}
 		}
 	}
-	// If another frontend has claimed the host since, the rollback fails and names that frontend.
+	// If another frontend has claimed the host in the meantime, the rollback fails with an error that identifies that
+	// frontend.
 	h := newHarness(t)
 	h.do(http.MethodPost, "/txn", before).want(http.StatusOK)
 	h.do(http.MethodDelete, "/frontends/a", "").want(http.StatusNoContent)

@@ -175,7 +175,7 @@ func TestMethodsAndPaths(t *testing.T) {
 	h.do(http.MethodGet, "/backends/a%00b", "").problem(http.StatusNotFound, api.CodeNotFound)
 }
 
-// Over a real connection, HEAD returns the headers of GET without a body, and the Idempotency-Key is echoed.
+// Over a real connection, HEAD returns the same headers as GET but no body, and the Idempotency-Key is echoed.
 func TestOverTheWire(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -43,7 +43,7 @@ func TestKeys(t *testing.T) {
 	h.do(http.MethodDelete, "/cluster/keys/00c0ffee", `{"force":true}`).want(http.StatusBadRequest)
 }
 
-// The error for a full disk names the node and the fix, and states that nothing was changed.
+// The error for a full disk identifies the node, suggests a fix, and states that nothing was changed.
 func TestStoreFull(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

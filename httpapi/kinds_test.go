@@ -215,7 +215,7 @@ func (w *kindWalk) configuration() {
 			}
 		}
 		if w.kind == state.KindBackend && slices.Contains(step.want, api.EffectDeleted) {
-			step.want = []string{api.EffectUpdated} // a pruned backend is not deleted until it has drained
+			step.want = []string{api.EffectUpdated} // a pruned backend is reported as updated, because it must drain before it is deleted
 		}
 		if !slices.Equal(got, step.want) {
 			w.t.Errorf("POST /apply%s %s: %v, want %v", step.query, step.document, got, step.want)

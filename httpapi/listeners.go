@@ -72,7 +72,7 @@ func (s *Server) addListenerFacts(v *state.View, f *diagnose.Facts) {
 	}
 }
 
-// adviseTLSListener warns about a certificate for clients if no node has an HTTPS port in the view v.
+// adviseTLSListener warns that a server certificate cannot be served if no node has an HTTPS port in the view v.
 func (c *call) adviseTLSListener(v *state.View, cert *state.Certificate) {
 	for l := range v.Listeners() {
 		if l.Protocol == state.ListenHTTPS {
@@ -105,8 +105,8 @@ func (a *adviser) checkUnbound(r *state.Route) {
 	}
 }
 
-// shareListener reports whether two routes have the same precedence on at least one port: both are unbound, or both
-// are bound to the same listener.
+// shareListener reports whether two routes compete on equal terms on at least one port: either neither is restricted to
+// specific listeners, or they have a listener in common.
 func shareListener(a, b *state.Route) bool {
 	return len(a.Listeners)+len(b.Listeners) == 0 || slices.ContainsFunc(a.Listeners, func(id string) bool { return slices.Contains(b.Listeners, id) })
 }

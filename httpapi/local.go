@@ -83,7 +83,7 @@ func isProxyHeader(name string) bool {
 // mayBeDNSRebinding reports whether a request may come from a web page whose host name now resolves to this machine.
 // The browser treats such a request as same-origin, so only the Host header reveals the attack.
 func mayBeDNSRebinding(r *http.Request) bool {
-	if !clientAddr(r).IsLoopback() { // --insecure has opened the API to the network
+	if !clientAddr(r).IsLoopback() { // remote clients get this far only with --insecure, which opens the API to the network
 		return false
 	}
 	return fromBrowser(r) && !isLocalName(r.Host)

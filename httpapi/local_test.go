@@ -165,7 +165,8 @@ func TestLocal_insecure(t *testing.T) {
 	h.do(http.MethodGet, "/pools", "").want(http.StatusUnauthorized)
 }
 
-// Requests on the socket have the actor "local", like tokenless loopback requests, and keep working once tokens exist.
+// The change history records requests on the Unix socket as made by "local", like loopback requests without a token.
+// Socket requests keep working once tokens exist.
 func TestLocal_actor(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, func(c *httpapi.Config) { c.Access.Secret = true })

@@ -53,7 +53,7 @@ func getRoot(c *call) (response, error) {
 func (c *call) checkLocalKeys(ops []state.Op, pointers []string) error {
 	v := c.s.cfg.Store.View()
 	for i, op := range ops {
-		if op.Kind != state.KindIssuer || len(c.caller.pools) > 0 { // Apply rejects pool-scoped tokens without revealing whether a key matches
+		if op.Kind != state.KindIssuer || len(c.caller.pools) > 0 { // leave pool-scoped tokens to state.Apply, which rejects them without comparing keys
 			continue
 		}
 		old, exists := v.Issuer(op.ID)

@@ -61,7 +61,8 @@ func TestRoutes_clients(t *testing.T) {
 	}
 }
 
-// A client of an older release drops the fields that it does not know when it writes an object back.
+// A client from an older release drops unknown fields when it writes an object back. The API warns if that removes a
+// route's listeners or an HTTPS redirect.
 func TestWarnings_lostListenersAndRedirect(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

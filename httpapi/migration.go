@@ -12,7 +12,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Size limits, in bytes, for the body of a recordings import and for each command that it is split into.
+// Size limits, in bytes, for the body of a request to import recordings, and for each Raft command that the import is
+// split into.
 const (
 	maxRecordingsBody = 128 << 20
 	recordingsBatch   = 256 << 10

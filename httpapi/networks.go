@@ -20,8 +20,8 @@ func networks() resource {
 	}
 }
 
-// filterNetworks selects the networks that contain the address parameter. It helps to find out why a client is allowed
-// or denied.
+// filterNetworks selects the networks that contain the IP address given in the "address" query parameter. Operators use
+// it to find out why a client is allowed or denied.
 func filterNetworks(v *state.View, p params) (iter.Seq[state.Object], error) {
 	text := p.get(paramAddress)
 	if text == "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Nodes sends commands to individual nodes, from any node of the cluster. Its methods return the errors of [Cluster]
-// and ErrUnreachable. They may block and are safe for concurrent use.
+// Nodes sends commands to individual nodes, from any node of the cluster. Its methods return ErrUnreachable or the same
+// errors as the methods of [Cluster]. They may block and are safe for concurrent use.
 type Nodes interface {
 	// Drain takes a node out of service until Undrain is called, even across a restart. The node reports not ready,
 	// gives up leadership and closes client connections gracefully, but still serves the requests that arrive.
@@ -110,7 +110,8 @@ func (c *call) runNodeCommand(o nodeCommand) (response, error) {
 	return response{status: o.status, body: out}, nil
 }
 
-// recordTimeout limits how long a response waits for its history entry. The action itself has already succeeded.
+// recordTimeout limits how long a response is delayed while an action that has already succeeded is recorded in the
+// change history.
 const recordTimeout = 2 * time.Second
 
 // recordEvent adds a history entry for an action that changes no object. Without a leader, the event appears only in

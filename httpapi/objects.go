@@ -75,7 +75,7 @@ func (res resource) resolve(c *call, v *state.View) (string, state.Object, error
 }
 
 // target is like resolve, but for writes: if the object is not found, it catches up with the leader and looks again. It
-// skips that for an unconditional PUT, which is probably creating the object.
+// skips the second lookup for an unconditional PUT, which is probably creating the object.
 func (res resource) target(c *call) (id string, old state.Object, err error) {
 	c.lookUp(func(v *state.View) bool {
 		id, old, err = res.resolve(c, v)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	chunkSize    = 64 << 10    // buffer size; smaller responses get a Content-Length and can still become errors
+	chunkSize    = 64 << 10    // buffer size; a smaller response gets a Content-Length and can be replaced by an error
 	compressFrom = 1 << 10     // the minimum body size to compress, in bytes
 	chunkTimeout = time.Minute // write timeout per chunk, so that a stalled client cannot pin old state in memory
 )

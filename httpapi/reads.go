@@ -25,7 +25,7 @@ const paramConsistency = "consistency"
 // readParams returns the query parameters that every read accepts.
 func readParams() []string { return []string{paramConsistency, paramMinIndex, paramTimeout} }
 
-// isRead reports whether e reads this node's state and therefore supports the consistency parameters.
+// isRead reports whether endpoint e reads this node's state and therefore supports the consistency parameters.
 func (e endpoint) isRead() bool { return e.method == http.MethodGet && !e.lenient }
 
 // withReadParams returns e with the common read parameters added, if e is a read.
@@ -140,8 +140,8 @@ func (c *call) waitError(ctx context.Context, err error, format string, args ...
 	return err
 }
 
-// readTimeout returns how long a read may wait for consistency. It uses the timeout parameter unless the endpoint has
-// its own use for it.
+// readTimeout returns how long a read may wait for this node to catch up. It uses the "timeout" query parameter, unless
+// the endpoint gives that parameter another meaning.
 func (c *call) readTimeout(e endpoint) (time.Duration, error) {
 	if e.ownTimeout || !url.Values(c.params).Has(paramTimeout) {
 		return c.s.cfg.IndexTimeout, nil

@@ -14,14 +14,14 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// memberWarnings is the member of a response body that repeats the Warning headers. Requests may contain it, so that a
-// client can send a response back, and it is ignored there.
+// memberWarnings is the JSON member of a response body that repeats the Warning headers. It is accepted and ignored in
+// requests, so that a client can send a response back unchanged.
 const memberWarnings = "warnings"
 
 // response is the result of a successful handler.
 type response struct {
 	status      int         // 0 means 200
-	body        any         // nil for no body, a []byte to write as is, a streamed, or a value to encode as JSON
+	body        any         // nil for no body, raw []byte, a value of type streamed, or a value to encode as JSON
 	view        *state.View // the view that the body was read from; nil means the current view
 	contentType string      // empty means JSON
 	header      http.Header

@@ -18,7 +18,7 @@ import (
 	"github.com/lbnode/lbnode/test/bubble"
 )
 
-// endlessDrain is a drain that never finishes.
+// endlessDrain is a fake httpapi.Drain whose backends never finish draining.
 type endlessDrain struct{}
 
 func (endlessDrain) Await(ctx context.Context, _ string, _ uint64, _ string) httpapi.DrainStatus {
@@ -26,7 +26,7 @@ func (endlessDrain) Await(ctx context.Context, _ string, _ uint64, _ string) htt
 	return httpapi.DrainStatus{}
 }
 
-// revocable is a server whose client can lose its access.
+// revocable is a test server on which the client's access can be revoked during a request.
 type revocable struct {
 	*harness
 	bootstrap atomic.Value // holds a string

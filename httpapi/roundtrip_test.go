@@ -209,7 +209,7 @@ func checkChanges(s *site, config, next apitest.Configuration) {
 	}
 }
 
-// checkDeletions deletes all objects one by one, and then rolls back one deletion after the other.
+// checkDeletions deletes all objects one by one, and then rolls back each deletion in turn.
 func checkDeletions(s *site, config apitest.Configuration) {
 	want := s.specs()
 	var deletions []uint64
@@ -228,7 +228,7 @@ func checkDeletions(s *site, config apitest.Configuration) {
 	wantEqual(s.t, "after the rollbacks", want, s.specs())
 }
 
-// A long base_ejection raises the default of max_ejection, and the export still omits max_ejection.
+// Setting a long base_ejection raises the default value of max_ejection. The export must still omit max_ejection.
 func TestExport_omitsDependentDefault(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -65,7 +65,8 @@ func TestScope_referencesToOtherPools(t *testing.T) {
 	}
 }
 
-// A pool-scoped token gets the same response for a right and a wrong guess of a secret outside its pools.
+// A pool-scoped token gets the same response whether or not it correctly guesses a secret of an object outside its
+// pools.
 func TestScope_guessedSecrets(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -28,7 +28,8 @@ func (c canaries) absent(t *testing.T, where, text string) {
 	}
 }
 
-// Secrets never appear in a write's response, a read, a watch or, unencrypted, in a backup.
+// Secrets never appear in responses to reads or writes, or in watch events. Backups contain them only in encrypted
+// form.
 func TestSecrets_areNeverShown(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

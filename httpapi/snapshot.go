@@ -24,8 +24,8 @@ const (
 
 // Backups provides the keys and status for backups. Its methods are safe for concurrent use, and only Statuses blocks.
 type Backups interface {
-	// Box returns the current cluster keys. open reports whether the active key is the publicly known key for test
-	// setups.
+	// Box returns the current cluster keys. The open result reports whether the active key is the built-in, publicly
+	// known key that is meant for test setups.
 	Box() (keyring *seal.Keyring, open bool)
 	// Status returns the status of this node's scheduled backups.
 	Status() api.BackupStatus

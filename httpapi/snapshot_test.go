@@ -13,7 +13,7 @@ import (
 	"github.com/lbnode/lbnode/state/backup"
 )
 
-// Sending both headers replaces the harness's default Content-Type with the media type of a backup.
+// Sending these two headers together replaces the test harness's default Content-Type with the media type of a backup.
 const (
 	noType   = header("Content-Type: ")
 	ofBackup = header("Content-Type: " + api.ContentBackup)

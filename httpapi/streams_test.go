@@ -7,7 +7,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// Port conflicts are judged on the final state of a change, so two streams can swap their ports.
+// Port conflicts are checked against the final state of a change, so two streams can swap their ports.
 func TestStreams_portConflicts(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

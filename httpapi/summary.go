@@ -14,9 +14,9 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// The replicated state stores a one-line summary of each change, but that wording can never be improved, because all
-// versions must produce the same state. This file builds the user-facing summary from the changed objects instead. It
-// falls back to the stored summary if the history holds only the objects' names.
+// The replicated state stores a one-line summary of each change. Its wording can never be improved, because all lbnode
+// versions must produce identical state. This file therefore builds the user-facing summary from the changed objects.
+// It falls back to the stored summary if the history holds only the objects' names.
 
 // maxSummaryObjects is the number of objects that a summary lists.
 const maxSummaryObjects = 3

@@ -161,7 +161,7 @@ func (b *batch) push(op state.Op, at, value string, l lists) {
 	for _, list := range l {
 		entries += len(list)
 	}
-	if entries == 0 && op.Verb != state.VerbPatch { // save memory: without list entries, no error index needs remapping
+	if entries == 0 && op.Verb != state.VerbPatch { // save memory: without list entries, errors need no list order to map indexes back
 		l = nil
 	}
 	b.ops, b.at, b.value, b.lists = append(b.ops, op), append(b.at, at), append(b.value, value), append(b.lists, l)

@@ -61,7 +61,7 @@ func TestBackendsHealth(t *testing.T) {
 	h.do(http.MethodGet, "/backends/health?pool=p&verbos", "").problem(http.StatusBadRequest, api.CodeInvalid)
 }
 
-// A backend's response includes the measurements of this node and the others.
+// The API response for a backend includes the measurements from this node and from the other nodes.
 func TestBackend_runtime(t *testing.T) {
 	t.Parallel()
 	h := prepared(t)

@@ -31,7 +31,7 @@ type VIPNode struct {
 	Holds       bool
 	Why         string // why the node does not hold the address
 	Able        bool   // the node is eligible to hold the address
-	Connections int    // connections still open on this node after the address moved, or -1 if not draining
+	Connections int    // connections still open after the address moved away; -1 if the node no longer serves it
 }
 
 func vips() resource {

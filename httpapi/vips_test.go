@@ -24,7 +24,7 @@ func TestVIPs_create(t *testing.T) {
 	if v.ID != "2001-db8--100" {
 		t.Errorf("the id is %q", v.ID)
 	}
-	for range 2 { // lbctl always sends an Idempotency-Key
+	for range 2 { // the second request is a retry; lbctl always sends an Idempotency-Key
 		h.do(http.MethodPost, "/vips", `{"address":"10.0.0.101"}`, "Idempotency-Key: k").into(&v)
 		if v.ID != "10.0.0.101" {
 			t.Errorf("with a key the id is %q", v.ID)

@@ -78,7 +78,7 @@ func withWait(change func(*call) (response, error), levels ...string) func(*call
 		if err != nil {
 			return response{}, err
 		}
-		inService := !slices.Contains(levels, api.WaitIdle) // only enable lacks wait=idle
+		inService := !slices.Contains(levels, api.WaitIdle) // the enable endpoint is the only one that does not support wait=idle
 		return c.await(w, id, a.view.Index, func(s state.AdminState) bool { return (s == state.AdminReady) == inService }), nil
 	}
 }

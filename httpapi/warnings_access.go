@@ -136,7 +136,7 @@ func entriesOf(op state.Op) []string {
 		return nil
 	}
 	spec := state.NewSpec(op.Kind)
-	if spec == nil || json.Unmarshal(op.Value, spec) != nil { // a deletion has no value
+	if spec == nil || json.Unmarshal(op.Value, spec) != nil { // skip operations without a decodable value, such as deletions
 		return nil
 	}
 	if s, ok := spec.(*state.NetworkSpec); ok {

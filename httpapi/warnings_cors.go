@@ -25,7 +25,8 @@ func (a *adviser) checkWideOrigins(r *state.Route) {
 	for _, origin := range r.CORS.Origins {
 		_, domain, wildcard := strings.Cut(origin, "://*.")
 		domain, _, _ = strings.Cut(domain, ":")
-		// PublicSuffix also returns unlisted top-level domains, such as internal.
+		// publicsuffix.PublicSuffix also treats top-level domains that are not on the Public Suffix List, such as
+		// "internal", as suffixes.
 		if suffix, icann := publicsuffix.PublicSuffix(domain); wildcard && suffix == domain && (icann || strings.Contains(suffix, ".")) {
 			a.add("route %q allows credentials from %s, but anyone can register such a domain and act as your users; list your own domains in cors.origins", r.ID, origin)
 		}

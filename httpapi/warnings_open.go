@@ -11,7 +11,7 @@ import (
 // checkOpenRoute warns if clients can forge an identity header through a route with auth.none. The proxy removes the
 // headers of the frontend's auth, but not the headers that other routes set.
 func (a *adviser) checkOpenRoute(r *state.Route) {
-	if !a.after.HasFrontendAuth() || !r.Auth.None && len(r.UserHeaders()) == 0 { // checkSpoofableIdentity handles clusters without frontend auth
+	if !a.after.HasFrontendAuth() || !r.Auth.None && len(r.UserHeaders()) == 0 { // if no frontend has authentication, checkSpoofableIdentity does this check instead
 		return
 	}
 	for _, pool := range r.Destinations() {
@@ -32,7 +32,8 @@ func (a *adviser) checkOpenRoute(r *state.Route) {
 	}
 }
 
-// forgeableHeader returns an identity header of the authenticated route that the open route neither sets nor removes, or "".
+// forgeableHeader returns a user identity header that the authenticated route sets but the unauthenticated route passes
+// through unchanged. It returns "" if there is none.
 func forgeableHeader(open, authenticated *state.Route) string {
 	cleared := slices.Concat(open.RequestHeaders.Remove, slices.Collect(maps.Keys(open.RequestHeaders.Set)), open.UserHeaders())
 	for _, name := range authenticated.UserHeaders() {

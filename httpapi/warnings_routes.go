@@ -83,7 +83,8 @@ func (a *adviser) checkSpoofableIdentity(r *state.Route) {
 	}
 }
 
-// authPairOf returns a pool's first authenticated route and first open route. The result is cached for the request.
+// authPairOf returns the first route to a pool that has authentication and the first that has none. The result is
+// cached for the duration of the API request.
 func (a *adviser) authPairOf(pool string) *authPair {
 	if s := a.authPairs[pool]; s != nil {
 		return s

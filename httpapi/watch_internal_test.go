@@ -14,7 +14,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// built returns the view after applying one command per line. A line is "op kind id value", or "up id" for a verdict.
+// built returns the view after applying one command per line. A line is either "op kind id value", or "up id" to mark a
+// backend as healthy.
 func built(t *testing.T, lines ...string) *state.View {
 	t.Helper()
 	v := state.NewView()

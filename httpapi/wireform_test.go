@@ -15,8 +15,8 @@ import (
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
-// The history, watches, plans and pending changes show an object as GET does, including defaults but without read-only
-// fields.
+// Objects in the change history, watch events, dry-run results and pending changes have the same form as in a GET
+// response, including defaults but without read-only fields.
 func TestWireForm_matchesGet(t *testing.T) {
 	t.Parallel()
 	leaf := certtest.New(t, "ca").Leaf("a.example.org")

@@ -436,7 +436,7 @@ func TestACME_rotationAndBackup(t *testing.T) {
 		eventually(t, "the certificate on "+n.ID(), func() bool { return serial(t, n, "two.example") == c.Serial })
 	}
 
-	// The CA asks for immediate renewal, which the next leader must notice.
+	// Make the CA ask for immediate renewal. The next leader must notice that.
 	leaf := leafOf(t, n, "shop")
 	window := fmt.Sprintf(`{"suggestedWindow":{"start":%q,"end":%q}}`, time.Now().Add(-time.Hour).Format(time.RFC3339), time.Now().Add(-time.Minute).Format(time.RFC3339))
 	if err := s.ca.Store.SetARIResponse(leaf.SerialNumber, window); err != nil {
@@ -479,7 +479,7 @@ func TestACME_hosts(t *testing.T) {
 	if status, answer := call(t, "DELETE", apiOf(n)+"/routes/app", ""); status != http.StatusNoContent {
 		t.Fatalf("DELETE = %d %s", status, answer)
 	}
-	// Trigger a renewal, which deletes the certificate now that its route is gone. The response can therefore be 404.
+	// Trigger a renewal, which deletes the certificate because its route is gone. The response can therefore be 404.
 	if status, answer := call(t, "POST", apiOf(n)+"/certificates/app.example/renew", ""); status != http.StatusOK && status != http.StatusNotFound {
 		t.Fatalf("renew = %d %s", status, answer)
 	}

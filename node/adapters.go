@@ -52,8 +52,8 @@ func (s apiStore) Do(ctx context.Context, c state.Command) (state.Result, error)
 	return res, err
 }
 
-// Watch delivers each new state immediately, without the store's usual delay, so that a client's event stream includes
-// short-lived states.
+// Watch delivers each new state immediately, bypassing the rate limit of the store's own Watch, so that a client's
+// event stream includes short-lived states.
 func (s apiStore) Watch(ctx context.Context) <-chan *state.View { return s.WatchNow(ctx) }
 
 // Stale reports whether reads may be out of date, because there is no leader or this node has not caught up with it.

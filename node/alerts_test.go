@@ -10,7 +10,8 @@ import (
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
-// The metrics that alerts use reflect backend health, admin states and the loss of a pool's last usable backend.
+// The metrics that alerting rules rely on reflect backend health, admin states and the loss of a pool's last usable
+// backend.
 func TestMetrics_alerts(t *testing.T) {
 	t.Parallel()
 	good := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

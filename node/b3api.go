@@ -18,7 +18,7 @@ import (
 // brute-force a shorter secret. Shorter secrets only cause a warning, because b3scale accepted them.
 const recommendedJWTSecretLen = 16
 
-// b3CommandsMethod is the cluster method that lists the b3scale API commands that a node is running.
+// b3CommandsMethod is the name of the cluster RPC that lists the b3scale API commands that a node is running.
 const b3CommandsMethod = "b3-commands"
 
 // buildB3API returns the handler of the b3scale API.

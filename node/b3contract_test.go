@@ -185,7 +185,7 @@ func TestB3API_b3scalectl(t *testing.T) {
 					want: []string{"GET /backends?host=" + url + "/ 200", "PATCH /backends/ID " + whole + " 200"},
 					then: func() { eventually(t, "the idle server has stopped", is(state.NodeStopped)) },
 				},
-				{ // b3scalectl does not force the deletion, because the API still reports node_state as ready or init
+				{ // b3scalectl sees node_state ready or init, so it deletes the backend without force
 					line: "delete backend " + url, out: "backend marked for decommissioning",
 					want: []string{"GET /backends?host=" + url + " 200", "PATCH /backends/ID " + whole + " 200"},
 					then: func() { eventually(t, "the idle backend is gone", is("")) },

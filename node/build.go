@@ -91,7 +91,7 @@ func (n *Node) buildProxy() (err error) {
 		if err := eng.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		return nil // ignore the timeout; Node.drain has already logged the aborted requests
+		return nil // ignore the timeout; Node.drain has already logged the requests that were aborted
 	})
 	n.buildPorts()
 	n.buildDrains()

@@ -16,7 +16,8 @@ var daysLine = regexp.MustCompile(`(?m)^lb_certificate_days_left\{certificate="(
 
 var expiryLine = regexp.MustCompile(`(?m)^lb_certificate_expiry_timestamp_seconds\{certificate="(.+)"\} (.+)$`)
 
-// The metrics report the expiry of certificates from files and from the state, and follow changes to them.
+// The metrics report the expiry dates of certificates loaded from files and from the replicated state, and are updated
+// when the certificates change.
 func TestNode_certificateExpiry(t *testing.T) {
 	t.Parallel()
 	ca, dir, cfg := certtest.New(t, "ca"), t.TempDir(), testConfig(t, "n1")

@@ -36,7 +36,7 @@ func TestClientCertificate_byIPAddress(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.Host = host // sets only the Host header; the connection always goes to the node
+			r.Host = host // changes only the Host header, not the address that is dialed
 			resp, err := client.RoundTrip(r)
 			if err != nil {
 				return false

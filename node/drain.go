@@ -9,8 +9,8 @@ import (
 	"github.com/lbnode/lbnode/httpapi"
 )
 
-// buildDrains creates the components that drain backends and this node. It also creates the fence, which can stop a
-// node that has lost contact with the leader from starting requests.
+// buildDrains creates the components that drain backends and this node. It also creates the fence, which can make a
+// node reject new requests after it has lost contact with the leader.
 func (n *Node) buildDrains() {
 	set := n.proxy.Set()
 	n.fence = fence.New(fence.Config{

@@ -22,8 +22,9 @@ func explainOn(t *testing.T, n *Node, query string) (x api.Explanation) {
 	return x
 }
 
-// TestExplain_onAllNodes compares each node's explanation, requested through every node, with where the request really
-// goes. It repeats this after one node has vetoed a backend, and after a node has stopped.
+// TestExplain_onAllNodes checks that each node's response to GET /explain, requested through every node, matches where
+// the request really goes. It repeats the check after one node has locally excluded a backend, and after a node has
+// stopped.
 func TestExplain_onAllNodes(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

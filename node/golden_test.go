@@ -65,7 +65,8 @@ func TestGolden_dataDir(t *testing.T) {
 	}
 }
 
-// writeGolden creates the golden directory. It runs a node, recovers it to force a snapshot, and runs it again.
+// writeGolden creates the golden data directory. It runs a node, performs a quorum recovery to force a Raft snapshot,
+// and runs the node again.
 func writeGolden(t *testing.T) {
 	t.Helper()
 	cfg := testConfig(t, "golden")

@@ -36,7 +36,8 @@ func (a apiKeys) Install(ctx context.Context, text string) (api.KeyChange, error
 	return keyChange(a.n.cluster.InstallKey(ctx, key))
 }
 
-// Use switches to the key and then waits briefly for the stored secrets to be re-encrypted with it.
+// Use makes the given cluster key the active one, and then waits briefly for the stored secrets to be re-encrypted with
+// it.
 func (a apiKeys) Use(ctx context.Context, id string, force bool) (api.KeyChange, error) {
 	change, err := a.n.cluster.UseKey(ctx, id, force)
 	if err == nil {
@@ -66,7 +67,7 @@ func newKeyChanges() keyChanges {
 // done.
 func (n *Node) followKeys(ctx context.Context) {
 	changes := n.cluster.Changes()
-	var had []transport.Key // starts empty, because the keys may have changed since the node was built
+	var had []transport.Key // keys last applied; starts empty, since they may have changed after the node was built
 	for {
 		if has := n.cluster.KeyRing(); !slices.Equal(has, had) {
 			had = has

@@ -25,8 +25,8 @@ var (
 	ErrMismatch = errors.New("the private key does not belong to the certificate")
 )
 
-// DefaultID is the ID of the certificate to use for names without their own. A default certificate from files takes
-// precedence.
+// DefaultID is the ID of the fallback certificate, which is used for server names that no other certificate covers. A
+// default certificate loaded from files takes precedence.
 const DefaultID = "default"
 
 // Purpose returns the label under which a certificate's private key is encrypted.
@@ -235,7 +235,7 @@ func Satisfies(leaf *x509.Certificate, c *state.Certificate) bool {
 	if leaf == nil || !Covers(leaf, c.Names) {
 		return false
 	}
-	if c.KeyType == "" && (c.Issuance == nil || c.Issuance.Issuer == "") { // no key type is configured, so any key type is fine for an uploaded certificate
+	if c.KeyType == "" && (c.Issuance == nil || c.Issuance.Issuer == "") { // an uploaded certificate may have any key type unless one is configured
 		return true
 	}
 	return (leaf.PublicKeyAlgorithm == x509.RSA) == (c.KeyType == state.KeyRSA)

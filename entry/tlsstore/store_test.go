@@ -30,7 +30,7 @@ func newBox(t *testing.T) *seal.Keyring {
 	return b
 }
 
-// world is a test fixture that adds certificates to a view.
+// world is a test fixture that builds a cluster state with certificates.
 type world struct {
 	t    *testing.T
 	view *state.View

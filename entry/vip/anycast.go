@@ -9,7 +9,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// anycast is the local state of an anycast address. It needs no lease, because several nodes are meant to have it.
+// anycast is the local state of an anycast address. It needs no lease, because several nodes are meant to announce the
+// address at the same time.
 type anycast struct {
 	vip    string
 	link   gate.Link

@@ -16,9 +16,9 @@ const (
 	silenceTimeout = 3*beatInterval + 20*time.Millisecond // a node is considered down after this long without a heartbeat
 
 	slowInterval = 3 * time.Second // heartbeat interval between non-voters without virtual IPs in a large cluster
-	meshSize     = 16              // clusters up to this size never use slowInterval
+	meshSize     = 16              // in clusters up to this size, nodes never slow down their heartbeats
 
-	steadyAfter = 5 * time.Second  // how long a node must be continuously ready before it is preferred again
+	steadyAfter = 5 * time.Second  // how long a node must stay ready before it is again preferred as a virtual IP holder
 	lossWindow  = 10 * time.Minute // how long a node's loss of a virtual IP counts toward maxLosses
 	maxLosses   = 3                // a node that loses this many virtual IPs within lossWindow is avoided as a holder
 	holdDown    = 10 * time.Second // how long to avoid a node after maxLosses; doubles with each further loss
@@ -150,7 +150,7 @@ func Assign(now time.Duration, v *state.View, t *Table) []state.VIPChange {
 type assigner struct {
 	now   time.Duration
 	table *Table
-	load  map[string]int // number of addresses by holder
+	load  map[string]int // number of virtual IPs that each node holds
 }
 
 // reassign decides whether one address needs a new holder.
@@ -173,7 +173,7 @@ func (a *assigner) reassign(v *state.VIP) (state.VIPChange, bool) {
 	broken := !gone && v.Holder != "" && a.table.Nodes[v.Holder].Beat.unableReason(v.ID) != ""
 	to := a.best(v)
 	if v.Unused() && a.probePending(v) {
-		return ch, false // wait for all nodes' address conflict probes, or the fastest node would get the address
+		return ch, false // wait until all nodes have probed for address conflicts, or the fastest node would always win
 	}
 	switch {
 	case to != "":

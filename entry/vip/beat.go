@@ -14,8 +14,8 @@ type Beat struct {
 	Entry Entry  `json:"entry,omitzero"`
 
 	// Impaired is the reason why an otherwise ready node should serve clients only as a last resort. Version 0.2.0
-	// ignores this field, so the sender also sets Ready to false while a healthier node exists. Newer receivers reset
-	// Ready to true.
+	// ignores this field, so the sender also sets Ready to false while a healthier node exists. Receivers that
+	// understand Impaired set Ready back to true.
 	Impaired string    `json:"impaired,omitempty"`
 	Isolated bool      `json:"isolated,omitempty"` // the node is impaired because clients cannot reach it
 	Networks []Network `json:"networks,omitempty"`

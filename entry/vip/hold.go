@@ -104,7 +104,7 @@ func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *stat
 			find = k.gate.FindAnycast
 		}
 		link, err := find(vip.IP(), vip.Interface)
-		if err == nil { // on error, keep the last interface, so that pings on it fail if the link is down
+		if err == nil { // on error, keep the last known interface, so that failing pings reveal a down link
 			c.link = link
 		}
 		switch {
@@ -328,7 +328,8 @@ func (k *Keeper) closeGate(work *sync.WaitGroup, address netip.Addr, h *hold, _ 
 	})
 }
 
-// release permanently gives up the lease for an epoch and notifies the voters.
+// release permanently gives up the lease for one assignment of an address, identified by epoch, and notifies the
+// voters.
 func (k *Keeper) release(address netip.Addr, h *hold, epoch uint64) {
 	h.open = false
 	if h.lease.epoch == epoch {
@@ -338,8 +339,8 @@ func (k *Keeper) release(address netip.Addr, h *hold, epoch uint64) {
 	k.beatNow()
 }
 
-// callGate runs do in a goroutine, because gate calls can block on netlink. It then runs the function that do returns
-// with k.mu held.
+// callGate runs do in a goroutine, because changing addresses in the kernel can block on netlink. do returns a
+// callback, which callGate then runs with k.mu held.
 func (k *Keeper) callGate(work *sync.WaitGroup, h *hold, do func(Gate, gate.Link) (after func())) {
 	h.busy = true
 	g, link := k.gate, h.link

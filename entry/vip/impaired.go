@@ -10,7 +10,7 @@ import (
 // virtual IP. An impairment is only a preference: it moves clients to a better node, but never leaves an address
 // without a holder or a zone without nodes.
 
-// impairment orders nodes from best to worst.
+// impairment is the degree to which a node is cut off from backends or clients. Higher values are worse.
 type impairment int
 
 const (

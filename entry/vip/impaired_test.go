@@ -104,7 +104,8 @@ func TestKeeper_impaired(t *testing.T) {
 	}
 }
 
-// Outages of the whole network do not isolate any node, whenever they start and end.
+// A network outage that affects all nodes must not cause any node to be considered isolated, regardless of when the
+// outage starts and ends.
 func TestKeeper_sharedOutage(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -138,7 +139,7 @@ func TestKeeper_passiveNeighbor(t *testing.T) {
 	})
 }
 
-// A drained holder keeps its address rather than hand it to a node that clients cannot reach.
+// A draining node keeps its virtual IP rather than handing it to a node that clients cannot reach.
 func TestKeeper_drainWithIsolatedNode(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

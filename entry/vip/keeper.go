@@ -20,7 +20,8 @@ type Peers interface {
 	// Ask sends a heartbeat to a member and returns the response from that member's [Keeper.Answer].
 	Ask(ctx context.Context, node string, beat []byte) ([]byte, error)
 	Members() []string
-	// VoterSet returns the voter sets that must each grant a majority, and the log index of the newest set.
+	// VoterSet returns the sets of Raft voters, and the log index of the newest set. A lease must be granted by a
+	// majority of each set.
 	VoterSet() (index uint64, sets [][]string)
 }
 
@@ -105,7 +106,8 @@ type release struct {
 }
 
 // retryInterval is the heartbeat interval while this node waits for a voter to grant a lease. tick is the normal
-// interval between calls to Keeper.step. releaseRetention is how long heartbeats keep reporting a released lease.
+// interval between calls to Keeper.step. releaseRetention is how long heartbeats keep reporting that a lease was
+// released.
 const (
 	retryInterval    = 15 * time.Millisecond
 	tick             = 30 * time.Millisecond
@@ -136,7 +138,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	ctx, stop := context.WithCancel(ctx)
 	defer func() {
 		stop()
-		work.Wait() // wait for gate calls before closing the gate
+		work.Wait() // wait for pending kernel address updates before closing the Gate
 		k.close()
 	}()
 	views := k.cfg.Store.Watch(ctx)

@@ -244,7 +244,8 @@ func (l *lab) addAs(s state.VIPSpec) {
 	}
 }
 
-// A partitioned holder loses the address on its own, and another node holds it within a second.
+// A node that is partitioned from the cluster stops using its virtual IP without being told to, and another node takes
+// it over within a second.
 func TestKeeper_failure(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -353,8 +354,8 @@ func (l *lab) to(node string) {
 	}
 }
 
-// Without a quorum, the address is either released or kept until another holder is detected, depending on
-// without_quorum.
+// When the quorum is lost, the without_quorum setting determines whether a node releases its virtual IP or keeps it
+// until another holder is detected.
 func TestKeeper_withoutQuorum(t *testing.T) {
 	t.Parallel()
 	for choice, want := range map[state.WithoutQuorum]string{state.QuorumRelease: "", state.QuorumKeep: "n1"} {

@@ -53,7 +53,7 @@ func (l *lease) until(sets [][]string) time.Duration {
 
 // electorate tracks the voter sets that members have recently reported.
 type electorate struct {
-	reports map[string]voterReport // by the ID of the reporting member
+	reports map[string]voterReport // latest voter sets reported by each member, keyed by member ID
 }
 
 type voterReport struct {

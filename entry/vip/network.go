@@ -19,7 +19,7 @@ import (
 
 const (
 	pingInterval = 500 * time.Millisecond // keeps the ping rate under the limit of 15 ARP packets per second that some switches set
-	idleInterval = 2 * time.Second        // replaces pingInterval while no node gets replies
+	idleInterval = 2 * time.Second        // ping interval to use while no node's pings are answered
 	replyTimeout = 2*pingInterval + 200*time.Millisecond
 	// isolatedAfter is how long this node's pings must go unanswered, while other nodes get replies, before it
 	// considers itself isolated. The delay is needed because nodes notice the start and end of a shared outage at
@@ -81,7 +81,7 @@ func (k *Keeper) driveNetwork(ctx context.Context, work *sync.WaitGroup, n *netw
 	case n.replies(now) || len(neighbors) == 0:
 		n.suspectSince, n.isolated = 0, false
 	case !othersGetReplies:
-		n.suspectSince = 0 // the outage affects all nodes, so leave n.isolated unchanged
+		n.suspectSince = 0 // no node gets ping replies, so the outage does not show whether this node is isolated
 	case n.suspectSince == 0:
 		n.suspectSince = now
 	case now-n.suspectSince >= isolatedAfter:
@@ -126,7 +126,7 @@ func (k *Keeper) neighbors(n *network, now time.Duration) (addrs []netip.Addr, o
 		return nil, false
 	}
 	add(n.gateway)
-	for _, s := range k.table.Nodes { // nodes that are ineligible or run version 0.2.0 send no pings, but reply to them
+	for _, s := range k.table.Nodes { // also ping nodes that send no pings themselves (ineligible ones, or version 0.2.0)
 		for _, text := range s.Beat.Entry.Addresses {
 			if a, err := netip.ParseAddr(text); err == nil && own.Contains(a) {
 				add(a)

@@ -52,8 +52,8 @@ func (k *Keeper) Silent() (out []string) {
 	return out
 }
 
-// extendWithoutQuorum returns how long this node may hold an address whose lease ends at until. The result is later
-// than until only under "without_quorum: keep".
+// extendWithoutQuorum returns the time at which this node must stop using an address, given that its lease ends at the
+// time until. The result is later than the end of the lease only if "without_quorum: keep" is set.
 func (k *Keeper) extendWithoutQuorum(ctx context.Context, work *sync.WaitGroup, v *state.VIP, h *hold, until, now time.Duration) time.Duration {
 	if v == nil || v.WithoutQuorum != state.QuorumKeep || !h.hadLease || h.lease.released || h.yields {
 		return until
@@ -70,7 +70,7 @@ func (k *Keeper) extendWithoutQuorum(ctx context.Context, work *sync.WaitGroup, 
 		k.cfg.Log.Warn("a majority of the voters is unreachable; keeping the virtual address, although another node may also hold it", "vip", v.ID, "address", v.Address)
 	}
 	switch {
-	case h.until > now+Lease*3/4: // the permit is still far from expiring, so do not extend it yet
+	case h.until > now+Lease*3/4: // the kernel's deadline for the address is still far off, so do not extend it yet
 		return max(until, h.until)
 	case h.until > now, now-h.freeAt < Lease:
 		return now + Lease

@@ -13,7 +13,7 @@ type peer struct {
 	stop context.CancelFunc
 	kick chan struct{} // triggers an immediate heartbeat; capacity 1
 
-	bystander bool // Bystander flag of the peer's last reply; accessed only by beatLoop
+	bystander bool // whether the peer last said it is a non-voter without virtual IPs; used only by beatLoop
 }
 
 // beatTimeout is the timeout for one heartbeat. A later reply does not renew any lease.

@@ -47,7 +47,7 @@ type simNode struct {
 	voter *Voter
 	lease lease
 	who   electorate
-	epoch uint64 // the newest epoch that the node knows
+	epoch uint64 // log index of the newest address assignment that the node has seen
 	holds bool   // the node believes that the address is assigned to it
 
 	index     uint64 // index of the newest configuration in the node's log
@@ -94,7 +94,7 @@ func newWorld(seed uint64, left rules) *world {
 		}
 		w.nodes = append(w.nodes, n)
 		n.start()
-		n.voter.settled, n.voter.voters = 0, n.index // a new cluster has no earlier grants to wait for
+		n.voter.settled, n.voter.voters = 0, n.index // a new cluster has no earlier leases that must expire first
 	}
 	w.after(0, nil, w.assign)
 	w.after(w.upTo(4*time.Second), nil, w.change)
@@ -354,7 +354,8 @@ func TestLease_neverTwoHolders(t *testing.T) {
 	}
 }
 
-// Every safety rule is needed: for each one, there is a simulation in which two nodes hold the address without it.
+// Every safety rule of the lease protocol is needed: if any one rule is disabled, some simulation ends up with two
+// nodes holding the address.
 func TestLease_rules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -29,8 +29,8 @@ type Answer struct {
 	OK    bool          `json:"ok,omitempty"`
 	Stale bool          `json:"stale,omitempty"` // the voter knows of a newer assignment of the address
 	Wait  time.Duration `json:"wait,omitempty"`  // how long another node may still hold the address
-	// Older is set along with OK if a previous holder has also requested the address, and may therefore have announced
-	// it on the network.
+	// Older is set along with OK if a previous holder has also requested the address. That holder may have announced
+	// the address on the network.
 	Older bool `json:"older,omitempty"`
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/lbnode/lbnode/internal/seal"
 )
 
-// Backups is a fake httpapi.Backups. Each entry of Keys is repeated to form a cluster key, and the first key is active.
+// Backups is a fake httpapi.Backups. Each entry of Keys is repeated to fill the length of a cluster key, and the first
+// key is the active one.
 type Backups struct {
 	Keys     []byte
 	Schedule api.BackupStatus

@@ -42,7 +42,7 @@ type Fake struct {
 	Listed  map[string]httpapi.MeetingSeen      // meetings on servers, keyed by "backend ID/meeting ID"
 	Silent  map[string]bool                     // IDs of servers that do not respond to a request to end a meeting
 	Orders  []string                            // the received node commands, such as "drain n1"
-	Slow    bool                                // if set, node commands such as drain have no effect on Members
+	Slow    bool                                // if set, node commands such as drain are accepted but do not change the member list
 
 	NotReady []string // why the node is not ready; empty if it is ready
 

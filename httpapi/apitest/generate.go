@@ -126,7 +126,7 @@ type generator struct {
 
 // fill sets every unset field of doc for which it finds a valid value.
 func (g *generator) fill(doc Doc) Doc {
-	var order, later []Field // try untested fields first, before a mutually exclusive field is set
+	var order, later []Field // set not-yet-covered fields first, so that a mutually exclusive field cannot block them
 	for _, f := range shuffled(g, g.fields) {
 		if g.covered[f.Name] {
 			later = append(later, f)
@@ -152,7 +152,7 @@ func (g *generator) fill(doc Doc) Doc {
 }
 
 // set assigns to f the first candidate value that is valid and changes the stored object. If validation requires other
-// fields, set fills them in too; helpers limits how many.
+// fields, set fills them in too, up to the number given by helpers.
 func (g *generator) set(doc Doc, f Field, helpers int) (Doc, bool) {
 	before, _ := g.decode(doc)
 	for _, value := range g.values(doc, f) {

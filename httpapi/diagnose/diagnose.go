@@ -347,7 +347,7 @@ func (f Facts) certificates() (out []api.Finding) {
 	return out
 }
 
-// replaced reports whether valid certificates cover all the names of c, so that clients never see it.
+// replaced reports whether other, valid certificates cover all the names of c, so that c is never presented to clients.
 func (f Facts) replaced(c api.Certificate) bool {
 	for _, name := range c.Names {
 		_, parent, _ := strings.Cut(name, ".")

@@ -11,7 +11,7 @@ import (
 
 // KeyFailure describes a JWT issuer whose keys a node failed to fetch. Nodes exchange it as JSON.
 type KeyFailure struct {
-	Kind    string `json:"kind"` // "route" or "frontend"; with ID, the object that uses the keys
+	Kind    string `json:"kind"` // "route" or "frontend"; Kind and ID identify the object that uses the keys
 	ID      string `json:"id"`
 	URL     string `json:"url"`
 	Error   string `json:"error"`

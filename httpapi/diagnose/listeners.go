@@ -47,7 +47,7 @@ func portFindings(kind, id string, nodes []api.PortState) (out []api.Finding) {
 // unservedCertificates reports the nodes that have certificates for clients but no HTTPS port.
 func (f Facts) unservedCertificates() []api.Finding {
 	i := slices.IndexFunc(f.Certificates, func(c api.Certificate) bool { return !slices.Contains(f.ClientCertificates, c.ID) })
-	if i < 0 || slices.ContainsFunc(f.Listeners, func(l api.Listener) bool { return l.Protocol == "https" }) { // a failing listener has its own finding
+	if i < 0 || slices.ContainsFunc(f.Listeners, func(l api.Listener) bool { return l.Protocol == "https" }) { // a listener that fails to open its port is reported separately
 		return nil
 	}
 	if slices.ContainsFunc(f.Streams, func(s api.Stream) bool { return s.TerminateTLS }) {

@@ -77,7 +77,7 @@ func TestHAProxy_environment(t *testing.T) {
 	}
 }
 
-// Requests that only nginx can handle are forwarded to the --rest address.
+// Requests that only nginx can handle are forwarded to the nginx instance given by the --rest flag.
 func TestNginx_rest(t *testing.T) {
 	t.Parallel()
 	const text = "server { location / { root /srv; } location /api/ { proxy_pass http://10.0.0.1:80; } location = /ping { return 200 $host; } }"

@@ -24,7 +24,7 @@ var ErrTooComplex = errors.New("the configuration is too large or too complex to
 // standard library's parsers.
 type budget struct {
 	spent    int
-	polled   int          // the value of spent when canceled was last called
+	polled   int          // the amount of work spent when cancellation was last checked
 	canceled func() error // returns an error after the caller has canceled the import
 	at       Place        // the line being processed
 }

@@ -49,7 +49,7 @@ type builder struct {
 	hostsOf      map[listener][]string // the addresses of each port
 	boundTo      map[int][]string      // listener IDs by port, for ports that have port-specific routes
 	locks        []*lock
-	addressLocks map[*lock]bool // locks added by lockInternalSite; binding the site to a listener can lift them
+	addressLocks map[*lock]bool // 403 blocks on internal-only sites, which binding the site to a listener can lift
 	lockOf       map[lock]*lock
 	lists        map[listKey][]string // network object IDs that replace each long address list
 }
@@ -77,7 +77,7 @@ func (b *builder) glob(pattern string) ([]string, error) {
 	return files, err
 }
 
-// finish merges the candidate routes of all listeners and returns the completed plan.
+// finish merges the routes generated for all listeners and returns the completed import plan.
 func (b *builder) finish(sites []site) *Plan {
 	list := b.resolveUnrouted(b.merge(sites))
 	b.simplifyPaths(list)

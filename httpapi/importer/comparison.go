@@ -75,7 +75,7 @@ func (t comparison) pattern(v, wild string) (re string, ok bool) {
 func (t comparison) path() literal {
 	sets, ok := t.each(func(v string) []match {
 		var p pathSet
-		if t.operator != "reg" && strings.Contains(v, `\`) { // routes may treat a backslash as a slash
+		if t.operator != "reg" && strings.Contains(v, `\`) { // lbnode's route matching may treat a backslash in the path as a slash
 			return nil
 		}
 		caseless := !t.fold || strings.ToLower(v) == strings.ToUpper(v)

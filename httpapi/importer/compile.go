@@ -25,8 +25,8 @@ func (b *builder) compile(rules []rule, on listener) []entry {
 	return c.out
 }
 
-// run evaluates rules for the requests that match m, and emits routes that together handle all of those requests. It
-// starts with alternative i of the first rule's condition.
+// run evaluates rules for the requests that match m, and emits routes that together handle all of those requests. The
+// first rule's condition is a list of ORed alternatives, and evaluation starts at index i.
 func (c *compiler) run(rules []rule, i int, m match, d draft) {
 	if c.depth++; c.depth > maxDepth {
 		c.exhausted()
@@ -157,7 +157,7 @@ func (c *compiler) act(rules []rule, i int, p part, who []literal, d draft) {
 	default:
 		d = c.applyUnknown(rules, d, cmp.Or(p.unknown, "this rule depends on a request rate, or on a client address that another proxy reports. Write a route for these clients"))
 	}
-	c.run(rules, i+1, p.match, d) // another alternative of the rule's condition may still match
+	c.run(rules, i+1, p.match, d) // another of the rule's ORed conditions may still match
 }
 
 // applyUnknown handles the first rule when its condition cannot be translated. It applies the rule's fallback if there
@@ -267,7 +267,7 @@ func (c *compiler) approximate(rules []rule, l literal) literal {
 	case g == nil:
 		return l
 	case g.subset && l.not && r.end > forwarded: // the approximation only makes the rule reject more requests
-	case g.subset && !l.not && r.then != nil && !c.restricts(r.then): // safe: the original proxy forwards the requests that the approximation misses
+	case g.subset && !l.not && r.then != nil && !c.restricts(r.then): // safe: requests that the approximation misses are forwarded by the original proxy too
 	case r.fallback == nil && !c.restricts(rules): // safe: the remaining rules reject no requests
 	default:
 		return l
@@ -316,7 +316,8 @@ func (c *compiler) afterChanges(l literal, d *draft) literal {
 	return l
 }
 
-// restrict adds an access list or a rate limit to route d, to reject the clients that satisfy every condition in who.
+// restrict adds an access list or a rate limit to route d, so that it rejects the clients that satisfy all the
+// conditions in the who parameter.
 func (c *compiler) restrict(r *rule, d *draft, who []literal) {
 	if l := who[0]; l.rate > 0 && !l.not && len(who) == 1 {
 		d.in.RateLimit = &api.RateLimitInput{RequestsPerSecond: l.rate, Burst: l.burst, Per: "client_ip"}
@@ -329,7 +330,7 @@ func (c *compiler) restrict(r *rule, d *draft, who []literal) {
 	if r.end != rejected {
 		c.add(Differs, r.at, otherStatus)
 	}
-	var in, out clients // the clients to reject are those in the set "in" but not in the set "out"
+	var in, out clients // reject the clients that are in the first set but not in the second
 	positive := false
 	for _, l := range who {
 		c.spend(costByte * len(l.from))

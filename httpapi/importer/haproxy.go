@@ -230,14 +230,14 @@ func (h *haproxy) indexSections(sections []section) {
 					h.resolvers[s.word(1)] = server
 				}
 			}
-		case "userlist", "peers", "cache": // not reported here; the import report lists the lines that use these sections
+		case "userlist", "peers", "cache": // no remark is needed here; the import report lists the lines that use these sections
 		default:
 			h.add(LeftOut, s.at, "%s sections are not supported", s.words[0])
 		}
 	}
 }
 
-// defaultsNamed returns the lines of the defaults section that s refers to with the "from" keyword.
+// defaultsNamed returns the lines of the defaults section that section s inherits through HAProxy's "from" keyword.
 func (h *haproxy) defaultsNamed(named map[string][]line, s section) []line {
 	from := s.after("from")
 	lines, ok := named[from]

@@ -71,8 +71,8 @@ func headerFormat(s string) (string, bool) {
 	return out, ok && !strings.Contains(out, "%[")
 }
 
-// regsubForm matches the usual way to rewrite a path before replace-path existed. Only an anchored pattern is accepted,
-// because regsub replaces the first match and routes replace all.
+// regsubForm matches the regsub idiom that HAProxy configurations used to rewrite a path before replace-path existed.
+// Only an anchored pattern is accepted, because regsub replaces the first match, whereas routes replace all matches.
 var regsubForm = regexp.MustCompile(`^%\[path,regsub\(["']?(\^[^,|]*?)["']?,["']?([^,]*?)["']?(?:,g)?\)\]$`)
 
 // rewrite translates an action that changes the request path.

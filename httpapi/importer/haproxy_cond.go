@@ -9,8 +9,8 @@ import (
 // maxTerms is the maximum number of OR alternatives in one condition.
 const maxTerms = 10_000
 
-// conditions splits a line at the keyword "if" or "unless", and returns the words before it and the parsed condition
-// after it.
+// conditions splits a line at the keyword "if" or "unless". It returns the words before the keyword and the parsed
+// condition that follows.
 func (h *haproxy) conditions(p *proxy, l line) (words []string, when []term) {
 	i := slices.IndexFunc(l.words, func(w string) bool { return w == "if" || w == "unless" })
 	if i < 0 {
@@ -23,7 +23,7 @@ func (h *haproxy) conditions(p *proxy, l line) (words []string, when []term) {
 	return l.words[:i], when
 }
 
-// negateTerms returns the logical negation of a condition. Both conditions are in disjunctive normal form.
+// negateTerms returns the logical negation of a condition. The input and the result are in disjunctive normal form.
 func (h *haproxy) negateTerms(when []term) []term {
 	out := []term{{}}
 	for _, t := range when {
@@ -108,8 +108,8 @@ func (h *haproxy) terms(p *proxy, at Place, words []string) []term {
 	return append(out, group...)
 }
 
-// mergeAlternatives shortens a list of ORed conditions. It merges all exactly translated request matches into one
-// condition, and all client address lists into another.
+// mergeAlternatives shortens a list of ORed conditions. It merges the request conditions that have an exact translation
+// into one condition, and all client address lists into another.
 func (h *haproxy) mergeAlternatives(either []literal) (out []literal) {
 	if len(either) == 1 {
 		return either

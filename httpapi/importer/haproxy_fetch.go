@@ -57,7 +57,8 @@ func (p *proxy) parseSample(text string) (s sample, ok bool) {
 	return s, true
 }
 
-// parseTest parses one ACL test: a sample, flags and patterns. The test holds if any of the returned literals holds.
+// parseTest parses one HAProxy ACL expression: a sample fetch, flags and patterns. The expression is true if any of the
+// returned conditions is true.
 func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 	if len(words) == 0 {
 		reject(at, "the condition is empty")
@@ -95,7 +96,8 @@ func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 	return either
 }
 
-// patterns parses the flags and patterns of a test. -i applies only to the patterns after it, so the result may have two groups.
+// patterns parses the flags and patterns of an ACL expression. The -i flag applies only to the patterns after it, so
+// the result may have a case-sensitive and a case-insensitive group.
 func (h *haproxy) patterns(at Place, words []string) (groups []comparison, why string) {
 	t := comparison{builder: h.builder, at: at}
 	for ; len(words) > 0 && strings.HasPrefix(words[0], "-"); words = words[1:] {

@@ -97,7 +97,7 @@ func (h *haproxy) sticky(b *proxy, p *api.PoolInput) {
 	h.add(Differs, l.at, "existing cookies are not recognized, so each client is assigned a new backend once")
 }
 
-// server is a parsed server line. It includes the options that lbnode sets per pool.
+// server is a parsed HAProxy server line, including the options that lbnode configures per pool instead of per server.
 type server struct {
 	at         Place
 	in         api.BackendInput

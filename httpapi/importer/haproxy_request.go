@@ -32,7 +32,7 @@ func (h *haproxy) requestRules(p *proxy) *requestPhases {
 	lines := slices.Clone(p.requests)
 	slices.SortStableFunc(lines, func(a, b line) int { return phaseOf(a) - phaseOf(b) })
 	var changes []string // the earlier actions that modify the request
-	var tracked []term   // the conditions under which earlier track-sc actions count a request
+	var tracked []term   // conditions of the earlier track-sc actions, which count requests in stick tables
 	skippable := false
 	for _, l := range lines {
 		h.spendAt(l.at, l.cost())
@@ -69,9 +69,9 @@ func (h *haproxy) requestRules(p *proxy) *requestPhases {
 
 func (r rule) changesRequest() bool { return r.change != nil && r.end == pending }
 
-// resolveAllows translates the allow rules that come after the last rule that modifies the request. An allow rule for
-// certain clients is removed, and its negated condition is added to the rules after it, which turns a later deny rule
-// into an access list.
+// resolveAllows translates the allow rules that follow the last request-modifying rule. If an allow rule applies only
+// to certain clients, it is removed and its negated condition is added to the subsequent rules. That turns a later deny
+// rule into an access list.
 func (h *haproxy) resolveAllows(rules []rule) []rule {
 	for i := len(rules) - 1; i >= 0 && !rules[i].changesRequest(); i-- {
 		switch r := &rules[i]; {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// frontRules returns the rules of a frontend or listen section in HAProxy's order: request rules, backend choice, the backend's rules.
+// frontRules returns the rules of a frontend or listen section in the order in which HAProxy evaluates them: the
+// request rules, the backend selection, and then the backend's rules.
 func (h *haproxy) frontRules(p *proxy) []rule {
 	h.clientLimits(p)
 	requests := h.requestRules(p) // must come first: request rules set variables that use_backend conditions read
@@ -59,7 +60,7 @@ func (h *haproxy) backendRule(p *proxy, l line, name string) rule {
 	case b == nil:
 		return h.lockRule(l.at, "the backend %.60s is not in these files. Import its file too", name)
 	case b.mode.word(1) == "tcp":
-		h.isHTTP(b) // called only to report the unsupported mode
+		h.isHTTP(b) // the result is unused; the call adds a remark if the backend's mode is unsupported
 		return rule{at: l.at, end: unrouted}
 	}
 	if p.targets[b] == nil {

@@ -211,7 +211,8 @@ func seeds(f *testing.F, pattern string) {
 	}
 }
 
-// checkPlan checks that a plan can be encoded and reported, that its IDs are unique, and that each reported lock is in effect.
+// checkPlan checks that an import plan can be encoded and printed, that its IDs are unique, and that every route that
+// the report describes as blocked is really blocked.
 func checkPlan(t *testing.T, plan *Plan, err error) {
 	t.Helper()
 	if err != nil {

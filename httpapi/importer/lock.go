@@ -50,8 +50,8 @@ func (d *draft) addLock(l *lock) {
 	}
 }
 
-// applyLocks adds the locks to the routes' deny lists. It must be the last step that modifies routes. locks[i] belongs
-// to route i of the plan.
+// applyLocks blocks routes by adding networks that contain every address to their deny lists. It must be the last step
+// that modifies routes. locks[i] belongs to route i of the plan.
 func (b *builder) applyLocks(locks [][]*lock) {
 	routes := map[*lock][]*api.RouteInput{}
 	for i, own := range locks {
@@ -89,7 +89,7 @@ func (b *builder) applyLocks(locks [][]*lock) {
 	}
 }
 
-// maxLocks is the number of locks (networks that block all clients) that is guaranteed to fit in a route's deny list.
+// maxLocks is how many locks (networks that block all clients) are guaranteed to fit in a route's deny list.
 const maxLocks = 400
 
 // unlockCommand returns the lbctl command that unblocks the routes listed in r.

@@ -14,7 +14,7 @@ import (
 type match struct {
 	scheme  string  // empty matches any scheme
 	host    string  // a name, *.suffix, or empty for any host
-	hostRE  string  // case-insensitive regexp for the whole host name, used if host is insufficient
+	hostRE  string  // case-insensitive regexp for the whole host name, if the host field cannot express it
 	port    int     // the port that the routes are bound to; 0 matches any port
 	from    clients // nil matches any client
 	path    pathSet
@@ -177,7 +177,8 @@ func (a *algebra) andValues(x, y map[string]string) (map[string]string, overlap)
 	return out, v
 }
 
-// input converts the match to its API type, except for the clients, which may need network objects.
+// input converts the match to its API type. It omits the client addresses, because long lists of them must be stored as
+// network objects.
 func (m *match) input() api.MatchInput {
 	out := api.MatchInput{Scheme: m.scheme, Host: m.host, Method: strings.Join(m.methods, ","), Headers: m.headers, Query: m.query}
 	out.Path, out.PathType = m.path.input()

@@ -41,7 +41,7 @@ func (b *builder) merge(sites []site) []entry {
 		b.boundTo[s.port] = append(b.boundTo[s.port], b.bindListeners(s)...)
 		for _, e := range s.entries {
 			e.port = s.port
-			if len(b.hostsOf[s.listener]) == 1 { // the listener opens only the site's own address
+			if len(b.hostsOf[s.listener]) == 1 { // the listener binds only the address that this site uses
 				e.locks = slices.DeleteFunc(slices.Clone(e.locks), func(l *lock) bool { return b.addressLocks[l] })
 			}
 			if s.tls && plain != nil {
@@ -127,7 +127,7 @@ type reach int
 
 const (
 	loopback reach = iota
-	private        // a private IP address, or a host name, whose address is unknown
+	private        // a private IP address, or a host name that has not been resolved
 	public
 )
 

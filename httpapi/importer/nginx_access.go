@@ -15,7 +15,7 @@ func (n *nginx) access(s *scope) []rule {
 	out := n.addressRules(s)
 	hasLogin := len(s.find("auth_basic")) > 0 && s.value("auth_basic") != "off"
 	either := hasLogin && s.value("satisfy") == "any"
-	if either { // denied clients can still log in
+	if either { // with "satisfy any", clients denied by address can still get access by logging in
 		out = slices.DeleteFunc(out, func(r rule) bool { return r.rejects })
 	}
 	if v := s.value("auth_request"); v != "" && v != "off" {

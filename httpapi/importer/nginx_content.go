@@ -40,7 +40,7 @@ func (n *nginx) content(s *scope) []rule {
 	switch {
 	case strings.Contains(s.d.word(len(s.d.words)-1), ".well-known/acme-challenge") && n.rest == "":
 		n.add(Differs, s.d.at, "lbnode can obtain certificates and answer ACME challenges itself. See docs/guides/https.md")
-	case len(s.d.all("rewrite")) > 0 && len(s.d.all("root"))+len(s.d.all("alias"))+len(s.d.all("try_files")) == 0: // the block only redirects
+	case len(s.d.all("rewrite")) > 0 && len(s.d.all("root"))+len(s.d.all("alias"))+len(s.d.all("try_files")) == 0: // the nginx block serves no files and only redirects
 	case s.d.words[0] == "location" || s.value("root") != "": // skip a server block without a root, which serves only nginx's welcome page
 		return []rule{n.sendToRest(s.d.at, "lbnode does not serve files")}
 	}
@@ -63,7 +63,7 @@ func (n *nginx) tryFiles(s *scope, d *directive) []rule {
 		}
 		n.add(LeftOut, d.at, "lbnode does not serve files, so requests for them also go to %s", last)
 		return n.handle(to)
-	case named: // apply allow/deny before forwarding, as the remaining nginx cannot see the client's IP
+	case named: // check allow/deny here, because the nginx behind lbnode cannot see the client's IP
 		return append(n.addressRules(to), n.sendToRest(s.d.at, "lbnode does not serve files"))
 	case passes:
 		why := n.lockRule(d.at, "nginx forwards a request only if its file exists, but a node would forward every request. Make sure that this is safe for the backend")

@@ -8,7 +8,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// server returns the rules for an nginx server block: first its rewrite directives, and then the selection of a
+// server returns the rules for an nginx server block: first its rewrite directives, and then the rules that select a
 // location.
 func (n *nginx) server(s *scope) []rule {
 	early, _ := n.rewritePhase(s)
@@ -88,7 +88,7 @@ type pathBlock struct {
 func (n *nginx) search(s *scope, outer []rule) []rule {
 	var exact, exprs []rule
 	var prefixes []pathBlock
-	static := map[string]*scope{} // by path; an exact location takes precedence over a prefix
+	static := map[string]*scope{} // locations by path; an exact location takes precedence over a prefix location
 	for _, d := range s.d.all("location") {
 		n.spendAt(d.at, costRoute)
 		l := pathBlock{scope: s.enter(d)}

@@ -170,7 +170,7 @@ func (p *nginxParser) include(d *directive) ([]*directive, error) {
 // a readable directory; complete is false if the result is empty for any other reason.
 func (p *nginxParser) find(name string, at Place) (files []string, complete bool) {
 	dirs := []string{""}
-	if !path.IsAbs(name) { // nginx resolves names relative to its main file, which may be in the parent directory, as with sites-available
+	if !path.IsAbs(name) { // nginx resolves includes relative to its main file, which may be one directory up
 		dirs = []string{p.root, path.Dir(at.File), path.Dir(p.root)}
 	}
 	for _, dir := range dirs {

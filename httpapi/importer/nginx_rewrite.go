@@ -65,8 +65,8 @@ func (n *nginx) returnRule(s *scope, d *directive) rule {
 	return n.fixedResponse(s, d.at, status, body)
 }
 
-// fixedResponse returns the rule for a return directive that is not a redirect, which includes the add_header directives
-// of its block.
+// fixedResponse returns the rule for a return directive that is not a redirect. The response includes the headers from
+// the block's add_header directives.
 func (n *nginx) fixedResponse(s *scope, at Place, status int, body string) rule {
 	with := api.RespondInput{Status: status}
 	contentType := s.value("default_type")
@@ -86,7 +86,8 @@ func (n *nginx) fixedResponse(s *scope, at Place, status int, body string) rule 
 	return r
 }
 
-// redirectRule returns the rule for a redirect, which includes the add_header directives of its block.
+// redirectRule returns the rule for a redirect. The response includes the headers from the block's add_header
+// directives.
 func (n *nginx) redirectRule(s *scope, at Place, to api.RedirectInput) rule {
 	addHeaders := n.addHeaders(s)
 	return rule{at: at, end: redirected, change: func(d *draft) { addHeaders(d); d.in.Redirect = &to }}
@@ -154,7 +155,7 @@ func (n *nginx) redirect(s *scope, d *directive, expr string) (rule, bool) {
 	if wholePath.MatchString(d.word(1)) {
 		to = strings.Replace(to, "$1", "$uri", 1)
 	}
-	if capture.MatchString(to) { // the route rewrites the path and then redirects to the result
+	if capture.MatchString(to) { // the target uses capture groups, so rewrite the path first and redirect to the result
 		origin := urlOrigin.FindString(to)
 		to, path = origin+"$uri", to[len(origin):]
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The intersection of two path sets is exact, or a superset if the overlap is unknown.
+// Intersecting two path sets gives the exact result, or a superset if a route cannot express the exact result.
 func TestAndPaths(t *testing.T) {
 	t.Parallel()
 	sets := []pathSet{{}, beginning("/a"), beginning("/a/"), beginning("/a/b"), beginning("/b/"), {pathExact, "/a/b"}}

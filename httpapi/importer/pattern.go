@@ -9,7 +9,8 @@ import (
 // API's limit.
 const maxPattern = 960
 
-// tokens calls yield for each byte of an expression that is neither escaped nor in a character class, with its depth in parentheses.
+// tokens calls yield for each byte of a regular expression that is neither escaped nor in a character class. It passes
+// the byte's index and its parenthesis nesting depth.
 func tokens(re string, yield func(i, depth int)) {
 	depth := 0
 	for i := 0; i < len(re); i++ {
@@ -150,7 +151,7 @@ var lookaround = regexp.MustCompile(`^\(\?<?[=!]`)
 // withoutLookaround removes lookahead and lookbehind. The result matches everything that the original matches, and more.
 func withoutLookaround(re string) string {
 	var b strings.Builder
-	from, open := 0, -1 // open is the depth of the group that is being removed
+	from, open := 0, -1 // open is the nesting depth of the lookaround group that is being removed
 	tokens(re, func(i, depth int) {
 		switch {
 		case open < 0 && re[i] == '(' && lookaround.MatchString(re[i:]):

@@ -42,7 +42,7 @@ const (
 	LeftOut              // the line was not imported
 	Differs              // the line was imported but behaves differently
 	OnNodes              // the line corresponds to an lbnode flag that must be set on each node
-	Needless             // the line concerns only the original proxy, or describes lbnode's default behavior
+	Needless             // the line only matters to the original proxy, or matches lbnode's default behavior
 )
 
 // Remark is a note in the import report about one or more configuration lines.
@@ -90,10 +90,11 @@ func (p *Plan) Document() ([]byte, error) {
 // remarks collects the remarks of an import. Each text appears once, with all the lines that it applies to.
 type remarks struct {
 	list  []Remark
-	index map[remarkKey]int // position in list
+	index map[remarkKey]int // index of each remark in the list field
 }
 
-// remarkKey identifies a remark or, if at is set, one line of a remark.
+// remarkKey identifies a remark in the import report. If the at field is set, it identifies one of the configuration
+// lines that the remark covers.
 type remarkKey struct {
 	kind Kind
 	text string

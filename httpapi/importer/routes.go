@@ -40,7 +40,7 @@ func (m *match) rank() rank {
 }
 
 // resolveUnrouted drops the routes that have no backend. If dropping such a route would let a later route match its
-// requests, the route is kept and rejects them.
+// requests, the route is kept and rejects those requests.
 func (b *builder) resolveUnrouted(list []entry) []entry {
 	var out []entry // built in reverse order
 	for _, e := range slices.Backward(list) {
@@ -130,8 +130,9 @@ func (b *builder) mayGain(list []entry, i int, path string) bool {
 // maxHosts is the maximum number of hosts on one route.
 const maxHosts = 64
 
-// joinHosts combines the plan's routes that differ only in their host. locks[i] belongs to route i, and the result holds
-// the locks of the remaining routes. Precedence does not change, because a route is ranked by the host that matches.
+// joinHosts merges the plan's routes that differ only in their host. locks[i] lists the 403 blocks of route i, and the
+// result lists those of the remaining routes. Merging does not change route precedence, because a route is ranked by
+// whichever of its hosts matches.
 func (b *builder) joinHosts(locks [][]*lock) (kept [][]*lock) {
 	all, alike := b.plan.Routes, map[string]int{}
 	b.plan.Routes = nil

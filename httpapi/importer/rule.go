@@ -29,7 +29,7 @@ type rule struct {
 	change   func(*draft)        // modifies the route; may be nil
 	conflict func(*draft) string // returns why the rule cannot be applied to a route, or ""; may be nil
 	auth     *api.AuthInput      // the credentials that clients must present
-	lock     *lock               // may be nil
+	lock     *lock               // if set, the affected routes are blocked and return 403
 	then     []rule              // if not nil, evaluation continues with these rules instead of the following ones
 	end      outcome
 	rejects  bool // the rule rejects requests, so its client IP conditions can become a deny list
@@ -42,8 +42,8 @@ type rule struct {
 // ignore is a no-op rule.fallback, for rules that cannot affect access control and are therefore safe to skip.
 func ignore(*draft) {}
 
-// rewritesOnce checks whether a path rewrite can be added to route d, which supports only one. It returns "" if so, and
-// otherwise an explanation.
+// rewritesOnce checks whether a path rewrite can be added to route d, since a route supports only one rewrite. It
+// returns "" if the rewrite can be added, and otherwise an explanation.
 func rewritesOnce(d *draft) string {
 	if d.rewritten {
 		return "a route rewrites the path only once. Combine the rewrites into one expression"
@@ -101,7 +101,7 @@ type guess struct {
 
 func constant(holds bool) literal { return literal{on: func(listener) bool { return holds }} }
 
-// isExact reports whether l.any alone describes the condition exactly.
+// isExact reports whether the request matches in the field l.any fully and exactly describe the condition.
 func (l literal) isExact() bool {
 	return l.any != nil && l.unknown == "" && l.guess == nil && !l.tls && !l.original
 }
@@ -121,7 +121,7 @@ const (
 // draft is a route under construction. Applying a rule can make its access restrictions stricter, but never looser.
 type draft struct {
 	in          api.RouteInput // the route, except for its Access field
-	allow, deny clients        // an empty allow admits all clients
+	allow, deny clients        // client address lists; an empty allow list admits all clients
 	locks       []*lock
 	end         outcome
 	at          Place
@@ -148,7 +148,7 @@ func (d *draft) setState(name string, s headerState) {
 	d.changed[name] = s
 }
 
-// sameEffect reports whether two drafts have the same effect.
+// sameEffect reports whether two routes under construction would handle requests identically.
 func (d *draft) sameEffect(o *draft) bool {
 	if d.end != o.end || d.end == rejected || d.end == unrouted {
 		return d.end == o.end
@@ -156,7 +156,7 @@ func (d *draft) sameEffect(o *draft) bool {
 	return slices.Equal(d.allow, o.allow) && slices.Equal(d.deny, o.deny) && slices.Equal(d.locks, o.locks) && reflect.DeepEqual(d.in, o.in)
 }
 
-// isOpen reports whether a draft forwards requests from every client without removing any header.
+// isOpen reports whether the route forwards requests from every client without removing any header.
 func (d *draft) isOpen() bool {
 	return d.end == forwarded && len(d.allow)+len(d.deny)+len(d.locks) == 0 && d.in.Auth == nil &&
 		(d.in.RequestHeaders == nil || len(d.in.RequestHeaders.Remove) == 0)
@@ -175,7 +175,7 @@ type entry struct {
 	draft
 }
 
-// Report messages that the HAProxy and nginx importers share.
+// Messages for the import report that the HAProxy and nginx importers share.
 const (
 	unknownVariables = "the value uses variables that routes do not support. See docs/reference/fields.md for the supported variables"
 	otherStatus      = "the node rejects these requests with 403 or 404, or 429 for a rate limit, regardless of the original status"

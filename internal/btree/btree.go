@@ -82,8 +82,8 @@ func (m Map[K, V]) Min() (K, V) {
 	return n.items[0].key, n.items[0].value
 }
 
-// Last returns the last value for which holds returns true. As with [sort.Search], the predicate must be monotonic: it
-// must also be true for all earlier values.
+// Last returns the last value that satisfies the predicate holds. As with [sort.Search], the predicate must be
+// monotonic: if it is true for a value, it must also be true for all earlier values.
 func (m Map[K, V]) Last(holds func(V) bool) (value V, ok bool) {
 	for n := m.root; n != nil; {
 		i := sort.Search(len(n.items), func(i int) bool { return !holds(n.items[i].value) }) - 1

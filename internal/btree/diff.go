@@ -16,7 +16,7 @@ func diff[K cmp.Ordered, V comparable](a, b Map[K, V]) (keys []K, steps int) {
 	const usualHeight = 8
 	left, right := make(cursor[K, V], 0, usualHeight).enter(a.root), make(cursor[K, V], 0, usualHeight).enter(b.root)
 	for ; len(left)+len(right) > 0; steps++ {
-		// The two sides are symmetric, so swap them to make left the side that advances.
+		// The comparison is symmetric, so swap the cursors if necessary to make left the one that advances next.
 		if len(left) == 0 || len(right) > 0 && right.head().before(left.head()) {
 			left, right = right, left
 		}

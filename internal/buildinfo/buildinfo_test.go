@@ -62,7 +62,7 @@ func TestVersion_exportedSources(t *testing.T) {
 	}
 }
 
-// A test binary has no commit, so a development version ends in its fingerprint.
+// A test binary has no commit information, so a development version string ends in a hash of the binary instead.
 func TestVersion_unstamped(t *testing.T) {
 	t.Parallel()
 	if commit(exported) != "" {

@@ -17,7 +17,7 @@ import (
 // lower bound on how many are in use.
 type Limit int
 
-// errFiles indicates that only the reserved descriptors are left.
+// errFiles indicates that the only file descriptors left are those reserved for the node's essential work.
 var errFiles = fmt.Errorf("%w (the remaining descriptors are reserved)", syscall.EMFILE)
 
 // Reserve returns the number of descriptors that client and backend connections may not use.

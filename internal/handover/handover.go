@@ -16,7 +16,7 @@ import (
 
 // message is one JSON line sent between the two processes. Only one field is set.
 type message struct {
-	Version string `json:"version,omitempty"` // the new process has this version and has loaded its settings
+	Version string `json:"version,omitempty"` // the new process's version, sent once it has loaded its settings
 	Error   string `json:"error,omitempty"`   // why the new process cannot take over
 	Serving bool   `json:"serving,omitempty"` // the new process is serving
 	CutOff  string `json:"cut_off,omitempty"` // asks the old process to abort its requests to this backend

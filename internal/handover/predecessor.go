@@ -145,7 +145,8 @@ func (p *Predecessor) Quiet() bool {
 	return p.quiet
 }
 
-// Hurry asks the old process to close its idle connections, so that it becomes Quiet soon.
+// Hurry asks the old process to close its idle client connections, so that it stops starting new requests sooner; see
+// [Predecessor.Quiet].
 func (p *Predecessor) Hurry() {
 	if p == nil {
 		return

@@ -114,8 +114,9 @@ func (s *Successor) Take(ctx context.Context, running Running) error {
 // reportInterval is how often the in-flight counts are sent to the new process.
 const reportInterval = 100 * time.Millisecond
 
-// Finish reports in-flight request counts to the new process and handles its [Predecessor.CutOff] calls, until the done
-// context is canceled. The caller cancels the quiet context once this process starts no more requests.
+// Finish reports in-flight request counts to the new process and handles its [Predecessor.CutOff] calls, until the
+// context named done is canceled. The caller must cancel the context named quiet once this process has stopped starting
+// new requests.
 func (s *Successor) Finish(done, quiet context.Context, running func() Running, cutOff func(backend string)) {
 	s.mu.Lock()
 	s.cutOff = cutOff

@@ -16,9 +16,9 @@ import (
 // Limiter is a semaphore that limits how many TLS handshakes use the CPU at once. It is safe for concurrent use.
 type Limiter struct {
 	tokens chan struct{} // holds one element per handshake that is using the CPU
-	// entry is a second semaphore that limits how many new handshakes compete for a CPU token. Handshakes that have
-	// already responded to the client bypass it, so that under overload they finish instead of timing out after their
-	// expensive part.
+	// entry is a second semaphore that limits how many new handshakes compete for the CPU. Handshakes that have already
+	// responded to the client bypass it, so that under overload they finish instead of timing out after most of their
+	// work is done.
 	entry chan struct{}
 }
 
@@ -92,7 +92,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return n, err
 	}
 	c.responded = true
-	return n, c.acquire() // reacquire now: crypto/tls may process buffered input without calling Read
+	return n, c.acquire() // reacquire the CPU token now: crypto/tls may process buffered input without calling Read
 }
 
 func (c *Conn) acquire() error {

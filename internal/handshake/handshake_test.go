@@ -112,7 +112,7 @@ func TestLimiter_stalledClientHoldsNoToken(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return nil })
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-			for calls, complete := 0, false; !complete; calls++ { // stall at every point of the handshake
+			for calls, complete := 0, false; !complete; calls++ { // stall the connection at each read and write of the handshake in turn
 				c, result := s.accept(t.Context())
 				client := &stalling{c, calls, make(chan struct{})}
 				connect(client, &tls.Config{MaxVersion: version})

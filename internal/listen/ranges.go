@@ -19,7 +19,7 @@ const noPorts = "none"
 // ParsePortRanges parses a comma-separated list such as "80,443,8000-8999". The text "none" allows no port.
 func ParsePortRanges(text string) (out PortRanges, err error) {
 	if strings.TrimSpace(text) == noPorts {
-		return PortRanges{{}}, nil // a range with only port 0, which no object can request
+		return PortRanges{{}}, nil // allow only port 0, which no listener or stream can use
 	}
 	for entry := range strings.SplitSeq(text, ",") {
 		if entry = strings.TrimSpace(entry); entry == "" {

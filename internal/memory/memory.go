@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// headroom is how many bytes of garbage may accumulate between collections. While the configuration changes
-	// rapidly, at least this much is allowed. For a large heap in an idle process, about this much is allowed.
+	// headroom is the target number of bytes of garbage that may accumulate between collections. It is the minimum
+	// while the configuration changes rapidly, and the approximate limit for a large heap in an idle process.
 	headroom = 48 << 20
 	// The cost of a collection is proportional to the heap size. While the configuration changes rapidly, garbage may
 	// grow to busyFactor times the heap, up to maxHeadroom. Otherwise, each change would cost more in a larger
@@ -95,9 +95,9 @@ type reading struct {
 // tuner chooses the GC settings once per interval.
 type tuner struct {
 	last     reading
-	busy     int   // intervals left in which to collect less often, after many changes or fast heap growth
+	busy     int   // remaining intervals of less frequent GC, after many changes or fast heap growth
 	quiet    int   // consecutive intervals without changes or significant allocation
-	released int64 // value of reading.allocated when memory was last released
+	released int64 // total bytes allocated at the time memory was last returned to the OS
 }
 
 // next returns the GC percentage and reports whether to return memory to the OS now. An idle process collects only

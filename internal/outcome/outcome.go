@@ -1,7 +1,7 @@
 // Package outcome defines the errors that describe the outcome of a request to the cluster.
 //
-// Package cluster returns them, and packages state and httpapi report them to users, without importing each other. The
-// wrapping error gives the cause and the fix.
+// Package cluster returns these errors, and packages state and httpapi report them to users. Defining them here keeps
+// those packages from importing each other. The wrapping error gives the cause and the fix.
 package outcome
 
 import "errors"

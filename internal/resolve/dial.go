@@ -12,7 +12,7 @@ import (
 const (
 	// fallbackDelay is how long a connection attempt runs before the next address is tried in parallel (RFC 8305 §5).
 	fallbackDelay = 250 * time.Millisecond
-	// penaltyTime is how long an unresponsive address is tried only after all other addresses.
+	// penaltyTime is how long an address that failed to respond stays at the end of the dial order.
 	penaltyTime = 10 * time.Second
 	// lookupWait is how long a dial waits for a fresh lookup, either when only addresses saved by the previous process
 	// are known or when all addresses have failed.

@@ -23,7 +23,7 @@ const (
 	slowLookup = 2 * time.Second
 )
 
-// urgent is the lookup time given to a host name whose addresses are unresponsive. In the lookup queue, it sorts before
+// urgent is the due time assigned to a host name whose addresses are unresponsive. In the lookup queue, it sorts before
 // expired names but after names that have never been looked up.
 var urgent = time.Unix(0, 0)
 
@@ -68,16 +68,16 @@ type name struct {
 	host    string
 	settled bool // at least one lookup has finished
 	users   int
-	held    time.Time     // time at which the name came into use
+	held    time.Time     // when Resolver.Hold was first called for the name
 	due     time.Time     // time of the next lookup
 	begun   time.Time     // start of the last lookup, or zero
 	index   int           // position in the queue, or -1 during a lookup
 	cost    int           // number of queries that the last lookup sent
 	done    chan struct{} // closed when the current or next lookup finishes
-	stale   bool          // counted in Resolver.staleNames
+	stale   bool          // the name uses stale addresses and is counted in Resolver.staleNames
 
 	turn   int                    // round-robin counter for the addresses
-	silent map[endpoint]time.Time // unresponsive endpoints and the end of their penalty
+	silent map[endpoint]time.Time // unresponsive endpoints, each with the time until which it is tried last
 }
 
 // unconfirmed returns the reason why the name's addresses are stale and the time at which they became stale. The reason
@@ -93,7 +93,8 @@ func (n *name) unconfirmed(now time.Time) (why string, since time.Time) {
 	return "", time.Time{}
 }
 
-// New returns a Resolver that keeps the names passed to [Resolver.Hold] resolved until it is closed.
+// New returns a Resolver. Until it is closed, the Resolver keeps the addresses of the names passed to [Resolver.Hold]
+// up to date.
 func New(cfg Config) *Resolver {
 	if cfg.Lookup == nil {
 		cfg.Lookup = System("")
@@ -258,8 +259,8 @@ func (r *Resolver) setStale(n *name, old bool) {
 	n.stale = old
 }
 
-// logStaleness logs when the first name starts using stale addresses and when the last name recovers. The host is the
-// name that was just looked up.
+// logStaleness logs when the first name starts using stale addresses and when the last name recovers. The host argument
+// is the name that was just looked up.
 func (r *Resolver) logStaleness(host string) {
 	r.mu.Lock()
 	now, before := r.staleNames > 0, r.warned

@@ -113,7 +113,7 @@ func TestNew_refusesKeys(t *testing.T) {
 // "golden".
 const golden = "lb1.52f1ea58.N2-60uWiE6BNeVRr9DVs6HdSzJX5SOMdM1Oe9riUSYr5xMZVsxQ"
 
-// The format is part of backups, so every later version must decrypt text sealed by this version.
+// Backups contain encrypted secrets, so every later version must be able to decrypt what this version encrypted.
 func TestOpen_golden(t *testing.T) {
 	t.Parallel()
 	got, err := box(t, key(7)).Open("golden", golden)

@@ -24,7 +24,7 @@ func TestReleased(t *testing.T) {
 		}
 		lines = append(lines, fmt.Sprintf("--%s = %s, default %q", o.name, kind, value))
 		if value == "" {
-			continue // the checks below set the option to its default, and this option has none
+			continue // skip options without a default, because the checks below set the default value
 		}
 		file := filepath.Join(t.TempDir(), "lbnode.yaml")
 		if err := os.WriteFile(file, fmt.Appendf(nil, "%s: %q\n", o.name, value), 0o600); err != nil {

@@ -82,7 +82,7 @@ func TestGate_bypassedFilter(t *testing.T) {
 				t.Errorf("Exact() = %v with log %q, want warning %q", a.Exact(), logged, tc.want)
 			}
 			for _, address := range families {
-				a.set(address, Permit{UseUntil: Now() + long}) // allow IP traffic but no ARP or NDP replies, as after handing over the address
+				a.set(address, Permit{UseUntil: Now() + long}) // allow IP traffic but no ARP or NDP replies, like a host that has handed over the address
 				if ask.answered(netip.MustParseAddr(address), a.find(address).MAC, 50*time.Millisecond) {
 					t.Errorf("the host responds for %s after Permit.AnswerUntil", address)
 				}

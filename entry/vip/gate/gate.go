@@ -37,8 +37,8 @@ type Permit struct {
 	// AcceptUntil is the deadline for accepting new TCP connections. It is earlier than the other deadlines, so that
 	// the kernel accepts fewer connections that a frozen process will never serve.
 	AcceptUntil time.Duration
-	// ForwardUntil is the deadline for forwarding TCP packets that belong to no local connection. They are sent to MAC,
-	// the hardware address of the previous holder, which still serves its existing connections.
+	// ForwardUntil is the deadline for forwarding TCP packets that belong to no local connection. They are sent to the
+	// previous holder, which still serves its existing connections. The MAC field holds its hardware address.
 	ForwardUntil time.Duration
 	MAC          [6]byte
 }

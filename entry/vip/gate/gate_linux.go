@@ -37,7 +37,7 @@ type Gate struct {
 	route    *netlink.Handle
 	sender   int // send-only packet socket
 	filter   *filter
-	inexact  error // why the eBPF filter could not be loaded; nil if it was
+	inexact  error // why the eBPF filter could not be loaded; nil if loading succeeded
 	host     host
 	listener listener
 
@@ -210,7 +210,8 @@ func (g *Gate) put(address netip.Addr, h *holding) error {
 	return nil
 }
 
-// remove stops holding an address, unless h has been replaced by a newer holding. The caller must hold g.changeMu.
+// remove stops holding an address, unless the address has been added again since h was created. The caller must hold
+// g.changeMu.
 func (g *Gate) remove(address netip.Addr, h *holding) error {
 	g.mu.Lock()
 	current := h != nil && g.held[address] == h
@@ -265,7 +266,7 @@ func (g *Gate) release() {
 	g.sender, g.lock = -1, -1
 }
 
-// holdings returns a shallow copy of g.held. The holdings themselves are still guarded by g.mu.
+// holdings returns a shallow copy of g.held. The values that it points to are still guarded by g.mu.
 func (g *Gate) holdings() map[netip.Addr]*holding {
 	g.mu.Lock()
 	defer g.mu.Unlock()

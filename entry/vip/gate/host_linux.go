@@ -235,8 +235,8 @@ func isManaged(a netlink.Addr) bool {
 func (h *host) putAddress(address netip.Addr, link Link, seconds int) error {
 	a := single(address)
 	a.ValidLft = seconds
-	// PreferedLft stays 0, so that the host does not pick an IPv6 address as the source of an outgoing connection. For
-	// IPv4, see view.precedesOwnAddress.
+	// Leave PreferedLft at 0, which marks the virtual IP as deprecated, so that the host does not pick it as the source
+	// of outgoing IPv6 connections. For IPv4, see view.precedesOwnAddress.
 	if address.Is6() {
 		// Skip duplicate address detection. It takes a second, and fails permanently if the previous holder still has
 		// the address.

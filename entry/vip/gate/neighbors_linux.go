@@ -247,7 +247,7 @@ func (e *listener) read(fd int, name string, packet func(b, control []byte, from
 			if err != nil {
 				return
 			}
-			if failed == nil { // ignore errors, such as the one reported once when an interface goes down
+			if failed == nil { // ignore read errors, such as the one that occurs when an interface goes down
 				packet(b[:n], control[:nc], from)
 			}
 		}

@@ -91,7 +91,7 @@ const (
 const (
 	packet = asm.R6
 	start  = asm.R7 // offset of the TCP header in the frame
-	kind   = asm.R8 // packet kind; later reused for the size of the socket lookup tuple
+	kind   = asm.R8 // packet type (ARP/NDP, IPv4 or IPv6); later, the size of the socket lookup tuple
 	found  = asm.R9 // offset of the IP address in the frame; later a pointer to its map entry
 )
 
@@ -290,7 +290,7 @@ func (p *program) classifyTCP(ports *ebpf.Map) {
 	p.do(asm.Add.Imm(start, tcpFlags))
 	p.read(start, stackByte, 1, "next")
 	p.do(
-		asm.LoadMem(start, asm.RFP, stackByte, asm.Byte), asm.And.Imm(start, syn|ack), // from here on, the start register holds the TCP flags
+		asm.LoadMem(start, asm.RFP, stackByte, asm.Byte), asm.And.Imm(start, syn|ack), // the register named start now holds the TCP flags instead of an offset
 		asm.JEq.Imm(start, syn, "begins"),
 	)
 	p.after(entryForward, "next") // pass the packet on if forwarding to the previous holder has ended

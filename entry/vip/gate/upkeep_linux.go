@@ -23,7 +23,7 @@ func (g *Gate) maintainLoop(ctx context.Context) {
 	defer over.Stop()
 	rested := time.NewTimer(0)
 	defer rested.Stop()
-	var wake chan struct{} // nil while pausing between runs, so that bursts of Set calls are coalesced
+	var wake chan struct{} // nil during the pause between runs, so that a burst of Gate.Set calls causes one run
 	for {
 		select {
 		case <-rested.C:

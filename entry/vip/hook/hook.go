@@ -27,7 +27,7 @@ const (
 	refreshInterval = time.Minute      // how often the "take" action is repeated while the address is held
 	firstRetry      = time.Second      // initial retry delay; doubles up to refreshInterval
 	maxRun          = 30 * time.Second // a run that takes longer is killed and counts as failed
-	maxReleases     = 5                // maximum attempts to release an address; the next holder takes it even if all fail
+	maxReleases     = 5                // maximum attempts to release an address; the next holder acquires it regardless
 	shutdownTimeout = 10 * time.Second // total time allowed for releasing addresses at shutdown
 )
 
@@ -121,7 +121,7 @@ func (h *hook) set(address netip.Addr, until time.Duration) {
 	}
 	epoch := h.cfg.Epoch(address)
 	if held && old.until > now && (epoch == old.epoch || epoch == 0) {
-		old.until = until // only a renewal, so the running task continues
+		old.until = until // the lease was only renewed, so keep the current task running
 		return
 	}
 	if epoch != 0 {

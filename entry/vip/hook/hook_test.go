@@ -112,7 +112,7 @@ func TestHook(t *testing.T) {
 		}},
 		{"tries again after a failure, ever more slowly", func(t *testing.T, n *node, r *recorder) {
 			r.err = errors.New("the cloud is away")
-			n.hold(16 * time.Second) // runs at 0, 1, 3, 7 and 15 s
+			n.hold(16 * time.Second) // the hook program runs at 0, 1, 3, 7 and 15 s
 			r.want(t, slices.Repeat([]string{"take 10.0.0.100 5"}, 5)...)
 			n.set(address, 0)
 			time.Sleep(time.Hour)
@@ -188,7 +188,8 @@ func TestProgram(t *testing.T) {
 	}
 }
 
-// With a hook, the gate does not probe the network. The wrapped gate is nil here, so a probe would panic or fail.
+// If a hook program is configured, Gate does not probe the network for address conflicts. The wrapped gate.Gate is nil
+// in this test, so a probe would panic or fail.
 func TestGate_doesNotProbe(t *testing.T) {
 	t.Parallel()
 	if mac, err := new(Gate).Taken(t.Context(), address, gate.Link{}); mac != nil || err != nil {
