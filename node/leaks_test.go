@@ -177,7 +177,7 @@ func (s *leakSearch) write(role string, o apitest.Object, body apitest.Doc) {
 	s.send(role, http.MethodPatch, o.Path(), body.String())
 }
 
-// writeAgain modifies each test object and then restores it, once with each role's token.
+// writeAgain writes each test object again with every role's token, and then restores its original content.
 func (s *leakSearch) writeAgain() {
 	for _, o := range s.objects {
 		for role := range s.tokens {

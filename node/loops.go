@@ -66,7 +66,7 @@ func (n *Node) followViews(ctx context.Context) {
 				return
 			}
 			v = next
-		case <-n.keyChanges.views: // new keys may decrypt certificates that the old keys could not
+		case <-n.keyChanges.views: // a new cluster key may decrypt certificates that could not be loaded before
 			v = n.store.View()
 		}
 		n.certs.Update(v) // certificates must be loaded before the routes that use them

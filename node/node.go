@@ -101,7 +101,7 @@ type Node struct {
 
 	drainer   *drain.Switch // drains this node
 	caughtUp  atomic.Bool   // the node has caught up with the cluster since it started
-	confirmed atomic.Bool   // the node has applied all that the leader reported as committed; see apiStore.confirmed
+	confirmed atomic.Bool   // the node has applied every log entry that the leader reported as committed
 	leave     chan struct{} // signals that the node should leave the cluster permanently
 
 	localFile localStateFile
@@ -127,7 +127,7 @@ type Node struct {
 
 	fatal    chan error // holds the first fatal error
 	cleanup  stack      // closes resources that only one process can hold, such as the data directory
-	dataPath stack      // closes the proxy components; runs after cleanup, so they keep serving during an upgrade
+	dataPath stack      // closes the proxy components; runs last, so the proxy keeps serving during an upgrade
 	loops    sync.WaitGroup
 }
 

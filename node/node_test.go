@@ -211,7 +211,7 @@ func TestRun_finishesAPIRequests(t *testing.T) {
 	body := `{"backends":[{"id":"late","address":"127.0.0.1:9"}]}`
 	fmt.Fprintf(c, "POST /apply?dry_run=true HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: %d\r\nExpect: 100-continue\r\n\r\n", len(body))
 	r := bufio.NewReader(c)
-	if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "100") { // 100 Continue shows that the handler is reading the body
+	if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "100") { // "100 Continue" shows that the handler has started to read the body
 		t.Fatalf("answer = %q, %v, want 100", line, err)
 	}
 	stopped := make(chan struct{})

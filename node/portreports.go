@@ -59,7 +59,7 @@ func (p *portReports) run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if body, err := json.Marshal(p.own()); err == nil { // a report always encodes
-			reports, _ := gather[nodePorts](ctx, p.cluster, portsMethod, body, cluster.Others) // the next exchange asks the missing nodes again
+			reports, _ := gather[nodePorts](ctx, p.cluster, portsMethod, body, cluster.Others) // nodes that did not respond are asked again in the next round
 			for _, r := range reports {
 				p.receive(r)
 			}

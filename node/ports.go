@@ -90,8 +90,9 @@ func (n *Node) portsChanged() {
 	}
 }
 
-// placeRequest returns the listener for an explained request. If this node has no socket at the request's destination,
-// it assumes a port mapping, and uses the first socket with the same protocol.
+// placeRequest returns the listener that would receive a request described to the explain API. If this node has no
+// socket at the request's destination, placeRequest assumes a port mapping and uses the first socket with the same
+// protocol.
 func (n *Node) placeRequest(d proxy.Destination) (listener string, stray route.Stray) {
 	protocol := ports.HTTP
 	if d.HTTPS {

@@ -126,7 +126,7 @@ const apiGrace = 2 * time.Second
 func (n *Node) drain() {
 	n.log.Info("draining", "node", n.ID(), "timeout", n.cfg.DrainTimeout)
 	n.notifySystemd(systemd.Stopping)
-	told := n.drainer.Stop() // true if an operator had already drained the node, so clients have left
+	told := n.drainer.Stop() // true if the node was already drained, so its clients have already been asked to leave
 	begun := time.Now()
 	n.announce()
 	n.opts.Before.Hurry()

@@ -17,7 +17,7 @@ func (n *Node) closeVotedDown(old, v *state.View) {
 		}
 		n.engine.CutOffStreams(id)
 		n.udp.CutOff(id)
-		n.opts.Before.CutOff(id) // the previous process of an upgrade also aborts its last HTTP requests to the backend
+		n.opts.Before.CutOff(id) // after an upgrade, make the old process abort its requests to this backend too
 	}
 }
 

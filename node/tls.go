@@ -86,7 +86,7 @@ func (n *Node) buildACME() {
 	n.acme = acme.New(acme.Config{
 		NodeID: n.ID(), Store: n.store, Log: n.log, Box: n.keyring,
 		Ready: func(ctx context.Context, index uint64) []string {
-			return n.drains.Await(ctx, "", index, false).Unconfirmed // a node that has applied this log index has also loaded its certificates
+			return n.drains.Await(ctx, "", index, false).Unconfirmed // wait until the nodes have applied this log index, and thus loaded the certificate
 		},
 	})
 }

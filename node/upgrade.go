@@ -253,7 +253,8 @@ func (n *Node) inFlightByBackend() handover.Running {
 // traffic implements [drain.Traffic]. It includes the requests of the previous process during an upgrade.
 type traffic struct{ n *Node }
 
-// Applied returns 0 while the previous process can still start requests, because that process may use an older state.
+// Applied returns the log index of the configuration that the proxy uses. During an upgrade, it returns 0 while the
+// previous process can still start requests, because that process may use an older configuration.
 func (t traffic) Applied() uint64 {
 	if !t.n.opts.Before.Quiet() {
 		return 0
@@ -265,7 +266,7 @@ func (t traffic) InFlight(backendID string) int64 {
 	return t.n.proxy.Set().InFlight(backendID) + t.n.opts.Before.InFlight(backendID)
 }
 
-// awaitedTraffic is the traffic of a backend whose drain an operator is waiting for.
+// awaitedTraffic is the [drain.Traffic] that is used while an operator is waiting for a backend to drain.
 type awaitedTraffic struct{ traffic }
 
 // Applied is like traffic.Applied, but also tells the previous process to close its idle client connections, whose next

@@ -56,7 +56,7 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 		s.responder = "cors"
 		return f
 	}
-	if x.Target.Pool == "" { // in a split, only the share without a pool gets the fixed response
+	if x.Target.Pool == "" { // in a traffic split, only requests that are assigned no pool get the fixed response
 		s.fixed = s.Respond
 	}
 	return s.runSteps()
@@ -156,7 +156,7 @@ func (x *Exchange) User() string {
 	return x.actions.q.User
 }
 
-// ActionError returns the reason why an action could not decide on the request, or nil.
+// ActionError returns the error that prevented an action from accepting or rejecting the request, or nil.
 func (x *Exchange) ActionError() error {
 	if x.actions == nil {
 		return nil

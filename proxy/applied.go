@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// appliedIndex is the log index of the view that the proxy currently uses. The zero value is ready to use.
+// appliedIndex holds the log index of the configuration that the proxy currently uses. The zero value is ready to use.
 type appliedIndex struct {
 	mu      sync.Mutex
 	index   uint64
@@ -32,8 +32,8 @@ func (f *appliedIndex) get() (index uint64, moved <-chan struct{}) {
 	return f.index, f.changed
 }
 
-// Await blocks until the proxy uses the view with the given index or a newer one. It returns an error if ctx ends
-// first.
+// Await blocks until the proxy has applied the configuration with the given log index, or a newer one. It returns an
+// error if ctx ends first.
 func (p *Proxy) Await(ctx context.Context, index uint64) error {
 	for {
 		at, moved := p.applied.get()

@@ -24,8 +24,8 @@ const (
 	maxWaitingTasks = 1024
 	// maxDecisionWait is the longest time that a request waits for a worker.
 	maxDecisionWait = 10 * time.Second
-	// lowPriority is added to the queue position of a client that recently failed to authenticate, so that password
-	// guessing does not delay other clients.
+	// lowPriority is added to the queue position of tasks from a client that recently failed to authenticate, so that
+	// password guessing does not delay other clients.
 	lowPriority = 1 << 62
 )
 
@@ -37,7 +37,7 @@ var (
 	errorAction = reply.New(500, "action_failed", "a route action failed; see the node's log", stats.Internal)
 )
 
-// Decision is a slow action's task, and its result once a worker has run it.
+// Decision holds the task of a slow action, such as a password check, and its result once a worker has run it.
 type Decision struct {
 	workers *workers
 	task    action.Task
@@ -118,7 +118,7 @@ func (x *Exchange) CancelDecision() {
 }
 
 // workers is a bounded pool of goroutines that run the tasks of slow actions. Its queue is fair: a client that sends
-// many requests delays only its own.
+// many requests delays only its own requests.
 type workers struct {
 	limit int                            // maximum number of goroutines
 	fail  func(reason any, stack []byte) // called when a task panics

@@ -23,7 +23,7 @@ const (
 	nearRoutes = 5
 	// MaxExplained is the maximum number of backends in an explanation.
 	MaxExplained = 1000
-	// assumedHost is used when a Question has no host, because HTTP/1.1 requires a Host header.
+	// assumedHost is the host of an explained request whose URL has none. HTTP/1.1 requires a Host header.
 	assumedHost = "localhost"
 )
 
@@ -89,7 +89,7 @@ func (p *Proxy) Explain(q Question) Explanation {
 	_, why := m.Parse(head, &lim)
 	switch {
 	case why == http1.More:
-		out.Refusal = refuseReason(http1.HeadTooLarge) // the header is complete, so the parser wants more only if it is too large
+		out.Refusal = refuseReason(http1.HeadTooLarge) // the header is complete, so an incomplete parse means that it is too large
 		return out
 	case why != http1.OK:
 		out.Refusal = refuseReason(why)
@@ -303,7 +303,7 @@ func (x *Exchange) peek() (u *upstream.Upstream, full bool) {
 	return nil, full
 }
 
-// head serializes the question as an HTTP/1.1 request header. A Host header overrides the host in the URL.
+// head serializes q as an HTTP/1.1 request header. A Host header overrides the host in the URL.
 func (q *Question) head() (head []byte, scheme string) {
 	scheme, host, target := q.splitURL()
 	method := q.Method

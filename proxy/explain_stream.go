@@ -54,7 +54,7 @@ func (p *Proxy) ExplainStream(q Question, servesHTTPS func(port uint16) bool) (E
 	return out, m.Stream.Spec, true
 }
 
-// connectionOf returns the connection that a question's URL describes, and reports whether the URL is valid.
+// connectionOf returns the connection that q.URL describes, and reports whether the URL is valid.
 func connectionOf(q Question) (*route.Connection, bool) {
 	u, err := url.Parse(q.URL)
 	if err != nil {

@@ -86,8 +86,8 @@ func TestExplain_predictsPick(t *testing.T) {
 					t.Fatalf("the pick %q is none of the eligible ones of %+v", first.Pick, first.Backends)
 				}
 			}
-			// Latency estimates decay between the Explain call and the request, so least-latency may pick the other of
-			// two nearly equal backends.
+			// Latency estimates decay between the Explain call and the request, so least_latency may pick a different
+			// backend than predicted if two are nearly equal.
 			if allowed := map[state.Algorithm]int{state.LeastLatency: 4}[alg]; wrong > allowed {
 				t.Errorf("%d of 200 requests did not go where they were said to go", wrong)
 			}
@@ -187,7 +187,8 @@ func TestExplain_refusals(t *testing.T) {
 	}
 }
 
-// TestExplain_queue calls Explain while the only backend is full, and again when the queue is full too.
+// TestExplain_queue calls Explain while the only backend is at its connection limit, and again when the queue is full
+// too.
 func TestExplain_queue(t *testing.T) {
 	t.Parallel()
 	a := newExplainFixture(t, 1)

@@ -118,7 +118,7 @@ func authRequestHeader(q *action.Question) http.Header {
 		h[f.Name] = []string{f.Value}
 	}
 	h["X-Real-Ip"] = h["X-Forwarded-For"]
-	if v, ok := q.Header["Proxy-Authorization"]; ok { // hop-by-hop, but forwarded because the auth service checks it for the proxy
+	if v, ok := q.Header["Proxy-Authorization"]; ok { // hop-by-hop, but forwarded because the auth service checks it on the proxy's behalf
 		h["Proxy-Authorization"] = v
 	}
 	if q.Cert != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 // findGuards returns the route and frontend actions that reject anonymous clients, and a function that creates a
-// configuration with the networks they refer to. It finds them by trying a generated value of every action, so new
-// actions are covered automatically.
+// configuration with the networks they refer to. It tries a generated configuration of every action, so new actions are
+// covered automatically.
 func findGuards(t *testing.T) (base func() *viewtest.Builder, guards map[state.Kind][]guard) {
 	t.Helper()
 	server := httptest.NewServer(http.NotFoundHandler())

@@ -23,7 +23,7 @@ import (
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
-// This file models how common servers read a path. It shares no code with package route.
+// This file models how common web servers interpret a URL path. It shares no code with package route.
 
 // A reader describes how one kind of server turns the path of a request into the path that it serves.
 type reader struct {
@@ -224,7 +224,8 @@ func TestReaders_matchNetHTTP(t *testing.T) {
 	}
 }
 
-// startNginx runs an nginx that responds with the host and path it has read. It returns the path of nginx's Unix socket.
+// startNginx runs an nginx that responds with the host and path as it has interpreted them. It returns the path of
+// nginx's Unix socket.
 func startNginx(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS == "windows" {

@@ -131,7 +131,8 @@ func (m *model) find(host, path string, by reader) (best *modelRoute, frontend s
 	return best, ""
 }
 
-// guardsOf returns the guards in effect for a route, as names and values. A route's guard replaces the frontend's.
+// guardsOf returns the protective actions in effect for a route, as names and values. A route's action replaces the
+// frontend's action of the same name.
 func (m *model) guardsOf(r *modelRoute, frontend string) []string {
 	byName := map[string]string{}
 	for _, g := range m.frontends[frontend] {

@@ -100,7 +100,8 @@ func isChallenge(r *route.Request) bool {
 	return ok && token != "" && strings.Trim(token, base64url) == "" && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// unrouted applies a frontend's HTTPS settings to f, the response to a request that has no route. site may be nil.
+// unrouted applies a frontend's HTTPS redirect and HSTS settings to f, the response to a request that has no route.
+// site may be nil.
 func (p *Proxy) unrouted(site *action.Site, r *route.Request, f *Refusal) *Refusal {
 	switch {
 	case site == nil || site.HTTPS == nil:

@@ -24,7 +24,7 @@ func refuseStray(why route.Stray) *Refusal {
 	return refuseNoListener
 }
 
-// Destination is where the request of a [Question] is sent.
+// Destination is the address and host to which an explained request (see [Question]) would be sent.
 type Destination struct {
 	HTTPS      bool
 	Addr       netip.Addr // zero unless the URL's host is an IP address

@@ -105,7 +105,7 @@ func mirrorRequest(r *http1.Request, ep *upstream.Endpoint, body []byte) *http.R
 	return out
 }
 
-// sendMirror sends a copy and discards the response.
+// sendMirror sends a mirrored request and discards the response.
 func sendMirror(ctx context.Context, a upstream.Attempt, out *http.Request) {
 	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
 	defer cancel()

@@ -31,9 +31,9 @@ type Pin[C any] struct {
 // Enter registers a request that is going to use the connection. The caller must call Leave exactly once.
 func (p *Pin[C]) Enter() { p.users++ }
 
-// Take gives the pinned connection to a request, or returns false if the request must wait. The alone parameter reports
-// whether the client sends only one request at a time. If it is false, unrelated requests must wait while an NTLM or
-// Negotiate login is in progress.
+// Take gives the pinned connection to a request, or returns false if the request must wait. The alone parameter is true
+// if the client sends only one request at a time. Otherwise, unrelated requests must wait while an NTLM or Negotiate
+// login is in progress.
 func (p *Pin[C]) Take(l http1.Login, alone bool) bool {
 	if p.busy || p.login && !alone && l != http1.LoginStep {
 		return false

@@ -126,9 +126,9 @@ type Proxy struct {
 
 	mu         sync.Mutex // guards the fields below
 	compiler   *route.Compiler
-	compiled   uint64      // View.ConfigGen when the routing table was last compiled
+	compiled   uint64      // configuration version (View.ConfigGen) of the current routing table
 	tokensView *state.View // the view from which the ACME challenge tokens were loaded
-	sticky     uint64      // Set.StickyGen when the routing table was last compiled
+	sticky     uint64      // version of the sticky cookie keys (Set.StickyGen) in the current routing table
 }
 
 // New returns a Proxy. It responds with 503 until the first call to Update.

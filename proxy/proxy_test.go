@@ -48,8 +48,8 @@ func update(t testing.TB, p *proxy.Proxy, v *state.View) {
 	}
 }
 
-// TestUpdate_underTraffic stops, moves and deletes backends while requests run: no request fails, and none
-// reaches a backend that was stopped and idle before it began.
+// TestUpdate_underTraffic stops, moves and deletes backends while requests are running. No request may fail, and no new
+// request may reach a backend that has been stopped and has become idle.
 func TestUpdate_underTraffic(t *testing.T) {
 	t.Parallel()
 	p := newProxy(t)

@@ -14,7 +14,7 @@ const MaxReplay = 64 << 10
 type pickState struct {
 	preferred     *upstream.Upstream // the backend to try first, from the sticky cookie or Pins.Guide; may be nil
 	preferredMode upstream.Mode      // the eligibility rules that apply to the preferred backend
-	only          bool               // the request must not go to any other backend
+	only          bool               // the request may go only to the preferred backend
 	current       bool               // the client's sticky cookie needs no renewal
 	cookie        *route.Sticky      // set if the client sent the sticky cookie, even with an invalid value
 	retryable     bool               // the request may be retried even after a backend has received it
@@ -160,7 +160,7 @@ func (x *Exchange) attempt(ready func(*upstream.Ticket, upstream.Attempt)) (upst
 			return a, nil
 		}
 		if home.Allowed(x.preferredMode) && home.Full() {
-			return x.wait(home, x.preferredMode, ready) // queue for this backend, because only it has the client's session
+			return x.wait(home, x.preferredMode, ready) // queue for this backend, because no other backend has the client's session
 		}
 	}
 	if x.only {
@@ -192,7 +192,7 @@ func (x *Exchange) wait(only *upstream.Upstream, m upstream.Mode, ready func(*up
 	} else {
 		here := x.Match
 		if a, ok = x.pick(); !ok {
-			x.Match = here // pick may have switched pools, but the ticket is in this pool's queue
+			x.Match = here // restore the match: pick may have switched pools, but the request is queued in this one
 		}
 	}
 	switch {

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// read returns the files of a tar.
+// read returns the files in a tar archive.
 func read(t *testing.T, r io.Reader) map[string]file {
 	t.Helper()
 	files := map[string]file{}

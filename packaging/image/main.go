@@ -59,7 +59,7 @@ func run(args []string) error {
 	return f.Close()
 }
 
-// content returns the image's files.
+// content returns the files to put in the container image.
 func content(bin, licences string) ([]file, error) {
 	files := []file{
 		{name: "etc/", mode: 0o755},

@@ -60,7 +60,8 @@ func markdown(text string) []block {
 	return out
 }
 
-// take joins the consecutive lines from *i that satisfy ok, and leaves *i at the last one.
+// take joins the consecutive lines that satisfy ok, starting at index *i. It sets *i to the index of the last line
+// taken.
 func take(lines []string, i *int, ok func(string) bool) string {
 	first := *i
 	for *i < len(lines) && ok(lines[*i]) {

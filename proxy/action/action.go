@@ -60,7 +60,7 @@ var steps = [...]struct {
 	{"rate_limit", compileUserLimit},
 	{"rewrite", compileReverse},
 	{"response_headers", compileResponseHeaders},
-	{"cors", compileCORS},         // after response_headers, so that the policy alone determines the CORS headers
+	{"cors", compileCORS},         // after response_headers, so that response_headers cannot override the CORS policy
 	{"compress", compileCompress}, // last, so that it sees the final headers and body
 }
 
@@ -104,7 +104,7 @@ type Request struct {
 	Waits         bool          // Task was scheduled by Await
 	LowPriority   bool          // the client recently failed to authenticate, so Task is queued behind other tasks
 	Notes         []string      // remarks to include in the output of a dry run
-	Err           error         // why an action could not decide; it is logged, but never sent to the client
+	Err           error         // error that prevented an action from deciding; logged, but never sent to the client
 	Identity                    // set by the auth action
 	Link          Link          // nil for plaintext connections
 	// ClientAuthFor returns the client certificate policy for a TLS server name, or nil. Only [ClientAuth] uses it.

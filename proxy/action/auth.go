@@ -172,8 +172,9 @@ func (a *auth) byKey(q *Request) (name string, ok bool) {
 	return name, ok
 }
 
-// byPassword checks a password, on a worker unless the result is cached. An unknown user name is checked against the
-// hash of an existing account, always the same account for that name, so that timing does not reveal which users exist.
+// byPassword checks a password. Unless the result is cached, the check runs on a worker goroutine. An unknown user name
+// is checked against the hash of an existing account, always the same account for that name, so that timing does not
+// reveal which users exist.
 func (a *auth) byPassword(q *Request, name, secret string) *reply.Refusal {
 	i, known := a.users[name]
 	if !known {

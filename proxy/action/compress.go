@@ -62,7 +62,7 @@ func (c *compress) revalidation(tags string) ResponseHook {
 	}
 }
 
-// compressible reports whether r is a backend's final response. No other response is ever compressed.
+// compressible reports whether r may be compressed, which is true only for a final response from a backend.
 func compressible(r *Response) bool {
 	return r.Source == FromBackend && r.Status != http.StatusSwitchingProtocols
 }

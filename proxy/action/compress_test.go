@@ -118,7 +118,7 @@ func TestCompression_notModifiedKeepsTheClientsETag(t *testing.T) {
 	}
 }
 
-// headerParts is a request that has only headers.
+// headerParts is a Parts implementation that provides only the request headers.
 type headerParts struct {
 	Parts
 	h http.Header

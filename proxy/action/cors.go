@@ -43,7 +43,7 @@ var (
 type CORS struct {
 	anyOrigin        bool
 	origins          []originPattern
-	methods, headers []string // nil allows everything
+	methods, headers []string // allowed methods and request headers; nil allows all
 	credentials      bool
 	expose, maxAge   string // header values; an empty value is not sent
 }

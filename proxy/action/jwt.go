@@ -46,7 +46,7 @@ func compileTokens(j *state.JWTAuth, env *Env) *tokens {
 	if t.user == "" {
 		t.user = "sub"
 	}
-	ca := sha256.Sum256([]byte(j.CA)) // shorten the CA with a hash, because t.id is hashed for every request
+	ca := sha256.Sum256([]byte(j.CA)) // use a hash of the CA certificate to keep t.id short; t.id is hashed for every request
 	var id strings.Builder
 	add := func(parts ...string) {
 		for _, p := range parts {
@@ -223,7 +223,7 @@ func cacheExpiry(end time.Time) time.Time {
 	return end
 }
 
-// tokenIdentity is the user name and the headers derived from a token's claims.
+// tokenIdentity holds the user name and the headers derived from a JWT's claims.
 type tokenIdentity struct {
 	user string
 	told []reply.Field

@@ -20,7 +20,7 @@ import (
 	"github.com/lbnode/lbnode/test/bubble"
 )
 
-// A token is accepted after its issuer has published a new key under the key ID of the old key.
+// A JWT is accepted after its issuer has replaced its signing key but kept the same key ID.
 func TestTokens_reusedKeyID(t *testing.T) {
 	t.Parallel()
 	var current atomic.Pointer[jose.JSONWebKey]

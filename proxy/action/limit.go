@@ -40,7 +40,7 @@ const (
 	maxCharge       = 1 << 20 // limits the number of requests in one Debit
 	// byUser is the key source of per-user limits.
 	byUser state.HashSource = state.PerUser
-	// longKey is the longest key that is sent to other nodes verbatim. Longer keys are hashed.
+	// longKey is the maximum length of a client key that is sent to other nodes verbatim. Longer keys are hashed.
 	longKey = 16
 )
 
@@ -294,7 +294,8 @@ func (c *Clients) charge(l *Limit, key string, n, now int64) {
 	e.tat = l.after(e.tat, n, now)
 }
 
-// entry returns a client's entry in its set. For a new client it evicts the emptiest bucket.
+// entry returns the entry in set for the client whose hash is sum. If there is none, it reuses the entry with the
+// emptiest bucket.
 func entry(set *[clientWays]client, sum uint64) *client {
 	at := 0
 	for i := range set {

@@ -10,7 +10,7 @@ var rewrittenToProtected = reply.New(403, "access_denied", "this route needs no 
 // open is the auth action of a route with auth.none. It replaces the frontend's authentication.
 type open struct{}
 
-// Do implements [Action]. It rejects a request that the route's rewrite has moved to a path that requires a login.
+// Do implements [Action]. It rejects a request if the route rewrites its path to a path that requires a login.
 func (open) Do(q *Request) *reply.Refusal {
 	if q.To != q.Path && q.RequiresLogin != nil && q.RequiresLogin(q.Parts, q.To) {
 		return rewrittenToProtected

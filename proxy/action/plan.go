@@ -30,7 +30,7 @@ type Plan struct {
 	Host    string       // Host header for the backend: a literal, state.HostBackend, or "" to leave it unchanged
 	Pages   *reply.Pages // error pages, or nil
 
-	Respond   *reply.Refusal // the fixed response for admitted requests that have no pool, or nil
+	Respond   *reply.Refusal // fixed response for accepted requests that are not sent to a pool, or nil
 	BodyLimit *BodyLimit     // also in Actions; nil if the route has no max_body
 	CORS      *CORS          // also in Actions; nil if the route has no CORS policy
 
@@ -123,13 +123,13 @@ type Fields interface {
 type Headers struct {
 	remove   []string
 	set, add []field
-	dashed   []string // removed or set header names whose lookalikes (X_User for X-User) are purged too
+	dashed   []string // header names whose alternative spellings (X_User for X-User) must be removed too
 }
 
 type field struct {
 	name     string
 	value    template
-	identity bool // the value identifies the user, so any value from the client is purged
+	identity bool // the header identifies the user, so any value sent by the client is removed
 }
 
 func compileHeaders(h state.HeaderOps) *Headers {

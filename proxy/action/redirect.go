@@ -130,13 +130,15 @@ func (r *Redirect) Location(f *Request) (location string, here, ok bool) {
 	return scheme + "://" + host + path + query, here, true
 }
 
-// grows reports whether redirecting would repeat forever by prepending the same prefix, as from /v2/x to /v2/v2/x.
+// grows reports whether the redirect would loop forever by adding the same path prefix each time, as from /v2/x to
+// /v2/v2/x.
 func (r *Redirect) grows(from, to string) bool {
 	front, ok := strings.CutSuffix(to, from)
 	return ok && front != "" && strings.HasPrefix(from, front) && r.matchesPath(to)
 }
 
-// of returns the redirect's host for the host that the client requested. same reports that the scheme does not change.
+// of returns the host and port to redirect to, given the host that the client requested. same is true if the redirect
+// keeps the scheme.
 func (h *redirectHost) of(asked, scheme string, same bool) string {
 	name, port := http1.SplitHost(asked)
 	if h.variable == "" && h.before != "" {
@@ -150,7 +152,7 @@ func (h *redirectHost) of(asked, scheme string, same bool) string {
 		switch {
 		case h.port != "":
 			port = h.port
-		case !same: // the request's port belongs to the old scheme
+		case !same: // the scheme changes, so the request's port must not be reused
 			port = ""
 		case port != "":
 			return name + ":" + port

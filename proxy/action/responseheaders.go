@@ -18,7 +18,7 @@ func compileResponseHeaders(route *state.RouteSpec, _ Action, _ *Env) Action {
 		case r.Source == FromNode:
 			fixed = isOwnHeader
 		case r.Source == FromPage:
-			fixed = describesBody // on an error page, only the headers that describe the body are unchangeable
+			fixed = describesBody // on an error page, any header may be changed except those that describe the body
 		case r.Status == http.StatusSwitchingProtocols:
 			fixed = isHandshakeHeader
 		}

@@ -87,8 +87,9 @@ type reverser struct {
 	address   *state.Address
 }
 
-// path translates a backend's path, which may be followed by a query or fragment. It returns false if the path is
-// outside the backend's prefix, so that clients cannot reach the path through this route.
+// path converts a path in a backend's response, which may be followed by a query or fragment, to the path that clients
+// use. It returns false if the path is outside the backend's prefix, in which case clients cannot reach it through this
+// route.
 func (v *reverser) path(p string) (string, bool) {
 	if v.rewrite.ForwardedPrefix && v.public != "" && hasPathPrefix(p, v.public) {
 		return p, true // the backend has already added the prefix from X-Forwarded-Prefix
@@ -107,7 +108,8 @@ func hasPathPrefix(p, prefix string) bool {
 	return ok && (rest == "" || strings.IndexByte("/;?#", rest[0]) >= 0)
 }
 
-// url translates a URL. It returns the URL unchanged if the URL refers to another site or is relative to the request's path.
+// url converts a URL in a backend's response to the URL that clients use. It returns u unchanged if u refers to another
+// site or is relative to the request's path.
 func (v *reverser) url(u string) string {
 	scheme, authority, rest := splitURL(u)
 	origin, all := u[:len(u)-len(rest)], v.rewrite.Location == state.LocationAll
@@ -120,8 +122,8 @@ func (v *reverser) url(u string) string {
 		if !all {
 			return u
 		}
-		// A backend without TLS writes http:// even for an HTTPS client. Otherwise the scheme is kept, because the
-		// backend may be redirecting the client to HTTPS.
+		// A backend without TLS generates http:// URLs even for an HTTPS client, so use the client's scheme. In all
+		// other cases keep the scheme, because the backend may be redirecting the client to HTTPS.
 		if scheme == "http" && v.address.Scheme == "http" {
 			origin = v.q.Scheme + "://" + v.q.Host
 		}

@@ -39,8 +39,8 @@ func (w *Rewrite) Do(q *Request) *reply.Refusal {
 }
 
 // doWithEncodedSlashes rewrites a path that contains %2F. It rejects the path if it is ambiguous in any other way, or
-// if the result depends on whether %2F is decoded before or after the rewrite. A backend can then interpret the result
-// only in ways that the router has already checked against the access rules of other routes.
+// if the result depends on whether %2F is decoded before or after the rewrite. This ensures that a backend that decodes
+// %2F cannot be used to bypass the access rules of other routes.
 func (w *Rewrite) doWithEncodedSlashes(q *Request) *reply.Refusal {
 	decoded := decodeSlashes(q.Path)
 	switch {

@@ -30,7 +30,7 @@ func NewSplit(r *state.RouteSpec) *Split {
 	return d
 }
 
-// RandomNumber returns a random argument for ByNumber.
+// RandomNumber returns a random number to pass to [Split.ByNumber].
 func RandomNumber() uint64 { return rand.Uint64() }
 
 // ByNumber returns the index of the pool that a random number selects.

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// attributeNames maps object identifiers to the names used in a subject. They are OpenSSL's names, except that the three which
-// crypto/x509/pkix writes in upper case keep that spelling. The map is read-only.
+// attributeNames maps object identifiers to the attribute names used in a certificate subject. The names follow
+// OpenSSL, except for three that crypto/x509/pkix writes in upper case. The map is read-only.
 var attributeNames = map[string]string{
 	"2.5.4.3":                    "CN",
 	"2.5.4.4":                    "SN",
@@ -56,7 +56,7 @@ func formatSubject(der []byte) string {
 	var parts []string
 	for _, rdn := range slices.Backward(rdns) {
 		var attributes []string
-		for _, a := range slices.Backward(rdn) { // RFC 4514 allows any order; this is OpenSSL's
+		for _, a := range slices.Backward(rdn) { // RFC 4514 allows any attribute order, so use the same order as OpenSSL
 			attributes = append(attributes, formatAttribute(a.Type.String(), a.Value))
 		}
 		parts = append(parts, strings.Join(attributes, "+"))
@@ -88,7 +88,7 @@ func decodeString(v asn1.RawValue) (string, bool) {
 	switch v.Tag {
 	case asn1.TagUTF8String, asn1.TagPrintableString, asn1.TagIA5String, asn1.TagNumericString:
 		return string(v.Bytes), utf8.Valid(v.Bytes)
-	case asn1.TagT61String: // Latin-1 in practice
+	case asn1.TagT61String: // in practice, T61 strings contain Latin-1 text
 		for _, b := range v.Bytes {
 			runes = append(runes, rune(b))
 		}

@@ -47,7 +47,7 @@ type subjectCase struct {
 	want    string
 }
 
-// opensslSubjects returns subjects that OpenSSL formats in the same way.
+// opensslSubjects returns test cases for which formatSubject and OpenSSL must produce the same text.
 func opensslSubjects() []subjectCase {
 	attr := func(n int) func(string) pkix.RelativeDistinguishedNameSET {
 		return func(v string) pkix.RelativeDistinguishedNameSET { return rdn(asn1.TagUTF8String, v, 2, 5, 4, n) }

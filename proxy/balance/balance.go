@@ -56,7 +56,7 @@ type group struct {
 	hot     []*upstream.HotState // per-member state that Pick reads, indexed like members
 	total   int                  // sum of weights
 	order   classes
-	retries classes // a separate rotation for retries, so that they do not disturb the main rotation
+	retries classes // separate round-robin state for retries, so that they do not affect first attempts
 	random  source
 }
 
@@ -99,8 +99,8 @@ func (g *group) usable(i int, m upstream.Mode, tried *upstream.Tried) bool {
 	return g.hot[i].Available(m) && (tried.Len() == 0 || !tried.Has(g.members[i].Upstream))
 }
 
-// turn returns the index of the next usable member in weighted round robin, or -1. Unusable members lose their turn, so
-// the others keep their relative shares. If too many turns are lost, it falls back to a weighted random draw.
+// turn returns the index of the next usable member in weighted round-robin order, or -1. Unusable members are skipped,
+// so the others keep their relative shares. After too many skips, turn falls back to a weighted random choice.
 func (g *group) turn(m upstream.Mode, tried *upstream.Tried) int {
 	order := &g.order
 	if tried.Len() > 0 {

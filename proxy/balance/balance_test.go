@@ -323,7 +323,7 @@ func TestLeastConnections_picksLeast(t *testing.T) {
 	defer f.begin(t, 0, 3)()
 	defer f.begin(t, 1, 4)()
 	defer f.begin(t, 2, 9)()
-	// The in-flight requests divided by the weight are 3/1, 4/2 and 9/4, so the second member must be picked.
+	// The members have 3/1, 4/2 and 9/4 in-flight requests per unit of weight, so the second member must be picked.
 	for range 10 {
 		if i := f.index(p.Pick(0, upstream.New, nil)); i != 1 {
 			t.Fatalf("Pick = member %d, want 1", i)
@@ -418,7 +418,7 @@ func TestLeastLatency_slowHalf(t *testing.T) {
 	for range all {
 		slow += f.index(p.Pick(0, upstream.New, nil)) % 2
 	}
-	if limit := all / 20; slow > limit { // expect 1 in 32, when all five sampled members are slow
+	if limit := all / 20; slow > limit { // a slow backend is picked only if all five sampled backends are slow: 1 time in 32
 		t.Errorf("the slower half got %d of %d picks, want at most %d", slow, all, limit)
 	}
 }

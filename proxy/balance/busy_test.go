@@ -11,7 +11,7 @@ import (
 )
 
 // BenchmarkRequest measures Pick, Begin and End on a busy pool. Every backend has a latency and a reported load, 64
-// requests are in flight, and clients repeat.
+// requests are in flight, and each client sends many requests.
 func BenchmarkRequest(b *testing.B) {
 	for _, alg := range state.Algorithms() {
 		for _, n := range []int{3, 100, 10_000} {

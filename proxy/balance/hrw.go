@@ -15,8 +15,8 @@ const (
 	rehashes = 16
 	// boundFloor is the number of in-flight requests up to which a member never counts as overloaded.
 	boundFloor = 4
-	// floorFrom is the number of candidates from which the winner function uses a shortcut: it computes the lowest hash
-	// that could still win, and skips the candidates below it.
+	// floorFrom is the minimum number of candidates for which the winner function uses a shortcut: it computes the
+	// lowest hash that could still win, and skips the candidates with a lower hash.
 	floorFrom = 48
 )
 

@@ -68,8 +68,8 @@ func TestHash_minimalMovement(t *testing.T) {
 				}
 			}
 			ideal := float64(keys) / float64(n+1)
-			// strays counts the keys that moved between existing members. Such keys move only to members in the new
-			// member's hash bucket, and in a small group that bucket rarely has other members.
+			// strays counts the keys that moved from one existing member to another when a member was added. Keys can
+			// move only to members in the new member's hash bucket, so there are few strays in a small group.
 			if float64(moved) > 1.2*ideal+200 || float64(moved) < 0.8*ideal-200 || float64(strays) > 0.6*ideal {
 				t.Errorf("%s, %d→%d members: %d of %d keys moved, %d between members that stayed; ideal is %.0f and 0", alg, n, n+1, moved, keys, strays, ideal)
 			}

@@ -23,8 +23,8 @@ type least struct {
 	*group
 	load  func(v *upstream.HotState, now time.Duration) uint64
 	timed bool // the load function needs the current time
-	idles bool // loads are usually 0, so Pick samples other members only if its first choice is busy
-	// counted means that the load function depends on the pick count, so picks must be recorded.
+	idles bool // the load is usually 0, so Pick compares other members only if the first is busy
+	// counted is true if the load function depends on how often a member was picked, so each pick must be recorded.
 	counted bool
 }
 
@@ -71,7 +71,8 @@ func (p *least) Pick(_ uint64, m upstream.Mode, tried *upstream.Tried) *upstream
 }
 
 func (p *least) pick(m upstream.Mode, tried *upstream.Tried) *upstream.Upstream {
-	// Draw and prefetch the sample of a large group first, so that the cache misses overlap.
+	// For a large group, choose the random members to compare and prefetch their state first, so that the cache misses
+	// overlap.
 	var drawn [sample]int
 	many := len(p.members) > scanAll
 	if many && !p.idles {
@@ -91,7 +92,7 @@ func (p *least) pick(m upstream.Mode, tried *upstream.Tried) *upstream.Upstream 
 	}
 	b := best{load: load, weight: uint64(p.members[first].Weight), at: first}
 	if !many {
-		// Start at the member whose turn it is, so that ties do not always favor the same member.
+		// Start at the next member in round-robin order, so that ties do not always favor the same member.
 		for i := first + 1; i < len(p.members); i++ {
 			p.offer(&b, i, now, m, tried)
 		}
@@ -118,7 +119,7 @@ func (p *least) drawAll(drawn *[sample]int) {
 	}
 }
 
-// best is the least loaded member seen so far. On a tie, the member whose turn it is wins.
+// best holds the least loaded member seen so far. On a tie, the member that is next in round-robin order wins.
 type best struct {
 	load, weight uint64
 	at           int

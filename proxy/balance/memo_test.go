@@ -17,7 +17,7 @@ func TestMemo_changesNothing(t *testing.T) {
 			t.Errorf("%d members: memo %t", n, got)
 		}
 		for range 2 {
-			// Use few enough keys that many repeat, mixed with keys that collide in the cache.
+			// Use a small set of keys, so that many lookups hit the cache, and add keys that collide in the cache.
 			for i := range uint64(5000) {
 				key := i&15 | i>>4<<40
 				if got, want := p.home(key), p.computeHome(key); got != want {

@@ -93,9 +93,9 @@ func (p *random) Pick(_ uint64, m upstream.Mode, tried *upstream.Tried) *upstrea
 // effectiveWeight returns a member's weight scaled by its slow start share.
 func (g *group) effectiveWeight(i int) int64 { return int64(g.members[i].Weight) * int64(g.share(i)) }
 
-// choose returns i if member i is usable and i != not. Otherwise it draws another member at random. The parameter not
-// is the index of the first candidate, or negative while that candidate is being chosen. For the second candidate,
-// which is optional and may not exist, choose returns -1 after a few tries.
+// choose returns the index of a candidate for the power-of-two-choices pick. It returns i if member i is usable and is
+// not the excluded index, not; otherwise it draws another member at random. For the first candidate, not is negative.
+// For the second candidate, not is the index of the first, and choose gives up and returns -1 after a few tries.
 func (p *random) choose(i, not int, m upstream.Mode, tried *upstream.Tried) int {
 	tries := min(2*len(p.members), 64)
 	if not >= 0 {

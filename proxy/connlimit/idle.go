@@ -3,7 +3,7 @@ package connlimit
 // Idlest picks an idle connection to close when a new connection exceeds the limit. The zero value is ready to use. It
 // is not safe for concurrent use.
 type Idlest[C comparable] struct {
-	nextSearch int64 // no search is made before this time
+	nextSearch int64 // earliest time for the next search for an idle connection
 }
 
 const (

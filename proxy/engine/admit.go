@@ -104,8 +104,8 @@ func (e *exchange) handleDecision(d *proxy.Decision) {
 	c.resumeInput(e.dispatch(c.takeInput(), false))
 }
 
-// dispatch passes an admitted request to a mounted handler or a backend. The parameters and result are as for
-// tryBackends.
+// dispatch passes an accepted request to an in-process handler or a backend. Its parameters and result are the same as
+// those of tryBackends.
 func (e *exchange) dispatch(rest []byte, parsed bool) []byte {
 	if e.handler = e.loop.proxy.Handler(e.core.Target.Kind); e.handler != nil {
 		return e.sendToHandler(rest, parsed)
@@ -123,7 +123,7 @@ func (e *exchange) dispatch(rest []byte, parsed bool) []byte {
 }
 
 // forward sends the request to a backend. For connection-based authentication, it prefers the backend to which the
-// client has already authenticated. The parameters and result are as for tryBackends.
+// client has already authenticated. Its parameters and result are the same as those of tryBackends.
 func (e *exchange) forward(rest []byte, parsed bool) []byte {
 	if p := e.client.connection().pins; p != nil {
 		p.Guide(&e.core, e.login.step)

@@ -120,8 +120,9 @@ func BenchmarkRequest(b *testing.B) {
 	}
 }
 
-// TestRequest_protectedAllocatesNothing enables every pool setting that inspects requests. The client sends an invalid
-// sticky cookie among others, so each request has its cookies parsed and each response sets a new one.
+// TestRequest_protectedAllocatesNothing checks that a request does not allocate even if every pool setting that
+// inspects requests is enabled. The client's cookies include an invalid sticky cookie, so the proxy parses the cookies
+// of each request and sets a new cookie in each response.
 func TestRequest_protectedAllocatesNothing(t *testing.T) {
 	// This test is not parallel, because it counts the allocations of the whole process.
 	c, _ := startBackendWithPool(t, smallResponse, `,"max_connections":5,"queue":{"size":5},"retry":{"on":["reset","503"]},"outlier":{"consecutive_errors":5},"sticky":{"cookie":"LB"},"slow_start":"1h"`, nil)
@@ -143,11 +144,12 @@ func TestRequest_protectedAllocatesNothing(t *testing.T) {
 	}
 }
 
-// maxAllocs is the highest average number of allocations per request that the tests treat as zero.
+// maxAllocs is the highest average number of allocations per request that still counts as allocation-free.
 const maxAllocs = 0.05
 
-// allocsPerRequest returns the allocations of the process per request, for a round that makes n requests. Timers and
-// the runtime also allocate, more so on a busy machine, so a high result is measured again.
+// allocsPerRequest returns the process's average allocations per request. Each call to round must make n requests.
+// Timers and the runtime also allocate, especially on a busy machine, so the measurement is repeated if the result is
+// high.
 func allocsPerRequest(n int, round func()) (per float64) {
 	for range 5 {
 		var before, after runtime.MemStats

@@ -194,7 +194,8 @@ func (e *exchange) writeRequest(rest []byte, opts http1.Conn) ([]byte, bool) {
 	}
 	l.tmp.out = append(l.tmp.out, b...)
 	if !e.backend.write(l.tmp.out) {
-		// The write failed. Unless the body was rewritten in place, it is still intact in rest, so undo consuming it.
+		// The write failed, so mark the body as unconsumed for a retry. That is possible only if the body bytes in rest
+		// were not rewritten in place.
 		if e.req.body == http1.ByLength || e.client.stream != nil {
 			e.req.left, e.req.bytes, e.req.done, e.req.started = e.req.left+int64(n), e.req.bytes-uint64(n), false, false
 			if e.req.saving {
@@ -285,7 +286,7 @@ func (e *exchange) endAttempt(k upstream.Kind, err error) {
 		return
 	}
 	e.inAttempt = false
-	if k != upstream.OK { // on success, the clock is already current: it was read when the last byte arrived
+	if k != upstream.OK { // on success, skip the clock read: the clock was read when the last byte arrived
 		l.readClock()
 	} else if err == nil {
 		err = e.resp.repairError()

@@ -19,7 +19,7 @@ type backendConn struct {
 	reused     bool
 	gotByte    bool
 	idle       bool // the connection is in an idleList
-	pinned     bool // the connection is reserved for one client and counted as such
+	pinned     bool // the connection is reserved for one client and included in the pinned count
 	watched    bool // kept open only to measure the backend's idle timeout; see upstream.KeepAlive
 	endpoint   *upstream.Endpoint
 	h2         *backendH2     // nil unless the connection uses HTTP/2
@@ -226,7 +226,7 @@ func (bc *backendConn) handleTimeout() {
 		bc.handleIdleTimeout()
 	case bc.connecting:
 		e.handleConnectError(upstream.ConnectTimeout, errors.New("connect timeout"))
-	case e.relay != nil: // only the idle timeout limits how long a stream's backend may stop reading
+	case e.relay != nil: // no stall timeout for TCP streams; only the idle timeout applies
 	case len(bc.unsent) > 0 && e.handler != nil: // no stall timeout: an in-process handler may read the body slowly
 	case len(bc.unsent) > 0:
 		e.fail(upstream.Reset, errStalled)
@@ -276,7 +276,7 @@ func (bc *backendConn) readLoop() {
 			}
 			limit += len(bc.in)
 		}
-		if e.resp.filter != nil { // a filter may shrink the body, so the read may exceed the client's flow-control window
+		if e.resp.filter != nil { // a body filter may shrink the data, so read even beyond the client's flow-control window
 			limit = min(max(limit, headReadSize), maxFilterInput)
 		}
 		batched := bc.readIndex > 0

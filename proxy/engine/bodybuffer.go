@@ -71,7 +71,7 @@ func (buf *bodyBuffer) hasEnough(b []byte) bool {
 			return true
 		}
 	}
-	e.req.pace.Add(len(b)-buf.received, 0) // track the upload rate; counting these bytes again when forwarding is harmless
+	e.req.pace.Add(len(b)-buf.received, 0) // track the upload rate; it is harmless that forwarding counts these bytes again
 	buf.received = len(b)
 	switch {
 	case len(b) >= want:

@@ -11,7 +11,7 @@ import (
 func (e *exchange) enforceBodyLimit() bool {
 	size := e.req.bytes
 	if e.req.body == http1.ByChunks && e.client.stream == nil {
-		size = e.reqChunks.Size() // req.bytes may include the framing
+		size = e.reqChunks.Size() // use the decoded size, because req.bytes may include the chunk framing
 	}
 	f := e.core.CheckBodySize(size)
 	if f == nil {

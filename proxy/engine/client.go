@@ -53,7 +53,7 @@ type client struct {
 	ex               *exchange
 	writeTimeout     time.Duration // how long the client may go without reading; 0 means StallTimeout
 	discarded        int           // bytes discarded during a lingering close
-	discardUntil     int64         // deadline until which an unread request body is discarded, however large it is
+	discardUntil     int64         // until this time, an unread request body of any size is read and discarded
 	h2               *clientH2     // nil unless the connection uses HTTP/2
 	pins             *pins         // backend connections reserved for this client, or nil
 
@@ -201,7 +201,7 @@ func (c *client) handleWritable() bool {
 		e.armClientTimer()
 		if e.tunnel.active {
 			e.tunnel.handleFlushed()
-			return false // handleFlushed has already read from the client, so the caller must not
+			return false // handleFlushed has already read from the client, so the caller must not read again
 		}
 		if e.backend != nil {
 			e.backend.readLoop()
@@ -414,7 +414,7 @@ func (c *client) handleTimeout() {
 			c.loop.total.Count(stats.ClientTimeout)
 		}
 		c.close()
-	case c.ex.relay != nil && !c.ex.queued: // only the idle timeout limits how long a stream's client may stop reading
+	case c.ex.relay != nil && !c.ex.queued: // no write timeout for TCP streams; only the idle timeout applies
 	case c.stalled():
 		c.ex.kind = stats.ClientTimeout
 		if c.stream == nil {
@@ -443,7 +443,7 @@ func (c *client) readDuringExchange() bool {
 	switch {
 	case e.tunnel.active:
 		return e.tunnel.copyToBackend()
-	case e.relay != nil: // the input stays in the socket until a backend is connected
+	case e.relay != nil: // TCP stream: leave the input in the socket until a backend is connected
 		return false
 	case e.buffer.filling:
 		return c.readBufferedBody()

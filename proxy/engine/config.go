@@ -58,7 +58,7 @@ type Limits struct {
 	ExpectWait time.Duration // how long to wait for a backend's 100 Continue before the proxy sends its own
 	PingAfter  time.Duration // how long an HTTP/2 peer with active streams may be silent before it is sent a PING
 	PingWait   time.Duration // how long the peer has to acknowledge a PING
-	PingRest   time.Duration // minimum interval between PINGs to a backend that sends only PING acknowledgments
+	PingRest   time.Duration // minimum time between PINGs to a backend that sends nothing but PING acks
 }
 
 // DefaultLimits returns the default limits.

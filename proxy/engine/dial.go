@@ -11,9 +11,9 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// This file dials backends on goroutines, because a loop must not block on DNS lookups or TLS handshakes. The portable
-// back end dials all connections this way. An exchange waits for such a connection in the same queue as for an HTTP/2
-// stream.
+// This file dials backends on separate goroutines, because an event loop must not block on DNS lookups or TLS
+// handshakes. Without epoll, all connections are dialed this way. Requests that are waiting for such a connection share
+// a queue with those waiting for an HTTP/2 stream.
 
 // groupKey identifies a connGroup.
 type groupKey struct {
@@ -59,8 +59,8 @@ type dialedConn struct {
 	h2  bool
 }
 
-// dialAsync dials a connection on a goroutine. If the group is exclusive, bs is the stream that the connection is for;
-// otherwise bs is nil.
+// dialAsync dials a backend connection on a new goroutine. If the connection is dedicated to one request, bs is that
+// request's stream; otherwise bs is nil.
 func (p *connGroup) dialAsync(bs *backendStream, timeout time.Duration) {
 	l := p.loop
 	var hello []byte
@@ -210,8 +210,8 @@ func (p *connGroup) available() *backendConn {
 	return nil
 }
 
-// pendingCapacity estimates how many waiting exchanges the connections being established will serve. If the backend
-// allows no streams at all, it returns enough to prevent further dials.
+// pendingCapacity estimates how many waiting requests can be served by the connections that are still being
+// established. If the backend allows no streams at all, it returns a number large enough to prevent further dials.
 func (p *connGroup) pendingCapacity() int {
 	if p.usesHTTP1() {
 		return p.dialing

@@ -53,7 +53,7 @@ type Engine struct {
 	connLimit      *connlimit.Limiter // limits the number of client connections
 	handshakes     *handshake.Limiter
 	waitingClients atomic.Int32  // accepted clients that are waiting for an idle client to be evicted
-	nextEvictor    atomic.Uint32 // round-robin counter for the loop that is asked first to evict a client
+	nextEvictor    atomic.Uint32 // round-robin counter that selects which event loop is asked first to evict a client
 	draining       atomic.Bool
 	lastAcceptLog  atomic.Int64 // Unix time at which an accept error was last logged
 	total          *stats.Handle
@@ -241,7 +241,7 @@ func (l *loop) cutOff(backendID string) {
 			}
 		}
 	}
-	for _, e := range all { // aborting an exchange never ends another one in this list
+	for _, e := range all { // safe: aborting one exchange never ends another exchange in the slice
 		if e.tunnel.active && e.relay == nil {
 			e.tunnel.close(upstream.OK)
 		} else {

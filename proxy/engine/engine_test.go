@@ -112,7 +112,8 @@ func TestEngine_behavesBeforeH2C(t *testing.T) {
 	enginetest.RunBehind(t, newPlainEngine, false, nil)
 }
 
-// Both socket back ends share the HTTP code, so the portable back end runs only some variants of the test suite.
+// The epoll and portable socket implementations share the HTTP code, so only some variants of the test suite are run
+// with the portable one.
 
 func TestPortable_behaves(t *testing.T) {
 	t.Parallel()

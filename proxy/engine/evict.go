@@ -11,8 +11,8 @@ import (
 // When the connection limit is reached, the client that has been idle longest is evicted to make room for a new one. A
 // loop checks its own clients first, because it must not wait for other loops.
 
-// idleSince reports whether c is idle, and returns a value that orders clients by how long they have been idle. The
-// timer's deadline serves for that, because all clients have the same idle timeout.
+// idleSince reports whether c is idle, and returns a value that orders clients by how long they have been idle. That
+// value is the deadline of c's timer, which works because all clients have the same idle timeout.
 func (l *loop) idleSince(c *client) (int64, bool) {
 	if c.readable || c.queued || c.readIndex != 0 || c.writeIndex != 0 || len(c.unsent) > 0 || len(c.in) > 0 {
 		return 0, false

@@ -8,8 +8,8 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
-// maxFilterInput limits how much of a body is read and filtered at once, so that one download does not stall the loop's other
-// connections. A costly filter needs about 80 µs for this much.
+// maxFilterInput limits how much of a body is read and filtered at once, so that one download does not stall the event
+// loop's other connections. An expensive filter takes about 80 µs to process this many bytes.
 const maxFilterInput = 32 << 10
 
 // maxFilterDelay is how long a body filter may buffer response data while it waits for more.

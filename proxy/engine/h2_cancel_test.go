@@ -106,7 +106,7 @@ func TestStream_creditsPadding(t *testing.T) {
 	t.Parallel()
 	url, _ := startProxyWith(t, DefaultLimits(), "h2c", "", subscriptionBackend(t))
 	c := startRequest(t, url, "POST", "/", 0)
-	awaitFrame(t, c, http2.Headers) // wait until the request is forwarded; padding sent before that takes another code path
+	awaitFrame(t, c, http2.Headers) // wait until the request is forwarded, because earlier padding is handled differently
 	for range windowStream / maxPadding {
 		mustWrite(t, c, paddingFrame(1))
 	}

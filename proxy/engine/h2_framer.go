@@ -8,7 +8,8 @@ import (
 
 const (
 	maxBlockFrames = 16 // frames that one header block may span
-	// effortSettings is the cost of a SETTINGS frame, which must be acknowledged and may change the window of every stream.
+	// effortSettings is the number of rate limit tokens that a SETTINGS frame costs. Such a frame must be acknowledged
+	// and may change the window of every stream.
 	effortSettings = 10
 )
 
@@ -203,7 +204,8 @@ func (f *framer) continueBlock(fr *inFrame) http2.ErrCode {
 	if f.toClient {
 		limit = f.loop.limits.Head.Head
 	}
-	// A compressed block is rarely larger than its header list, so the same limit applies to both.
+	// An HPACK-compressed header block is rarely larger than the decoded headers, so the same size limit applies to
+	// both.
 	if b.frames++; b.frames > maxBlockFrames || len(b.buf)+len(fr.payload) > limit {
 		return http2.EnhanceYourCalm
 	}
@@ -214,8 +216,8 @@ func (f *framer) continueBlock(fr *inFrame) http2.ErrCode {
 	return http2.NoError
 }
 
-// decodeBlock decodes a complete header block into the loop's http2.Head and charges for the work. Every block must be
-// decoded, even for a closed stream, because it updates the HPACK table.
+// decodeBlock decodes a complete header block into the loop's http2.Head, and counts the work against the connection's
+// limits. Every block must be decoded, even for a closed stream, because it updates the HPACK table.
 func (f *framer) decodeBlock(block []byte) http2.ErrCode {
 	ok := f.dec.Decode(block, &f.loop.tmp.head)
 	if f.block.buf != nil {

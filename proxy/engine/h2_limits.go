@@ -13,7 +13,7 @@ const (
 	// turnWork is how many bytes of frames one connection may process in one event loop iteration. It is enough for a
 	// hundred typical browser requests.
 	turnWork = 64 << 10
-	// listWork is the number of decoded header bytes that count as one byte against the per-iteration limit, turnWork.
+	// listWork is the number of decoded header bytes that count as one byte of a connection's work budget (turnWork).
 	// Decoded bytes are cheap, because they are only copied.
 	listWork = 8
 	// listCost is how many bytes of an oversized header list cost one token of the connection's rate limit. With HPACK,

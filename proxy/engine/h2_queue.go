@@ -13,7 +13,7 @@ type h2Stream struct {
 	urgency                http2.Urgency
 	queue                  *streamQueue // the queue in which the stream is waiting, or nil
 	nextQueued, prevQueued *h2Stream
-	served                 uint32 // value of blockedStreams.passes when the stream last sent data
+	served                 uint32 // when the stream last sent data, as a value of the blockedStreams.passes counter
 
 	sendWin     int64
 	endPending  bool   // the stream ends once its buffered output has been sent
@@ -136,7 +136,7 @@ type blockedStreams struct {
 	inUse  uint8
 	resume bool   // a window has opened, so some stream may be able to send
 	full   bool   // a stream was blocked because the output was full
-	passes uint32 // rounds in which blocked streams were resumed while the connection window was open
+	passes uint32 // number of times blocked streams were resumed with the connection window open
 }
 
 // waiting returns the queue in which blocked streams wait for the next call to resumeAll.

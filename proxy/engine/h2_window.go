@@ -60,7 +60,7 @@ func (t *rttEstimator) handlePingAck(now int64, p []byte) bool {
 func (h *clientH2) growWindow(rest int) bool {
 	l := h.loop
 	more := h.win.Grow(l.now, http2.Path{RTT: h.rtt.value, Remaining: rest}, min(maxWindowSize, l.engine.growth.Limit(h.win.Size)))
-	kept := min(more, int(h.lent)) // the part of the window increase that lendWindow has already granted
+	kept := min(more, int(h.lent)) // the part of the increase that was already granted temporarily by lendWindow
 	h.lent -= int32(kept)
 	l.engine.growth.Add(more - kept)
 	h.unacked += more - kept

@@ -20,7 +20,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/http2"
 )
 
-// farPeer simulates a distant sender: it processes incoming frames only once per round trip.
+// farPeer simulates an HTTP/2 sender on a high-latency link: it processes incoming frames only once per round trip.
 type farPeer struct {
 	net.Conn
 	frames       chan []byte
@@ -120,7 +120,8 @@ func noise(n int) []byte {
 	return b
 }
 
-// TestWindow_upload checks the window of a distant client whose backend first reads quickly and then pauses.
+// TestWindow_upload checks how the flow-control window grows for a high-latency client whose backend first reads
+// quickly and then pauses.
 func TestWindow_upload(t *testing.T) {
 	// This test is not parallel, because window growth depends on the receiver's speed.
 	const before, after = 16 << 20, 24 << 20
@@ -172,8 +173,8 @@ func wantGrowthReleased(t *testing.T, e *Engine) {
 	}
 }
 
-// TestWindow_stalledBackend checks that the windows do not grow if the backend reads nothing. Only a distant client that
-// declares a content-length gets a larger initial window.
+// TestWindow_stalledBackend checks that the flow-control windows do not grow if the backend reads nothing. Only a
+// high-latency client that declares a content-length gets a larger initial window.
 func TestWindow_stalledBackend(t *testing.T) {
 	t.Parallel()
 	addr := enginetest.Accepting(t, func(c net.Conn) {
@@ -196,7 +197,7 @@ func TestWindow_stalledBackend(t *testing.T) {
 	}
 }
 
-// farBackend simulates a distant backend that sends body in response to the first request on each connection.
+// farBackend simulates a high-latency backend that sends body in response to the first request on each connection.
 func farBackend(t *testing.T, body []byte, expected int) (addr string, done chan *farPeer) {
 	done = make(chan *farPeer, 1)
 	return enginetest.Accepting(t, func(c net.Conn) {
@@ -225,7 +226,7 @@ func farBackend(t *testing.T, body []byte, expected int) (addr string, done chan
 	}).Addr().String(), done
 }
 
-// TestWindow_download checks that the window grows for a distant backend whose client reads quickly.
+// TestWindow_download checks that the flow-control window for a high-latency backend grows if the client reads quickly.
 func TestWindow_download(t *testing.T) {
 	// This test is not parallel, because window growth depends on the receiver's speed.
 	body := noise(40 << 20)
@@ -280,7 +281,7 @@ func TestWindow_lent(t *testing.T) {
 	e := startOn(t, proxyOf(t, viewWithBackends(t, "http1", "", b.Listener.Addr().String())))
 	body := noise(maxWindowSize)
 	f := newFarPeer(startRequest(t, "http://"+e.Addrs()[0].String(), "POST", "/", 0, "content-length", fmt.Sprint(len(body))))
-	<-time.After(farTrip) // delay the SETTINGS acknowledgment to simulate distance
+	<-time.After(farTrip) // delay the SETTINGS acknowledgment to simulate network latency
 	for id := uint32(1); id < 7; id += 2 {
 		if id > 1 {
 			f.stream, f.answer, f.ended, f.most = f.first, nil, false, 0

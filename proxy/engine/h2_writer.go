@@ -12,7 +12,7 @@ import (
 
 const (
 	maxOut       = 256 << 10 // size of buffered output, in bytes, at which streams must stop sending
-	maxTurns     = 4         // extra output buffers that a connection may write in one event loop iteration
+	maxTurns     = 4         // how many extra output buffers a connection may write in one event loop iteration
 	controlFrame = 17        // size of the largest fixed-size frame: PING or GOAWAY
 )
 

@@ -174,7 +174,7 @@ func (h *backendH2) armTimer() {
 		phase, d = phaseHead, l.limits.HeadTimeout
 	case h.pinged:
 		phase, d = phasePing, l.limits.PingWait
-	case h.streams.n == 0 && (!h.silent || h.onlyPings): // the connection is idle, and no unanswered request calls for a PING
+	case h.streams.n == 0 && (!h.silent || h.onlyPings): // the connection is idle and needs no PING to check that the backend is alive
 		phase, d = phaseIdle, l.engine.idleTimeout
 	case h.onlyPings:
 		phase, d = phasePing, l.limits.PingRest

@@ -152,7 +152,7 @@ func (h *backendH2) handleData(f *inFrame) http2.ErrCode {
 	}
 	bs.recvWin -= int64(size)
 	switch {
-	case len(p) == 0 && !end: // only padding, which the exchange will never read
+	case len(p) == 0 && !end: // the frame has only padding, so there is no data to pass on
 		bs.buffered += size
 		bs.credit(size)
 		return h.charge(1)

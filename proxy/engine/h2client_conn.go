@@ -12,7 +12,7 @@ import (
 // This file manages the life cycle of HTTP/2 connections from clients.
 
 const (
-	goAwayWait    = time.Second // time after the first GOAWAY for streams in transit to arrive
+	goAwayWait    = time.Second // how long streams already in transit are accepted after the first GOAWAY
 	clientBuckets = 32          // minimum size of a connection's stream table
 	closedHistory = 32          // number of recently closed streams to remember
 )

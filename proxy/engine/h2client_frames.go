@@ -121,7 +121,7 @@ func (st *clientStream) handleTrailers() http2.ErrCode {
 	switch {
 	case st.gotEnd:
 		return http2.StreamClosed
-	case !st.conn.h2.block.endStream || v == http2.Malformed || st.left > 0 || st.client.ex != nil && st.client.ex.req.upgrade: // RFC 9113 §8.5
+	case !st.conn.h2.block.endStream || v == http2.Malformed || st.left > 0 || st.client.ex != nil && st.client.ex.req.upgrade: // malformed trailers, or trailers in a tunnel (RFC 9113 §8.5)
 		return st.fail(http2.ProtocolError)
 	case v != http2.Valid:
 		return st.fail(http2.EnhanceYourCalm)
@@ -172,7 +172,7 @@ func (h *clientH2) handleData(f *inFrame) http2.ErrCode {
 	}
 	if st.left >= 0 {
 		if st.left -= int64(len(p)); st.left < 0 || end && st.left > 0 {
-			return st.fail(http2.ProtocolError) // RFC 9113 §8.1.1
+			return st.fail(http2.ProtocolError) // the body length contradicts content-length (RFC 9113 §8.1.1)
 		}
 	}
 	if len(p) == 0 && !end { // the frame holds only padding, so return its flow-control credit now

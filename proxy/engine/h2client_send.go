@@ -11,8 +11,8 @@ import (
 // This file sends responses to HTTP/2 clients.
 
 const (
-	// headReadSize is how much may be read from a backend before the response head is parsed, even if the client's
-	// window is smaller.
+	// headReadSize is the number of bytes that may be read from a backend before the response head is parsed, even if
+	// the client's flow-control window is smaller.
 	headReadSize  = 8 << 10
 	fieldOverhead = 16 // upper limit on the HPACK overhead per header
 )
@@ -46,7 +46,7 @@ func forwardsToClient(f *http1.Field) bool {
 	case http1.ContentLength, http1.TransferEncoding, http1.Host:
 		return false // writeHeaders adds content-length itself
 	case http1.SecWebSocketAccept:
-		return false // RFC 8441 §5
+		return false // HTTP/2 WebSockets do not use this header (RFC 8441 §5)
 	default:
 		return !f.Hop() && !id.IsHop()
 	}

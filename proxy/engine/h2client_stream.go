@@ -188,7 +188,7 @@ func (st *clientStream) read() ([]byte, readResult) {
 	return s.takeInput(), readSome
 }
 
-// creditConsumed credits the client's windows for the request data that has been sent to the backend.
+// creditConsumed returns flow-control credit to the client for the request data that has been sent to the backend.
 func (st *clientStream) creditConsumed() {
 	if st.buffered == 0 || len(st.client.in) > 0 {
 		return
@@ -237,7 +237,7 @@ func (st *clientStream) fail(code http2.ErrCode) http2.ErrCode {
 func (st *clientStream) cancel(k upstream.Kind) {
 	if e := st.client.ex; e != nil {
 		if e.tunnel.active {
-			k = upstream.OK // browsers close WebSockets by resetting the stream
+			k = upstream.OK // not an error: browsers close WebSockets by resetting the stream
 		}
 		e.kind = k.Stats()
 		e.abandon(k)

@@ -38,7 +38,7 @@ func (e *Engine) listeners() (all []*listen.Listener) {
 	return all
 }
 
-// listenAll adds a fixed binding for each of addrs, to be served by accept goroutines.
+// listenAll listens on each of addrs. The sockets stay open while the engine runs, and are served by accept goroutines.
 func (e *Engine) listenAll(addrs []string, protocol ports.Protocol) error {
 	for _, addr := range addrs {
 		sockets, err := e.listenConfig().Listen(addr)
@@ -80,8 +80,8 @@ func (e *Engine) acceptLoop(ln net.Listener, b *binding) {
 	}
 }
 
-// passToLoop calls take on l with the handle of an admitted connection. On failure, it closes the connection and
-// releases it from the connection limit.
+// passToLoop hands an accepted connection to event loop l, by calling take on l with the connection's handle. On
+// failure, it closes the connection and removes it from the connection count.
 func (e *Engine) passToLoop(l *loop, raw net.Conn, client netip.Addr, take func(connHandle)) {
 	h, err := e.detach(raw)
 	if err != nil {

@@ -5,7 +5,8 @@ import (
 	"github.com/lbnode/lbnode/proxy/route"
 )
 
-// matchListener records in m which of a socket's listeners the request belongs to. c is the request's connection.
+// matchListener determines which of the listeners that share socket s the request belongs to, and records it in m. c is
+// the request's connection.
 func (c *client) matchListener(s *ports.Socket, m *route.Request) {
 	if s.Listeners.ByAddr() && !c.local.IsValid() {
 		c.local = c.localAddr()

@@ -48,7 +48,8 @@ type arrival struct {
 	proxy bool
 }
 
-// arrive describes a connection that b has just accepted from peer, including whether to expect a PROXY header.
+// arrive returns the details of a connection that b has just accepted from peer, including whether to expect a PROXY
+// header.
 func (e *Engine) arrive(b *binding, peer netip.Addr) arrival {
 	p := b.port.Load()
 	own := proxyproto.Trust(p.settings.Load().ProxyFrom)
@@ -164,7 +165,7 @@ func (e *Engine) announcePorts() {
 	var secure []proxy.HTTPSPort
 	for _, b := range e.bindings {
 		if b.settings().Protocol == ports.HTTPS {
-			// The Serves callback reads the current settings, because a listener's hosts can change without another
+			// The Serves callback looks up the listener's hosts on each call, because they can change without another
 			// call to announcePorts.
 			secure = append(secure, proxy.HTTPSPort{Addr: b.addr, Serves: func(host string) bool { return b.settings().Serves(host) }})
 		}

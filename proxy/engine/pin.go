@@ -16,7 +16,7 @@ type pinState struct {
 	pin     *pin
 	idle    *backendConn // the pinned connection while it is idle, or nil
 	waiting []*exchange  // exchanges waiting for the pinned connection
-	timer   timer        // limits how long an unfinished login may block the waiting exchanges
+	timer   timer        // limits how long an unfinished NTLM login may block other requests
 }
 
 type (
@@ -30,7 +30,7 @@ type login struct {
 	step     http1.Login
 	pin      *pin // nil if the exchange uses shared connections
 	hasTurn  bool // the exchange has exclusive use of the pinned connection
-	sameConn bool // the request continues a login, so it must use the connection of the previous step
+	sameConn bool // the request continues an NTLM-style login, so it must reuse that login's connection
 	held     bool // the response is held back until the request is complete
 }
 
@@ -62,7 +62,8 @@ func (lg *login) acquirePin() bool {
 	return true
 }
 
-// enterPin attaches the exchange to the pin for its client and backend, creating the pin if necessary.
+// enterPin attaches the exchange to the record of the connection reserved for its client and backend, creating the
+// record if necessary.
 func (lg *login) enterPin() {
 	e := lg.ex
 	c, up := e.client.connection(), e.attempt.Upstream
@@ -85,7 +86,7 @@ func (lg *login) enterPin() {
 	p.Enter()
 }
 
-// leavePin detaches the exchange from its pin and lets the next waiting exchange proceed.
+// leavePin ends the exchange's use of the pinned backend connection, and lets the next waiting exchange proceed.
 func (lg *login) leavePin() {
 	p := lg.pin
 	if !lg.hasTurn {

@@ -19,8 +19,8 @@ type poller struct {
 	inbox    inbox
 
 	ep        *epoll          // nil if the engine does not use epoll
-	signal    chan struct{}   // wakes a poller without epoll
-	sleep     *time.Timer     // wakes a poller without epoll when a timer is due
+	signal    chan struct{}   // wakes the event loop when epoll is not used
+	sleep     *time.Timer     // wakes the event loop for the next timer when epoll is not used
 	net       *netpoll.Poller // polls in-memory connections, and all connections if epoll is not used
 	netReady  []netpoll.Event
 	netEvents []event

@@ -75,7 +75,7 @@ func (b *backendPool) takeIdle(e *exchange) *backendConn {
 			continue
 		}
 		if !e.req.idempotent && bc.pin == nil && time.Duration(b.loop.now-bc.idleSince) > bc.endpoint.SafeIdleTime() {
-			return nil // The backend may be closing this connection, and the request cannot be retried. The rest of the list is even older.
+			return nil // the request cannot be retried, and the backend may be closing this and all older connections
 		}
 		b.removeIdle(bc)
 		bc.timer.deadline = 0
@@ -129,8 +129,9 @@ func (b *backendPool) removeIdle(bc *backendConn) {
 	bc.idle, bc.above, bc.below = false, nil, nil
 }
 
-// reclaimFD is called with a newly opened descriptor when file descriptors are running low. If enough connections are
-// idle to justify a scan, it closes the oldest of them. Otherwise, it returns an error if fd is too close to the limit.
+// reclaimFD frees file descriptors when they are running low. fd is the descriptor that was just opened. If enough
+// connections are idle to justify a scan, reclaimFD closes the oldest of them. Otherwise, it returns an error if fd is
+// too close to the limit.
 func (b *backendPool) reclaimFD(fd int32) error {
 	if b.numIdle > len(b.conns)/64 {
 		b.closeOldest()

@@ -37,7 +37,7 @@ func testScarce(t *testing.T, protocol string, serve func(net.Conn), change ...f
 	const backends = 12
 	v := viewtest.New(t).Put(state.KindPool, `{"id":"web","algorithm":"round_robin","health":{"type":"none"},"protocol":"`+protocol+`"}`).
 		Put(state.KindRoute, `{"id":"r","match":{"path":"/"},"backend_pool":"web"}`)
-	var taken atomic.Int64 // connections open at the backends
+	var taken atomic.Int64 // number of connections that the backends currently have open
 	counted := func(c net.Conn) {
 		taken.Add(1)
 		serve(c)
@@ -197,7 +197,7 @@ func TestLoop_learnsKeepAlive(t *testing.T) {
 			if timeout == nil {
 				t.Fatal("no connection was kept")
 			}
-			if tc.keep > 0 { // raise the upper bound, because a busy machine delays the backend's close
+			if tc.keep > 0 { // raise the upper bound, because on a busy machine the backend may close late
 				tc.upTo = max(tc.upTo, time.Since(began)/4*3)
 			}
 			if got := timeout.ReuseTime(); got < tc.from || got > tc.upTo {

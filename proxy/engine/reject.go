@@ -59,7 +59,7 @@ func (e *exchange) reject(f *proxy.Refusal) {
 	if len(c.unsent) > 0 {
 		c.armWriteTimeout()
 	}
-	// Schedule any pipelined request, in case the caller does not process it.
+	// Schedule a read for any pipelined request, in case the caller does not process that request.
 	if len(c.in) > 0 || c.readable {
 		c.readLater()
 	}

@@ -23,11 +23,11 @@ type relay struct {
 	keepAliveTimer timer
 }
 
-// greeting describes how a stream's client began its connection, such as its TLS server name and ALPN protocol. It is
-// immutable, so dialing goroutines may read it.
+// greeting holds the details of how a client opened its TCP stream connection, such as the TLS server name and ALPN
+// protocol. It is immutable, so dialing goroutines may read it.
 type greeting struct {
 	serverName  string
-	protocol    string // the ALPN protocol that the proxy negotiated; empty unless terminated
+	protocol    string // the negotiated ALPN protocol; empty unless the proxy terminates TLS
 	backendPort uint16 // the backend's port if the stream sets same_port; otherwise 0
 	isTLS       bool   // the client sent a ClientHello
 	terminated  bool   // the proxy decrypts the connection
@@ -54,7 +54,7 @@ func (l *loop) addRelay(h connHandle, a *streamClient) {
 	r := &relay{ex: e, greeting: a.greeting}
 	r.keepAliveTimer.fire = r.startKeepAlive
 	e.relay, e.req.done = r, true
-	e.req.host, e.req.hasHost = a.serverName, true // for tls.sni_from_host
+	e.req.host, e.req.hasHost = a.serverName, true // pools with tls.sni_from_host send this name to the backend as SNI
 	l.total.Begin(l.shard)
 	var f *proxy.Refusal
 	if r.conn, f = l.proxy.BeginStream(&e.core, a.match); f != nil || a.refusal != nil {
@@ -175,8 +175,8 @@ func (r *relay) start() bool {
 	return true
 }
 
-// startKeepAlive enables TCP keep-alive on both connections. It runs from a timer, which saves short connections eight
-// system calls.
+// startKeepAlive enables TCP keep-alive on both connections. It runs from a timer, so short-lived connections avoid the
+// eight system calls.
 func (r *relay) startKeepAlive() {
 	const probes = 3
 	e := r.ex
@@ -232,9 +232,10 @@ func (r *relay) end(k upstream.Kind, err error) {
 	r.finish()
 }
 
-// passOnReset handles a broken connection. Unless its peer had already finished sending, passOnReset relays the
-// remaining data, which often explains the reset, and resets the other connection too. It returns OK if either peer had
-// finished sending, because a reset is then a normal way to close. Otherwise it returns k.
+// passOnReset handles a broken connection of a TCP stream. Unless the peer of that connection had already finished
+// sending, it forwards the remaining data, which often explains the reset, and resets the other connection too. It
+// returns OK if either peer had finished sending, because a reset is then a normal way to close. Otherwise it returns
+// k.
 func (r *relay) passOnReset(broken, other *sock, k upstream.Kind) upstream.Kind {
 	t := &r.ex.tunnel
 	finished := t.backendEnded

@@ -95,7 +95,7 @@ func (e *Engine) routeUnread(s *streamClient, l *loop) {
 		e.rejectUnmatched(s)
 		return
 	}
-	if s.match.Stream.Spec.TerminateTLS { // the stream began to require TLS after the port was looked up
+	if s.match.Stream.Spec.TerminateTLS { // terminate_tls was enabled on the stream after the port's settings were read
 		s.refusal = proxy.RefuseNotTLS
 	}
 	e.passToRelay(s, l, nil)
@@ -123,7 +123,7 @@ func (e *Engine) routeInspected(s *streamClient, l *loop, p *route.Port) {
 	terminates := s.match != nil && s.match.Stream.Spec.TerminateTLS
 	s.postgres = isPostgres && (start == preamble.PostgresStartTLS || start == preamble.PostgresDirectTLS && terminates)
 	if s.match == nil || terminates && hello == nil && start != preamble.PostgresCancel {
-		if len(in.Buffered()) == 0 && !errors.Is(err, os.ErrDeadlineExceeded) { // closed without sending data, as TCP health checks do, so not an error
+		if len(in.Buffered()) == 0 && !errors.Is(err, os.ErrDeadlineExceeded) { // the client closed without sending data, as TCP health checks do; not an error
 			e.dropStreamClient(s)
 			return
 		}
@@ -143,7 +143,7 @@ func (e *Engine) routeInspected(s *streamClient, l *loop, p *route.Port) {
 // serves the connection and returns nil. Otherwise, it returns a connection from which the ClientHello can be read again.
 func (e *Engine) divertFromHTTPS(s *streamClient, l *loop) net.Conn {
 	in := preamble.NewConn(s.conn)
-	hello, _, err := e.inspect(in, "", e.cfg.Limits.HandshakeTimeout) // after an error, the HTTPS handshake fails and reports it
+	hello, _, err := e.inspect(in, "", e.cfg.Limits.HandshakeTimeout) // ignore the error: the HTTPS handshake will then fail and report it
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		_ = in.SetReadDeadline(time.Now()) // on failure, the handshake's own timeout applies
 	}

@@ -97,8 +97,8 @@ func (w *streamLab) pool(id, members string, addrs ...string) {
 	w.update()
 }
 
-// stream creates a stream on the port of at, with the given extra JSON members. Unless members has a split, the stream
-// uses the pool with the same id.
+// stream creates a TCP stream that listens on at's port, with the extra JSON fields in members. Unless those fields
+// define a split, the stream uses the pool with the same id.
 func (w *streamLab) stream(id string, at netip.AddrPort, members string) {
 	w.t.Helper()
 	if !strings.Contains(members, `"split"`) && !strings.Contains(members, `"backend_pool"`) {

@@ -22,7 +22,7 @@ type response struct {
 	started   bool // the final head has been written to the client
 	interim   int  // number of 1xx responses so far
 	firstByte time.Duration
-	fault     http1.Reason // why the strict parser rejected a head that was then repaired
+	fault     http1.Reason // the parse error in a response head that was repaired
 
 	body    http1.Body
 	left    int64 // unread bytes of a body with a Content-Length
@@ -140,7 +140,7 @@ func (resp *response) recordHead(r *http1.Response) {
 	e := resp.ex
 	bc := e.backend
 	resp.firstByte = e.attempt.ElapsedAt(e.loop.wallTime)
-	resp.reusable = r.KeepAlive() && resp.fault == http1.OK && e.req.done && len(bc.unsent) == 0 // a backend that responds before the request is complete may close the connection
+	resp.reusable = r.KeepAlive() && resp.fault == http1.OK && e.req.done && len(bc.unsent) == 0 // do not reuse the connection after an early response; the backend may close it
 	if d, ok := r.KeepAliveTimeout(); ok {
 		bc.endpoint.RecordKeepAlive(d)
 	}

@@ -73,7 +73,7 @@ func (e *exchange) handleConnectError(k upstream.Kind, err error) {
 // retryUnprocessed retries a request that an HTTP/2 backend reported as unprocessed. The first retry goes to the same
 // backend, which may just be restarting. After that, the failure counts as a connect error.
 func (e *exchange) retryUnprocessed(err error) {
-	if e.resp.started || e.resp.interim > 0 || !e.req.replayable() { // a backend that has responded did process the request
+	if e.resp.started || e.resp.interim > 0 || !e.req.replayable() { // no retry if the backend has started to respond or the body cannot be replayed
 		e.fail(upstream.Reset, err)
 		return
 	}

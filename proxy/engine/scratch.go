@@ -35,7 +35,7 @@ type scratch struct {
 	frames []byte // the read buffer of HTTP/2 connections
 	hpack  http2.Scratch
 	head   http2.Head
-	seed   maphash.Seed // for HPACK encoders
+	seed   maphash.Seed // hash seed for the HPACK encoders
 	number []byte
 	path   []byte
 }

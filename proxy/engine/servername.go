@@ -54,7 +54,8 @@ func (b *backendPool) limitNamedConns() {
 	}
 }
 
-// pinnedGroups returns the groups of HTTP/2 connections that belong to one client's login.
+// pinnedGroups returns the groups of HTTP/2 backend connections that are reserved for one client by connection-based
+// authentication.
 func (b *backendPool) pinnedGroups(owner *pin) (out []*connGroup) {
 	ep := owner.Upstream.Endpoint()
 	if p := b.groups[groupKey{ep: ep, owner: owner}]; p != nil {

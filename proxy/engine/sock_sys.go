@@ -48,7 +48,7 @@ func (e *Engine) detach(conn net.Conn) (connHandle, error) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		raw, err := tcp.SyscallConn()
 		if err == nil {
-			err = raw.Control(func(fd uintptr) { h.fd = int32(fd) }) // package fdlimit needs the descriptor number
+			err = raw.Control(func(fd uintptr) { h.fd = int32(fd) }) // record the descriptor number, which is needed to check the open-file limit
 		}
 		if err != nil {
 			conn.Close()

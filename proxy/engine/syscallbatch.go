@@ -29,7 +29,7 @@ const (
 // ringOps maps opSend and opRecv to io_uring opcodes.
 type ringOps [2]uint8
 
-var sendRecv = ringOps{opSend: 26, opRecv: 27} // read-only; these opcodes exist since Linux 5.6
+var sendRecv = ringOps{opSend: 26, opRecv: 27} // io_uring opcodes for send and recv (Linux 5.6 or later); read-only
 
 func (q *syscallBatch) add(op uint8, fd int32, b []byte) {
 	c := extend(&q.list)

@@ -193,8 +193,8 @@ func TestLoop_readAhead(t *testing.T) {
 	}
 }
 
-// TestLoop_readAhead_full checks messages that fill the batch buffer: recv must return the whole message and report the
-// socket as drained.
+// TestLoop_readAhead_full checks that recv returns the whole message and reports the socket as drained when a message
+// fills the buffer for batched reads.
 func TestLoop_readAhead_full(t *testing.T) {
 	t.Parallel()
 	sizes := []int{maxBatchedRead, maxBatchedRead + 100}

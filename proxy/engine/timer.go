@@ -4,7 +4,7 @@ import "time"
 
 const (
 	tick       = int64(20 * time.Millisecond)
-	wheelSlots = 1024 // a power of two; later deadlines go around the wheel more than once
+	wheelSlots = 1024 // a power of two; a distant deadline may take several turns of the wheel
 )
 
 // timer is a deadline of a connection or an exchange. Postponing it, as every request does, is a single store: the

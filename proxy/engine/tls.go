@@ -122,7 +122,7 @@ func (s *sock) readTLS(dst []byte, limit int) (int, readResult) {
 			}
 			return total, readSome
 		case ended:
-			t.truncated = true // many clients omit close_notify
+			t.truncated = true // record the missing close_notify, but accept the EOF, because many clients omit it
 			return 0, readEnd
 		case !s.readable:
 			return 0, readAgain

@@ -97,7 +97,7 @@ func (t *tunnel) copyToBackend() bool {
 	return true
 }
 
-// creditClient credits an HTTP/2 client's window once its data has been sent to the backend.
+// creditClient returns flow-control credit to an HTTP/2 client once its data has been sent to the backend.
 func (t *tunnel) creditClient() {
 	if st := t.ex.client.stream; st != nil && len(t.ex.backend.unsent) == 0 {
 		st.creditConsumed()
@@ -149,7 +149,7 @@ func (t *tunnel) copyToClient() bool {
 	return true
 }
 
-// write sends b on one side of the tunnel. A stream's small writes are deferred to the end of the event batch.
+// write sends b on one side of the tunnel. For a TCP stream, small writes are deferred to the end of the event batch.
 func (t *tunnel) write(to *sock, b []byte) bool {
 	if t.ex.relay != nil {
 		return to.queueWrite(b)
@@ -157,8 +157,8 @@ func (t *tunnel) write(to *sock, b []byte) bool {
 	return to.write(b)
 }
 
-// count records the bytes received from the client and from the backend. A stream's counters are updated at once,
-// because its connections can last for days.
+// count records the bytes received from the client and from the backend. For a TCP stream, the statistics are updated
+// immediately, because its connections can last for days.
 func (t *tunnel) count(in, out int) {
 	e := t.ex
 	e.req.bytes += uint64(in)
@@ -169,8 +169,8 @@ func (t *tunnel) count(in, out int) {
 }
 
 // forwardEnd passes a half-close from one socket to the other, and reports whether it did. If earlier data is still
-// unsent, it leaves from marked readable, so that the EOF is read again after the flush. If the other socket is broken,
-// forwardEnd aborts the tunnel with the given kind.
+// unsent, the source socket stays marked readable, so that the EOF is read again after the flush. If the destination
+// socket is broken, forwardEnd aborts the tunnel with the given kind.
 func (t *tunnel) forwardEnd(from, to *sock, broken upstream.Kind) bool {
 	if !to.sendQueuedWrite() {
 		t.abort(broken)
@@ -180,7 +180,7 @@ func (t *tunnel) forwardEnd(from, to *sock, broken upstream.Kind) bool {
 		return false
 	}
 	to.shutdownWrite()
-	if from.conn != nil { // package net reports a reset only to a reader, and reading has ended
+	if from.conn != nil { // reading has ended, so package net would not report a reset; watch for one explicitly
 		from.watchPeer()
 	}
 	return true

@@ -135,7 +135,7 @@ func testTrail(t *testing.T, mk New) {
 	}
 }
 
-// testAccounting sends a known mix of requests and compares every counter.
+// testAccounting sends a known mix of requests and checks the value of every statistics counter.
 func testAccounting(t *testing.T, mk New) {
 	live := httpBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)

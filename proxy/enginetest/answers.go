@@ -20,8 +20,8 @@ const (
 	lenientFile = "../http1/testdata/lenient.txt"
 )
 
-// verdict is what the client should receive for a given backend response: a status and body, a 502, or a visibly
-// truncated body.
+// verdict is what the client should receive for a given backend response: a status and body, a 502, or a body that it
+// can tell is truncated.
 type verdict struct {
 	status int
 	body   string
@@ -49,8 +49,9 @@ func judge(in, verb string, strict bool) verdict {
 	}
 }
 
-// testAnswers has a backend send each corpus response, whole and byte by byte. Rejected responses become a 502 or are
-// truncated, and accepted ones arrive intact. A canary request must never receive another response's bytes.
+// testAnswers has a backend send each response in the test corpus, both whole and byte by byte. Invalid responses must
+// become a 502 or be truncated, and valid ones must arrive intact. A follow-up request must never receive another
+// response's bytes.
 func testAnswers(t *testing.T, mk New) {
 	testAnswersOf(t, mk, "", readCorpusFile(t, answersFile))
 }
@@ -102,7 +103,7 @@ func testAnswersOf(t *testing.T, mk New, answers string, cases []corpusCase) {
 		want := judge(c.in, verb, answers == "strict")
 		for _, whole := range []bool{true, false} {
 			if !whole && (len(c.in) > 2000 || !w.direct()) {
-				continue // one packet per byte would take too long
+				continue // skip long cases, because sending them byte by byte would take too long
 			}
 			next <- job{c.in, whole}
 			x := w.dial().send(verb + " / HTTP/1.1\r\nHost: a\r\n\r\n")

@@ -260,7 +260,7 @@ func (p *passing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}})
 	out := r.Clone(ctx)
 	out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", r.Host
-	if !strings.HasPrefix(r.RequestURI, "//") { // as Opaque, a leading // would be parsed as a host
+	if !strings.HasPrefix(r.RequestURI, "//") { // in URL.Opaque, a leading // would be parsed as a host
 		out.URL.Opaque, out.URL.RawQuery, out.URL.ForceQuery = r.RequestURI, "", false
 	}
 	out.Close = false

@@ -10,7 +10,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
-// outcomes records what passive health checks would learn.
+// outcomes is a proxy.Observer that records the results reported to passive health checks.
 type outcomes struct {
 	mu    sync.Mutex
 	kinds []upstream.Kind
@@ -31,7 +31,7 @@ func testBlame(t *testing.T, mk New) {
 		code, route, backend, request string
 		status                        int
 		want                          []upstream.Kind
-		direct                        bool // skip the case if a test gateway or bridge would see the fault before the engine
+		direct                        bool // skip this case when a test protocol translator would hide the fault from the engine
 	}{
 		{code: "connect_failed", backend: deadHost + ":1", request: get, status: 502, want: []upstream.Kind{upstream.ConnectFailed}},
 		{code: "first_byte_timeout", route: `,"timeouts":{"first_byte":"20ms"}`, backend: silent, request: get, status: 504, want: []upstream.Kind{upstream.FirstByteTimeout}},

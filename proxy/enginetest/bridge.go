@@ -340,7 +340,7 @@ func (x *crossing) take(f http2.Frame) error {
 		if !x.done {
 			return errOver
 		}
-		if x.sending { // reset during the upload; close the client's connection, as HTTP/1.1 would
+		if x.sending { // the stream was reset during the upload, so close the connection, as with HTTP/1.1
 			return errOver
 		}
 	case *http2.MetaHeadersFrame:

@@ -46,7 +46,7 @@ func testRequestBuffer(t *testing.T, mk New) {
 		}
 		c.want(200, fmt.Sprint(size, " <nil>"))
 		<-heads
-		// The connection stays usable, also for a body that arrives with its head.
+		// The connection can be reused, and a request whose body arrives together with its head works too.
 		c.send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nok").want(200, "2 <nil>")
 		<-heads
 		c.send("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n").want(200, "2 <nil>")

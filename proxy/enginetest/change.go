@@ -27,7 +27,7 @@ func testConfigChange(t *testing.T, mk New) {
 	c.send(get).want(503, "*")
 }
 
-// testConfigChangeStreaming checks that a running response survives every change to its route and backend.
+// testConfigChangeStreaming checks that a streaming response is not interrupted by any change to its route or backend.
 func testConfigChangeStreaming(t *testing.T, mk New) {
 	events := make(chan string)
 	w := newWorld(t, mk, "", httpBackend(t, func(w http.ResponseWriter, _ *http.Request) {

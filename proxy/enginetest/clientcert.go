@@ -47,7 +47,7 @@ func testClientCertificate(t *testing.T, mk New) {
 	}{
 		{"open", "open", &mine, 200, ""},
 		{"closed", "closed", &mine, 200, "me.example 2"},
-		{"closed", "closed", nil, 403, ""}, // no client certificate; TLS resumption must not bring back the earlier one
+		{"closed", "closed", nil, 403, ""}, // no client certificate; a resumed TLS session must not reuse the previous certificate
 		{"closed", "closed", &wrong, 0, ""},
 		{"closed", "open", &mine, 200, ""},
 		{"closed", "free", &mine, 200, "me.example 2"},
@@ -91,7 +91,7 @@ func testClientCertificate(t *testing.T, mk New) {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &wrong, nil },
 	})
 	if err != nil {
-		t.Fatal(err) // in TLS 1.3 the client finishes before the server checks its certificate
+		t.Fatal(err) // the client's handshake must succeed: in TLS 1.3, the server checks the certificate later
 	}
 	defer c.Close()
 	_, _ = io.WriteString(c, get) // the server may already have closed

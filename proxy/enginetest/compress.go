@@ -148,7 +148,8 @@ func testCompress(t *testing.T, mk New) {
 	c.send(strings.Replace(get, "/", "/small", 1)).want(200, large[:999]) // the connection stays open
 }
 
-// testCompressHTTP10 checks that a compressed response to an HTTP/1.0 client ends by closing the connection.
+// testCompressHTTP10 checks that the end of a compressed response to an HTTP/1.0 client is signaled by closing the
+// connection.
 func testCompressHTTP10(t *testing.T, mk New) {
 	large := compressible(100_000)
 	w := newWorld(t, mk, compressing, answering(t, map[string]string{
@@ -170,8 +171,8 @@ func testCompressHTTP10(t *testing.T, mk New) {
 	}
 }
 
-// testCompressPieces checks that compression does not stall a streaming response: the head and each write of the
-// backend reach the client without further input.
+// testCompressPieces checks that compression does not stall a streaming response: the head and each piece that the
+// backend writes must reach the client before the backend writes more.
 func testCompressPieces(t *testing.T, mk New) {
 	next := make(chan string)
 	b := httpBackend(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -208,7 +209,8 @@ func testCompressPieces(t *testing.T, mk New) {
 	}
 }
 
-// testH2CompressFlush checks that an HTTP/2 client receives a tiny piece of a compressed response without further input.
+// testH2CompressFlush checks that an HTTP/2 client receives a tiny piece of a compressed response even if the backend
+// sends nothing more.
 func testH2CompressFlush(t *testing.T, mk New) {
 	w := newWorld(t, mk, compressing, answering(t, map[string]string{
 		"/": "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n",

@@ -56,8 +56,9 @@ func readCorpusFile(t testing.TB, file string) []corpusCase {
 	return list
 }
 
-// testCorpus sends each corpus request, whole and byte by byte. A rejected request gets an error and a close, and none
-// of its bytes reach the backend as a request. A canary request follows each case on the same backend connections.
+// testCorpus sends each request in the test corpus, both whole and byte by byte. An invalid request must get an error
+// and a closed connection, and none of its bytes may reach the backend as a request. After each case, a valid request
+// checks that the backend connections still work.
 func testCorpus(t *testing.T, mk New) {
 	var mu sync.Mutex
 	var strange []string
@@ -74,7 +75,7 @@ func testCorpus(t *testing.T, mk New) {
 	for _, c := range readCorpusFile(t, corpusFile) {
 		for _, whole := range []bool{true, false} {
 			if !whole && (len(c.in) > 2000 || !w.direct()) {
-				continue // one packet per byte would take too long
+				continue // skip long cases, because sending them byte by byte would take too long
 			}
 			x := w.dial()
 			if whole {

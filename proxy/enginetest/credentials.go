@@ -103,8 +103,8 @@ func testForwardAuthSignIn(t *testing.T, mk New) {
 	}
 }
 
-// testForwardAuthCertificate checks that a route's auth service gets the verified client certificate, and is not asked about a client
-// that lacks one.
+// testForwardAuthCertificate checks that a route's auth service receives the verified client certificate, and that the
+// service is not called for a client without a certificate.
 func testForwardAuthCertificate(t *testing.T, mk New) {
 	ca := certtest.New(t, "ca")
 	server, client := ca.Leaf("a.example").TLS(t), ca.Leaf("me.example").TLS(t)

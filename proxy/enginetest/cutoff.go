@@ -88,8 +88,8 @@ func testCutOffSocket(t *testing.T, mk New) {
 
 func backendID(i int) string { return "b" + string(rune('0'+i)) }
 
-// testFenced lets the node's lease expire. New requests get 503, in-flight requests continue, and a new lease restores
-// service.
+// testFenced checks the behavior of a node whose lease has expired: new requests get 503, in-flight requests continue,
+// and a new lease restores service.
 func testFenced(t *testing.T, mk New) {
 	arrived, release := make(chan struct{}), make(chan struct{})
 	w := newWorld(t, mk, "", httpBackend(t, func(rw http.ResponseWriter, r *http.Request) {

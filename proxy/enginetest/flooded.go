@@ -38,7 +38,7 @@ func Flooded(t *testing.T, mk New) {
 	testenv.Long(t)
 	set := defaultSettings()
 	set.Idle = time.Minute
-	small, large := []byte(hello), []byte("HTTP/1.1 200 OK\r\nContent-Length: 1048576\r\n\r\n"+strings.Repeat("x", 1<<20)) // shared, to keep the test's own heap small
+	small, large := []byte(hello), []byte("HTTP/1.1 200 OK\r\nContent-Length: 1048576\r\n\r\n"+strings.Repeat("x", 1<<20)) // all backend connections share these responses, to keep the test's heap small
 	b := rawBackend(t, func(c *conn, _ int) {
 		for h := c.head(); h != ""; h = c.head() {
 			answer := small
@@ -114,8 +114,8 @@ func (w *world) others() []*http.Client {
 	return cs
 }
 
-// endure runs attack repeatedly while ordinary clients make requests. If cut is set, some attackers must be
-// disconnected for flooding.
+// endure runs attack repeatedly while ordinary clients make requests. If cut is true, the engine must disconnect some
+// of the attackers for flooding.
 func (w *world) endure(others []*http.Client, name string, before int64, cut bool, attack func(context.Context)) {
 	w.t.Helper()
 	ctx, stop := context.WithCancel(w.t.Context())
@@ -168,8 +168,8 @@ func (w *world) endure(others []*http.Client, name string, before int64, cut boo
 	}
 }
 
-// attack opens a connection, sends the given frames and calls then. It closes the connection with RST, because sockets
-// in TIME_WAIT would exhaust the ports.
+// attack opens a connection, sends the given frames and runs the callback. It closes the connection with RST, because
+// sockets in TIME_WAIT would exhaust the ports.
 func (w *world) attack(ctx context.Context, frames []byte, then func(context.Context, net.Conn)) {
 	c, err := net.Dial("tcp", w.addr)
 	if err != nil {

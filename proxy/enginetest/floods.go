@@ -71,7 +71,7 @@ func testH2Floods(t *testing.T, mk New) {
 	for name, step := range floods {
 		for _, whole := range []bool{true, false} {
 			f := w.h2()
-			f.bytes = !whole // dribble only the first 100 steps; the rest must be fast enough to be a flood
+			f.bytes = !whole // send only the first 100 steps byte by byte; the rest must be fast enough to be a flood
 			for i := range 3000 {
 				if step(f, i); i%100 == 99 {
 					f.flush().bytes = false

@@ -21,7 +21,7 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// loginService imitates a forward authentication service, following its documentation.
+// loginService is a fake of a third-party forward authentication service, based on that service's documentation.
 type loginService struct {
 	name, path, copied string // path and copied are the route's auth.forward.path and copy_headers
 	answer             func(w http.ResponseWriter, r *http.Request, user string)
@@ -101,8 +101,8 @@ func (w *world) decided(addr string) {
 	w.views.Put(state.KindBackend, fmt.Sprintf(`{"id":"auth0","address":%q,"pool":"auth"}`, addr))
 }
 
-// testForwardAuth checks forward authentication with each imitated auth service. Clients receive the service's
-// redirects and cookies, and backends receive the user's name.
+// testForwardAuth checks forward authentication with each fake auth service. Clients receive the service's redirects
+// and cookies, and backends receive the user's name.
 func testForwardAuth(t *testing.T, mk New) {
 	const faked = "Remote-User: root\r\nremote_user: root\r\nX-authentik-username: root\r\nX_Auth_Request_User: root\r\nX-Forwarded-Prefix: /x\r\nX-Forwarded-Host: evil.example\r\nForwarded: host=evil.example\r\n"
 	for _, s := range loginServices() {
@@ -191,7 +191,8 @@ func testForwardAuthSpoofed(t *testing.T, mk New) {
 	}
 }
 
-// testForwardAuthFails checks that requests are rejected however the authentication service fails.
+// testForwardAuthFails checks that requests are rejected whenever the authentication service fails, regardless of the
+// kind of failure.
 func testForwardAuthFails(t *testing.T, mk New) {
 	hang := make(chan struct{})
 	service := httpBackend(t, func(w http.ResponseWriter, r *http.Request) {
@@ -220,7 +221,7 @@ func testForwardAuthFails(t *testing.T, mk New) {
 	w.decided(service)
 	w.update()
 	c.head200(get)
-	setTimeout("100ms") // only for the request that must time out
+	setTimeout("100ms") // use a short timeout only for the request that is meant to time out
 	wantCode(t, c.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n"), 503, "auth_unavailable")
 	setTimeout("1m")
 	for _, path := range []string{"/reset", "/500", "/large"} {

@@ -177,7 +177,7 @@ func testH2Early(t *testing.T, mk New) {
 	if x, err := f.next(); err != nil || x.Header().Type != http2.FrameRSTStream || x.(*http2.RSTStreamFrame).ErrCode != http2.ErrCodeNo {
 		t.Errorf("behind an early answer came %v, %v; want RST_STREAM NO_ERROR", x, err)
 	}
-	for range 20 { // frames that were already in flight
+	for range 20 { // simulate frames that were in flight when the response was sent
 		f.data(1, strings.Repeat("x", 1000), false)
 	}
 	f.get(3).flush().want(3, "200 hello")
@@ -221,7 +221,8 @@ func testH2NoBody(t *testing.T, mk New) {
 	f.post(3).data(3, "", true).flush().want(3, "200 POST[] [0]")
 }
 
-// testH2Pings checks that a client's PINGs keep a silent response open past the route's idle timeout.
+// testH2Pings checks that a client's PINGs keep a response open past the route's idle timeout while the backend sends
+// nothing.
 func testH2Pings(t *testing.T, mk New) {
 	b := rawBackend(t, func(c *conn, _ int) {
 		c.head()

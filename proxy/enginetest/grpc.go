@@ -22,7 +22,7 @@ import (
 )
 
 // GRPC runs grpc-go's client and server through an engine, with cleartext and TLS clients. It covers the gRPC project's
-// interop cases and some more. Cases named in deviations are skipped with the given reason.
+// interop cases and additional cases of its own. Cases named in deviations are skipped with the given reason.
 func GRPC(t *testing.T, mk New, deviations map[string]string) {
 	for _, front := range []string{"h2c", "tls"} {
 		t.Run(front, func(t *testing.T) {
@@ -60,7 +60,7 @@ func newGRPCWorld(t testing.TB, mk New, secure bool) *grpcWorld {
 	t.Helper()
 	service := &grpcService{TestServiceServer: interop.NewTestServer(), began: make(chan struct{}, 16), ended: make(chan error, 16)}
 	set := defaultSettings()
-	set.Idle = testTimeout // avoid idle closes, after which grpc-go retries only calls with small messages
+	set.Idle = testTimeout // never close idle connections; grpc-go could not retry calls with large messages
 	creds := insecure.NewCredentials()
 	if secure {
 		ca := certtest.New(t, "grpc")

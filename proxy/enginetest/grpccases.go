@@ -30,7 +30,7 @@ const (
 	wantsDead = "deadline"
 )
 
-// ownGRPCCases returns the cases that the interop suite lacks.
+// ownGRPCCases returns additional test cases that the gRPC interop suite does not cover.
 func ownGRPCCases() []grpcCase {
 	return []grpcCase{
 		{"error_details", grpcErrorDetails},

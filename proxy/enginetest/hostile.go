@@ -75,7 +75,8 @@ func testClientCapProxied(t *testing.T, mk New) {
 	}
 }
 
-// testBodyRate sends a body slowly, without pausing for BodyTimeout. The minimum rate must cut it off.
+// testBodyRate sends a body slowly, with pauses shorter than BodyTimeout, and checks that the request is aborted for
+// falling below the minimum upload rate.
 func testBodyRate(t *testing.T, mk New) {
 	w := newConfigured(t, mk, func(c *proxy.Config) { c.BodyRate = 1000 }, "", httpBackend(t, echo))
 	body := strings.Repeat("x", 200_000)

@@ -54,7 +54,7 @@ func testShutdown(t *testing.T, mk New) {
 // response.
 func testShutdownConnecting(t *testing.T, mk New) {
 	set := defaultSettings()
-	set.Addr, set.Quiet = "127.0.0.8:0", short // no other test reuses a port on this address
+	set.Addr, set.Quiet = "127.0.0.8:0", short // no other test uses this address, so the port cannot be reused after shutdown
 	w := newWorldWith(t, mk, set, "", rawBackend(t, fixed(hello)).addr)
 	clients := w.connecting()
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -70,7 +70,7 @@ func testShutdownConnecting(t *testing.T, mk New) {
 func testHandOver(t *testing.T, mk New) {
 	arrived, release := make(chan struct{}), make(chan struct{})
 	set := defaultSettings()
-	set.Addr, set.Quiet = "127.0.0.8:0", short // Quiet gives connected clients time to send their request
+	set.Addr, set.Quiet = "127.0.0.8:0", short // the quiet period gives connected clients time to send their requests
 	w := newWorldWith(t, mk, set, "", httpBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/long" {
 			close(arrived)

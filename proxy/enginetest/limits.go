@@ -39,7 +39,7 @@ func (w *world) wantRefused() {
 	w.t.Helper()
 	c, err := net.Dial("tcp", w.addr)
 	if err != nil {
-		return // a refusal by the kernel also counts
+		return // a failed connect also counts as a refusal
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(testTimeout))

@@ -125,7 +125,7 @@ func testLogin(t *testing.T, mk New) {
 		bob.logIn(scheme, "bob")
 		alice.send(get).want(200, "hello alice")
 		bob.send(get).want(200, "hello bob")
-		if n := w.p.Set().Pinned(); n < 2 { // alice and bob, plus possibly clients that only got a 401 challenge
+		if n := w.p.Set().Pinned(); n < 2 { // alice and bob are pinned, and so may be clients that only received a 401 challenge
 			t.Errorf("%d connections are pinned, want 2", n)
 		}
 		alice.Close()
@@ -156,7 +156,8 @@ func testLoginUnasked(t *testing.T, mk New) {
 	}
 }
 
-// testLoginEnds checks that a pinned backend connection closes however its client's connection ends.
+// testLoginEnds checks that a pinned backend connection is closed when its client's connection ends, for whatever
+// reason.
 func testLoginEnds(t *testing.T, mk New) {
 	ended, gone := make(chan struct{}, 1), make(chan struct{})
 	b := rawBackend(t, func(c *conn, _ int) {
@@ -276,14 +277,14 @@ func testLoginParallel(t *testing.T, mk New) {
 	}
 	wg.Wait()
 	want(alice(""), "200 hello alice")
-	// An abandoned handshake does not block other requests.
+	// An abandoned NTLM handshake does not block other requests.
 	want(alice("NTLM "+ntlm1), "401 ")
 	want(alice(""), "401 ")
 	want(bob(""), "401 ")
 }
 
-// testLoginStopped disables a backend during a handshake. The backend receives the handshake's next step and no further
-// requests.
+// testLoginStopped disables a backend during an NTLM handshake. The backend receives the handshake's next step and no
+// further requests.
 func testLoginStopped(t *testing.T, mk New) {
 	a, b := ntlmBackend(t, onlyNTLM), ntlmBackend(t, onlyNTLM)
 	w := newWorld(t, mk, "", a.addr, b.addr)
@@ -304,7 +305,7 @@ func testLoginStopped(t *testing.T, mk New) {
 	}
 }
 
-// testLoginDrain checks that a draining engine does not close a client's connection in the middle of a handshake.
+// testLoginDrain checks that a draining engine does not close a client's connection in the middle of an NTLM handshake.
 func testLoginDrain(t *testing.T, mk New) {
 	w := newWorld(t, mk, "", ntlmBackend(t, onlyNTLM).addr)
 	w.e.Drain()
@@ -317,8 +318,8 @@ func testLoginDrain(t *testing.T, mk New) {
 	}
 }
 
-// testLoginUpload sends the whole body with each handshake step, as browsers do, to a backend that responds before
-// reading it. The connection must stay open.
+// testLoginUpload sends the whole body with each NTLM handshake step, as browsers do, to a backend that responds before
+// reading the body. The connection must stay open.
 func testLoginUpload(t *testing.T, mk New) {
 	const size = 3 << 20
 	answered := make(chan struct{}, 1)

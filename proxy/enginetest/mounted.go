@@ -48,7 +48,7 @@ func testMounted(t *testing.T, mk New) {
 	c.send(get).want(200, "hello")
 }
 
-// testMountedClient checks what a handler learns about the client.
+// testMountedClient checks the information about the client that a mounted http.Handler receives.
 func testMountedClient(t *testing.T, mk New) {
 	for _, trusted := range []bool{false, true} {
 		w := newConfigured(t, mk, func(c *proxy.Config) {

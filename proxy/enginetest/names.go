@@ -15,8 +15,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// testNames uses a backend host name with one live and one dead address, and then makes lookups fail. No request may
-// fail or trigger a lookup.
+// testNames uses a backend host name with one live and one dead address, and then makes DNS lookups fail. Requests must
+// neither fail nor trigger a lookup.
 func testNames(t *testing.T, mk New) {
 	var lookups atomic.Int64
 	names := resolve.New(resolve.Config{Logger: slog.New(slog.DiscardHandler), Lookup: func(context.Context, string) (resolve.Answer, error) {

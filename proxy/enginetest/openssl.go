@@ -27,7 +27,7 @@ func OpenSSL(t *testing.T, mk New) {
 		for i := range 4 {
 			d.say(get)
 			d.wait("hello", 2*i+1)
-			d.say([]string{"K\n", "k\n"}[i%2]) // K also asks the server to update its keys
+			d.say([]string{"K\n", "k\n"}[i%2]) // OpenSSL's k command updates the keys; K also asks the server to update its keys
 			d.wait("KEYUPDATE", i+1)
 			d.say(get)
 			d.wait("hello", 2*i+2)
@@ -47,7 +47,7 @@ func OpenSSL(t *testing.T, mk New) {
 	})
 }
 
-// dialogue is an interactive command.
+// dialogue is a running subprocess that the test interacts with through its input and output.
 type dialogue struct {
 	t   *testing.T
 	cmd *exec.Cmd

@@ -27,7 +27,7 @@ func testPipelineBody(t *testing.T, mk New) {
 	<-arrived
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for _, b := range body[1:] { // in pieces, to trigger several events
+	for _, b := range body[1:] { // send the body in pieces, to trigger several readiness events
 		<-tick.C
 		c.send(string(b))
 	}

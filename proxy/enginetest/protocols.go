@@ -113,8 +113,8 @@ func testProtocols(t *testing.T, mk New) {
 	}
 }
 
-// testNotTaken has a backend report every request as unprocessed. The request is retried there once, and then on
-// another backend.
+// testNotTaken has a backend report every request as unprocessed. The request is retried once on the same backend, and
+// then on another backend.
 func testNotTaken(t *testing.T, mk New) {
 	for name, refuse := range map[string]func(f *frames, id uint32){
 		"away":    func(f *frames, _ uint32) { _ = f.fr.WriteGoAway(0, http2.ErrCodeNo, nil) },

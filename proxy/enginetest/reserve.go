@@ -27,7 +27,7 @@ func (w *world) backup(id, addr string) {
 // veto marks a backend down or up on this node, like a health check.
 func (w *world) veto(id string, down bool) { w.p.Set().SetLocal(id, down, "test") }
 
-// testBackup checks that backup backends serve only while no primary is usable.
+// testBackup checks that backup backends receive requests only while no primary backend is usable.
 func testBackup(t *testing.T, mk New) {
 	first, b1, b2 := named(t, "first"), named(t, "b1"), named(t, "b2")
 	w := newWorld(t, mk, "", first.addr, b1.addr, b2.addr).pool(`,"sticky":{"cookie":"LB"}`)
@@ -102,7 +102,8 @@ func testBackupRetry(t *testing.T, mk New) {
 	w.dial().send(get).want(200, "backup")
 }
 
-// testBackupFull checks that requests queue for a full primary, and move to the backup once it fails.
+// testBackupFull checks that requests queue while the primary backend is at its connection limit, and move to the
+// backup backend when the primary fails.
 func testBackupFull(t *testing.T, mk New) {
 	release := make(chan struct{})
 	slow := rawBackend(t, func(c *conn, _ int) {
@@ -124,7 +125,7 @@ func testBackupFull(t *testing.T, mk New) {
 	first.want(200, "slow")
 }
 
-// testFallback checks that the fallback pool serves while a pool has no usable backend.
+// testFallback checks that the fallback pool receives the requests while a pool has no usable backend.
 func testFallback(t *testing.T, mk New) {
 	first, sorry := named(t, "first"), named(t, "sorry")
 	w := newWorld(t, mk, "", first.addr)
@@ -140,7 +141,8 @@ func testFallback(t *testing.T, mk New) {
 	w.views.Delete(state.KindBackend, "b0")
 	w.update()
 	c.send(get).want(200, "sorry")
-	// A fallback cycle, which only concurrent changes can create, must not loop.
+	// Pools that fall back to each other, which only concurrent changes can cause, must not make a request loop
+	// forever.
 	w.views.Put(state.KindPool, `{"id":"sorry","health":{"type":"none"},"fallback":"web"}`)
 	w.update()
 	c.send(get).want(200, "sorry")

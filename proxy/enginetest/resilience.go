@@ -44,8 +44,8 @@ func wantCode(t testing.TB, c *conn, status int, code string) {
 	}
 }
 
-// testQueue fills a backend with a limit of one request. The next two requests queue in order, the third is rejected,
-// and a client that leaves frees its slot.
+// testQueue occupies a backend that has a limit of one request. The next two requests queue in order, the third is
+// rejected, and a client that disconnects frees its place in the queue.
 func testQueue(t *testing.T, mk New) {
 	release := make(chan struct{})
 	b := rawBackend(t, func(c *conn, _ int) {

@@ -9,7 +9,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// testRespond checks the framing of fixed responses, and that other actions come first.
+// testRespond checks the framing of a route's fixed responses, and that the route's other actions run first.
 func testRespond(t *testing.T, mk New) {
 	b := rawBackend(t, fixed(hello))
 	w := newWorld(t, mk, "", b.addr)

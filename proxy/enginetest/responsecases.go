@@ -34,7 +34,8 @@ func newResponseCase(p *responsePath, round int, rng *rand.Rand) *responseCase {
 	}
 	onRoute, onFrontend := state.ActionNames()
 	all := promises()
-	// response_headers comes first, because it changes only the backend's headers and not those that other actions add.
+	// Handle response_headers first, because it changes only the backend's headers and not those that other actions
+	// add.
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == "response_headers" })
 	for _, name := range append([]string{"response_headers"}, names...) {
 		promise := all[name][round%len(all[name])]

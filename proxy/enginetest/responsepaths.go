@@ -34,7 +34,7 @@ type responsePath struct {
 	pool       string            // the route's pool; empty means "web"
 	route      map[string]string // route fields, as JSON, that trigger the response; "" omits an action
 	header     http.Header       // headers expected when no other action is configured; cookies appear by name only
-	request    string            // method and further header lines; "" = a plain GET
+	request    string            // request method and extra header lines; empty for a plain GET
 	suffix     string            // appended to the request's URL path
 	beforeAuth bool              // the request ends before it is authenticated
 	second     bool              // send the request twice and check the second response

@@ -84,8 +84,9 @@ func testKeepAliveRace(t *testing.T, mk New) {
 	}
 }
 
-// testKeepAliveShort has a backend with a short idle timeout. A non-idempotent request must never race with its close.
-// To make the race certain, the backend closes an expired connection at the moment when the next request arrives.
+// testKeepAliveShort checks that a non-idempotent request is never sent on a connection that the backend is about to
+// close because of its short idle timeout. To make that failure deterministic, the backend closes an expired connection
+// when the next request arrives on it.
 func testKeepAliveShort(t *testing.T, mk New) {
 	const keeps = 600 * time.Millisecond
 	var expired atomic.Bool // the connections opened so far have reached the idle timeout

@@ -85,7 +85,8 @@ func TestReverseProxy_recorded(t *testing.T) {
 	}
 }
 
-// TestReverseProxy_behaves runs the suite on ReverseProxy, in the process that record starts.
+// TestReverseProxy_behaves runs the suite on net/http's ReverseProxy. It runs only in the subprocess that the record
+// function starts.
 func TestReverseProxy_behaves(t *testing.T) {
 	if os.Getenv(recording) == "" {
 		t.Skip("run only by TestReverseProxy_recorded with -update")

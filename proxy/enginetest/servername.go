@@ -17,8 +17,8 @@ import (
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
-// testServerNameFromHost checks that each request travels on a connection that was opened for its host, and that a
-// host without a certificate does not count against the backend.
+// testServerNameFromHost checks that each request is sent on a backend connection that was opened for its host, and
+// that a host without a certificate does not count as a backend failure.
 func testServerNameFromHost(t *testing.T, mk New) {
 	ca := certtest.New(t, "backends")
 	for _, protocol := range []string{"http1", "h2", "auto"} {

@@ -119,7 +119,8 @@ func testMaintenance(t *testing.T, mk New) {
 	}
 }
 
-// testFrontendDefaults checks that a frontend's access list and authentication apply to routes without their own.
+// testFrontendDefaults checks that a frontend's access list and authentication apply to routes that do not configure
+// these settings themselves.
 func testFrontendDefaults(t *testing.T, mk New) {
 	w := newWorld(t, mk, `,"request_headers":{"set":{"X-Who":"{client_ip}"}}`, heads(t).addr)
 	w.views.Put(state.KindFrontend, `{"id":"f","hosts":["f.example"],"auth":`+askAlice+`}`, `{"id":"g","hosts":["g.example"],"access":{"allow":["192.0.2.1"]}}`)

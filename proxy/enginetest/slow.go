@@ -78,7 +78,8 @@ func slowly(verb, what, rest string) string {
 	return verb + " /api/x HTTP/1.1\r\nHost: a\r\nX-Slow: " + what + "\r\n" + rest
 }
 
-// testSlowAction checks that a slow action does not delay other requests or lose any of its own request's data.
+// testSlowAction checks that a slow action does not delay other requests, and that no data of the waiting request is
+// lost.
 func testSlowAction(t *testing.T, mk New) {
 	w, a := slowWorld(t, mk, `,"rewrite":{"strip_prefix":"/api"}`)
 	c := w.dial()

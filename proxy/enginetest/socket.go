@@ -47,7 +47,7 @@ func testH2Socket(t *testing.T, mk New) {
 		t.Fatalf("answer = %v, %v, want its head", x, err)
 	}
 	_ = f.fr.WriteHeaders(http2.HeadersFrameParam{StreamID: 11, BlockFragment: f.fields("a: b")[4:], EndHeaders: true, EndStream: true})
-	f.flush().want(11, "rst PROTOCOL_ERROR") // RFC 9113 §8.5
+	f.flush().want(11, "rst PROTOCOL_ERROR") // a tunnel must not carry trailers (RFC 9113 §8.5)
 	f.get(13).flush().want(13, "200 hello")
 	eventually(t, "no socket is in flight", func() bool { return w.p.Set().InFlight("b0") == 0 })
 }

@@ -150,7 +150,7 @@ func testUpgrade(t *testing.T, mk New) {
 				return
 			case strings.Contains(strings.ToLower(h), "upgrade"):
 				c.send("HTTP/1.1 500 Asked\r\nContent-Length: 0\r\n\r\n")
-			default: // respond and keep the connection open; a close could fail the next POST
+			default: // respond and keep the connection open, because closing it could fail the next POST
 				c.send(hello)
 			}
 		}

@@ -29,7 +29,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		name string
 		run  func(*testing.T, New)
 	}{
-		{"body_rate", testBodyRate}, // first, as it takes longest
+		{"body_rate", testBodyRate}, // listed first, because it takes the longest
 		{"get", testGet},
 		{"pipeline", testPipeline},
 		{"pipeline_body", testPipelineBody},

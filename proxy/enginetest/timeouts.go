@@ -43,7 +43,7 @@ func testRouteTimeouts(t *testing.T, mk New) {
 		}
 		_, _ = c.rest()
 	})
-	for _, tc := range []struct{ timeouts, code string }{ // code is the error if no response arrives; "" if the timeout does not apply
+	for _, tc := range []struct{ timeouts, code string }{ // code is the error code expected if no response arrives, or "" for no timeout
 		{`"first_byte":"150ms"`, "first_byte_timeout"},
 		{`"total":"1s"`, "total_timeout"},
 		{`"idle":"1s"`, "idle_timeout"},

@@ -22,8 +22,8 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// TestTimeout is how long a test waits for an expected event. It only ends hung tests, and is long enough for a loaded
-// machine.
+// TestTimeout is how long a test waits for an expected event. It is reached only if a test hangs, so it is long enough
+// for a loaded machine.
 const TestTimeout = 2 * time.Minute
 
 const testTimeout = TestTimeout
@@ -49,10 +49,10 @@ type Settings struct {
 	TLS         *tls.Config // if set, replaces Certificate
 }
 
-// short is the timeout in tests that wait for it to expire.
+// short is the timeout used by tests that wait for a timeout to expire.
 const short = time.Second
 
-// defaultSettings returns settings whose timeouts never expire in a test. Timeout tests set their own.
+// defaultSettings returns settings whose timeouts never expire in a test. Tests of timeouts override them.
 func defaultSettings() Settings {
 	return Settings{Addr: "127.0.0.1:0", Head: testTimeout, Idle: testTimeout, Stall: testTimeout, Quiet: 10 * time.Millisecond, Conns: 100_000}
 }

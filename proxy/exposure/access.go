@@ -104,13 +104,13 @@ func (l addresses) hasFamily(ipv4 bool) bool {
 	return !anyAddress(func(a netip.Addr) bool { return a.Is4() == ipv4 && !l.contains(a) }, l)
 }
 
-// rejectsAll reports whether an access guard admits no address.
+// rejectsAll reports whether g's access list rejects every address.
 func (g guard) rejectsAll() bool {
 	f := g.filter()
 	return !anyAddress(f.admits, f.allow, f.deny)
 }
 
-// compareEditedAccess compares two versions of one object's access list.
+// compareEditedAccess reports how an edit has weakened the access list of one route or frontend.
 func compareEditedAccess(was, is guard) weakness {
 	opened := func(ipv4 bool) bool { return is.allowsFamily(ipv4) && !was.allowsFamily(ipv4) }
 	kept := slices.ContainsFunc(was.access.Deny, func(entry string) bool { return slices.Contains(is.access.Deny, entry) })
@@ -135,7 +135,8 @@ func admitsDenied(was, is guard) bool {
 		anyAddress(func(a netip.Addr) bool { return f.admits(a) && denied.contains(a) }, f.allow, f.deny, denied)
 }
 
-// compareReplacedAccess compares an access list with another object's list, or with none.
+// compareReplacedAccess reports how an access list is weakened when it is replaced by the list of a different route or
+// frontend, or by no list.
 func compareReplacedAccess(was, is guard) weakness {
 	switch {
 	case !is.filter().admitsMore(was.filter()) && !admitsDenied(was, is):

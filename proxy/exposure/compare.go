@@ -9,8 +9,9 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Compare returns at most limit findings about the change from before to after. It stops early when it reaches the limit or
-// when ctx ends, and then reports that the list is not complete.
+// Compare returns the requests that lose protection when the configuration changes from before to after, as at most
+// limit findings. It stops early when it reaches the limit or when ctx ends, and then reports that the list is
+// incomplete.
 func Compare(ctx context.Context, before, after *state.View, limit int) (findings []*Finding, complete bool) {
 	if !before.HasGuardedRoutes() && !before.HasGuardedFrontends() && !after.HasGuardedRoutes() && !after.HasGuardedFrontends() {
 		return nil, true
@@ -20,8 +21,8 @@ func Compare(ctx context.Context, before, after *state.View, limit int) (finding
 		before: newConfig(before, rules), after: newConfig(after, rules), rules: rules,
 		done: ctx.Done(), limit: limit, verdicts: map[guardPair]weakness{}, found: map[findingKey]*Finding{},
 	}
-	// Changes to named networks are checked only for allow lists, because removing an address from a denied network is
-	// a routine unban.
+	// Check changes to a named network only where an allow list uses it. Removing an address from a denied network is a
+	// routine unblocking and needs no warning.
 	networks := after.Changed(before, state.KindNetwork)
 	for _, host := range c.changedHosts(networks) {
 		c.compareHost(host)
@@ -104,7 +105,7 @@ func wholeHost(host string) *state.Route {
 	return &state.Route{RouteSpec: state.RouteSpec{Match: state.Match{Host: host, Path: "/", PathType: state.PathPrefix}}}
 }
 
-// compareHost examines a host pattern whose frontend has changed.
+// compareHost looks for lost protection on a host pattern whose frontend has changed.
 func (c *comparison) compareHost(pattern string) {
 	host, site := sampleHost(pattern), wholeHost(pattern)
 	was, is := c.before.frontend(host), c.after.frontend(host)
@@ -133,7 +134,8 @@ func (c *comparison) compareHost(pattern string) {
 	}
 }
 
-// compareRoutes compares the per-host copies of a route before and after the change.
+// compareRoutes looks for lost protection between the old and new versions of a route. Each version is given as one
+// copy per host.
 func (c *comparison) compareRoutes(before, after []*state.Route) {
 	onHost := func(routes []*state.Route, host string) *state.Route {
 		if i := slices.IndexFunc(routes, func(r *state.Route) bool { return r.Match.Host == host }); i >= 0 {
@@ -144,7 +146,7 @@ func (c *comparison) compareRoutes(before, after []*state.Route) {
 	for _, is := range after {
 		was := onHost(before, is.Match.Host)
 		if was == nil && len(before) > 0 {
-			was = before[0] // a new host is compared with the route's previous first host
+			was = before[0] // compare a newly added host with the first host of the old route
 		}
 		c.compareRoute(was, is)
 	}
@@ -239,7 +241,7 @@ func (c *comparison) mayBeWeaker(was, is *state.Route) bool {
 	})
 }
 
-// guardsDiffer reports whether a route edit has made the route's access list or authentication weaker or stricter.
+// guardsDiffer reports whether a route edit has changed how strict the route's access list or authentication is.
 func (c *comparison) guardsDiffer(was, is *state.Route) bool {
 	return slices.ContainsFunc([]Guard{Access, Auth}, func(g Guard) bool {
 		old, now := c.before.guard(g, was, nil), c.after.guard(g, is, nil)

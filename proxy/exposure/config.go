@@ -85,14 +85,14 @@ func newConfig(v *state.View, all rules) *config {
 	return &config{view: v, rules: all, within: map[string][]string{}, lists: map[string]addresses{}}
 }
 
-// outcome is the route and frontend that a request matches. Either may be nil.
+// outcome holds the route and frontend that a request matches. Either may be nil.
 type outcome struct {
 	route    *state.Route
 	frontend *state.Frontend
 }
 
 // protector returns the route that is responsible for protecting a request. It skips unprotected routes that redirect
-// the request, and returns the route behind them, which would serve the request if the redirect were removed.
+// the request, and returns the next matching route, which would serve the request if the redirect were removed.
 func (c *config) protector(w witness) outcome {
 	return c.resolve(w, func(r *state.Route) bool {
 		_, redirected := redirect(r, w)

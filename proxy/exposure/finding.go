@@ -14,11 +14,11 @@ const maxRequests = 3
 // Finding describes requests that bypass an access list, authentication or a client certificate requirement.
 type Finding struct {
 	Guard Guard
-	Owner state.Object // the route or frontend that has, or had, the guard
-	// By is the route or frontend that now handles the requests, or Owner itself if its guard was weakened. It is nil
-	// if the host no longer has a frontend.
+	Owner state.Object // the route or frontend that has or had the protection
+	// By is the route or frontend that now handles the requests, or Owner itself if its protection was weakened. It is
+	// nil if the host no longer has a frontend.
 	By       state.Object
-	New      bool     // the guard was just added or tightened, but does not apply to these requests
+	New      bool     // the protection was just added or tightened, but does not apply to these requests
 	Requests []string // example requests
 
 	why     weakness
@@ -70,7 +70,7 @@ func (f *Finding) addRequest(w witness) {
 	}
 }
 
-// String returns a warning that names the requests, the guard, the cause and the fix.
+// String returns a warning that names the requests, the protection that they bypass, the cause and the fix.
 func (f *Finding) String() string {
 	requests, verb := strings.Join(f.Requests, ", "), "no longer protects"
 	if f.more {
@@ -127,7 +127,7 @@ func (f *Finding) explain() (cause, fix string) {
 	return cause, fmt.Sprintf("give %s the same %s, or add a protected route with a higher priority for these requests", by, noun)
 }
 
-// explainEdit returns the cause and the suggested fix for a guard that was weakened by editing its own settings.
+// explainEdit returns the cause and the suggested fix for a protection setting that was weakened by an edit.
 func (f *Finding) explainEdit() (cause, fix string) {
 	switch {
 	case f.why == allowsEveryone:

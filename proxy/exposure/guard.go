@@ -9,7 +9,7 @@ import (
 // Guard is a kind of protection, named after its field in the API.
 type Guard string
 
-// The kinds of guard.
+// The kinds of protection.
 const (
 	Access     Guard = "access"
 	Auth       Guard = "auth"
@@ -106,10 +106,11 @@ func compareGuards(was, is guard) weakness {
 	return notWeaker
 }
 
-// trusted returns the filter that admits the trusted clients of an auth guard.
+// trusted returns a filter for the client addresses that g exempts from authentication.
 func (g guard) trusted() filter { return filter{allow: g.config.addresses(g.auth.TrustedClients)} }
 
-// trustsNewFamily reports whether an auth guard has begun to trust every IPv4 or every IPv6 address.
+// trustsNewFamily reports whether the new auth settings exempt every IPv4 or every IPv6 address from authentication
+// while the old ones did not.
 func trustsNewFamily(was, is guard) bool {
 	before, after := was.trusted().allow, is.trusted().allow
 	return after.hasFamily(true) && !before.hasFamily(true) || after.hasFamily(false) && !before.hasFamily(false)

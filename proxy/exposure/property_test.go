@@ -172,8 +172,8 @@ func (o oracle) frontend(host string) (best *state.Frontend) {
 	return best
 }
 
-// bruteForce evaluates every request in both configurations, and returns the guards that no longer protect at least one
-// of them.
+// bruteForce evaluates every request in both configurations, and returns the protection settings that no longer apply
+// to at least one of those requests.
 func bruteForce(t *testing.T, before, after *state.View, requests []*route.Request) map[string]bool {
 	t.Helper()
 	behindRedirects := before
@@ -201,8 +201,8 @@ func bruteForce(t *testing.T, before, after *state.View, requests []*route.Reque
 	return lost
 }
 
-// Compare must report exactly the guards that stop applying to some request in the real routing table. It may miss a
-// few if routes use regular expressions.
+// Compare must report exactly the protection settings that stop applying to some request in the real routing table. It
+// may miss a few if routes use regular expressions.
 func TestCompare_againstRoutingTable(t *testing.T) {
 	t.Parallel()
 	requests, losses, missed := everyRequest(), 0, 0

@@ -6,7 +6,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// guardsBackendPath reports whether r has its own guard and forwards the path unchanged.
+// guardsBackendPath reports whether r has its own access list or authentication and forwards the path unchanged.
 func guardsBackendPath(r *state.Route) bool {
 	return (r.Access.Restricts() || r.Auth.Asks()) && !r.RewritesPrefix() && r.Rewrite.Regex == ""
 }
@@ -39,7 +39,7 @@ func (c *comparison) checkRewrites(r *state.Route) {
 func (c *comparison) checkRewrite(rewriting, guarded *state.Route) {
 	pattern, ok := narrowerHost(rewriting.Match.Host, guarded.Match.Host)
 	if !ok || guarded.Match.PathType == state.PathPrefix && guarded.Match.Path == "/" && rewriting.Rewrite.StripPrefix == "" {
-		return // if a guard covers the whole host, treat replace_prefix as a deliberate exception
+		return // if the whole host is protected, treat replace_prefix as a deliberate exception
 	}
 	for _, w := range c.witnesses(guarded, guarded) {
 		w.Host = sampleHost(pattern)

@@ -7,7 +7,7 @@ import (
 
 const (
 	maxExprs  = 3
-	maxStates = 20_000 // limits the search for one sample
+	maxStates = 20_000 // maximum automaton states to visit when searching for a matching string
 )
 
 // position is a state of the combined automaton: the index of the next instruction in each compiled regular expression.
@@ -41,7 +41,7 @@ func sampleText(exprs ...string) (string, bool) {
 				continue
 			}
 			texts[to] = texts[at] + char
-			if char == "" { // a step that consumes no character goes to the front, which keeps the queue sorted by length
+			if char == "" { // queue steps that consume no character first, so that shorter strings are tried first
 				queue = slices.Insert(queue, 1, to)
 			} else {
 				queue = append(queue, to)
@@ -74,8 +74,8 @@ func advance(progs []*syntax.Prog, at position) (steps []position, char string, 
 	if len(consuming) < len(progs) {
 		return nil, "", len(consuming) == 0
 	}
-	// Look for a character that all instructions accept. Trying the range bounds is enough, because an intersection of
-	// ranges starts at the start of one of them.
+	// Look for a character that all instructions accept. It is enough to try the bounds of their character ranges,
+	// because any intersection begins at the lower bound of one range.
 	candidates := []rune("x1")
 	for _, inst := range consuming {
 		candidates = append(candidates, inst.Rune...)

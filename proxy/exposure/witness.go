@@ -20,7 +20,7 @@ const unused = "~"
 // otherMethod is a placeholder for a method that no route mentions.
 const otherMethod = "OTHER"
 
-// witness is a sample request that represents all requests that are routed the same way. Its path is decoded.
+// witness is a sample request that stands for all requests with the same routing. Its path is decoded.
 type witness struct{ route.Request }
 
 // fields holds the headers of a sample request. It is used by pointer so that the witness type stays comparable.
@@ -138,7 +138,7 @@ func sampleValues(conditions ...map[string]string) url.Values {
 	for _, m := range conditions {
 		for name, value := range m {
 			if expr, ok := strings.CutPrefix(value, "~"); ok {
-				value, _ = sampleText(expr) // without a sample, the request just fails to match this condition
+				value, _ = sampleText(expr) // if no matching value is found, the sample request simply fails this condition
 			} else if value == "*" {
 				value = unused
 			}

@@ -20,7 +20,7 @@ const historySize = 1 << 10
 
 const (
 	framing = 10 + 5 + 8 // the size of the gzip header, the final block and the trailer
-	maxHeld = 4 << 10    // the most input that a Stream holds back
+	maxHeld = 4 << 10    // maximum bytes of input that a Stream buffers before compressing them
 )
 
 // Stream compresses one body. The zero value is ready to use.
@@ -29,7 +29,7 @@ type Stream struct {
 	begun     bool
 	saved     int64  // input bytes minus compressed bytes so far, not counting framing
 	held      []byte // input that has not been compressed yet
-	history   []byte // recent body bytes, used as a dictionary; nil until an input is under historySize
+	history   []byte // recent body bytes, used as a compression dictionary for short inputs; may be nil
 	out       buffer // set only during deflate; a local variable would escape to the heap
 }
 
@@ -89,7 +89,7 @@ func (s *Stream) deflate(dst, piece []byte) (out []byte, size int) {
 	// The output ends with an empty deflate block. Without it, some decoders, including Go's, would not return this
 	// data until more input arrives.
 	s.out = dst
-	_ = flate.StatelessDeflate(&s.out, piece, false, dict) // fails only if Write does
+	_ = flate.StatelessDeflate(&s.out, piece, false, dict) // fails only if writing to s.out fails, which it never does
 	out, s.out = s.out, nil
 	return out, len(out) - len(dst)
 }

@@ -93,7 +93,7 @@ func TestStream_mixedPieceSizes(t *testing.T) {
 	}
 }
 
-// The client must be able to decode each flushed piece before the next one arrives.
+// The client must be able to decompress each flushed part of the body before the next part arrives.
 func TestStream_piecesAreWhole(t *testing.T) {
 	t.Parallel()
 	var s Stream

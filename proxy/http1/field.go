@@ -30,7 +30,7 @@ const (
 	Authorization ID = writtenLast + 1 + iota
 	Expect
 	Via
-	interpretedLast = Via // the highest ID that Head.interpretFields handles
+	interpretedLast = Via // the highest ID of a header that the parser interprets
 )
 
 // IDs of end-to-end headers that the parser only identifies.

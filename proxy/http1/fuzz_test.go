@@ -22,9 +22,9 @@ func seed(f *testing.F, file string) {
 	}
 }
 
-// checkSplit checks that the result, body and trailers do not depend on how the input is split. An error may be
-// reported only at the end of its line, so if the split parse still wants more input, both are repeated with a newline
-// appended.
+// checkSplit checks that the result, body and trailers do not depend on how the input is split. The parser may report
+// an error only at the end of a line, so if the split input is still incomplete, both parses are repeated with a
+// newline appended.
 func checkSplit(t *testing.T, fresh func() message, in []byte, size int, lim *Limits) {
 	t.Helper()
 	why, content, trailers := run(fresh(), in, 0, lim)

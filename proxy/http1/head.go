@@ -39,7 +39,7 @@ const (
 	manyHosts
 	checkedHost
 	hasVia
-	noReuse // the response was repaired or announces a body that it cannot have, so the connection must not be reused
+	noReuse // do not reuse the connection: the response was repaired or announces a forbidden body
 )
 
 // Head holds the parts of a header that requests and responses share. Its slices point into the parsed buffer.
@@ -52,7 +52,7 @@ type Head struct {
 	fields         []Field
 	options        int
 	flags          flags
-	ids            uint64 // has a bit set for each ID that may be present
+	ids            uint64 // bit set of the header IDs that may be present
 	upgrade        []byte
 	host           []byte
 	keepAliveValue []byte // value of the Keep-Alive header
@@ -228,7 +228,7 @@ func (h *Head) reset() {
 func (h *Head) canSkipParse(b []byte, lim *Limits) bool {
 	end := lim.Head
 	if !h.haveFirstLine {
-		end = lim.Line // the first line's limit; leading empty lines may cause a harmless extra parse
+		end = lim.Line // the limit for the first line; leading empty lines at worst cause an extra parse
 	}
 	if len(b) < h.seen || len(b) >= end || bytes.IndexByte(b[h.seen:], '\n') >= 0 {
 		return false

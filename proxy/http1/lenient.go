@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// ParseLenient parses a response header that Parse rejected with the reason refused, provided that it can be repaired
-// unambiguously. It writes a repaired header into buf and parses that strictly. On success it returns the number of
-// bytes consumed from b, and KeepAlive returns false afterwards. Otherwise it returns More or refused.
+// ParseLenient parses a response header that Parse has rejected, provided that it can be repaired unambiguously.
+// refused is the Reason that Parse returned. ParseLenient writes a repaired header into buf and parses that strictly.
+// On success it returns the number of bytes consumed from b, and KeepAlive returns false afterward. Otherwise it
+// returns More or refused.
 //
 // It accepts what both HAProxy and nginx accept, and what RFC 9112 tells proxies to repair. It never guesses where two
 // parsers could disagree on the end of a message.

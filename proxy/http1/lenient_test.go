@@ -30,7 +30,7 @@ func TestResponseReader_lenient(t *testing.T) {
 	}
 }
 
-// Any accepted response must come out valid, regardless of how the input is split.
+// Any response that the lenient parser accepts must be serialized as valid HTTP, regardless of how the input is split.
 func FuzzLenient(f *testing.F) {
 	for _, tc := range readCorpus(f, "lenient.txt") {
 		f.Add(tc.in)

@@ -34,7 +34,7 @@ type ResponseReader struct {
 	err     error  // sticky error, returned once out is empty
 
 	fault atomic.Uint32 // the Reason for the first defect that was repaired in lenient mode
-	until time.Time     // a response that begins at or after this time is the connection's last
+	until time.Time     // the connection is closed after the first response that begins at or after this time
 }
 
 type readerState uint8
@@ -124,7 +124,7 @@ func (r *ResponseReader) Read(p []byte) (int, error) {
 			// all would retry the request.
 			r.out, r.hold, r.err = r.hold[:1], nil, err
 		}
-		// If the source returned an error along with data, it will return that error again on the next read.
+		// An error that came with data can be ignored here, because the source returns it again on the next read.
 	}
 }
 

@@ -84,7 +84,7 @@ func TestResponseReader(t *testing.T) {
 				why = e.Reason
 			}
 			want := tc.out
-			if why == UnaskedResponse && !bytewise { // extra bytes in the same read fail the read without adding a rejection line
+			if why == UnaskedResponse && !bytewise { // trailing bytes in the same read cause a read error, with no extra line in the output
 				want = strings.TrimSuffix(want, refusedText(why))
 			}
 			if joined(out) != joined(want) || why != tc.why {

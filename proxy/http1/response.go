@@ -144,7 +144,7 @@ func (r *Response) frame(verb Verb) {
 		}
 		r.Length = -1
 	case verb == HEAD || r.Status == 304:
-		// Keep Length, which is the size of the body that a GET would return.
+		// There is no body, but keep Length: it is the size of the body that a GET would return.
 	case r.flags&hasChunked != 0:
 		r.Body = ByChunks
 	case r.Length > 0:
@@ -179,8 +179,9 @@ func (r *Response) KeepAliveTimeout() (time.Duration, bool) {
 	return 0, false
 }
 
-// CheckUpgrade verifies that r is a 101 for the protocol to, as returned by [Request.SwitchesTo]. For a WebSocket,
-// accept is the result of AcceptKey for the request's key (RFC 6455 §4.1). It returns BadUpgrade on any mismatch.
+// CheckUpgrade verifies that r is a 101 response that switches to the requested protocol, to, as returned by
+// [Request.SwitchesTo]. For a WebSocket, accept is the result of AcceptKey for the request's key (RFC 6455 §4.1). It
+// returns BadUpgrade on any mismatch.
 func (r *Response) CheckUpgrade(to, accept []byte) Reason {
 	if r.Status != 101 || len(to) == 0 || r.flags&manyUpgrades != 0 || !equalFoldBytes(r.UpgradeTo(), to) {
 		return BadUpgrade

@@ -18,8 +18,8 @@ func Switchable[T text](protocol T) bool {
 }
 
 // SwitchesTo returns the protocol that this request may upgrade to, or nil if its Upgrade header must be ignored (RFC
-// 9110 §7.8). A WebSocket needs a valid handshake. Other [Switchable] protocols may have a body of known length, as
-// docker exec sends.
+// 9110 §7.8). A WebSocket needs a valid handshake. A request for another [Switchable] protocol may have a body of known
+// length, as requests from docker exec do.
 func (r *Request) SwitchesTo() []byte {
 	to := r.UpgradeTo()
 	if len(to) == 0 || r.Body != NoBody && r.Body != ByLength || r.flags&manyUpgrades != 0 || !Switchable(to) || equalFold(to, "websocket") && !r.WebSocket() {

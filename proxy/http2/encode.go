@@ -47,8 +47,8 @@ type sentLine struct {
 	id   uint32 // sequence number of the table entry, or 0
 }
 
-// find moves the line with this hash to the front of the set, and reports whether it was already present. A new line
-// evicts the least recently used one.
+// find moves the cached header with this hash to the front of the set, and reports whether it was already present. A
+// new header evicts the least recently used one.
 func (s *encoderSet) find(hash uint32) (line *sentLine, again bool) {
 	i := 0
 	for i < encoderWays-1 && s[i].hash != hash {
@@ -140,7 +140,7 @@ func (e *Encoder) Field(dst []byte, id http1.ID, name, value []byte) []byte {
 				copy(p[copy(p, name):], value)
 				s.id, *last = e.added, e.added
 				first, mask = 0x40, 0x3f
-				// Adding the entry before the name is encoded is safe, because appendName uses only static table
+				// It is safe to add the table entry before encoding the name, because appendName uses only static table
 				// indexes, which do not shift.
 			}
 		}

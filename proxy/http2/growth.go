@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// MaxWindowSize is the size up to which one window may grow.
+	// MaxWindowSize is the maximum size to which one flow-control window may grow.
 	MaxWindowSize = 8 << 20
 	// NearRTT is the largest round-trip time at which the initial connection window does not limit throughput, even for
 	// a large body.
@@ -14,12 +14,12 @@ const (
 	// AnswerWindow is the initial stream window for a backend's response. It limits how much is buffered while the
 	// client is not reading.
 	AnswerWindow = 256 << 10
-	// responseGrowth limits the total growth of the response windows on one connection.
+	// responseGrowth limits the total bytes by which the flow-control windows for responses on one connection may grow.
 	responseGrowth = 16 << 20
-	// MaxGrowth limits the total growth of all windows on a node.
+	// MaxGrowth limits the total bytes by which all flow-control windows on a node may grow.
 	MaxGrowth = 256 << 20
-	// growthShare limits one growth step to this fraction of the remaining budget, so that a few windows cannot exhaust
-	// it.
+	// growthShare limits a single window increase to 1/growthShare of the remaining budget, so that a few windows
+	// cannot exhaust the budget.
 	growthShare = 8
 )
 

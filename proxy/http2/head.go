@@ -250,7 +250,7 @@ func (h *Head) Request(s Stream) ([]byte, Verdict) {
 		case !h.has(kindAuthority):
 			out = appendLine(out, nameHost, h.host)
 		case !http1.SameHost(h.host, h.authority, h.scheme):
-			return nil, Malformed // RFC 9113 §8.3.1
+			return nil, Malformed // the host header differs from :authority (RFC 9113 §8.3.1)
 		}
 	}
 	if len(h.cookie) > 0 {

@@ -53,7 +53,7 @@ func (h *Head) Response(s Stream, noBody bool) (status int, head []byte, f Frami
 		return h.status, nil, NoBody, h.verdict
 	case !h.has(kindStatus) || h.status == 101, interim && s == Ended: // RFC 9113 §8.6, §8.1
 		return h.status, nil, NoBody, Malformed
-	case !without && s == Ended && h.length > 0: // RFC 9113 §8.1.1
+	case !without && s == Ended && h.length > 0: // the stream ended although content-length announced a body (RFC 9113 §8.1.1)
 		return h.status, nil, NoBody, Malformed
 	}
 	switch {

@@ -23,10 +23,10 @@ func (w *Window) UpdateDue(owed int) bool {
 	return owed >= min(w.Size/2, max(w.Size/8, InitialWindow))
 }
 
-// Path describes the transfer that a window is sized for.
+// Path describes the network path and body transfer for which a flow-control window is sized.
 type Path struct {
 	RTT       time.Duration // round-trip time, or 0 if unknown
-	Remaining int           // body bytes that are known to be coming
+	Remaining int           // body bytes that are still expected, if known
 }
 
 // Grow enlarges the window to suit the measured throughput on p, up to limit. It returns the increase.
@@ -36,7 +36,7 @@ func (w *Window) Grow(now int64, p Path, limit int) int {
 	}
 	in, old, trip := max(time.Duration(now-w.since), 1), w.Size, p.RTT
 	perTrip := int(min(float64(w.consumed)*float64(trip)/float64(in), float64(max(old, w.consumed))))
-	if in < trip { // a short burst may be the whole body, so do not extrapolate beyond the known data
+	if in < trip { // a short burst may be the whole body, so do not extrapolate its rate beyond the body size
 		perTrip = min(perTrip, w.consumed+p.Remaining)
 	}
 	w.Size = nextSize(old, perTrip, limit)

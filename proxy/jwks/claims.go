@@ -101,8 +101,8 @@ func text(v any) string {
 // exactDigits is the number of significant decimal digits that a float64 always preserves.
 const exactDigits = 15
 
-// numberText returns a number in plain decimal form, because some issuers write 42 as 42.0 or 4.2E1. A number that this conversion
-// could round is returned as it was signed.
+// numberText returns a number in plain decimal form, because some issuers write 42 as 42.0 or 4.2E1. If the conversion
+// could lose precision, the number is returned exactly as it appears in the token.
 func numberText(n json.Number) string {
 	mantissa, _, _ := strings.Cut(strings.ToLower(n.String()), "e")
 	digits := strings.Trim(strings.ReplaceAll(mantissa, ".", ""), "-0")

@@ -26,10 +26,10 @@ const (
 	maxSet = 1 << 20 // maximum size of a key set, in bytes
 
 	fetchTimeout = 10 * time.Second
-	// unknownGap is the minimum time between fetches for an unknown key id. Any client can send such an id, so these
-	// fetches must be rate limited.
+	// unknownGap is the minimum time between key set fetches that are triggered by an unknown key ID. Any client can
+	// send such an ID, so these fetches must be rate limited.
 	unknownGap = time.Minute
-	// failedGap is the minimum time between fetches while no keys have been loaded.
+	// failedGap is the minimum time between attempts to fetch the key set while no keys have been loaded.
 	failedGap = 5 * time.Second
 	freshFor  = 15 * time.Minute
 )

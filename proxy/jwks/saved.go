@@ -13,7 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// maxSavedAge limits how long a saved key set is trusted, because the issuer may have revoked its keys since.
+// maxSavedAge limits how long a saved key set is trusted, because the issuer may have revoked its keys in the meantime.
 const maxSavedAge = 24 * time.Hour
 
 // savedSet is the path of a file with the last good key set of a source. A restarted node uses the file if its first fetch fails. The
@@ -40,7 +40,7 @@ func (s savedSet) save(keys []jose.JSONWebKey) error {
 		return err
 	}
 	if err := os.WriteFile(string(s), b, 0o600); err != nil {
-		return errors.Join(err, os.Remove(string(s))) // an older file may hold keys that the issuer has revoked
+		return errors.Join(err, os.Remove(string(s))) // delete the old file, because it may hold keys that the issuer has revoked
 	}
 	return deleteOutdated(filepath.Dir(string(s)))
 }

@@ -132,8 +132,8 @@ func (c *Conn) ResetOnClose() {
 	}
 }
 
-// WatchPeer arranges for a Failed event when a half-closed peer resets the connection. Package net reports a reset only to a read
-// or a write, and reading has ended with the FIN.
+// WatchPeer arranges for a Failed event when a half-closed peer resets the connection. This is needed because package
+// net reports a reset only from Read or Write, and reading stops after the peer's FIN.
 func (c *Conn) WatchPeer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -31,14 +31,14 @@ type Config struct {
 	Engine  Engine
 	Allowed listen.PortRanges // ports that listeners and streams may open; empty allows all
 	// Reserved lists the addresses of the node's other servers. The Keeper never binds them, because at startup it
-	// could otherwise take an address before its server does.
+	// could otherwise take an address before the server that needs it.
 	Reserved []Reserved
 	// Changed, if not nil, is called after the report has changed. It must not block.
 	Changed func()
 	Logger  *slog.Logger
 }
 
-// Reserved is an address that a setting of the node uses.
+// Reserved is an address that one of the node's settings assigns to another server, such as the admin API.
 type Reserved struct {
 	Addr    netip.AddrPort
 	Setting string // such as --api-addr
@@ -49,7 +49,7 @@ type Report struct {
 	Seq    uint64            `json:"seq"` // increases with each new report of a process
 	HTTP   []netip.AddrPort  `json:"http"`
 	HTTPS  []netip.AddrPort  `json:"https"`
-	Owners map[string]Status `json:"owners"` // by Want.Owner
+	Owners map[string]Status `json:"owners"` // keyed by the object that needs the port (Want.Owner)
 }
 
 // Status is the result of opening the ports that one object needs.
@@ -76,7 +76,7 @@ type Keeper struct {
 
 	mu      sync.Mutex // guards the fields below
 	started bool
-	gen     uint64 // the ConfigGen of the view that wants was computed from
+	gen     uint64 // ConfigGen of the view from which the wanted ports were computed
 	wants   []Want
 	fixed   []Socket
 	open    map[key]Socket

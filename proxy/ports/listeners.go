@@ -53,7 +53,7 @@ func (ls *Listeners) add(l *state.Listener, socket netip.AddrPort) {
 	}
 }
 
-// ByAddr reports whether the result of Find depends on the local address.
+// ByAddr reports whether the result of Find depends on the connection's local address.
 func (ls *Listeners) ByAddr() bool { return len(ls.byAddr) > 0 }
 
 // Find returns the listener for a request that arrived at the address local, or nil. The host may have a port. The most

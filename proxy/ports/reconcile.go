@@ -43,7 +43,8 @@ func (k *Keeper) reconcile() {
 	k.publish()
 }
 
-// shareFixed adds w to shared[i] for each fixed socket i that overlaps it, and reports whether there was such a socket.
+// shareFixed assigns w to each overlapping socket that the node's own settings have opened, by adding it to shared at
+// that socket's index. It reports whether there was such a socket.
 func (k *Keeper) shareFixed(w Want, shared [][]Want) (found bool) {
 	for i, s := range k.fixed {
 		if w.Protocol != UDP && overlaps(s.Addr, w.Addr) {
@@ -101,8 +102,8 @@ func (k *Keeper) openGroup(wildcard key, wants []Want) {
 }
 
 // makeRoomForWildcard closes the sockets with specific addresses that would prevent binding the wildcard address.
-// Closing a socket drains its connections, so if binding has already failed for the unchanged Wants in broad, it leaves
-// the sockets open and returns the earlier error.
+// Closing a socket drains its connections, so it must not happen on every retry: if binding has already failed and the
+// Wants in broad are unchanged, the sockets stay open and the earlier error is returned.
 func (k *Keeper) makeRoomForWildcard(wildcard key, broad []Want, byAddr map[netip.AddrPort][]Want) error {
 	for addr := range byAddr {
 		s, open := k.open[key{addr, wildcard.udp}]

@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// minRead is the smallest free space for a read. It fits a ClientHello with a post-quantum key share.
+// minRead is the minimum free buffer space for a read. It is enough for a ClientHello with a post-quantum key share.
 const minRead = 2 << 10
 
 // Conn is a connection whose input can be inspected before it is consumed.

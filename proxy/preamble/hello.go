@@ -9,7 +9,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// Sizes and codes of TLS (RFC 8446 §4 and §5.1).
+// Sizes and type codes defined by TLS (RFC 8446 §4 and §5.1).
 const (
 	recordHeader    = 5
 	recordHandshake = 22

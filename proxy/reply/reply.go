@@ -98,7 +98,7 @@ func (f *Refusal) AppendTo(dst []byte, node string, verb http1.Verb, c http1.Con
 	if !f.bare() {
 		dst = append(append(append(dst, "\r\nContent-Type: "...), contentTypes[r.Wants()]...), "\r\nCache-Control: no-store"...)
 	}
-	if f.Status != http.StatusNoContent && f.Status != http.StatusNotModified { // RFC 9110 §8.6
+	if f.Status != http.StatusNoContent && f.Status != http.StatusNotModified { // a 204 must not have Content-Length, and a 304 needs none (RFC 9110 §8.6)
 		dst = append(dst, "\r\nContent-Length: "...)
 		dst = strconv.AppendInt(dst, int64(len(body)), 10)
 	} else {

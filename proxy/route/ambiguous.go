@@ -54,7 +54,7 @@ func (t *Table) findUnusual(r *Request, host string) (*entry, error) {
 	return e, nil
 }
 
-// precedes reports whether e wins over o. A nil entry loses.
+// precedes reports whether route entry e takes precedence over o. A nil entry has the lowest precedence.
 func (e *entry) precedes(o *entry) bool { return e != nil && (o == nil || e.rank < o.rank) }
 
 // skipsGuard reports whether routing a request by the rule "taken" instead of the rule "other" would bypass an access
@@ -153,8 +153,8 @@ func replacing(with string, spellings ...string) func(string) string {
 	}
 }
 
-// oneReading reports whether all backends agree on the segments of a path: it has no backslash, no encoded slash, and nothing that
-// any backend reads as a dot segment. Only such a path can be rewritten safely.
+// oneReading reports whether all backends split a path into the same segments: it has no backslash, no encoded slash,
+// and nothing that any backend treats as a dot segment. Only such a path can be rewritten safely.
 func oneReading(path string) bool {
 	sent, clean, err := readings(path)
 	if err != nil || sent != clean {
