@@ -26,17 +26,21 @@ func (p *sitePlan) checkProtectedPaths() error {
 		if !slices.ContainsFunc(p.frontend.Hosts, func(h string) bool { return matchesHost(hosts, h) }) {
 			continue
 		}
-		open := slices.DeleteFunc(slices.Clone(p.added), func(host string) bool {
-			return slices.ContainsFunc(protecting, func(other *state.Route) bool {
-				return other.Match.Path == r.Match.Path && other.Match.PathType == r.Match.PathType && matchesHost(other.Match.AllHosts(), host)
-			})
-		})
-		if len(open) > 0 {
+		if open := unprotectedHosts(protecting, r, p.added); len(open) > 0 {
 			return inUse("route/"+r.ID, "route %q protects %s but does not match %s, where that path would be unprotected; run `lbctl set route %s --host '%s'` first",
 				r.ID, r.Match.Path, strings.Join(open, ", "), r.ID, strings.Join(slices.Concat(hosts, open), ","))
 		}
 	}
 	return nil
+}
+
+// unprotectedHosts returns the hosts on which none of the protecting routes matches the path of r.
+func unprotectedHosts(protecting []*state.Route, r *state.Route, hosts []string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+		return slices.ContainsFunc(protecting, func(other *state.Route) bool {
+			return other.Match.Path == r.Match.Path && other.Match.PathType == r.Match.PathType && matchesHost(other.Match.AllHosts(), host)
+		})
+	})
 }
 
 // protectsPool reports whether r restricts access to a pool, or blocks requests with a fixed error response.

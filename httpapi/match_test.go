@@ -77,3 +77,30 @@ func TestWarnings_lostListenersAndRedirect(t *testing.T) {
 		}
 	}
 }
+
+func TestRoutes_addedHostExposesPath(t *testing.T) {
+	t.Parallel()
+	const guarded = `"backend_pool":"p","access":{"allow":["10.0.0.0/8"]}`
+	for _, tt := range []struct {
+		name, admin, match string
+		warns              bool
+	}{
+		{"added host", `"match":{"host":"a.test","path":"/admin"},` + guarded, `{"hosts":["a.test","b.test"]}`, true},
+		{"replaced host", `"match":{"host":"a.test","path":"/admin"},` + guarded, `{"host":"b.test"}`, true},
+		{"fixed error", `"match":{"host":"a.test","path":"/admin"},"respond":{"status":403}`, `{"hosts":["a.test","b.test"]}`, true},
+		{"both hosts protected", `"match":{"hosts":["a.test","b.test"],"path":"/admin"},` + guarded, `{"hosts":["a.test","b.test"]}`, false},
+		{"every host", `"match":{"host":"a.test","path":"/admin"},` + guarded, `{"host":""}`, true},
+		{"unrelated host", `"match":{"host":"c.test","path":"/admin"},` + guarded, `{"hosts":["a.test","b.test"]}`, false},
+		{"unrelated path", `"match":{"host":"a.test","path":"/admin"},` + guarded, `{"hosts":["a.test","b.test"],"path":"/shop"}`, false},
+		{"unprotected", `"match":{"host":"a.test","path":"/admin"},"backend_pool":"p"`, `{"hosts":["a.test","b.test"]}`, false},
+	} {
+		h := newHarness(t)
+		h.do("PUT", "/backends/b", `{"address":"h:1","pool":"p"}`).want(http.StatusCreated)
+		h.do("PUT", "/routes/r", `{"backend_pool":"p","match":{"host":"a.test"}}`).want(http.StatusCreated)
+		h.do("PUT", "/routes/admin", "{"+tt.admin+"}").want(http.StatusCreated)
+		texts := strings.Join(api.Warnings(h.do("PATCH", "/routes/r", `{"match":`+tt.match+`}`).want(http.StatusOK).header), "\n")
+		if got := strings.Contains(texts, "lbctl set route admin --host"); got != tt.warns || !tt.warns && texts != "" {
+			t.Errorf("%s: warnings %q, want a warning: %t", tt.name, texts, tt.warns)
+		}
+	}
+}

@@ -192,6 +192,7 @@ func (a *adviser) route(r *state.Route) {
 	a.checkScheme(r)
 	a.checkUnbound(r)
 	a.checkLostConditions(r)
+	a.checkAddedHosts(r)
 	a.checkOpenRoute(r)
 	a.addCostlyExpressions(r)
 	a.checkCompressTypes(r)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -48,4 +49,42 @@ func (a *adviser) siteLostHost(id, host string) bool {
 		return ok && slices.Contains(f.Hosts, host)
 	}
 	return lists(a.before) && !lists(a.after)
+}
+
+// checkAddedHosts warns if r has gained a host under which it serves a path that another route protects only under r's
+// previous hosts.
+func (a *adviser) checkAddedHosts(r *state.Route) {
+	old, ok := a.before.Route(r.ID)
+	if !ok {
+		return
+	}
+	previous := old.Match.AllHosts()
+	added := slices.DeleteFunc(slices.Clone(r.Match.AllHosts()), func(host string) bool { return matchesHost(previous, host) })
+	everyHost := len(r.Match.AllHosts()) == 0
+	if len(previous) == 0 || len(added) == 0 && !everyHost {
+		return
+	}
+	var protecting []*state.Route
+	for other := range a.after.Routes() {
+		if other.ID != r.ID && mayServePath(r, other) && slices.ContainsFunc(r.Destinations(), func(pool string) bool { return protectsPool(other, pool) }) {
+			protecting = append(protecting, other)
+		}
+	}
+	for _, other := range protecting {
+		hosts := other.Match.AllHosts()
+		if !slices.ContainsFunc(previous, func(host string) bool { return matchesHost(hosts, host) }) {
+			continue
+		}
+		const format = "route %q protects %s but does not match %s, where route %q now serves that path; run `lbctl set route %s --host '%s'`"
+		if everyHost {
+			a.addFirst(fmt.Sprintf(format, other.ID, other.Match.Path, "other hosts", r.ID, other.ID, ""))
+		} else if open := unprotectedHosts(protecting, other, added); len(open) > 0 {
+			a.addFirst(fmt.Sprintf(format, other.ID, other.Match.Path, strings.Join(open, ", "), r.ID, other.ID, strings.Join(slices.Concat(hosts, open), ",")))
+		}
+	}
+}
+
+// mayServePath reports whether r may match the path of other. Regular expressions are assumed to match.
+func mayServePath(r, other *state.Route) bool {
+	return r.Match.PathType == state.PathRegex || other.Match.PathType == state.PathRegex || strings.HasPrefix(other.Match.Path, r.Match.Path)
 }
