@@ -145,7 +145,8 @@ func formatFieldError(cmd *cobra.Command, e api.FieldError) string {
 			return strings.Replace(e.Message, fmt.Sprintf("parameter %q", parameter), "--"+flag, 1)
 		}
 	}
-	if name, ok := exposeArgument(cmd, e.Pointer); ok {
+	predicate := isPredicate(e.Message)
+	if name, ok := exposeArgument(cmd, e.Pointer); ok && predicate {
 		return name + " " + e.Message
 	}
 	inJSON := cmd.Flags().Changed("opts")
@@ -159,17 +160,28 @@ func formatFieldError(cmd *cobra.Command, e api.FieldError) string {
 		}
 	})
 	switch {
-	case (e.Pointer == "/id" || e.Pointer == "/address") && !inJSON && (best == nil || !best.Changed):
+	case best == nil && e.Pointer != "" && !predicate:
+		return e.Pointer + ": " + e.Message
+	case predicate && (e.Pointer == "/id" || e.Pointer == "/address") && !inJSON && (best == nil || !best.Changed):
 		return fmt.Sprintf("the %s %s", e.Pointer[1:], e.Message)
 	case best == nil:
 		return e.String()
 	case best.Changed && !inJSON && strings.HasPrefix(e.Message, "unknown field "): // the node rejects a field that lbctl knows, so it must be running an older version
 		return fmt.Sprintf("--%s is not supported by this node's version (%s); upgrade the nodes", best.Name, e.Message)
-	case strings.HasPrefix(e.Message, "the "): // the message is already a full sentence
+	case !predicate:
 		return fmt.Sprintf("--%s: %s", best.Name, e.Message)
 	}
 	if key, ok := strings.CutPrefix(e.Pointer, best.Annotations[setsField][0]+"/"); ok && best.Value.Type() != "stringSlice" {
 		return fmt.Sprintf("--%s (%s) %s", best.Name, key, e.Message)
 	}
 	return fmt.Sprintf("--%s %s", best.Name, e.Message)
+}
+
+// isPredicate reports whether a validation message starts with a verb, so that the name of the field can be its subject.
+func isPredicate(message string) bool {
+	verb, _, _ := strings.Cut(message, " ")
+	return slices.Contains([]string{
+		"applies", "are", "can", "cannot", "conflicts", "contains", "does", "exceeds", "excludes", "has", "is", "lists", "matches",
+		"may", "must", "names", "needs", "overlaps", "refers", "removes", "repeats", "requires", "uses", "was", "works", "would",
+	}, verb)
 }
