@@ -47,8 +47,8 @@ func (n *Node) membersBelow(protocol uint8) (names []string) {
 // Understands reports whether every member is known to support the given command protocol.
 func (n *Node) Understands(protocol uint8) bool { return len(n.membersBelow(protocol)) == 0 }
 
-// checkProtocol returns ErrOldMember, listing the members to upgrade, unless every member supports cmd.
-func (n *Node) checkProtocol(cmd []byte) error {
+// CheckProtocol returns ErrOldMember, listing the members to upgrade, unless every member supports cmd.
+func (n *Node) CheckProtocol(cmd []byte) error {
 	if n.cfg.CommandProtocol == nil {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (n *Node) applyAsLeader(ctx context.Context, cmds ...[]byte) []result {
 		var err error
 		if !leads {
 			err = fmt.Errorf("%w: %s is not the leader", errNotAccepted, n.ID())
-		} else if err = n.checkProtocol(cmd); err == nil {
+		} else if err = n.CheckProtocol(cmd); err == nil {
 			err = n.checkSpace(cmd)
 		}
 		if results[i].err = err; err == nil {

@@ -45,6 +45,8 @@ type Cluster interface {
 	Remove(ctx context.Context, id string, force bool) error
 	// Transfer transfers leadership to the given voter. If to is "", the leader chooses a voter.
 	Transfer(ctx context.Context, to string) error
+	// CheckProtocol returns state.ErrOldMember unless every member supports the encoded command.
+	CheckProtocol(cmd []byte) error
 }
 
 // ClusterStatus is this node's Raft status. It has the same fields as cluster.Status, so the two types are convertible.

@@ -145,6 +145,11 @@ func (c *call) commitSite(p *sitePlan, part string, dry bool) (api.ExposeResult,
 	changes := changesOf(next, res)
 	switch prior, retried := c.priorChange(p.v); {
 	case dry:
+		if len(changes) > 0 {
+			if err := c.checkProtocol(b.ops); err != nil {
+				return out, nil, err
+			}
+		}
 		c.advise(p.v, next, refsOf(b.ops))
 	case retried && len(changes) == 0:
 		out.Applied, out.Index, changes = true, prior.Index, prior.Objects
@@ -159,6 +164,15 @@ func (c *call) commitSite(p *sitePlan, part string, dry bool) (api.ExposeResult,
 		out.Objects = append(out.Objects, forms.change(o))
 	}
 	return out, next, nil
+}
+
+// checkProtocol returns state.ErrOldMember if a member is too old to apply ops.
+func (c *call) checkProtocol(ops []state.Op) error {
+	cmd, err := state.Encode(c.command(ops))
+	if err != nil {
+		return err
+	}
+	return c.s.cfg.Cluster.CheckProtocol(cmd)
 }
 
 // siteBatch validates the operations of a plan like those of a transaction, and encrypts their secrets.

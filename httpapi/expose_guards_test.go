@@ -83,3 +83,13 @@ func TestExpose_warnings(t *testing.T) {
 		t.Errorf("turning off HTTPS warned %s, want warnings about the login and HSTS, and no advice to redirect", got)
 	}
 }
+
+func TestExpose_dryRunWithOldMember(t *testing.T) {
+	t.Parallel()
+	const site = `{"hosts":["a.test"],"backends":["h:1"]}`
+	h := newHarness(t)
+	h.expose(site)
+	h.fake.ProtocolErr = fmt.Errorf("%w: upgrade n3", state.ErrOldMember)
+	h.do(http.MethodPost, "/expose?dry_run=true", site).want(http.StatusOK) // an unchanged site needs no command
+	h.do(http.MethodPost, "/expose?dry_run=true", `{"hosts":["b.test"],"backends":["h:1"]}`).problem(http.StatusConflict, api.CodeOldMember)
+}

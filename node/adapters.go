@@ -92,6 +92,8 @@ func (a apiCluster) Remove(ctx context.Context, id string, force bool) error {
 	return a.c.Remove(ctx, id, force)
 }
 
+func (a apiCluster) CheckProtocol(cmd []byte) error { return a.c.CheckProtocol(cmd) }
+
 func (a apiCluster) Transfer(ctx context.Context, to string) error {
 	return a.c.Transfer(ctx, to)
 }

@@ -24,6 +24,7 @@ type Fake struct {
 	ClusterStatus httpapi.ClusterStatus
 	Nodes         []httpapi.Member
 	ClusterErr    error // returned by Remove, Transfer and the node commands
+	ProtocolErr   error // returned by CheckProtocol
 	Removed       []string
 	Transferred   []string
 
@@ -117,6 +118,13 @@ func (f *Fake) Transfer(_ context.Context, to string) error {
 	}
 	f.Transferred = append(f.Transferred, to)
 	return nil
+}
+
+// CheckProtocol implements httpapi.Cluster.
+func (f *Fake) CheckProtocol([]byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.ProtocolErr
 }
 
 // Local implements httpapi.Stats.
