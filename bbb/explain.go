@@ -47,7 +47,7 @@ func (g *Gateway) Explain(path, host, query string) (out Explanation) {
 	switch {
 	case known && !(moves && call == "create"):
 		out.Pick = m.BackendID
-		out.Notes = append(out.Notes, fmt.Sprintf("meeting %q is on %s since index %d: all its calls go to that server", id, m.BackendID, m.Reserved))
+		out.Notes = append(out.Notes, fmt.Sprintf("meeting %q has been on %s since index %d, so all its calls go to that server", id, m.BackendID, m.Reserved))
 		return out
 	case known:
 		out.Notes = append(out.Notes, fmt.Sprintf("meeting %q is on %s, which has been down for longer than move_after, so the meeting would be recreated on another server", id, m.BackendID))

@@ -103,7 +103,7 @@ func ParseURLs(list string) ([]string, error) {
 		out = append(out, u)
 	}
 	if len(out) == 0 {
-		return nil, errors.New("no API address: write http://host:port, or several addresses separated by commas")
+		return nil, errors.New("no API address given: use http://host:port, or several addresses separated by commas")
 	}
 	return out, nil
 }
@@ -118,15 +118,15 @@ func parseURL(s string) (string, error) {
 	}
 	u, err := url.Parse(raw)
 	if err != nil {
-		return "", fmt.Errorf("API address %q is not a valid URL: write http://host:port", s)
+		return "", fmt.Errorf("API address %q is not a valid URL: use the form http://host:port", s)
 	}
 	switch {
 	case u.Scheme != "http" && u.Scheme != "https":
 		return "", fmt.Errorf("API address %q: the scheme must be http or https", s)
 	case u.Hostname() == "":
-		return "", fmt.Errorf("API address %q has no host: write http://host:port", s)
+		return "", fmt.Errorf("API address %q has no host: use the form http://host:port", s)
 	case u.User != nil:
-		return "", fmt.Errorf("API address of %s must not contain a user name or password: use a token", u.Host)
+		return "", fmt.Errorf("the API address for %s must not contain a user name or password: use a token instead", u.Host)
 	case u.RawQuery != "" || u.Fragment != "" || u.ForceQuery:
 		return "", fmt.Errorf("API address %q must not contain a query or fragment", s)
 	}

@@ -322,10 +322,10 @@ func TestConfig_validate(t *testing.T) {
 		{"bad address", "Addr", func(c *Config) { c.Addr = "nowhere" }},
 		{"bad join", "Join", func(c *Config) { c.Join = []string{"nowhere"} }},
 		{"expect alone", "BootstrapExpect is 3", func(c *Config) { c.BootstrapExpect = 3 }},
-		{"negative expect", "BootstrapExpect is -1", func(c *Config) { c.BootstrapExpect = -1 }},
+		{"negative expect", "BootstrapExpect must not be negative, got -1", func(c *Config) { c.BootstrapExpect = -1 }},
 		{"lone non-voter", "non-voter", func(c *Config) { c.NonVoter = true }},
-		{"lease over heartbeat", "Lease is 1m0s", func(c *Config) { c.Timing.Lease = time.Minute }},
-		{"election under heartbeat", "Election is 100ms", func(c *Config) { c.Timing.Election = 100 * time.Millisecond }},
+		{"lease over heartbeat", "Lease must be at most Heartbeat", func(c *Config) { c.Timing.Lease = time.Minute }},
+		{"election under heartbeat", "Election must be at least", func(c *Config) { c.Timing.Election = 100 * time.Millisecond }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

@@ -158,11 +158,11 @@ func (t Timing) validate() error {
 		{"Retry", t.Retry, time.Millisecond},
 	} {
 		if f.have < f.min {
-			return fmt.Errorf("timing %s is %v, must be at least %v", f.name, f.have, f.min)
+			return fmt.Errorf("timing %s must be at least %v, got %v", f.name, f.min, f.have)
 		}
 	}
 	if t.Lease > t.Heartbeat {
-		return fmt.Errorf("timing Lease is %v, must be at most Heartbeat (%v)", t.Lease, t.Heartbeat)
+		return fmt.Errorf("timing Lease must be at most Heartbeat (%v), got %v", t.Heartbeat, t.Lease)
 	}
 	return nil
 }
@@ -177,9 +177,9 @@ func (c *Config) Validate() error {
 	case c.NodeID != "" && !disk.ValidNodeID(c.NodeID):
 		return fmt.Errorf("cluster config: invalid node id %q: use 1 to 63 characters from a-z 0-9 . _ -, starting with a letter or digit", c.NodeID)
 	case c.Reserve < 0:
-		return fmt.Errorf("cluster config: Reserve is %d, must be 0 or more", c.Reserve)
+		return fmt.Errorf("cluster config: Reserve must not be negative, got %d", c.Reserve)
 	case c.BootstrapExpect < 0:
-		return fmt.Errorf("cluster config: BootstrapExpect is %d, must be 0 or more", c.BootstrapExpect)
+		return fmt.Errorf("cluster config: BootstrapExpect must not be negative, got %d", c.BootstrapExpect)
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("cluster config: BootstrapExpect is %d, which requires Join addresses to find the other nodes", c.BootstrapExpect)
 	case c.NonVoter && (c.BootstrapExpect > 0 || len(c.Join) == 0):

@@ -64,7 +64,7 @@ func (r keyRing) find(id string) int {
 // with returns a copy of the key ring with k appended and the generation incremented.
 func (r keyRing) with(k transport.Key) (keyRing, error) {
 	if len(r.keys) == transport.MaxKeys {
-		return r, fmt.Errorf("%w: the limit of %d keys is reached: remove an unused key first", ErrNotSafe, len(r.keys))
+		return r, fmt.Errorf("%w: the limit of %d keys has been reached: remove an unused key first", ErrNotSafe, len(r.keys))
 	}
 	return keyRing{r.generation + 1, append(slices.Clone(r.keys), k)}, nil
 }

@@ -130,9 +130,9 @@ func TestNextRing(t *testing.T) {
 			"remove while a member uses it", ringOf(4, 2, 1),
 			keyRequest{Op: keyRemove, ID: id(1)},
 			map[string]ringSummary{"a": ringOf(4, 2, 1).summary(), "b": two.summary()},
-			nil, ringOf(4, 2, 1), ErrNotSafe, "b is not known to use key " + id(2),
+			nil, ringOf(4, 2, 1), ErrNotSafe, "cannot confirm that b uses key " + id(2),
 		},
-		{"remove with a member down", two, keyRequest{Op: keyRemove, ID: id(2)}, all(two), []string{"c"}, two, ErrNotSafe, "c is not known"},
+		{"remove with a member down", two, keyRequest{Op: keyRemove, ID: id(2)}, all(two), []string{"c"}, two, ErrNotSafe, "cannot confirm that c uses"},
 		{"remove with a member down, forced", two, keyRequest{Op: keyRemove, ID: id(2), Force: true}, all(two), []string{"c"}, ringOf(4, 1), nil, ""},
 		{"something newer", two, keyRequest{Op: "split"}, all(two), nil, two, ErrNotSafe, "upgrade"},
 	} {

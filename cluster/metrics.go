@@ -34,7 +34,7 @@ func (m Metrics) WriteMetrics(w *telemetry.Writer) {
 	if free >= 0 { // negative if the operating system does not report it
 		gauge("lb_data_dir_free_bytes", "Free space on the disk that holds the data directory.", float64(free))
 	}
-	if w.Single("lb_node_read_only", "1 if the disk is full, so that this node rejects configuration changes while it is the leader.", telemetry.Gauge) {
+	if w.Single("lb_node_read_only", "1 if this node's disk is full, in which case it rejects configuration changes while it is the leader.", telemetry.Gauge) {
 		w.Bool(full)
 	}
 

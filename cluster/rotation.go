@@ -259,7 +259,7 @@ func nextRing(ring keyRing, req keyRequest, held map[string]ringSummary, silent 
 		}
 		others := membersWithout(held, func(r ringSummary) bool { return r.IDs[0] == ring.keys[0].Fingerprint() })
 		if others = append(others, silent...); len(others) > 0 && !req.Force {
-			return ring, "", fmt.Errorf("%w: %s is not known to use key %s and may need key %s to connect: restart the node, remove it from the cluster, or force the change",
+			return ring, "", fmt.Errorf("%w: cannot confirm that %s uses key %s, so it may still need key %s to connect: restart the node, remove it from the cluster, or force the change",
 				ErrNotSafe, strings.Join(others, ", "), ring.keys[0].Fingerprint(), req.ID)
 		}
 		return next, req.ID, nil

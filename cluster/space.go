@@ -72,7 +72,7 @@ func (n *Node) checkSpace(cmd []byte) error {
 		case n.spaceKick <- struct{}{}:
 		default:
 		}
-		return fmt.Errorf("%w: the disk of %s is full, and %s is about to become the leader", errNotAccepted, n.ID(), to)
+		return fmt.Errorf("%w: the disk on %s is full, and %s is about to become the leader", errNotAccepted, n.ID(), to)
 	}
 	return fmt.Errorf("%w: the leader %s has only %s free in its data directory, and no other voter can take over: %s",
 		ErrStoreFull, n.ID(), n.space.FreeText(), n.space.Fix())

@@ -182,7 +182,7 @@ func (c *call) importRecording() (any, error) {
 // 401 and 403 into 500.
 func (c *call) authRecording() (any, error) {
 	if !c.s.cfg.Recordings.Allows(c.r, c.r.Header.Get("X-Resource-Path")) {
-		return nil, fail(http.StatusForbidden, "X-Resource-Path is not a recording that this client may access")
+		return nil, fail(http.StatusForbidden, "X-Resource-Path does not refer to a recording that this client may access")
 	}
 	return message("OK"), nil
 }

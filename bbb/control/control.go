@@ -269,7 +269,7 @@ func (c *Control) endCopy(ctx context.Context, i instance.Instance) {
 		c.cfg.Logger.Warn("cannot end a stale copy of a meeting", "backend", i.Backend, "error", err)
 		return
 	}
-	c.cfg.Logger.Info("a stale copy of a meeting was ended", "backend", i.Backend, "meeting", i.ServerID)
+	c.cfg.Logger.Info("ended a stale copy of a meeting", "backend", i.Backend, "meeting", i.ServerID)
 }
 
 // password returns the moderator password, which older servers require to end a meeting. gone is true if the server

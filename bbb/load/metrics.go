@@ -54,7 +54,7 @@ func (m Metrics) writeTenants(w *telemetry.Writer, v *state.View) {
 		name, help string
 		people     bool
 	}{
-		{"lb_bbb_tenant_meetings", "Meetings of the tenant on all servers.", false},
+		{"lb_bbb_tenant_meetings", "Number of the tenant's meetings across all servers.", false},
 		{"lb_bbb_tenant_attendees", "Attendees in the tenant's meetings.", true},
 	} {
 		if !w.Family(family.name, family.help, telemetry.Gauge) {

@@ -168,12 +168,12 @@ func (p *Poller) poll(ctx context.Context, index uint64, b *state.Backend) {
 	if out.Err != nil {
 		p.cfg.Table.Failed(b.ID, out.Err)
 		if first {
-			p.cfg.Logger.Warn("cannot list the meetings of a BigBlueButton server", "backend", b.ID, "error", out.Err)
+			p.cfg.Logger.Warn("cannot list the meetings on a BigBlueButton server", "backend", b.ID, "error", out.Err)
 		}
 	} else {
 		p.cfg.Table.AskedAt(b.ID, index)
 		if first {
-			p.cfg.Logger.Info("listing the meetings of a BigBlueButton server works again", "backend", b.ID, "meetings", len(out.Running))
+			p.cfg.Logger.Info("can list the meetings on a BigBlueButton server again", "backend", b.ID, "meetings", len(out.Running))
 		}
 	}
 	if p.cfg.Polled != nil {

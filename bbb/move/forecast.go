@@ -50,7 +50,7 @@ func Forecast(v *state.View, running []*instance.Instance) []api.MeetingForecast
 			case i.Spare(v):
 				add(k, i, ended, "an empty copy that this cluster created; attendees join the meeting on "+first.Backend)
 			default:
-				add(k, i, duplicate, "keeps running, but new attendees join on "+first.Backend)
+				add(k, i, duplicate, "keeps running, but new attendees join the meeting on "+first.Backend)
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func reach(v *state.View, i *instance.Instance) (k state.MeetingKey, why string)
 		if key = cmp.Or(key, i.Tenant); key != "" {
 			return state.MeetingKey{ID: i.ServerID}, fmt.Sprintf("no frontend has the key %q", key)
 		}
-		return state.MeetingKey{ID: i.ServerID}, "it was not created through a balancer"
+		return state.MeetingKey{ID: i.ServerID}, "the meeting was not created through a load balancer"
 	}
 	switch b, there := v.Backend(i.Backend); {
 	case !ok:

@@ -43,8 +43,8 @@ func TestForecast(t *testing.T) {
 		want, why string
 	}{
 		{running{on("b", room, 3), breakout}, "kept", ""},
-		{running{on("a", room, 0), on("b", room, 3)}, "duplicate kept", "join on b"},
-		{running{on("a", known, 9), on("b", known, 1)}, "duplicate kept", "join on b"},
+		{running{on("a", room, 0), on("b", room, 3)}, "duplicate kept", "join the meeting on b"},
+		{running{on("a", known, 9), on("b", known, 1)}, "duplicate kept", "join the meeting on b"},
 		{running{on("a", known, 9), on("b", known, 0)}, "kept duplicate", ""},
 		{running{own, on("b", room, 3)}, "ended kept", "empty copy"},
 		{running{on("new", room, 3)}, "unreachable", "not enabled"},

@@ -31,14 +31,14 @@ func Recordings(v *state.View, frontend string, in api.RecordingsInput) (changes
 			out.Refused = append(out.Refused, fmt.Sprintf("recording %.140q: its %s", r.ID, fault))
 			continue
 		case twice:
-			out.Refused = append(out.Refused, fmt.Sprintf("recording %q: it is listed twice; the first entry is used", r.ID))
+			out.Refused = append(out.Refused, fmt.Sprintf("recording %q is listed twice; using the first entry", r.ID))
 			continue
 		case !known:
 			out.Created++
 			changes = append(changes, []state.BBBOp{put(r)})
 			continue
 		case old.Frontend != frontend:
-			out.Refused = append(out.Refused, fmt.Sprintf("recording %q: it belongs to frontend %s here", r.ID, old.Frontend))
+			out.Refused = append(out.Refused, fmt.Sprintf("recording %q belongs to frontend %s in this cluster", r.ID, old.Frontend))
 			continue
 		case replace:
 			ops = replaced(old, r)

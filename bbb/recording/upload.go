@@ -106,7 +106,7 @@ func (s *Service) verifyUpload(r *http.Request, call string) (sign.Params, error
 	expires, err := strconv.ParseInt(p.Get("expires"), 10, 64)
 	now := s.cfg.Now()
 	if at := time.Unix(expires, 0); err != nil || now.After(at) || at.After(now.Add(maxExpires)) {
-		return nil, errUpload{http.StatusUnauthorized, "expires must be a time within the next 24 hours, in seconds since 1970"}
+		return nil, errUpload{http.StatusUnauthorized, "expires must be a Unix timestamp (in seconds) within the next 24 hours"}
 	}
 	return p, nil
 }
@@ -189,7 +189,7 @@ func uploadError(err error) error {
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		return errUpload{http.StatusRequestEntityTooLarge, fmt.Sprintf("the archive has more than %d bytes", large.Limit)}
+		return errUpload{http.StatusRequestEntityTooLarge, fmt.Sprintf("the archive is larger than %d bytes", large.Limit)}
 	case errors.Is(err, tar.ErrHeader), errors.Is(err, io.ErrUnexpectedEOF):
 		return badUpload("the tar archive is invalid or truncated")
 	}

@@ -46,7 +46,7 @@ func (r Request) Params() (p Params, checksum string, err error) {
 	}
 	for _, q := range form {
 		if seen[q.Name] {
-			return nil, "", fmt.Errorf("%w: %q is in the query and in the body", ErrTwice, q.Name)
+			return nil, "", fmt.Errorf("%w: %q appears in both the query and the body", ErrTwice, q.Name)
 		}
 	}
 	all := append(query, form...)

@@ -111,7 +111,7 @@ func (w *walker) enter(t token) error {
 	case n == 0:
 		w.roots++
 	case n >= MaxDepth:
-		return fmt.Errorf("%w: elements are nested more than %d deep", ErrTooLarge, MaxDepth)
+		return fmt.Errorf("%w: elements are nested more than %d levels deep", ErrTooLarge, MaxDepth)
 	default:
 		w.stack[n-1].parent = true
 	}

@@ -76,7 +76,7 @@ func checkBoltFile(f io.ReaderAt, size int64) error {
 	c := &boltChecker{f: f, meta: meta, seen: make(map[uint64]bool)}
 	if meta.freelist != boltNoFreelist {
 		if meta.freelist < 2 || meta.freelist >= meta.high {
-			return fmt.Errorf("freelist page %d is outside of the file", meta.freelist)
+			return fmt.Errorf("freelist page %d is out of range", meta.freelist)
 		}
 		if err := c.freelist(meta.freelist); err != nil {
 			return err
@@ -128,7 +128,7 @@ func parseBoltMeta(b []byte) (boltMeta, bool) {
 // page reads a page and its overflow pages, and returns the flags, element count and body.
 func (c *boltChecker) page(id uint64) (flags, count uint16, body []byte, err error) {
 	if id < 2 || id >= c.meta.high {
-		return 0, 0, nil, fmt.Errorf("page %d is outside of the file", id)
+		return 0, 0, nil, fmt.Errorf("page %d is out of range", id)
 	}
 	if c.seen[id] {
 		return 0, 0, nil, fmt.Errorf("page %d is used twice", id)

@@ -92,7 +92,7 @@ func (s *Space) Open() {
 	s.isFull.Store(!s.held)
 	_ = s.Check(0)
 	if s.Full() {
-		s.log.Error("the disk under the data directory is full", "dir", s.dir, "free_bytes", s.lastFree.Load(), "fix", s.Fix())
+		s.log.Error("the disk that holds the data directory is full", "dir", s.dir, "free_bytes", s.lastFree.Load(), "fix", s.Fix())
 	}
 }
 
@@ -139,10 +139,10 @@ func (s *Space) Check(need int64) error {
 func (s *Space) setFull(full bool, free int64) {
 	s.isFull.Store(full)
 	if full {
-		s.log.Error("the disk under the data directory is full: released the reserve file; changes will go through another leader or be rejected",
+		s.log.Error("the disk that holds the data directory is full: released the reserve file; changes will go through another leader or be rejected",
 			"dir", s.dir, "free_bytes", free, "fix", s.Fix())
 	} else {
-		s.log.Info("the disk under the data directory has free space again", "dir", s.dir, "free_bytes", free)
+		s.log.Info("the disk that holds the data directory has free space again", "dir", s.dir, "free_bytes", free)
 	}
 	s.onChange()
 }

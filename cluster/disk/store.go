@@ -218,7 +218,7 @@ func (s *Store) checkLog(log Backend, snap *raft.SnapshotMeta) error {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 		if l.Index != i || l.Term < term {
-			return fmt.Errorf("entry %d has index %d and term %d after term %d", i, l.Index, l.Term, term)
+			return fmt.Errorf("entry %d is out of sequence: it has index %d and term %d, and the previous entry has term %d", i, l.Index, l.Term, term)
 		}
 		term = l.Term
 		s.trackEntry(&l)

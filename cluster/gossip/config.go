@@ -107,7 +107,7 @@ func (c Config) Validate() error {
 		return errors.New("gossip: Streams is missing")
 	}
 	if _, port, err := net.SplitHostPort(c.Addr); err != nil || port == "0" || port == "" {
-		return fmt.Errorf("gossip: Addr %q: want host:port with the port of the cluster's TCP side", c.Addr)
+		return fmt.Errorf("gossip: Addr must be host:port with the cluster's TCP port, got %q", c.Addr)
 	}
 	for i, k := range c.Keys {
 		if err := memberlist.ValidateKey(k); err != nil {
@@ -131,7 +131,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.ProbeTimeout > 0 && c.ProbeInterval > 0 && c.ProbeTimeout >= c.ProbeInterval {
-		return fmt.Errorf("gossip: ProbeTimeout %v, want less than ProbeInterval %v", c.ProbeTimeout, c.ProbeInterval)
+		return fmt.Errorf("gossip: ProbeTimeout (%v) must be less than ProbeInterval (%v)", c.ProbeTimeout, c.ProbeInterval)
 	}
 	if c.MaxQueued < 0 {
 		return fmt.Errorf("gossip: MaxQueued %d is negative", c.MaxQueued)

@@ -43,7 +43,7 @@ func (m Meta) Validate() error {
 		{"Version", m.Version, maxVersion},
 	} {
 		if len(f.value) > f.limit {
-			return fmt.Errorf("gossip metadata: %s has %d bytes, the limit is %d", f.name, len(f.value), f.limit)
+			return fmt.Errorf("gossip metadata: %s is %d bytes long, but the limit is %d", f.name, len(f.value), f.limit)
 		}
 	}
 	if m.Proto[0] > m.Proto[1] {

@@ -52,7 +52,7 @@ func TestMeta_Validate(t *testing.T) {
 		want string
 	}{
 		{Meta{}, ""},
-		{Meta{API: strings.Repeat("x", maxAddr+1)}, "API has 129 bytes"},
+		{Meta{API: strings.Repeat("x", maxAddr+1)}, "API is 129 bytes long"},
 		{Meta{Proxy: strings.Repeat("x", maxAddr+1)}, "Proxy"},
 		{Meta{Version: strings.Repeat("x", maxVersion+1)}, "Version"},
 		{Meta{Proto: [2]uint8{2, 1}}, "range 2..1"},
@@ -75,7 +75,7 @@ func TestConfig_Validate(t *testing.T) {
 		"no cluster id":  {func(c *Config) { c.ClusterID = "" }, "ClusterID"},
 		"long id":        {func(c *Config) { c.NodeID = strings.Repeat("n", 256) }, "256"},
 		"no streams":     {func(c *Config) { c.Streams = nil }, "Streams"},
-		"port 0":         {func(c *Config) { c.Addr = "127.0.0.1:0" }, "port of the cluster's TCP side"},
+		"port 0":         {func(c *Config) { c.Addr = "127.0.0.1:0" }, "the cluster's TCP port"},
 		"short key":      {func(c *Config) { c.Keys = [][]byte{testKey(1), {1}} }, "key 2"},
 		"negative":       {func(c *Config) { c.PushPullInterval = -1 }, "PushPullInterval"},
 		"probe too long": {func(c *Config) { c.ProbeTimeout = c.ProbeInterval }, "ProbeTimeout"},

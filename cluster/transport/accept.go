@@ -134,7 +134,7 @@ func (m *Mux) logInbound(addr string, err error) {
 	case isKeyError(err):
 		m.peerLog.print(slog.LevelWarn, h+" key", "cluster connection refused: the peer has a different cluster key", "peer", addr, "fix", adviseKey)
 	case errors.As(err, &notTLS), errors.Is(err, errHello):
-		m.peerLog.print(slog.LevelWarn, h+" alien", "cluster connection refused: the peer is not an lbnode", "peer", addr, "error", err)
+		m.peerLog.print(slog.LevelWarn, h+" alien", "cluster connection refused: the peer is not an lbnode process", "peer", addr, "error", err)
 	default: // port scans, TCP health checks, timeouts and disconnects
 		m.peerLog.print(slog.LevelDebug, h+" other", "cluster connection not established", "peer", addr, "error", err)
 	}

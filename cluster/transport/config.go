@@ -98,7 +98,7 @@ func (c Config) Validate() error {
 		return errors.New("cluster transport: Identity is missing")
 	}
 	if id := c.Identity(); id.NodeID == "" || len(id.NodeID) > maxID || len(id.ClusterID) > maxID {
-		return fmt.Errorf("cluster transport: node id %q must not be empty, and it and cluster id %q must be at most %d bytes", id.NodeID, id.ClusterID, maxID)
+		return fmt.Errorf("cluster transport: node id %q must not be empty, and neither it nor cluster id %q may be longer than %d bytes", id.NodeID, id.ClusterID, maxID)
 	}
 	if id := c.Identity(); id.NodeID != printable(id.NodeID) || id.ClusterID != printable(id.ClusterID) {
 		return fmt.Errorf("cluster transport: node id %q or cluster id %q has unprintable characters", id.NodeID, id.ClusterID)

@@ -42,7 +42,7 @@ func LabKey() Key {
 // line's content.
 func ParseKeys(data []byte) ([]Key, error) {
 	if len(data) > maxKeyFile {
-		return nil, fmt.Errorf("key file: %d bytes exceeds the limit of %d: check the path (`lbnode keygen` generates a key)", len(data), maxKeyFile)
+		return nil, fmt.Errorf("key file: its size (%d bytes) exceeds the limit of %d: check the path (`lbnode keygen` generates a key)", len(data), maxKeyFile)
 	}
 	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
 	var keys []Key

@@ -94,7 +94,7 @@ could lock you out. The rollback does not undo other changes made in the meantim
 
 func (a *app) exportCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "export", Short: "Print the configuration in the format of apply", Args: noArgs,
+		Use: "export", Short: "Print the configuration in the format that lbctl apply accepts", Args: noArgs,
 		Long: `Print the configuration in the format that apply reads: YAML, or JSON with -o json. Default values, secrets and backends that
 are being removed are omitted. Applying the file to the same cluster keeps the existing secrets.
 
@@ -181,7 +181,7 @@ func checkPrune(m *manifest.Manifest, files []string, prune bool) error {
 	if !prune || len(blank) == 0 {
 		return nil
 	}
-	return invalidError(fmt.Sprintf("%s is empty, and --prune would delete the objects that it should list; nothing was changed", strings.Join(blank, ", ")))
+	return invalidError(fmt.Sprintf("%s is empty, so --prune would delete any objects that are meant to be defined there; nothing was changed", strings.Join(blank, ", ")))
 }
 
 // addSourceLocations adds the source file and line of each object to the validation errors for a merged document.

@@ -26,7 +26,7 @@ func backendResource() *resource {
 			{flag: "load-factor", path: "load_factor", typ: decimalField, usage: "multiplier for the load that the backend reports (default 1)"},
 			{flag: "max-connections", path: "max_connections", typ: numberField, usage: "maximum concurrent requests from each node; 0 uses the pool's limit"},
 			{flag: "backup", path: "backup", typ: toggleField, usage: "use this backend only when no other backend in the pool is usable"},
-			{flag: "secret", path: "bbb.secrets", typ: listField, usage: "API secret of a BigBlueButton server, never shown; repeatable, replaces the whole list, and the first one signs requests"},
+			{flag: "secret", path: "bbb.secrets", typ: listField, usage: "API secret of a BigBlueButton server (never shown); repeat to list several, replacing the current list; the first secret signs requests"},
 			{flag: "agent-ref", path: "bbb.agent_ref", usage: "identifier of the agent that reports for this BigBlueButton server"},
 			{flag: "max-meetings", path: "bbb.max_meetings", typ: numberField, usage: "maximum concurrent meetings on a BigBlueButton server; 0 means no limit"},
 			{flag: "max-attendees", path: "bbb.max_attendees", typ: numberField, usage: "number of attendees at which a BigBlueButton server stops getting new meetings; 0 means no limit"},
@@ -39,7 +39,7 @@ func backendResource() *resource {
 		},
 		place: func(doc map[string]any, arg string) error {
 			if !put(doc, []string{"address"}, arg) {
-				return usagef("the address is given twice: as %q and in -j", arg)
+				return usagef("the address was given twice: as the argument %q and in -j", arg)
 			}
 			return nil
 		},

@@ -49,7 +49,7 @@ func poolBBBFacts(p api.Pool) []fact {
 	}
 	kind := "BigBlueButton servers"
 	if p.BBB.Watching {
-		kind += ", observed only until the first tenant request"
+		kind += ", in watching mode until the first tenant request"
 	} else if p.BBB.Exclusive {
 		kind += ", used only by this cluster"
 	}

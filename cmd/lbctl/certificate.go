@@ -20,10 +20,10 @@ func certificateResource() *resource {
 		name: "certificate", path: "certificates", args: "ID", needs: []string{"id"}, input: reflect.TypeFor[api.CertificateInput](),
 		fields: []field{
 			{flag: "cert-file", path: "certificate", typ: fileField, usage: "PEM file with the certificate and its chain"},
-			{flag: "key-file", path: "private_key", typ: fileField, usage: "PEM file with the private key; it is encrypted with the cluster key and never shown"},
+			{flag: "key-file", path: "private_key", typ: fileField, usage: "PEM file with the private key; the key is stored encrypted with the cluster key and never shown"},
 			{flag: "names", path: "names", typ: listField, usage: "host names to order a certificate for, instead of uploading files: www.example.com,example.com"},
-			{flag: "issuer", path: "issuers", typ: listField, usage: "issuer that issues and renews the certificate; if repeated, the next one is tried when one fails"},
-			{flag: "key-type", path: "key_type", usage: "type of key to order the certificate for: ecdsa or rsa (default ecdsa)"},
+			{flag: "issuer", path: "issuers", typ: listField, usage: "issuer to obtain the certificate from; repeat to add fallbacks, which are tried in order"},
+			{flag: "key-type", path: "key_type", usage: "key type for the ordered certificate: ecdsa or rsa (default ecdsa)"},
 			{flag: "host", path: "hosts", typ: listField, usage: "additional host name or *.suffix to serve the certificate for; repeatable, replaces the whole list"},
 		},
 		settle: awaitCertificate, until: "wait until the certificate is issued",
@@ -134,7 +134,7 @@ func awaitCertificate(ctx context.Context, a *app, id string) error {
 		case <-ctx.Done():
 			pause.Stop()
 			a.progress(nil, nil, 0)
-			a.notef("certificate %s has not been issued yet: %s; the order continues, and `lbctl show certificate %s` shows its progress", id, sanitize(firstOf(last[id], "no node responded")), id)
+			a.notef("certificate %s has not been issued yet: %s; the order is still in progress, and `lbctl show certificate %s` shows its status", id, sanitize(firstOf(last[id], "no node responded")), id)
 			return errIncomplete
 		}
 	}

@@ -273,7 +273,7 @@ func nodesSummary(nodes []api.Node) string {
 			bad = append(bad, sanitize(n.ID+" is "+nodeStatus(api.Node{Status: n.Status})))
 		}
 		if n.StoreFull {
-			bad = append(bad, sanitize("the disk of "+n.ID+" is full"))
+			bad = append(bad, sanitize("the disk on "+n.ID+" is full"))
 		}
 		if n.Leader {
 			leader = n.ID

@@ -19,7 +19,7 @@ func (a *app) exampleCmd() *cobra.Command {
 		names = append(names, n.name)
 	}
 	return &cobra.Command{
-		Use: "example [KIND]", Short: "Print an example file for apply, or the fields of one kind of object", Args: wantArgs(0, 1, "KIND"),
+		Use: "example [KIND]", Short: "Print an example file for lbctl apply, or list the fields of one kind of object", Args: wantArgs(0, 1, "KIND"),
 		ValidArgsFunction: oneOf(names...),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -30,7 +30,7 @@ func (a *app) exampleCmd() *cobra.Command {
 			if i < 0 {
 				return usagef("the kind must be one of %s, got %q", strings.Join(names, ", "), args[0])
 			}
-			fmt.Fprintf(a.stdout, "Fields under %q in a file for apply. a.b means the field b nested in a.\n\n", kinds[i].path)
+			fmt.Fprintf(a.stdout, "Fields under %q in a file for lbctl apply. a.b means the field b nested in a.\n\n", kinds[i].path)
 			printTable(a.stdout, []column[field]{
 				{head: "FIELD", cell: func(f field) string { return f.path }},
 				{head: "VALUE", cell: func(f field) string { return f.typ.inFiles() }},

@@ -301,7 +301,7 @@ func poolText(p *api.ExplainedPool) string {
 		s += fmt.Sprintf(", %d of %d queue slots in use, queue timeout %s", p.Queue.Waiting, p.Queue.Size, p.Queue.Timeout)
 	}
 	if len(p.Backends) == 0 {
-		s += fmt.Sprintf("; it has no backends, add one with `lbctl add backend ADDRESS --pool %s`", p.ID)
+		s += fmt.Sprintf("; it has no backends (add one with `lbctl add backend ADDRESS --pool %s`)", p.ID)
 	}
 	if p.Panic {
 		s += "; PANIC: no backend is healthy, so health checks are ignored"

@@ -26,8 +26,8 @@ import (
 func exposeResource() *resource {
 	n := &resource{name: "site", input: reflect.TypeFor[api.ExposeInput](), fields: []field{
 		{flag: "issuer", path: "issuer", usage: "issuer of the certificate: local, letsencrypt or an issuer's id (default: local for private names such as *.test, otherwise a public CA)"},
-		{flag: "agree-tos", path: "agree_tos", typ: toggleField, usage: "accept the terms of service of Let's Encrypt; needed the first time that it is used"},
-		{flag: "email", path: "email", usage: "contact email address for Let's Encrypt; used the first time only"},
+		{flag: "agree-tos", path: "agree_tos", typ: toggleField, usage: "accept the Let's Encrypt terms of service; required on first use"},
+		{flag: "email", path: "email", usage: "contact email address for Let's Encrypt; applies only on first use"},
 		{flag: "https", path: "https", typ: toggleField, usage: "get a certificate and redirect HTTP to HTTPS; --https=false serves plain HTTP (default true for a new site)"},
 	}}
 	for _, from := range []struct {

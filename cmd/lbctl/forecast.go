@@ -41,7 +41,7 @@ func (a *app) showForecast(ctx context.Context) error {
 }
 
 func (a *app) noteWatching(pool string) {
-	a.notef("pool %s is only observed until the first tenant request, or until you run `lbctl set pool %[1]s --watching=false`", sanitize(pool))
+	a.notef("pool %s is in watching mode until the first tenant request, or until you run `lbctl set pool %[1]s --watching=false`", sanitize(pool))
 }
 
 func (a *app) printForecast(all []api.MeetingForecast) {

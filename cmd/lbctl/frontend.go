@@ -26,10 +26,10 @@ func frontendResource() *resource {
 			{flag: "https-port", path: "https.port", typ: numberField, usage: "port for --https-redirect (default: the node's HTTPS port, or 443 behind a port mapping)"},
 			{flag: "hsts", path: "https.hsts.max_age", usage: "send Strict-Transport-Security with this max-age, such as 8760h for a year; 0s sends no header"},
 			{flag: "hsts-subdomains", path: "https.hsts.include_subdomains", typ: toggleField, usage: "apply --hsts to all subdomains too"},
-			{flag: "hsts-preload", path: "https.hsts.preload", typ: toggleField, usage: "allow browser vendors to preload --hsts"},
+			{flag: "hsts-preload", path: "https.hsts.preload", typ: toggleField, usage: "allow browser vendors to add the site to their HSTS preload lists"},
 			{flag: "client-ca-file", path: "client_auth.ca", typ: fileField, usage: "PEM file with the CAs that client certificates must be signed by"},
 			{flag: "client-certificate", path: "client_auth.mode", usage: "whether a client certificate is required (default) or optional; used with --client-ca-file"},
-			{flag: "bbb-secret", path: "bbb.secrets", typ: listField, usage: "BigBlueButton: secret to accept in addition to --secret, never shown; repeatable, replaces the whole list"},
+			{flag: "bbb-secret", path: "bbb.secrets", typ: listField, usage: "BigBlueButton: secret to accept in addition to --secret (never shown); repeatable, replaces the whole list"},
 			{flag: "disabled", path: "bbb.disabled", typ: toggleField, usage: "BigBlueButton: reject all API calls from this tenant"},
 			{flag: "account-ref", path: "bbb.account_ref", usage: "BigBlueButton: account that the tenant belongs to"},
 			{flag: "presentation-url", path: "bbb.default_presentation.url", usage: "BigBlueButton: default presentation for new meetings"},
@@ -65,7 +65,7 @@ func placeFrontend(doc map[string]any, arg string) error {
 		return nil
 	}
 	if !put(doc, []string{"key"}, arg) {
-		return usagef("the key is given twice: %q and %v", arg, doc["key"])
+		return usagef("the key was given twice: %q and %v", arg, doc["key"])
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ Files created by htpasswd also work.`,
 			return usagef("the key is empty")
 		}
 		if len(secret) < shortKey {
-			fmt.Fprintf(a.stderr, "lbctl: warning: the key has only %d bytes and could be guessed from its hash; use --new-key to generate a longer one\n", len(secret))
+			fmt.Fprintf(a.stderr, "lbctl: warning: the key is only %d bytes long and could be guessed from its hash; use --new-key to generate a longer one\n", len(secret))
 		}
 		fmt.Fprintln(a.stdout, name+":"+keyHash(secret))
 		return nil

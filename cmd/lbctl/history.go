@@ -314,7 +314,7 @@ The rollback is rejected if the same fields were changed again later, unless you
 
 func (a *app) printRollback(ctx context.Context, index string, out api.RollbackResult) {
 	if out.Index == 0 && len(out.Kept) > 0 {
-		fmt.Fprintf(a.stdout, "no changes: a rollback keeps %s; use `lbctl delete` instead\n", sanitize(strings.Join(out.Kept, ", ")))
+		fmt.Fprintf(a.stdout, "no changes: a rollback does not remove %s; use `lbctl delete` instead\n", sanitize(strings.Join(out.Kept, ", ")))
 		return
 	}
 	if out.Index == 0 {

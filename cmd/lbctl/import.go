@@ -48,7 +48,7 @@ recording from an earlier import that is missing from this one is unpublished.`,
 	}
 	var m b3Import
 	cmd.Flags().StringVar(&m.pool, "pool", "bbb", "pool to add the backends to")
-	cmd.Flags().BoolVar(&m.replace, "replace-recordings", false, "use the visibility in the files, even if that makes a recording more visible than it is in this cluster")
+	cmd.Flags().BoolVar(&m.replace, "replace-recordings", false, "apply the recording visibility from the imported files, even if that makes a recording more visible than it is now")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if len(files) == 0 {
 			return usagef("%s requires the output of `b3scalectl show --json backends` and `... frontends` as files; - reads standard input", cmd.CommandPath())

@@ -65,7 +65,7 @@ func TestImportB3scale_recordings(t *testing.T) {
 	}
 	w.must(`lbctl add frontend other --secret s`)
 	w.stdin = b3Recordings("other", "a=published")
-	if got := w.line(`lbctl import b3scale -`); got.code != 8 || !strings.Contains(got.stderr, "it belongs to frontend") {
+	if got := w.line(`lbctl import b3scale -`); got.code != 8 || !strings.Contains(got.stderr, "belongs to frontend") {
 		t.Errorf("of another tenant: exit %d: %s", got.code, got.stderr)
 	}
 }

@@ -112,7 +112,7 @@ func TestImportB3scale_watching(t *testing.T) {
 		w.stdin = b3Backends
 		got := w.line(`lbctl import b3scale -`)
 		p, _ := w.store.View().Pool("bbb")
-		if p.BBB.Watching != watching || strings.Contains(got.stderr, "only observed") != watching || p.BBB.Poll.String() != "3s" || p.Health.Rise != 7 {
+		if p.BBB.Watching != watching || strings.Contains(got.stderr, "is in watching mode") != watching || p.BBB.Poll.String() != "3s" || p.Health.Rise != 7 {
 			t.Errorf("want watching %t: %+v\n%s", watching, p, got.stderr)
 		}
 		w.line(`lbctl set pool bbb --watching=false`)

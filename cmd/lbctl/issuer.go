@@ -16,21 +16,21 @@ func issuerResource() *resource {
 	return &resource{
 		name: "issuer", path: "issuers", args: "ID", needs: []string{"id"}, input: reflect.TypeFor[api.IssuerInput](),
 		fields: []field{
-			{flag: "directory", path: "directory", usage: "https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl, google; local creates a CA in the cluster"},
+			{flag: "directory", path: "directory", usage: "https URL of an ACME directory, or one of letsencrypt, letsencrypt-staging, zerossl and google; use local to create a CA in the cluster"},
 			{flag: "email", path: "email", usage: "contact email address for the CA"},
 			{flag: "ca-file", path: "ca", typ: fileField, usage: "PEM file with the CAs used to verify the ACME server (default: the system's CAs)"},
 			{flag: "profile", path: "profile", usage: "certificate profile, as named by the CA"},
 			{flag: "challenge", path: "challenge", usage: "ACME challenge type: http-01, tls-alpn-01 or dns-01 (default http-01, or dns-01 if DNS is configured)"},
 			{flag: "eab-kid", path: "eab.kid", usage: "key id for external account binding (EAB)"},
-			{flag: "eab-hmac-key-file", path: "eab.hmac_key", typ: fileField, usage: "file with the EAB key in base64url; it is encrypted with the cluster key and never shown"},
+			{flag: "eab-hmac-key-file", path: "eab.hmac_key", typ: fileField, usage: "file with the EAB key in base64url; the key is stored encrypted with the cluster key and never shown"},
 			{flag: "dns-server", path: "dns.server", usage: "name server that accepts signed updates (RFC 2136), for dns-01"},
 			{flag: "dns-key", path: "dns.key", usage: "name of the TSIG key that signs the updates"},
 			{flag: "dns-algorithm", path: "dns.algorithm", usage: "TSIG algorithm (default hmac-sha256)"},
-			{flag: "dns-secret-file", path: "dns.secret", typ: fileField, usage: "file with the TSIG secret in base64, or the webhook's bearer token; it is encrypted and never shown"},
+			{flag: "dns-secret-file", path: "dns.secret", typ: fileField, usage: "file with the TSIG secret in base64, or the webhook's bearer token; the secret is stored encrypted and never shown"},
 			{flag: "dns-webhook", path: "dns.webhook", usage: "URL of a webhook that creates the DNS records, instead of --dns-server"},
-			{flag: "dns-resolver", path: "dns.resolver", usage: "resolver that finds the zone's name servers (default: the leader's system resolver)"},
-			{flag: "dns-wait", path: "dns.wait", usage: "longest time to wait for all name servers to have the records (default 1m)"},
-			{flag: "hosts", path: "hosts", typ: toggleField, usage: "also order certificates for route and frontend hosts that have none"},
+			{flag: "dns-resolver", path: "dns.resolver", usage: "DNS resolver used to look up the zone's name servers (default: the leader's system resolver)"},
+			{flag: "dns-wait", path: "dns.wait", usage: "maximum time to wait for the records to reach all name servers (default 1m)"},
+			{flag: "hosts", path: "hosts", typ: toggleField, usage: "also order certificates for route and frontend hosts that do not have one"},
 			{flag: "account-key-file", path: "account_key", typ: fileField, usage: "PEM file with the key of an existing ACME account (default: the cluster generates one)"},
 		},
 		place:    placeID,
@@ -79,7 +79,7 @@ func describeIssuer(a *app, i api.Issuer) {
 
 func (a *app) showRootCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "root [ISSUER]", Short: "Print the root certificate of a local CA (default: the issuer local)",
+		Use: "root [ISSUER]", Short: "Print the root certificate of a local CA (default issuer: local)",
 		Args: wantArgs(0, 1, "ISSUER"), ValidArgsFunction: a.completeIDs(issuerResource()),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			resp, err := a.get(cmd.Context(), client.Path("issuers", firstOf(append(args, "local")...), "root"), nil)

@@ -30,7 +30,7 @@ Each node stores them in the file cluster-keys in its data directory; a copy of 
 		a.keyChangeCmd("use KEY", "Switch every node to an installed key",
 			"proceed even if a node does not respond; it gets the key when it returns", http.MethodPost, "in use"),
 		a.keyChangeCmd("remove KEY", "Remove an unused key from every node",
-			"proceed even if a node may have no other key; that node will not be able to rejoin automatically", http.MethodDelete, "removed"))
+			"proceed even if this may be a node's only key; that node will not be able to rejoin automatically", http.MethodDelete, "removed"))
 	return cmd
 }
 

@@ -23,9 +23,9 @@ open WebSockets continue. Without on or off, list what is in maintenance.`,
   lbctl maintenance on --all`,
 		Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error { return a.showMaintenance(cmd.Context()) },
 	}
-	on := &cobra.Command{Use: "on", Short: "Start maintenance, or change its duration and exceptions", Args: noArgs}
+	on := &cobra.Command{Use: "on", Short: "Turn on maintenance mode, or change its duration and exceptions", Args: noArgs}
 	on.Flags().Duration("for", 0, "end maintenance automatically after this time, such as 10m (default: until turned off)")
-	on.Flags().StringSlice("allow", nil, "IP address, network or @NAME of a stored network whose clients can still reach the site")
+	on.Flags().StringSlice("allow", nil, "IP address, network or stored network (@NAME) that can still reach the site during maintenance")
 	on.RunE = func(cmd *cobra.Command, _ []string) error {
 		allow, _ := cmd.Flags().GetStringSlice("allow") // cannot fail: both flags are registered
 		d, _ := cmd.Flags().GetDuration("for")

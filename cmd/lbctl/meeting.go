@@ -121,7 +121,7 @@ func (a *app) endCmd() *cobra.Command {
 
 func (a *app) endMeetingCmd() *cobra.Command {
 	var frontend string
-	cmd := &cobra.Command{Use: "meeting ID...", Short: "End meetings by the tenant's, the server's or the internal meeting id", Args: wantArgs(1, -1, "ID")}
+	cmd := &cobra.Command{Use: "meeting ID...", Short: "End meetings by tenant meeting id, server meeting id or internal meeting id", Args: wantArgs(1, -1, "ID")}
 	cmd.Flags().StringVar(&frontend, "frontend", "", "tenant id or key, needed if several tenants use this meeting id")
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		if err := a.checkSingleObjectFlags(ids); err != nil {
@@ -146,7 +146,7 @@ func (a *app) endMeetingCmd() *cobra.Command {
 func (a *app) endMeetingsCmd() *cobra.Command {
 	var frontend, backend string
 	cmd := &cobra.Command{
-		Use: "meetings [BACKEND]", Short: "End all meetings on a server, of a tenant, or both", Args: wantArgs(0, 1, "BACKEND"),
+		Use: "meetings [BACKEND]", Short: "End all meetings on a server, for a tenant, or both", Args: wantArgs(0, 1, "BACKEND"),
 		Long: `End all meetings on a server, of a tenant, or of a tenant on a server. Their attendees are disconnected.
 
   lbctl end meetings --backend bbb2
@@ -156,7 +156,7 @@ func (a *app) endMeetingsCmd() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) > 0 && backend != "":
-			return usagef("%s: the backend is given twice: %q and %q", cmd.CommandPath(), args[0], backend)
+			return usagef("%s: the backend was given twice: %q and %q", cmd.CommandPath(), args[0], backend)
 		case len(args) > 0:
 			backend = args[0]
 		}

@@ -39,25 +39,25 @@ func poolResource() *resource {
 			{flag: "health-send", path: "health.send", usage: `data that a tcp or udp check sends, such as 'PING\r\n'; \xHH is any byte`},
 			{flag: "health-expect", path: "health.expect", usage: "data that the response to a tcp or udp check must contain; for redis, text in INFO replication, such as role:master"},
 			{flag: "health-user", path: "health.user", usage: "user for postgres, mysql and redis checks"},
-			{flag: "close-on-down", path: "close_on_down", typ: toggleField, usage: "close a backend's stream connections when the backend is voted down"},
+			{flag: "close-on-down", path: "close_on_down", typ: toggleField, usage: "close a backend's stream connections when the cluster marks the backend as down"},
 			{flag: "interval", path: "health.interval", usage: "time between health checks, such as 2s"},
 			{flag: "health-timeout", path: "health.timeout", usage: "health check timeout, such as 1s"},
-			{flag: "rise", path: "health.rise", typ: numberField, usage: "consecutive passed checks before a node reports the backend up"},
-			{flag: "fall", path: "health.fall", typ: numberField, usage: "consecutive failed checks before a node reports the backend down"},
+			{flag: "rise", path: "health.rise", typ: numberField, usage: "consecutive successful checks before a node reports the backend as up"},
+			{flag: "fall", path: "health.fall", typ: numberField, usage: "consecutive failed checks before a node reports the backend as down"},
 			{flag: "on-empty", path: "on_empty", usage: "what to do when no backend is healthy: panic (use all backends) or fail (respond with 503)"},
-			{flag: "initial", path: "initial", usage: "assumed health before the first verdict: down or up"},
+			{flag: "initial", path: "initial", usage: "health state to assume until the first health check result: down or up"},
 			{flag: "slow-start", path: "slow_start", usage: "time over which a newly usable backend ramps up to its full weight, such as 30s; 0s disables it"},
 			{flag: "max-connections", path: "max_connections", typ: numberField, usage: "maximum concurrent requests per backend from each node; 0 means no limit"},
-			{flag: "queue-size", path: "queue.size", typ: numberField, usage: "requests that can wait on each node when all backends are at max_connections; 0 responds with 503 immediately"},
+			{flag: "queue-size", path: "queue.size", typ: numberField, usage: "number of requests that can wait on each node when all backends are at max_connections; 0 responds with 503 immediately"},
 			{flag: "queue-timeout", path: "queue.timeout", usage: "maximum time a request waits in the queue (default 5s)"},
 			{flag: "retry-on", path: "retry.on", typ: listField, usage: "failures to retry: connect_failure, reset, timeout, 502, 503, 504 (default connect_failure); repeatable"},
 			{flag: "retry-non-idempotent", path: "retry.non_idempotent", typ: toggleField, usage: "also retry non-idempotent requests, such as POST, after they were sent"},
-			{flag: "retry-budget-percent", path: "retry.budget_percent", typ: numberField, usage: "maximum retries of sent requests, as a percentage of all requests (default 20)"},
+			{flag: "retry-budget-percent", path: "retry.budget_percent", typ: numberField, usage: "limit on retries of requests that were already sent, as a percentage of all requests (default 20)"},
 			{flag: "retry-budget-min", path: "retry.budget_min", typ: numberField, usage: "retries per second that are allowed regardless of the budget (default 10)"},
 			{flag: "outlier-errors", path: "outlier.consecutive_errors", typ: numberField, usage: "consecutive failures after which a node ejects a backend; 0 disables ejection"},
 			{flag: "outlier-base-ejection", path: "outlier.base_ejection", usage: "duration of the first ejection; the nth ejection lasts n times as long (default 30s)"},
 			{flag: "outlier-max-ejection", path: "outlier.max_ejection", usage: "maximum duration of an ejection (default 5m)"},
-			{flag: "outlier-max-percent", path: "outlier.max_percent", typ: numberField, usage: "maximum percentage of the pool that can be ejected at once (default 10; one backend always can)"},
+			{flag: "outlier-max-percent", path: "outlier.max_percent", typ: numberField, usage: "maximum percentage of the pool that can be ejected at once; one backend can always be ejected (default 10)"},
 			{flag: "sticky-cookie", path: "sticky.cookie", usage: "name of the session affinity cookie; \"\" disables sticky sessions"},
 			{flag: "sticky-ttl", path: "sticky.ttl", usage: "cookie lifetime (default: until the browser is closed)"},
 			{flag: "sticky-secure", path: "sticky.secure", typ: toggleField, usage: "set the cookie's Secure attribute"},
@@ -73,11 +73,11 @@ func poolResource() *resource {
 			{flag: "discover-https", path: "discover.https", typ: toggleField, usage: "connect to discovered backends with TLS"},
 			{flag: "answers", path: "answers", usage: "how to treat malformed backend responses: lenient (accept them if unambiguous) or strict (respond with 502)"},
 			{flag: "keep-alive-idle", path: "keep_alive.idle_timeout", usage: "maximum idle time of an HTTP/1.1 connection to a backend (default: learned from the backend)"},
-			{flag: "keep-alive-lifetime", path: "keep_alive.max_lifetime", usage: "maximum age at which an HTTP/1.1 connection to a backend is reused; 0s means no limit"},
+			{flag: "keep-alive-lifetime", path: "keep_alive.max_lifetime", usage: "maximum time for which an HTTP/1.1 connection to a backend is reused; 0s means no limit"},
 			{flag: "request-buffer", path: "request_buffer.size", typ: numberField, usage: "KiB of the request body to buffer before picking a backend, at most 128; 0 disables buffering"},
 			{flag: "move-after", path: "bbb.move_after", usage: "how long a BigBlueButton server must be failing before its meetings can be recreated elsewhere (default 1m)"},
 			{flag: "poll", path: "bbb.poll", usage: "how often to poll BigBlueButton servers for their meetings (default 10s)"},
-			{flag: "young-attendees", path: "bbb.young_attendees", typ: numberField, usage: "minimum number of attendees that a new meeting counts as (default 15)"},
+			{flag: "young-attendees", path: "bbb.young_attendees", typ: numberField, usage: "minimum number of attendees to assume for a new meeting when calculating load (default 15)"},
 			{flag: "young-for", path: "bbb.young_for", usage: "how long a meeting counts as new (default 15m)"},
 			{flag: "watching", path: "bbb.watching", typ: toggleField, usage: "only observe the BigBlueButton servers until the first tenant request, while another load balancer manages them"},
 			{flag: "exclusive", path: "bbb.exclusive", typ: toggleField, usage: "assume that only this cluster creates meetings on the BigBlueButton servers, and skip checking them before each new meeting"},
@@ -97,7 +97,7 @@ func poolResource() *resource {
 // placeID stores the positional argument of "add" in doc as the object's ID.
 func placeID(doc map[string]any, arg string) error {
 	if !put(doc, []string{"id"}, arg) {
-		return usagef("the id is given twice: %q and %v", arg, doc["id"])
+		return usagef("the id was given twice: %q and %v", arg, doc["id"])
 	}
 	return nil
 }

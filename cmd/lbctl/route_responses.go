@@ -10,10 +10,10 @@ import (
 // under a path prefix.
 func responseFields() []field {
 	return []field{
-		{flag: "rewrite-location", path: "rewrite.location", usage: "translate URLs in Location, Content-Location and Refresh headers: all, or backend for only the URLs that name the backend"},
-		{flag: "rewrite-cookie-path", path: "rewrite.cookie_path", typ: toggleField, usage: "translate the paths of the backends' cookies to the public prefix"},
+		{flag: "rewrite-location", path: "rewrite.location", usage: "which URLs to rewrite in Location, Content-Location and Refresh headers: all, or backend (only URLs that point to the backend)"},
+		{flag: "rewrite-cookie-path", path: "rewrite.cookie_path", typ: toggleField, usage: "rewrite the Path attribute of backend cookies to use the public prefix"},
 		{flag: "rewrite-forwarded-prefix", path: "rewrite.forwarded_prefix", typ: toggleField, usage: "send the removed path prefix to backends in X-Forwarded-Prefix"},
-		{flag: "respond", path: "respond.status", typ: numberField, usage: "send a fixed response with this status code, instead of --pool or as the share @respond of --split"},
+		{flag: "respond", path: "respond.status", typ: numberField, usage: "send a fixed response with this status code; use it instead of --pool, or with @respond as a target in --split"},
 		{flag: "respond-header", path: "respond.headers", typ: pairsField, usage: "header of the fixed response, as NAME=VALUE"},
 		{flag: "respond-body", path: "respond.body", usage: "body of the fixed response"},
 		{flag: "max-body", path: "max_body", typ: sizeField, usage: "maximum size of a request body, such as 10MB or 512KiB; 0 means no limit"},
@@ -21,7 +21,7 @@ func responseFields() []field {
 		{flag: "cors-method", path: "cors.methods", typ: listField, usage: "method that other origins may use, in addition to GET, HEAD and POST (default any)"},
 		{flag: "cors-header", path: "cors.headers", typ: listField, usage: "request header that other origins may set (default any)"},
 		{flag: "cors-expose", path: "cors.expose", typ: listField, usage: "response header that other origins may read"},
-		{flag: "cors-credentials", path: "cors.credentials", typ: toggleField, usage: "let other origins send cookies and logins"},
+		{flag: "cors-credentials", path: "cors.credentials", typ: toggleField, usage: "allow cross-origin requests to include cookies and other credentials"},
 		{flag: "cors-max-age", path: "cors.max_age", usage: "how long browsers may cache a preflight response"},
 	}
 }

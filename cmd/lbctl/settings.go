@@ -16,7 +16,7 @@ func settingsResource() *resource {
 	return &resource{
 		name: "settings", path: "settings", input: reflect.TypeFor[api.SettingsInput](),
 		fields: []field{
-			{flag: "fence-after", path: "fence_after", usage: "how long a node without contact to the leader keeps sending new requests to backends, at least 1s; 0s means forever"},
+			{flag: "fence-after", path: "fence_after", usage: "how long a node that has lost contact with the leader keeps sending new requests to backends (at least 1s); 0s means forever"},
 			{flag: "public-url", path: "public_url", usage: "URL at which BigBlueButton servers and browsers reach the cluster, such as https://bbb.example.org"},
 			{flag: "playback-url", path: "playback_url", usage: "URL of the host that serves recordings that are not stored in the cluster, such as https://play.example.org"},
 			{flag: "player-url", path: "player_url", usage: "URL of the BigBlueButton player for uploaded recordings, such as https://play.example.org/playback/presentation/2.3"},

@@ -156,7 +156,7 @@ set --timeout, the time limit grows with the backup's size and does not apply to
 	f.BoolVarP(&o.Force, "force", "f", false, "restore even if the backup has no admin token and this cluster has one")
 	f.BoolVar(&o.OtherCluster, "other-cluster", false, "restore even if the backup is from another cluster")
 	f.StringSliceVar(&o.Keep, "keep", nil, "kinds of objects to leave unchanged: token, certificate")
-	keyFile := f.String("key-file", "", "the cluster key at the time of the backup, if it has changed since")
+	keyFile := f.String("key-file", "", "file with the cluster key that was in use when the backup was taken, if the key has changed since")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		raw, err := readBackup(args[0], *keyFile)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 
 func (a *app) showStatsCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "stats", Aliases: []string{"stat"}, Short: "Show traffic statistics", Args: noArgs}
-	scope := cmd.Flags().String("scope", api.ScopeCluster, "cluster, or node for only the responding node")
+	scope := cmd.Flags().String("scope", api.ScopeCluster, "scope of the statistics: cluster, or node (only the node that responds)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *scope != api.ScopeCluster && *scope != api.ScopeNode {
 			return usagef("--scope must be cluster or node, got %q", *scope)

@@ -31,7 +31,7 @@ func streamResource() *resource {
 			{flag: "deny", path: "access.deny", typ: listField, usage: "address, network or @NAME to reject, even if allowed; replaces the whole list"},
 			{flag: "proxy-protocol-from", path: "proxy_protocol", typ: listField, usage: "IP addresses and networks of peers that send a PROXY protocol header; replaces the whole list"},
 			{flag: "max-connections", path: "max_connections", typ: numberField, usage: "maximum TCP connections or UDP sessions per node; 0 means no limit for TCP and 10000 for UDP"},
-			{flag: "max-connections-per-client", path: "max_connections_per_client", typ: numberField, usage: "maximum TCP connections or UDP sessions per client address and node; 0 means no limit"},
+			{flag: "max-connections-per-client", path: "max_connections_per_client", typ: numberField, usage: "maximum TCP connections or UDP sessions per client address on each node; 0 means no limit"},
 			{flag: "timeout-connect", path: "timeouts.connect", usage: "timeout for connecting to a backend (default 2s)"},
 			{flag: "timeout-idle", path: "timeouts.idle", usage: "maximum time without data in either direction (default 1h for TCP, 1m for UDP); for TCP, 0s means none"},
 			{flag: "responses", path: "responses", typ: numberField, usage: "number of responses to each UDP datagram: 1 for DNS, 0 for syslog (default -1: unknown, so sessions end when idle)"},

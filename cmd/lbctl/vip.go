@@ -18,16 +18,16 @@ func vipResource() *resource {
 	return &resource{
 		name: "vip", path: "vips", args: "ADDRESS", needs: []string{"address"}, input: reflect.TypeFor[api.VIPInput](),
 		fields: []field{
-			{flag: "id", path: "id", usage: "id; derived from the address if omitted", only: "add"},
+			{flag: "id", path: "id", usage: "id of the virtual address (default: derived from the address)", only: "add"},
 			{flag: "address", path: "address", usage: "IP address, such as 10.0.0.100", only: "set"},
 			{flag: "interface", path: "interface", usage: "network interface for the address (default: the one whose subnet contains it)"},
 			{flag: "nodes", path: "nodes", typ: listField, usage: "eligible nodes, in order of preference (default all); replaces the whole list"},
 			{flag: "mode", path: "mode", usage: "neighbour: one node at a time holds the address, using ARP or NDP; anycast: every usable node holds it, for a routing daemon to announce"},
-			{flag: "without-quorum", path: "without_quorum", usage: "behavior without a quorum. release: no node holds the address; keep: the holder keeps it, so two nodes may hold it until they can communicate"},
+			{flag: "without-quorum", path: "without_quorum", usage: "what to do when quorum is lost: release (no node holds the address) or keep (the current holder keeps it, so two nodes may hold it until they can communicate again)"},
 		},
 		place: func(doc map[string]any, arg string) error {
 			if !put(doc, []string{"address"}, arg) {
-				return usagef("the address is given twice: %q and with -j", arg)
+				return usagef("the address was given twice: as the argument %q and in -j", arg)
 			}
 			return nil
 		},

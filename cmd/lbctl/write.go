@@ -54,7 +54,7 @@ func (a *app) add(cmd *cobra.Command, n *resource, args []string) error {
 // addSeveral creates one object per argument, each with the fields in doc.
 func (a *app) addSeveral(ctx context.Context, n *resource, doc map[string]any, args []string) error {
 	if doc["id"] != nil {
-		return usagef("an id names one %s, but %d were given; omit the id, or add them one at a time", n.name, len(args))
+		return usagef("an id can apply to only one %s, but %d were given; omit the id, or add them one at a time", n.name, len(args))
 	}
 	if err := a.checkSingleObjectFlags(args); err != nil {
 		return err

@@ -159,7 +159,7 @@ func checkNewPorts(cfg config.Config, before *handover.Predecessor) error {
 	}
 	for _, addr := range slices.Concat(cfg.ProxyAddrs, cfg.ProxyTLSAddrs) {
 		if err := before.Sockets.CheckFree(addr); err != nil {
-			return fmt.Errorf("cannot open the proxy address %s: %w; choose another address, or restart the node if it uses the port itself", addr, err)
+			return fmt.Errorf("cannot listen on the proxy address %s: %w; choose another address, or restart the node if the node itself is using the port", addr, err)
 		}
 	}
 	return nil

@@ -185,7 +185,7 @@ func Parse(chain, key []byte) (*tls.Certificate, error) {
 		return nil, err
 	}
 	if b, _ := pem.Decode(key); b == nil || !strings.HasSuffix(b.Type, "PRIVATE KEY") {
-		return nil, errors.New("the private key is not a PEM block of a type such as PRIVATE KEY; a key with a passphrase must be decrypted first")
+		return nil, errors.New("the private key is not a PEM block of type PRIVATE KEY or similar; if the key has a passphrase, decrypt it first")
 	}
 	c, err := tls.X509KeyPair(chain, key)
 	if err != nil {
@@ -201,7 +201,7 @@ func Parse(chain, key []byte) (*tls.Certificate, error) {
 func Leaf(chain []byte) (*x509.Certificate, error) {
 	b, _ := pem.Decode(chain)
 	if b == nil || b.Type != "CERTIFICATE" {
-		return nil, errors.New("the chain does not start with a certificate in PEM")
+		return nil, errors.New("the chain does not start with a PEM-encoded certificate")
 	}
 	c, err := x509.ParseCertificate(b.Bytes)
 	if err != nil {

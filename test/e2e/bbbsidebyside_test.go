@@ -42,7 +42,7 @@ func TestBBBMove_sideBySide(t *testing.T) {
 	s.nodes[0].must(2, http.MethodPatch, "/pools/bbb", map[string]any{
 		"bbb": map[string]any{"move_after": "2s"}, "health": map[string]any{"interval": "500ms", "timeout": "10s", "rise": 1, "fall": 2},
 	})
-	s.forecast("200 meetings: 200 kept, 0 duplicate, 0 unreachable, 0 ended", "pool bbb is only observed")
+	s.forecast("200 meetings: 200 kept, 0 duplicate, 0 unreachable, 0 ended", "pool bbb is in watching mode")
 	s.dies(0)
 	s.round(s.atB3scale)
 	s.forecast("200 meetings: 200 kept", "cannot list the meetings on backend bbb0")
