@@ -156,7 +156,7 @@ func SealedWith(v *state.View, key []byte) []string {
 		}
 		name := fmt.Sprintf("%s/%s", s.Kind, s.ID)
 		if s.Past != 0 {
-			name += fmt.Sprintf(" as it was at index %d", s.Past)
+			name += fmt.Sprintf(" as of index %d", s.Past)
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)

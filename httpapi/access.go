@@ -210,7 +210,7 @@ func (s *Server) authorize(r *http.Request, need access) (principal, error) {
 	switch {
 	case !p.has(need.role):
 		s.countDenial(deniedRole)
-		return p, forbidden(fmt.Sprintf("this request requires the role %s, but %s has the role %s", need.role, p.actor, p.role))
+		return p, forbidden(fmt.Sprintf("this request requires the %s role, but %s has the %s role", need.role, p.actor, p.role))
 	case len(p.pools) > 0 && need.role != state.RoleViewer && !need.allowScoped:
 		s.countDenial(deniedPool)
 		return p, forbidden(fmt.Sprintf("%s may change only backends and routes of %s", p.actor, strings.Join(p.pools, ", ")))

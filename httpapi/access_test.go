@@ -90,7 +90,7 @@ func TestAccess_roles(t *testing.T) {
 		}
 	}
 	p := h.do(http.MethodPost, "/pools", `{"id":"p"}`, bearer(tokens["viewer"])).problem(http.StatusForbidden, api.CodeForbidden)
-	if !strings.Contains(p.Detail, "requires the role operator, but token/v has the role viewer") {
+	if !strings.Contains(p.Detail, "requires the operator role, but token/v has the viewer role") {
 		t.Errorf("detail = %q, want the needed role", p.Detail)
 	}
 	h.do(http.MethodGet, "/nope", "").problem(http.StatusNotFound, api.CodeNotFound)

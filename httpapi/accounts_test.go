@@ -51,7 +51,7 @@ func TestWarnings_openRouteWithForgeableUser(t *testing.T) {
 		{"PATCH", "site", `{"request_headers":{"set":{"X-Name":"{user}"}}}`, true},
 	} {
 		texts := strings.Join(api.Warnings(h.do(tt.method, "/routes/"+tt.route, tt.body).header), "\n")
-		if strings.Contains(texts, "can forge the header") != tt.warns || !tt.warns && texts != "" {
+		if strings.Contains(texts, "can forge the") != tt.warns || !tt.warns && texts != "" {
 			t.Errorf("%s: warnings %q, want a warning = %t", tt.body, texts, tt.warns)
 		}
 	}

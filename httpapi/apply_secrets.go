@@ -261,7 +261,7 @@ func (d *planner) checkSecrets() ([]string, error) {
 		return nil, invalid("nothing was changed, because secrets are missing", errs...)
 	}
 	if len(names) > 0 {
-		d.c.warnings.addFirst(fmt.Sprintf("secrets are missing, so their objects will not work as they did where they were exported: %s; add them under the top-level key \"secrets\" and apply again", abridged(names)))
+		d.c.warnings.addFirst(fmt.Sprintf("secrets are missing, so the objects that use them will not work as they did before the export: %s; add the secrets under the top-level key \"secrets\" and apply again", abridged(names)))
 	}
 	if unused := slices.DeleteFunc(slices.Sorted(maps.Keys(s.given)), func(name string) bool { return s.used[name] }); len(unused) > 0 {
 		d.c.warnings.addFirst("these secrets match no object in the document and are ignored: " + abridged(unused))

@@ -121,7 +121,7 @@ func (c *call) importB3scale(in importInput) (out importPlan, _ error) {
 	}
 	doc, notes := have.Document(objects, pool)
 	if doc["pools"] != nil {
-		notes = append(notes, fmt.Sprintf("Pool %s is only monitored until the first API call from a tenant. Meetings › Forecast shows what will happen to each running meeting.", pool))
+		notes = append(notes, fmt.Sprintf("Pool %s stays in monitor-only mode until a tenant makes its first API call. Meetings › Forecast shows what will happen to each running meeting.", pool))
 	}
 	tenants := have.ByTenant(objects, recordings)
 	for _, key := range slices.Sorted(maps.Keys(tenants)) {

@@ -65,7 +65,7 @@ func (c *call) withoutCredentials(q api.ExplainedRequest) (_ api.ExplainedReques
 		name, _, _ := strings.Cut(h, ":")
 		name = http.CanonicalHeaderKey(name)
 		if secret[name] {
-			notes = append(notes, fmt.Sprintf("the header %s was ignored; to check passwords and keys, use an operator token that is not restricted to pools", name))
+			notes = append(notes, fmt.Sprintf("the %s header was ignored; to check passwords and keys, use an operator token that is not restricted to pools", name))
 		}
 		return secret[name]
 	})

@@ -65,7 +65,7 @@ func (p *sitePlan) planCertificate(now time.Time) (needsPort80 bool, _ error) {
 	case exists && (p.in.Issuer == "" || p.in.Issuer == old.Issuers[0]):
 		if issuer, ok := p.v.Issuer(old.Issuers[0]); ok && !issuer.IsLocal() && p.in.Issuer == "" {
 			if i := slices.IndexFunc(p.added, isPrivateName); i >= 0 {
-				return false, issuerError("must be chosen explicitly, because public CAs cannot sign %s; expose that name as a separate site", p.added[i])
+				return false, issuerError("must be chosen explicitly, because public CAs cannot issue a certificate for %s; expose that name as a separate site", p.added[i])
 			}
 		}
 		p.push(api.OpPatch, state.KindCertificate, p.id, fields{"names": names}, "/hosts")
@@ -142,11 +142,11 @@ func cannotIssue(s *state.IssuerSpec, hosts []string) string {
 		switch wellKnown := state.Directories()[s.Directory] != ""; {
 		case s.IsLocal():
 		case wellKnown && isPrivateName(host):
-			return fmt.Sprintf("%s is a public CA and cannot sign the private name %s; use the issuer local", s.ID, host)
+			return fmt.Sprintf("%s is a public CA and cannot issue a certificate for the private name %s; use the issuer \"local\"", s.ID, host)
 		case strings.HasPrefix(host, "*.") && s.Challenge != state.ChallengeDNS:
-			return fmt.Sprintf("%s cannot sign %s, because wildcards need dns-01; add an issuer with --dns-server or --dns-webhook, or use the issuer local", s.ID, host)
+			return fmt.Sprintf("%s cannot issue a certificate for %s, because wildcards need dns-01; add an issuer with --dns-server or --dns-webhook, or use the issuer \"local\"", s.ID, host)
 		case isIP && (s.Challenge == state.ChallengeDNS || strings.HasPrefix(s.Directory, letsEncrypt) && s.Profile == ""):
-			return fmt.Sprintf("%s cannot sign the IP address %s; add an issuer with --profile shortlived and http-01, or use the issuer local", s.ID, host)
+			return fmt.Sprintf("%s cannot issue a certificate for the IP address %s; add an issuer with --profile shortlived and http-01, or use the issuer \"local\"", s.ID, host)
 		}
 	}
 	return ""
@@ -156,7 +156,7 @@ func cannotIssue(s *state.IssuerSpec, hosts []string) string {
 func defaultIssuer(v *state.View, hosts []string) (string, error) {
 	private := isPrivateName(hosts[0])
 	if i := slices.IndexFunc(hosts, func(h string) bool { return isPrivateName(h) != private }); i >= 0 {
-		return "", issuerError("is required, because public CAs can sign only one of %s and %s; expose them as separate sites, or use the issuer local", hosts[0], hosts[i])
+		return "", issuerError("is required, because %s and %s are a mix of public and private names; expose them as separate sites, or use the issuer \"local\"", hosts[0], hosts[i])
 	}
 	usual := letsEncrypt
 	if private {

@@ -43,7 +43,7 @@ type costlyExpression struct {
 }
 
 func (e costlyExpression) problem() string {
-	return fmt.Sprintf("is too costly to match: it compiles to %d instructions, and the limit is %d; use * or + instead of large repeat counts such as {1000}",
+	return fmt.Sprintf("is too expensive to evaluate: it compiles to %d instructions, and the limit is %d; use * or + instead of large repeat counts such as {1000}",
 		e.size, maxExpressionSize)
 }
 

@@ -42,7 +42,7 @@ func TestExpressions_costlyAreRejected(t *testing.T) {
 			t.Errorf("%s %s %s: got status %d, want 400 and no change", tt.method, tt.path, tt.body, got.status)
 			continue
 		}
-		got.at(tt.pointer, "too costly")
+		got.at(tt.pointer, "too expensive")
 	}
 }
 
@@ -67,7 +67,7 @@ func TestExpressions_storedStayValid(t *testing.T) {
 	h.write(state.VerbPut, state.KindRoute, "old", costlyRoute("old"))
 	warned := func(r reply) {
 		t.Helper()
-		const want = `route "old": /match/path is too costly`
+		const want = `route "old": /match/path is too expensive`
 		if texts := strings.Join(api.Warnings(r.want(http.StatusOK).header), "\n"); !strings.Contains(texts, want) {
 			t.Errorf("%s: warnings = %q, want %q", r.name, texts, want)
 		}

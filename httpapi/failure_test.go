@@ -177,7 +177,7 @@ func TestMinIndex(t *testing.T) {
 		start = time.Now()
 		r := h.do(http.MethodGet, "/pools/p?min_index=3", "")
 		p := r.problem(http.StatusGatewayTimeout, api.CodeIndexNotReached)
-		if took := time.Since(start); took != 5*time.Second || !strings.Contains(p.Detail, "at index 2 and has not reached 3") {
+		if took := time.Since(start); took != 5*time.Second || !strings.Contains(p.Detail, "at index 2 and has not reached index 3") {
 			t.Errorf("min_index=3 gave up after %s with %q, want 5s and where it is", took, p.Detail)
 		}
 		start = time.Now()

@@ -205,7 +205,7 @@ func rollback(c *call) (response, error) {
 		return response{}, err
 	}
 	if c.caller.role != state.RoleAdmin && slices.ContainsFunc(ch.Objects, func(o state.ObjectChange) bool { return o.Kind == state.KindToken }) {
-		return response{}, forbidden(fmt.Sprintf("rolling back a change to tokens requires the role %s, but %s has the role %s", state.RoleAdmin, c.actor(), c.caller.role))
+		return response{}, forbidden(fmt.Sprintf("rolling back a change to tokens requires the %s role, but %s has the %s role", state.RoleAdmin, c.actor(), c.caller.role))
 	}
 	note := fmt.Sprintf("rollback of %d", ch.Index)
 	if res, ok := c.priorResult(v, note); ok { // this request is a retry; do not report a conflict with its own first attempt

@@ -44,7 +44,7 @@ func (s *Server) tokenRequiredError(r *http.Request, noToken bool) error {
 		f.detail += ". On this host, lbctl needs no token when run as root or as the user that runs lbnode"
 	case !noToken:
 	case by != "":
-		f.detail += fmt.Sprintf(". The request was forwarded by a proxy (it has the header %s); a proxy for tenants only needs to forward /bbb/ and /api/v1", by)
+		f.detail += fmt.Sprintf(". The request was forwarded by a proxy (it has the %s header); a proxy that only serves tenants needs to forward just /bbb/ and /api/v1", by)
 	case s.cfg.Access.Secret:
 		f.detail += ". Access without a token is disabled because the node has a b3scale API secret"
 	}

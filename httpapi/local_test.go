@@ -121,7 +121,7 @@ func TestLocal_refusalHelps(t *testing.T) {
 		says    []string
 	}{
 		{"secret", true, false, nil, []string{"b3scale API secret", "lbctl token create", "as root"}},
-		{"forwarded", false, false, []header{"X-Forwarded-Proto: https", "X-Forwarded-For: 203.0.113.7"}, []string{"the header X-Forwarded-For", "/bbb/ and /api/v1", "lbctl token create"}},
+		{"forwarded", false, false, []header{"X-Forwarded-Proto: https", "X-Forwarded-For: 203.0.113.7"}, []string{"the X-Forwarded-For header", "/bbb/ and /api/v1", "lbctl token create"}},
 		{"token", false, true, nil, []string{"Authorization: Bearer TOKEN", "lbctl needs no token when run as root or as the user that runs lbnode"}},
 		{"token, forwarded", false, true, []header{"Forwarded: for=203.0.113.7"}, []string{"Authorization: Bearer TOKEN"}},
 	} {

@@ -33,7 +33,7 @@ func getRoot(c *call) (response, error) {
 	case issuer.AccountKey == "":
 		return response{}, &failure{
 			status: http.StatusServiceUnavailable, code: api.CodeBusy, retryAfter: time.Second,
-			detail: fmt.Sprintf("the leader has not created the key of issuer %q yet; try again", id),
+			detail: fmt.Sprintf("the leader has not created the key for issuer %q yet; try again", id),
 		}
 	}
 	keyring, _ := c.s.cfg.Backups.Box()

@@ -67,7 +67,7 @@ func TestWarnings_forgeableUserHeader(t *testing.T) {
 		for path, body := range map[string]string{"/routes/admin": admin, "/routes/open": open} {
 			h.do(http.MethodPut, "/routes/admin", admin)
 			got := strings.Join(api.Warnings(h.do(http.MethodPut, path, body).header), "\n")
-			if strings.Contains(got, "forge the header X-User") != want {
+			if strings.Contains(got, "forge the X-User header") != want {
 				t.Errorf("PUT %s while the open route has %s: warnings %q, want one about X-User: %t", path, headers, got, want)
 			}
 		}

@@ -30,7 +30,7 @@ func documentWarningsMember(doc, response map[string]any) {
 	if properties := member(schema, "properties"); properties != nil {
 		properties[memberWarnings] = map[string]any{
 			"type": "array", "items": map[string]any{"type": "string"}, "readOnly": true,
-			"description": "The texts of the Warning headers. Present only in the response to a write that has warnings, and ignored in requests.",
+			"description": "The text of each Warning header. Present only in the response to a write that has warnings, and ignored in requests.",
 		}
 	}
 }

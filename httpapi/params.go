@@ -219,7 +219,7 @@ func checkIdempotencyKey(values []string) error {
 	key := values[0]
 	bad := strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' })
 	if len(values) > 1 || key == "" || len(key) > api.MaxIdempotencyKey || bad {
-		return invalid(fmt.Sprintf("the header %s must be one value of 1 to %d visible ASCII characters", api.HeaderIdempotencyKey, api.MaxIdempotencyKey))
+		return invalid(fmt.Sprintf("the %s header must be a single value of 1 to %d visible ASCII characters", api.HeaderIdempotencyKey, api.MaxIdempotencyKey))
 	}
 	return nil
 }

@@ -118,7 +118,7 @@ func (c *call) requireCluster() error {
 // waitFor waits until this node has applied index. limit is the timeout of ctx, and is used only in the error message.
 func (c *call) waitFor(ctx context.Context, limit time.Duration, index uint64) error {
 	if err := c.s.cfg.Store.Wait(ctx, index); err != nil {
-		return c.waitError(ctx, err, "after %s this node is at index %d and has not reached %d", limit, c.s.cfg.Store.View().Index, index)
+		return c.waitError(ctx, err, "timed out after %s: this node is at index %d and has not reached index %d", limit, c.s.cfg.Store.View().Index, index)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func (s *Server) revoked(r *http.Request, was principal) error {
 	case why.text != "":
 		return invalidToken(why)
 	case !is.has(was.role) || !slices.Equal(is.pools, was.pools):
-		return forbidden(fmt.Sprintf("the role or the pools of %s changed during the request; send it again", is.actor))
+		return forbidden(fmt.Sprintf("the role or pools of %s changed while the request was in progress; send the request again", is.actor))
 	}
 	return nil
 }

@@ -33,5 +33,5 @@ func strayBackendHint(v *state.View, pool string) string {
 	if name == "" {
 		return ""
 	}
-	return fmt.Sprintf("backend %q is in pool %q, and `lbctl set backend %s --pool %s` moves it", name, state.DefaultPool, name, pool)
+	return fmt.Sprintf("backend %q is in pool %q; to move it, run `lbctl set backend %s --pool %s`", name, state.DefaultPool, name, pool)
 }

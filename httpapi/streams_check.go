@@ -60,7 +60,7 @@ func plainBackendAddress(k state.Kind, raw json.RawMessage) json.RawMessage {
 func (a *adviser) stream(s *state.Stream) {
 	for _, id := range s.Pools() {
 		if !a.isUsable(id) {
-			a.add("stream %q sends to pool %q, which has %s, so clients cannot be served", s.ID, id, unusableReason(a.after, id))
+			a.add("stream %q forwards to pool %q, which has %s, so clients cannot be served", s.ID, id, unusableReason(a.after, id))
 		}
 		if p, ok := a.after.Pool(id); ok {
 			a.streamPool(s, p)

@@ -218,7 +218,7 @@ func checkChangeNote(values []string) error {
 	}
 	bad := len(values) > 1 || len(values[0]) > api.MaxChangeNote || !utf8.ValidString(values[0]) || strings.ContainsFunc(values[0], unicode.IsControl)
 	if bad {
-		return invalid(fmt.Sprintf("the header %s must be one line of at most %d bytes in UTF-8", api.HeaderChangeNote, api.MaxChangeNote))
+		return invalid(fmt.Sprintf("the %s header must be a single line of UTF-8 text, at most %d bytes long", api.HeaderChangeNote, api.MaxChangeNote))
 	}
 	return nil
 }

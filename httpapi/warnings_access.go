@@ -64,7 +64,7 @@ func (a *adviser) looseJWT(o state.Object, j *state.JWTAuth) {
 		return
 	}
 	if j.Issuer == "" {
-		a.add("%s %q accepts tokens of any issuer, and providers such as Entra ID sign the tokens of all their tenants with the same keys: set auth.jwt.issuer (--jwt-issuer)", o.Kind(), o.ObjectID())
+		a.add("%s %q accepts tokens from any issuer, and providers such as Entra ID sign tokens for all their tenants with the same keys: set auth.jwt.issuer (--jwt-issuer)", o.Kind(), o.ObjectID())
 	}
 	if len(j.Audience)+len(j.Claims) == 0 {
 		a.add("%s %q accepts tokens that were issued for other services: set auth.jwt.audience (--jwt-audience)", o.Kind(), o.ObjectID())
@@ -111,7 +111,7 @@ func (a *adviser) checkSignInLoop(r *state.Route) {
 // maintenance warns if maintenance is switched on with an end time in the past.
 func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	if m != nil && m.On && m.Over(a.now) {
-		a.add("%s %q is not in maintenance: until is %s, which has passed", o.Kind(), o.ObjectID(), m.Until.Format(time.RFC3339))
+		a.add("%s %q is not in maintenance mode, because its end time (until: %s) has passed", o.Kind(), o.ObjectID(), m.Until.Format(time.RFC3339))
 	}
 }
 

@@ -25,7 +25,7 @@ func (a *adviser) checkOpenRoute(r *state.Route) {
 				open, authenticated = r, other
 			}
 			if name := forgeableHeader(open, authenticated); name != "" {
-				a.add("route %q reaches the backends of route %q without auth, so clients can forge the header %s; remove it with --remove-request-header", open.ID, authenticated.ID, name)
+				a.add("route %q reaches the backends of route %q without auth, so clients can forge the %s header; remove it with --remove-request-header", open.ID, authenticated.ID, name)
 				return
 			}
 		}

@@ -76,7 +76,7 @@ func (a *adviser) checkSpoofableIdentity(r *state.Route) {
 		}
 		for _, name := range authenticated.IdentityHeaders() {
 			if !slices.ContainsFunc(slices.AppendSeq(slices.Clone(open.RequestHeaders.Remove), maps.Keys(open.RequestHeaders.Set)), func(s string) bool { return strings.EqualFold(s, name) }) {
-				a.add("route %q reaches the backends of route %q without auth, so clients can forge the header %s; remove it with --remove-request-header", open.ID, authenticated.ID, name)
+				a.add("route %q reaches the backends of route %q without auth, so clients can forge the %s header; remove it with --remove-request-header", open.ID, authenticated.ID, name)
 				return
 			}
 		}

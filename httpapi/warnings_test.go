@@ -92,7 +92,7 @@ func TestWarnings(t *testing.T) {
 		{"an empty network", "PATCH", "/networks/office", `{"remove":["10.0.0.1"]}`, `route "inner" denies all clients because @office has no addresses`},
 		{"an old file of passwords", "PUT", "/routes/r", `{"backend_pool":"full","auth":{"basic":{"users":[{"name":"a","password_hash":"{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="}]}}}`, `uses MD5 or SHA-1 password hashes, which are easy to crack (1 in total, starting with user "a")`},
 		{"a service without backends", "PUT", "/routes/r", `{"backend_pool":"full","auth":{"forward":{"pool":"sso"}}}`, `route "r" uses pool "sso" for forward authentication, but that pool has no backends, so requests get 503`},
-		{"a way past a service", "PUT", "/routes/r", `{"backend_pool":"full","auth":{"forward":{"pool":"full","copy_headers":["Remote-User"]}}}`, `route "needs" reaches the backends of route "r" without auth, so clients can forge the header Remote-User`},
+		{"a way past a service", "PUT", "/routes/r", `{"backend_pool":"full","auth":{"forward":{"pool":"full","copy_headers":["Remote-User"]}}}`, `route "needs" reaches the backends of route "r" without auth, so clients can forge the Remote-User header`},
 		{"in a transaction", "POST", "/txn", `{"ops":[{"op":"put","kind":"route","id":"r","value":{"backend_pool":"none"}}]}`, `pool "none", which has no backends`},
 		{"in a configuration", "POST", "/apply", `{"routes":[{"id":"r","backend_pool":"none"}]}`, `pool "none", which has no backends`},
 		{"in a plan", "POST", "/apply?dry_run", `{"routes":[{"id":"r","backend_pool":"none"}]}`, `pool "none", which has no backends`},

@@ -175,7 +175,7 @@ func (c *call) watchFrom() (from uint64, given bool, err error) {
 		return from, given, nil
 	}
 	if from, err = strconv.ParseUint(last, 10, 63); err != nil {
-		return 0, false, invalid(fmt.Sprintf("the header %s must be the id of an event, which is a log index, got %q", api.HeaderLastEventID, last))
+		return 0, false, invalid(fmt.Sprintf("the %s header must be an event ID (a log index), got %q", api.HeaderLastEventID, last))
 	}
 	return from, true, nil
 }

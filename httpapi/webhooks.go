@@ -29,7 +29,7 @@ func (c *call) checkWebhooks(ops []state.Op, pointers []string) error {
 		if op.Verb == state.VerbPatch || old.DNS.Webhook != "" { // a PUT that switches from TSIG to a webhook does not reuse the secret
 			return strictjson.Errors{{
 				Pointer: pointers[i] + "/dns/secret",
-				Message: "the stored secret is not sent to a different webhook; supply the secret again, or remove it by setting it to null in a PATCH",
+				Message: "the stored secret cannot be reused for a different webhook; supply the secret again, or remove it by setting it to null in a PATCH",
 			}}
 		}
 	}

@@ -185,10 +185,10 @@ func (out *Explanation) describe(x *Exchange) {
 		note("the route splits requests between pools; this request always goes to %s", cmp.Or(x.Target.Pool, "the fixed response"))
 	}
 	if from := x.First(); from != x.Target.Pool {
-		note("no backend of pool %s accepts new requests, so the request falls back to pool %s", from, x.Target.Pool)
+		note("no backend in pool %s is accepting new requests, so the request falls back to pool %s", from, x.Target.Pool)
 	}
 	if x.Group.Backup() {
-		note("only the backup backends of pool %s accept new requests", x.Target.Pool)
+		note("only the backup backends in pool %s are accepting new requests", x.Target.Pool)
 	}
 	if out.Route.Redirect.Status != 0 && out.Answers != "cors" {
 		note("the route redirects, but this request already has the target URL")

@@ -90,9 +90,9 @@ func (out *Explanation) describeStream(x *Exchange, m *route.StreamMatch) {
 		note("the stream splits connections between pools; this client always goes to %s", x.First())
 	}
 	if from := x.First(); from != x.Target.Pool {
-		note("no backend of pool %s accepts new connections, so the connection falls back to pool %s", from, x.Target.Pool)
+		note("no backend in pool %s is accepting new connections, so the connection falls back to pool %s", from, x.Target.Pool)
 	}
 	if x.Group.Backup() {
-		note("only the backup backends of pool %s accept new connections", x.Target.Pool)
+		note("only the backup backends in pool %s are accepting new connections", x.Target.Pool)
 	}
 }

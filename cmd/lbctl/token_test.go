@@ -63,7 +63,7 @@ func TestToken(t *testing.T) {
 	admin := w.env
 	w.env = ci
 	w.must("lbctl show pools")
-	if got := w.line("lbctl add pool p"); got.code != exitAuth || !strings.Contains(got.stderr, "requires the role operator, but token/ci has the role viewer") {
+	if got := w.line("lbctl add pool p"); got.code != exitAuth || !strings.Contains(got.stderr, "requires the operator role, but token/ci has the viewer role") {
 		t.Errorf("a viewer adds: %+v", got)
 	}
 	w.env = admin

@@ -232,7 +232,7 @@ func (f Facts) pools() (out []api.Finding) {
 		if p.DiscoveryRemark != "" {
 			out = append(out, api.Finding{
 				Level: api.LevelWarning, Code: "discovery_incomplete", Kind: "pool", ID: p.ID,
-				Text: fmt.Sprintf("DNS discovery for pool %s: %s", p.ID, p.DiscoveryRemark), Fix: "check the DNS records that `lbctl show pool " + p.ID + "` names",
+				Text: fmt.Sprintf("DNS discovery for pool %s: %s", p.ID, p.DiscoveryRemark), Fix: "check the DNS records that `lbctl show pool " + p.ID + "` lists",
 			})
 		}
 		o := api.Finding{Kind: "pool", ID: p.ID, Since: latestFailure(p.Failing)}

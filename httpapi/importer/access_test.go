@@ -33,7 +33,7 @@ func TestRead_keepsAccessRestrictions(t *testing.T) {
 		{"nginx: passwords that cannot be read", site + "auth_basic x; auth_basic_user_file none; } }", locked, "cannot read none"},
 		{"nginx: another service", site + "auth_request /auth; } }", locked, "docs/guides/authentication.md"},
 		{"a header that no route can set", front + " http-request set-header X-A " + strings.Repeat("x", 5000) + back, locked, "would be invalid"},
-		{"a path that no route can match", front + " http-request deny if { path /" + strings.Repeat("x", 2000) + " }" + back, locked, "no route can express"},
+		{"a path that no route can match", front + " http-request deny if { path /" + strings.Repeat("x", 2000) + " }" + back, locked, "routes cannot express this condition"},
 		{"an unknown option", front + " option http_proxy" + back, locked, "option http_proxy"},
 		{"an unknown filter", front + back + " filter spoe config waf.conf\n", locked, "filter spoe"},
 		{"an unknown flag", front + " http-request deny if { path -M /a }" + back, locked, "the flag -M"},

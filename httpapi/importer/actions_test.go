@@ -71,7 +71,7 @@ func TestRead_translatedOrReported(t *testing.T) {
 	}{
 		{name: "default proxy_redirect", text: site + "} }", want: `"location":"backend"`, not: "Location header"},
 		{name: "proxy_redirect off", text: site + "proxy_redirect off; } }", not: `"location"`},
-		{name: "proxy_redirect with a new prefix", text: "server { location /a/ { proxy_pass http://app/b/; } }", want: "Location header of backend responses is not rewritten", not: `"location"`},
+		{name: "proxy_redirect with a new prefix", text: "server { location /a/ { proxy_pass http://app/b/; } }", want: "does not rewrite the Location header", not: `"location"`},
 		{name: "cookie path", text: "server { location /a/ { proxy_pass http://app/; proxy_cookie_path / /a/; } }", want: `"cookie_path":true`},
 		{name: "other cookie path", text: site + "proxy_cookie_path / /a/; } }", want: "proxy_cookie_path is imported only if", not: `"cookie_path"`},
 		{name: "host as SNI", text: "server { location / { proxy_pass https://app; proxy_set_header Host $host; proxy_ssl_name $host; } }", want: `"sni_from_host":true`},
@@ -99,7 +99,7 @@ func TestRead_translatedOrReported(t *testing.T) {
 		{name: "rewrite, then $request_uri", text: "server { location / { rewrite ^/a /b break; proxy_pass http://app$request_uri; } }", not: "replacement"},
 		{name: "slash redirect of an exact location", text: "server { location /a/ { internal; proxy_pass http://a; } location = /a/ { proxy_pass http://b; } }", want: `"redirect"`},
 		{name: "HAProxy: forwardfor in the backend", text: haproxyHead + " option forwardfor header X-A\n use_backend c\nbackend c\n option forwardfor\n server c c:80", not: "X-A"},
-		{name: "rewrite with last", text: site + "rewrite ^/a/(.*) /b/$1 last; } location /b/ { proxy_pass http://b; } }", want: "routes match only once"},
+		{name: "rewrite with last", text: site + "rewrite ^/a/(.*) /b/$1 last; } location /b/ { proxy_pass http://b; } }", want: "requests are routed only once"},
 		{name: "HAProxy: X-Forwarded-Host", text: haproxyHead + " http-request set-header X-Forwarded-Host a.test", want: `"set":{"X-Forwarded-Host":"a.test"}`},
 		{name: "HAProxy: X-Forwarded-Port", text: haproxyHead + " http-request set-header X-Forwarded-Port 443", want: `"set":{"X-Forwarded-Port":"443"}`},
 		{name: "HAProxy: forwardfor after del-header", text: haproxyHead + " option forwardfor\n http-request del-header X-Forwarded-For", not: "request_headers"},

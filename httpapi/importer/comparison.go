@@ -22,7 +22,7 @@ type comparison struct {
 
 // unsupported returns a condition that is marked as untranslatable, for a comparison that routes cannot express.
 func (t comparison) unsupported(what string) literal {
-	return literal{unknown: fmt.Sprintf("no route can express this test of %.60s", what)}
+	return literal{unknown: fmt.Sprintf("routes cannot express this condition on %.60s", what)}
 }
 
 // each calls translate on each of the comparison's values and concatenates the resulting route matches. It reports

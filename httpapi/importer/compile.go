@@ -336,7 +336,7 @@ func (c *compiler) restrict(r *rule, d *draft, who []literal) {
 		c.spend(costByte * len(l.from))
 		switch {
 		case l.rate > 0:
-			d.addLock(c.newLock(r.at, "routes cannot reject clients that stay below a rate"))
+			d.addLock(c.newLock(r.at, "routes cannot reject clients for staying below a request rate"))
 			return
 		case l.not && out == nil:
 			out = l.from

@@ -21,7 +21,7 @@ func (h *haproxy) headerRule(l line) rule {
 	}
 	switch {
 	case !tokenForm.MatchString(c.name) || state.removed && l.word(2) != "":
-		return h.lockRule(l.at, "routes change headers only by their exact name")
+		return h.lockRule(l.at, "routes can only change headers that are specified by their exact name")
 	case lower == "host" && (c.action != "set-header" || !c.known):
 		return h.lockRule(l.at, fixedHost)
 	case lower == "host" && c.value == "{host}":

@@ -157,7 +157,7 @@ func (h *haproxy) acl(p *proxy, at Place, name string) (either []literal) {
 	case predefined[name] != "":
 		either = h.parseTest(p, at, strings.Fields(predefined[name]))
 	default:
-		either = []literal{{unknown: fmt.Sprintf("the importer does not know the ACL %.60s", name)}}
+		either = []literal{{unknown: fmt.Sprintf("the importer does not recognize the ACL %.60s", name)}}
 	}
 	p.parsed[name] = h.mergeAlternatives(either)
 	return p.parsed[name]

@@ -79,14 +79,14 @@ func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 	var either []literal
 	for _, t := range groups {
 		if t.operator == "" && s.operator != "" && s.converted { // HAProxy ignores a suffix such as _beg if the fetch has converters
-			return unknown("add -m %s to the test of %.60s", s.operator, words[0])
+			return unknown("add -m %s to the condition on %.60s", s.operator, words[0])
 		}
 		t.operator = cmp.Or(t.operator, s.operator)
 		if s.lower && !t.fold && slices.ContainsFunc(t.values, func(v string) bool { return v != strings.ToLower(v) }) {
-			return unknown("the pattern has upper-case letters, but %.60s has none", words[0])
+			return unknown("the pattern contains uppercase letters, but %.60s is always lowercase", words[0])
 		}
 		if t.operator != "reg" && slices.ContainsFunc(t.values, func(v string) bool { return strings.Contains(v, `\`) }) {
-			return unknown("the importer does not know the escapes in this pattern")
+			return unknown("the importer does not recognize the escape sequences in this pattern")
 		}
 		t.fold = t.fold || s.lower
 		l := h.fetch(p, s, t)
@@ -131,7 +131,7 @@ func (h *haproxy) patterns(at Place, words []string) (groups []comparison, why s
 			}
 		case "-n", "-u":
 		default:
-			return nil, fmt.Sprintf("the importer does not know the flag %.20s", flag)
+			return nil, fmt.Sprintf("the importer does not recognize the flag %.20s", flag)
 		}
 	}
 	t.values = append(t.values, words...)

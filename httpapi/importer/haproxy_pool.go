@@ -94,7 +94,7 @@ func (h *haproxy) sticky(b *proxy, p *api.PoolInput) {
 	if d, ok := parseDuration(l.after("maxlife"), time.Second); ok && d > 0 {
 		p.Sticky.TTL = formatTimeout(d)
 	}
-	h.add(Differs, l.at, "existing cookies are not recognized, so each client is assigned a new backend once")
+	h.add(Differs, l.at, "existing cookies are not recognized, so each client is reassigned to a backend once")
 }
 
 // server is a parsed HAProxy server line, including the options that lbnode configures per pool instead of per server.

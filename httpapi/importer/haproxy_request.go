@@ -156,7 +156,7 @@ func (h *haproxy) action(l line) rule {
 		}
 		return rejectRule(l.at)
 	case "auth":
-		return h.lockRule(l.at, "the importer does not read a userlist. Add the users with lbctl set route ID --users-file FILE")
+		return h.lockRule(l.at, "the importer does not read userlist sections. Add the users with lbctl set route ID --users-file FILE")
 	case "allow", "accept":
 		return rule{then: []rule{}}
 	case "redirect":

@@ -41,7 +41,7 @@ func (b *builder) lockRule(at Place, format string, args ...any) rule {
 
 // lockUnknown returns a rule that blocks requests because of an unrecognized directive or action.
 func (b *builder) lockUnknown(at Place, name string) rule {
-	return b.lockRule(at, "the importer does not know %.60q, which may restrict access. If it does, set access or auth on the routes", name)
+	return b.lockRule(at, "the importer does not recognize %.60q, which may restrict access. If it does, set access or auth on the routes", name)
 }
 
 func (d *draft) addLock(l *lock) {

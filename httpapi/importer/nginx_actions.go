@@ -42,7 +42,7 @@ func (n *nginx) maxBody(s *scope) rule {
 	at := s.place("client_max_body_size")
 	m := bodySize.FindStringSubmatch(strings.ToLower(cmp.Or(s.value("client_max_body_size"), "1m")))
 	if m == nil {
-		return n.lockRule(at, "this is not a size. Run lbctl set route ID --max-body SIZE")
+		return n.lockRule(at, "this is not a valid size. Run lbctl set route ID --max-body SIZE")
 	}
 	size, _ := strconv.ParseInt(m[1], 10, 64) // cannot fail: the number has at most 15 digits
 	shift := 10 * slices.Index([]string{"", "k", "m", "g"}, m[2])
@@ -84,7 +84,7 @@ func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 		}
 	}
 	if location && (uri != "" && !strips || sentHost(s) != "$proxy_host" && !keepsHost(s)) {
-		n.add(Differs, pass.at, "the Location header of backend responses is not rewritten, as proxy_redirect does by default. See rewrite.location in docs/guides/routing.md")
+		n.add(Differs, pass.at, "lbnode does not rewrite the Location header of backend responses here, whereas nginx does by default (proxy_redirect). See rewrite.location in docs/guides/routing.md")
 		location = false
 	}
 	for _, d := range s.find("proxy_cookie_path") {

@@ -126,7 +126,7 @@ func (n *nginx) rewrite(s *scope, d *directive) (r rule) {
 			r = n.lockRule(d.at, "routes cannot express this redirect, so a node would forward these requests. See redirect in docs/guides/routing.md")
 		}
 	case (flag != "break" || !inLocation) && n.locationMatters(s.server().d):
-		r = n.lockRule(d.at, "routes match only once, so only a rewrite with the break flag directly inside a location is imported. "+
+		r = n.lockRule(d.at, "requests are routed only once, so a rewrite is imported only if it has the break flag and is directly inside a location. "+
 			"Give the routes the rewrite, pool and access restrictions of the new path")
 	case len(s.d.all("proxy_pass")) == 0:
 		n.add(LeftOut, d.at, "the rewrite is not imported. See rewrite and redirect in docs/guides/routing.md")

@@ -57,7 +57,7 @@ func (l *limiter) measure(n *yaml.Node) (extent, error) {
 		e = extent{e.size + inner.size, max(e.depth, inner.depth+1)}
 	}
 	if e.depth > maxDepth {
-		return e, fmt.Errorf("line %d: %w: it nests deeper than %d levels", n.Line, errLimit, maxDepth)
+		return e, fmt.Errorf("line %d: %w: it is nested more than %d levels deep", n.Line, errLimit, maxDepth)
 	}
 	if n.Anchor != "" {
 		l.anchors[n] = e

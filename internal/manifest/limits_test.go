@@ -31,8 +31,8 @@ func TestRead_rejectsExpensiveDocuments(t *testing.T) {
 		"a large mapping":           {[]string{"a:\n" + lines(5000, "  k%d: 1")}, "a mapping must have at most 1000 keys, got 5000"},
 		"a large mapping in JSON":   {[]string{`{"\/":{` + lines(5000, `"k%d":1,`) + `"k":1}}`}, "at most 1000 keys"},
 		"one key repeated":          {[]string{lines(1000, "a: 1")}, `line 2: mapping key "a" already defined at line 1`},
-		"deep nesting":              {[]string{"a: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000)}, "deeper than"},
-		"deep nesting with aliases": {[]string{"a0: &a0 x\n" + lines(900, "a%next: &a%next [*a%d]")}, "deeper than"},
+		"deep nesting":              {[]string{"a: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000)}, "levels deep"},
+		"deep nesting with aliases": {[]string{"a0: &a0 x\n" + lines(900, "a%next: &a%next [*a%d]")}, "levels deep"},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

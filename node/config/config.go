@@ -137,11 +137,11 @@ func (c Config) Validate() error {
 func (c Config) checkIdentity() error {
 	switch {
 	case c.Name != "" && !namePattern.MatchString(c.Name):
-		return fmt.Errorf("--name %q must be 1 to 63 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit", c.Name)
+		return fmt.Errorf("--name must be 1 to 63 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit, got %q", c.Name)
 	case c.DataDir == "":
 		return fmt.Errorf("--data-dir must not be empty")
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > 9:
-		return fmt.Errorf("--bootstrap-expect %d must be between 0 and 9", c.BootstrapExpect)
+		return fmt.Errorf("--bootstrap-expect must be between 0 and 9, got %d", c.BootstrapExpect)
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d needs --join with the cluster addresses of the other nodes", c.BootstrapExpect)
 	case c.BootstrapExpect > 0 && c.NonVoter:
@@ -149,11 +149,11 @@ func (c Config) checkIdentity() error {
 	case c.NonVoter && len(c.Join) == 0:
 		return fmt.Errorf("--non-voter needs --join: a non-voter cannot start a cluster")
 	case c.Engine != EngineAuto && c.Engine != EnginePortable && c.Engine != EngineEpoll:
-		return fmt.Errorf("--engine %q must be auto, portable or epoll", c.Engine)
+		return fmt.Errorf("--engine must be auto, portable or epoll, got %q", c.Engine)
 	case c.VIP != VIPAuto && c.VIP != VIPOff:
-		return fmt.Errorf("--vip %q must be auto or off", c.VIP)
+		return fmt.Errorf("--vip must be auto or off, got %q", c.VIP)
 	case c.LogFormat != "text" && c.LogFormat != "json":
-		return fmt.Errorf("--log-format %q must be text or json", c.LogFormat)
+		return fmt.Errorf("--log-format must be text or json, got %q", c.LogFormat)
 	case c.MaxObjects < 0:
 		return fmt.Errorf("--max-objects must be 0 or more, got %d", c.MaxObjects)
 	case c.DiskReserve != 0 && c.DiskReserve < 1<<20:
@@ -161,11 +161,11 @@ func (c Config) checkIdentity() error {
 	case c.AccessLog == "":
 		return fmt.Errorf("--access-log must be off, stdout or a file")
 	case c.AccessLogSample < 1:
-		return fmt.Errorf("--access-log-sample %d must be at least 1 (1 logs every request)", c.AccessLogSample)
+		return fmt.Errorf("--access-log-sample must be at least 1 (which logs every request), got %d", c.AccessLogSample)
 	case c.BackupInterval < time.Second:
-		return fmt.Errorf("--backup-interval %s must be at least 1s", c.BackupInterval)
+		return fmt.Errorf("--backup-interval must be at least 1s, got %s", c.BackupInterval)
 	case c.BackupKeep < 1:
-		return fmt.Errorf("--backup-keep %d must be at least 1", c.BackupKeep)
+		return fmt.Errorf("--backup-keep must be at least 1, got %d", c.BackupKeep)
 	case c.RecordingsDir != "" && c.RecordingsBucket != "":
 		return fmt.Errorf("--recordings-dir and --recordings-bucket cannot be combined; choose one")
 	case (c.RecordingsBucket == "") != (c.RecordingsKeyFile == ""):
@@ -173,9 +173,9 @@ func (c Config) checkIdentity() error {
 	case c.RecordingsMaxUpload < 1<<20:
 		return fmt.Errorf("--recordings-max-upload must be at least 1MiB; 4GiB is the default")
 	case c.DrainTimeout < 0:
-		return fmt.Errorf("--drain-timeout %s must not be negative", c.DrainTimeout)
+		return fmt.Errorf("--drain-timeout must not be negative, got %s", c.DrainTimeout)
 	case c.DrainDelay < 0:
-		return fmt.Errorf("--drain-delay %s must not be negative", c.DrainDelay)
+		return fmt.Errorf("--drain-delay must not be negative, got %s", c.DrainDelay)
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func (c Config) checkAddrs() error {
 		}
 	}
 	if host, _, _ := net.SplitHostPort(c.AdvertiseAddr); c.AdvertiseAddr != "" && isWildcard(host) {
-		return fmt.Errorf("--advertise-addr %s must be an address that other nodes can dial", c.AdvertiseAddr)
+		return fmt.Errorf("--advertise-addr must be an address that other nodes can connect to, got %s", c.AdvertiseAddr)
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func (c Config) checkPublic() error {
 	for _, a := range c.PublicAddrs {
 		ip, err := netip.ParseAddr(a)
 		if err != nil || ip.Zone() != "" || ip.IsUnspecified() || ip.IsMulticast() {
-			return fmt.Errorf("--public-addr %q must be an IP address where clients reach this node, such as 192.0.2.1, without a port", a)
+			return fmt.Errorf("--public-addr must be an IP address (without a port) where clients reach this node, such as 192.0.2.1, got %q", a)
 		}
 	}
 	return nil
@@ -229,10 +229,10 @@ func (c Config) checkPublic() error {
 func checkHostPort(flag, addr string) error {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return fmt.Errorf("%s %q must be host:port, such as 10.0.0.1:7946", flag, addr)
+		return fmt.Errorf("%s must be host:port, such as 10.0.0.1:7946, got %q", flag, addr)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return fmt.Errorf("%s %q has port %q; a port must be between 0 and 65535", flag, addr, port)
+		return fmt.Errorf("%s %q has the invalid port %q; ports range from 0 to 65535", flag, addr, port)
 	}
 	return nil
 }

@@ -40,11 +40,11 @@ func (l Limits) check() error {
 		{"max-header-fields", l.HeaderFields, 10, 10_000},
 	} {
 		if n.v < n.min || n.v > n.max {
-			return fmt.Errorf("--%s %d must be between %d and %d", n.name, n.v, n.min, n.max)
+			return fmt.Errorf("--%s must be between %d and %d, got %d", n.name, n.min, n.max, n.v)
 		}
 	}
 	if l.HeaderBytes < l.RequestLine+4 {
-		return fmt.Errorf("--max-header-bytes %d must be greater than --max-request-line %d, because it includes the request line", l.HeaderBytes, l.RequestLine)
+		return fmt.Errorf("--max-header-bytes (%d) must be greater than --max-request-line (%d), because it includes the request line", l.HeaderBytes, l.RequestLine)
 	}
 	for _, d := range []struct {
 		name string
@@ -57,7 +57,7 @@ func (l Limits) check() error {
 		{"tls-handshake-timeout", l.Handshake},
 	} {
 		if d.v < 100*time.Millisecond || d.v > 24*time.Hour {
-			return fmt.Errorf("--%s %s must be between 100ms and 24h", d.name, d.v)
+			return fmt.Errorf("--%s must be between 100ms and 24h, got %s", d.name, d.v)
 		}
 	}
 	return nil

@@ -172,7 +172,7 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 		gen := t.keys.Gen() // read the key generation first, so that a concurrent key change invalidates the cached result
 		claims, err := t.keys.Verify(token, &t.want, time.Now())
 		if err == nil && strings.ContainsRune(claims.Text(t.user), utf8.RuneError) { // reject invalid UTF-8: distinct user names could decode to the same string
-			err = fmt.Errorf("its claim %s is not valid UTF-8", t.user)
+			err = fmt.Errorf("its %s claim is not valid UTF-8", t.user)
 		}
 		if err != nil {
 			return func(q *Request) *reply.Refusal { return otherwise(q, err) }, err

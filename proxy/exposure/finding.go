@@ -101,7 +101,7 @@ func (f *Finding) explain() (cause, fix string) {
 	case f.why == httpsOnly:
 		return "it matches only HTTPS, and " + by + " serves HTTP requests unless they are redirected", "remove match.scheme from " + name(f.Owner)
 	case f.why == rewritten:
-		return by + " rewrites them to a protected path of the same pool", fmt.Sprintf("give %s the same %s, or add a protected route for these requests", by, noun)
+		return by + " rewrites them to a protected path in the same pool", fmt.Sprintf("give %s the same %s, or add a protected route for these requests", by, noun)
 	case !byRoute:
 		return fmt.Sprintf("the host now belongs to %s, which inherits nothing from other frontends", by), fmt.Sprintf("give %s the same %s", by, noun)
 	case f.Owner.Kind() == state.KindFrontend && f.Guard == Access:

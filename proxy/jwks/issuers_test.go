@@ -41,10 +41,10 @@ func TestVerify_claimsOfRealIssuers(t *testing.T) {
 		{claims: map[string]string{"kubernetes.io.namespace": "shop"}},
 		{claims: map[string]string{"resource_access.shop.example.roles": "admin"}},
 		{claims: map[string]string{"https://example.com/app.plan": "pro"}},
-		{claims: map[string]string{"name": "Admin"}, why: "claim name"},
+		{claims: map[string]string{"name": "Admin"}, why: "name claim"},
 		{claims: map[string]string{"scp": "Orders"}, why: "scope Orders", scope: true},
 		{claims: map[string]string{"scope": "read"}, why: "scope read", scope: true},
-		{claims: map[string]string{"scp": "Orders", "tid": "1"}, why: "claim tid"},
+		{claims: map[string]string{"scp": "Orders", "tid": "1"}, why: "tid claim"},
 	} {
 		_, err := k.Verify(token, &Want{Claims: tc.claims}, time.Now())
 		_, scope := errors.AsType[*ScopeError](err)

@@ -75,7 +75,7 @@ func parseKey(raw []byte) (key jose.JSONWebKey, err error) {
 	case key.Use != "" && key.Use != "sig":
 		return key, errors.New("is not for signatures")
 	case len(algorithms(&key)) == 0:
-		return key, fmt.Errorf("has an unsupported algorithm, or is an RSA key of fewer than %d bits", minRSA)
+		return key, fmt.Errorf("has an unsupported algorithm, or is an RSA key shorter than %d bits", minRSA)
 	}
 	return key, nil
 }

@@ -82,7 +82,7 @@ func (w *Want) checkClaims(c Claims) (err error) {
 		case isScope(name):
 			err = &ScopeError{Scope: value}
 		default:
-			return fmt.Errorf("its claim %s does not have the required value", name)
+			return fmt.Errorf("its %s claim does not have the required value", name)
 		}
 	}
 	return err
@@ -92,7 +92,7 @@ func (w *Want) checkClaims(c Claims) (err error) {
 func malformed(c Claims) error {
 	for _, name := range []string{"iss", "sub", "jti"} {
 		if _, ok := c[name].(string); !ok && c[name] != nil {
-			return fmt.Errorf("its claim %s must be a string (RFC 7519)", name)
+			return fmt.Errorf("its %s claim must be a string (RFC 7519)", name)
 		}
 	}
 	return errors.New("its payload is not a JSON object, has duplicate claims, or has an aud, exp, nbf or iat of the wrong type")

@@ -89,7 +89,7 @@ func (k *Keeper) openGroup(wildcard key, wants []Want) {
 				return
 			}
 			if len(byAddr) > 0 {
-				err = fmt.Errorf("%w. Other objects use this port on specific addresses, so delete and add this object to retry", err)
+				err = fmt.Errorf("%w. Other objects use this port on specific addresses; to retry, delete this object and add it again", err)
 			}
 		}
 		for _, w := range broad {

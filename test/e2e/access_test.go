@@ -138,7 +138,7 @@ func TestAccess_tokens(t *testing.T) {
 		"add backend 127.0.0.1:2 --id b2 --pool other": `only backends and routes of web, so its backend cannot refer to pool "other"`,
 		"set backend b1 --pool other":                  `only backends and routes of web`,
 		"delete pool other":                            `only backends and routes of web`,
-		"token list":                                   "token/ci has the role operator",
+		"token list":                                   "token/ci has the operator role",
 	} {
 		if _, why := g.as(n2, web).run(5, strings.Fields(line)...); !strings.Contains(why, says) {
 			t.Errorf("lbctl %s by the operator of pool web is answered\n%swant %q", line, why, says)

@@ -272,7 +272,7 @@ func dashboardObjects(t *testing.T) {
 		p.holds("![...document.querySelectorAll('main button')].some((b) => /^(Add|Edit|Remove|Disable|Drain|Begin|Apply|Save|Restore|Install|Leave|Maintenance|From|End)\\b/.test(b.textContent))")
 	}
 	p.visit("tokens")
-	p.see("main", "requires the role admin", "!root")
+	p.see("main", "requires the admin role", "!root")
 }
 
 func dashboardLarge(t *testing.T) {
