@@ -18,7 +18,7 @@ type Stats struct {
 	Pools    map[string]Summary `json:"pools"`    // The counters of each pool, by ID, summed over the pool's current backends.
 	Routes   map[string]Summary `json:"routes"`   // The counters of each route, by ID.
 	// The counters of each stream, by ID. A connection counts as one request, with status 1xx if it reached a backend.
-	Streams map[string]Summary `json:"streams,omitempty"`
+	Streams map[string]Summary `json:"streams"`
 }
 
 // Summary holds the traffic counters of the cluster, or of one node, backend, pool or route.

@@ -311,7 +311,7 @@ func TestRoute(t *testing.T) {
 		RequestHeaders: noHeaderOps, ResponseHeaders: noHeaderOps, Rewrite: api.Rewrite{Host: "preserve"}, Split: []api.Share{}, SplitBy: "random",
 		Mirror: api.Mirror{Percent: 100}, RateLimit: api.RateLimit{Per: "route", Status: 429}, Access: api.Access{Allow: []string{}, Deny: []string{}},
 		ErrorPages: api.ErrorPages{Pages: map[string]string{}}, Maintenance: api.Maintenance{Allow: []string{}}, Compress: api.Compress{Types: []string{}},
-		Respond: api.Respond{Headers: map[string]string{}}, CORS: api.CORS{Origins: []string{}, Methods: []string{}, Headers: []string{}, Expose: []string{}, MaxAge: "0s"},
+		Auth: api.Auth{TrustedClients: &[]string{}}, Respond: api.Respond{Headers: map[string]string{}}, CORS: api.CORS{Origins: []string{}, Methods: []string{}, Headers: []string{}, Expose: []string{}, MaxAge: "0s"},
 		CreateIndex: 2, ModifyIndex: 2, Actions: []api.RouteAction{},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -382,7 +382,9 @@ func TestFrontend(t *testing.T) {
 	body := fmt.Sprintf(`{"hosts":["Moodle.example.org"],"key":"moodle","secret":%q,"required_tags":["bbb_28"]}`, secret)
 	r := h.do(http.MethodPost, "/frontends", body).want(http.StatusCreated).into(&got)
 	want := api.Frontend{ID: got.ID, Hosts: []string{"moodle.example.org"}, Key: "moodle", SecretSet: true, RequiredTags: []string{"bbb_28"}, CreateIndex: 2, ModifyIndex: 2}
-	none := map[string]string{}
+Auth:
+	api.Auth{TrustedClients: &[]string{}},
+		none := map[string]string{}
 	want.Access, want.Actions = api.Access{Allow: []string{}, Deny: []string{}}, []api.RouteAction{}
 	want.ErrorPages, want.Maintenance = api.ErrorPages{Pages: none}, api.Maintenance{Allow: []string{}}
 	want.HTTPS.HSTS.MaxAge = "0s"

@@ -92,10 +92,7 @@ func getStats(c *call) (response, error) {
 	}
 	members := map[string]streamed{
 		"backends": summaries(snap.Backends, backends), "pools": summaries(byPool(v, snap.Backends), pools), "routes": summaries(snap.Routes, routes),
-	}
-	if len(streams) > 0 {
-		out.Streams = map[string]api.Summary{"": {}} // a placeholder, because an empty map would be omitted
-		members["streams"] = summaries(snap.Streams, streams)
+		"streams": summaries(snap.Streams, streams),
 	}
 	return response{body: withMembers(out, members)}, nil
 }
