@@ -70,7 +70,7 @@ ApplyResult:
 Auth:
   type: object
   description: Specifies how clients authenticate. A request is accepted if any one method succeeds. A method that is null is disabled.
-  required: [basic, forward, jwt, keys, none, preflight]
+  required: [basic, forward, jwt, keys, none, preflight, trusted_clients]
   additionalProperties: false
   properties:
     basic: {type: object, nullable: true, description: Accepts user names and passwords., required: [realm, users], additionalProperties: false, properties: {realm: {type: string, description: The realm in the WWW-Authenticate header. The default is the route's ID.}, users: {type: array, items: {$ref: '#/components/schemas/Account'}, description: The users who may authenticate. Only password hashes are stored.}}}
@@ -79,7 +79,7 @@ Auth:
     keys: {type: object, nullable: true, description: Accepts API keys in a header., required: [header, keys], additionalProperties: false, properties: {header: {type: string, description: The header with the key. The default is X-Api-Key.}, keys: {type: array, items: {$ref: '#/components/schemas/Account'}, description: The accepted keys. Only their hashes are stored.}}}
     none: {type: boolean, description: Whether the route needs no login even if its frontend has auth. It is valid only on routes.}
     preflight: {type: boolean, description: Whether CORS preflight requests pass without authentication.}
-    trusted_clients: {type: array, items: {type: string}, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID. Responses omit an empty list.'}
+    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID.'}
 AuthInput:
   type: object
   description: Specifies how clients authenticate. A request is accepted if any one method succeeds. A method that is null is disabled.
@@ -93,7 +93,7 @@ AuthInput:
     none: {type: boolean, nullable: true, description: Whether the route needs no login even if its frontend has auth. It is valid only on routes.}
     preflight: {type: boolean, nullable: true, description: Whether CORS preflight requests pass without authentication.}
     remove: {allOf: [{$ref: '#/components/schemas/AccountNamesInput'}], nullable: true, description: 'In a patch, users and keys to remove. An unknown name is an error.'}
-    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID. Responses omit an empty list.'}
+    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID.'}
 Backend:
   type: object
   description: A destination server, with its configuration, its health, and the reasons why it is or is not routable.
@@ -1827,7 +1827,7 @@ StateDifference:
 Stats:
   type: object
   description: Holds the proxies' counters. Percentiles for the cluster come from merged histograms.
-  required: [active_connections, active_requests, backends, bytes_in, bytes_out, connections, errors, failed_rps, mean_latency_ms, missing, nodes, p50_latency_ms, p90_latency_ms, p95_latency_ms, p999_latency_ms, p99_latency_ms, pools, requests, responses, routes, rps, scope]
+  required: [active_connections, active_requests, backends, bytes_in, bytes_out, connections, errors, failed_rps, mean_latency_ms, missing, nodes, p50_latency_ms, p90_latency_ms, p95_latency_ms, p999_latency_ms, p99_latency_ms, pools, requests, responses, routes, rps, scope, streams]
   additionalProperties: false
   properties:
     active_connections: {type: integer, format: int64, description: Open client connections.}
