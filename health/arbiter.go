@@ -238,7 +238,7 @@ func (a *arbiter) commit(ctx context.Context, batch []state.StateChange) error {
 	return nil
 }
 
-// logChanges logs the first ten changes of a batch, and the number of the remaining ones.
+// logChanges logs the first ten changes of a batch, and a count of the rest.
 func (a *arbiter) logChanges(batch []state.StateChange) {
 	const lines = 10
 	for i, ch := range batch {

@@ -382,9 +382,8 @@ func TestFrontend(t *testing.T) {
 	body := fmt.Sprintf(`{"hosts":["Moodle.example.org"],"key":"moodle","secret":%q,"required_tags":["bbb_28"]}`, secret)
 	r := h.do(http.MethodPost, "/frontends", body).want(http.StatusCreated).into(&got)
 	want := api.Frontend{ID: got.ID, Hosts: []string{"moodle.example.org"}, Key: "moodle", SecretSet: true, RequiredTags: []string{"bbb_28"}, CreateIndex: 2, ModifyIndex: 2}
-Auth:
-	api.Auth{TrustedClients: &[]string{}},
-		none := map[string]string{}
+	none := map[string]string{}
+	want.Auth.TrustedClients = &[]string{}
 	want.Access, want.Actions = api.Access{Allow: []string{}, Deny: []string{}}, []api.RouteAction{}
 	want.ErrorPages, want.Maintenance = api.ErrorPages{Pages: none}, api.Maintenance{Allow: []string{}}
 	want.HTTPS.HSTS.MaxAge = "0s"

@@ -445,7 +445,7 @@ func newBalancer(p *pool, alg state.Algorithm, tags []string) *balancer {
 	return &balancer{pool: p, alg: alg, tags: tags, groups: make([]atomic.Pointer[Group], len(tags))}
 }
 
-// warm builds in advance each backend group that was in use in the old balancer, so that no request has to wait for a
+// warm prebuilds each backend group that was in use in the old balancer, so that no request has to wait for a
 // group to be built.
 func (b *balancer) warm(old *balancer) {
 	for n := range old.groups {

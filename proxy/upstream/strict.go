@@ -126,7 +126,7 @@ func handshake(ctx context.Context, raw net.Conn, cfg *tls.Config, next []string
 // Purpose is the intended use of a backend connection.
 type Purpose uint8
 
-// The purposes of a connection.
+// The uses of a backend connection.
 const (
 	Requests Purpose = iota
 	Socket           // a protocol upgrade, which requires HTTP/1.1
