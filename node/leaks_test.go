@@ -18,6 +18,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/internal/auth"
+	"github.com/lbnode/lbnode/internal/password"
 	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/dnstest"
@@ -57,6 +58,7 @@ func TestSecrets_neverLeak(t *testing.T) {
 		return c.Issuance.Error != ""
 	})
 	s.writeAgain()
+	s.addSite(servers.HTTP)
 	s.callEveryEndpoint()
 	s.writeMistakes(servers.HTTP)
 	s.deleteAndRollBack()
@@ -275,6 +277,26 @@ func (s *leakSearch) callEveryEndpoint() {
 	s.ok(http.MethodPut, "/snapshot", backup)
 }
 
+// addSite adds a local CA and a site, and adds accounts to the site with the input-only field auth.add.
+func (s *leakSearch) addSite(backend string) {
+	s.ok(http.MethodPut, "/issuers/local", `{"directory":"local"}`)
+	eventually(s.t, "the local CA's key", func() bool {
+		status, _ := s.send("admin", http.MethodGet, "/issuers/local/root", "")
+		return status == http.StatusOK
+	})
+	s.ok(http.MethodPost, "/expose", fmt.Sprintf(`{"hosts":["a.localhost"],"backends":[%q],"https":false}`, backend))
+	hash, err := password.New("a password")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	key := strings.Repeat("5ec2e7", 10) + "abcd"
+	s.markers.add(hash, "auth.add.users")
+	s.markers.add(key, "auth.add.keys")
+	accounts := fmt.Sprintf(`{"auth":{"add":{"users":[{"name":"a","password_hash":%q}],"keys":[{"name":"b","hash":%q}]}}}`, hash, state.KeyHashPrefix+key)
+	s.ok(http.MethodPatch, "/frontends/site-a.localhost", accounts)
+	s.ok(http.MethodPatch, "/routes/site-a.localhost", accounts)
+}
+
 func (s *leakSearch) read(path string) {
 	succeeded := path == "/meetings/{id}" // this path cannot return 200, because the test creates no meeting
 	for _, target := range s.targets(path) {
@@ -310,6 +332,12 @@ func (s *leakSearch) targets(path string) (out []string) {
 		}
 	case "/history/diff":
 		out = []string{fmt.Sprint(path, "?from=", max(v.HistoryBase(), 1))}
+	case "/dashboard/path":
+		out = []string{path + "?kind=route&id=route-0", path + "?kind=site&id=a.localhost"}
+	case "/expose/{host}":
+		out = []string{"/expose/a.localhost"}
+	case "/issuers/{id}/root":
+		out = append(out, "/issuers/local/root")
 	case "/backends/health":
 		out = []string{path + "?verbose=true"}
 	case "/backends/{id}/wait":

@@ -53,7 +53,7 @@ func markersOf(t *testing.T, config apitest.Configuration) markers {
 	marked := used.in(bodies.String())
 	for _, k := range state.Kinds() {
 		for _, f := range apitest.Fields(k) {
-			if f.Secret && !f.ReadOnly() && marked[f.Name] == "" {
+			if f.Secret && !f.ReadOnly() && !f.InputOnly() && marked[f.Name] == "" {
 				t.Errorf("no generated object has a marker in %s", f.Name)
 			}
 		}
@@ -69,8 +69,10 @@ func TestSecrets_areDeclared(t *testing.T) {
 	public := []string{
 		"frontend.key",                      // not a secret: the tenant's name in URLs
 		"issuer.dns.key", "zone.update.key", // not secrets: the names of TSIG keys
-		"settings.old_secrets_for", // not a secret: a duration
-		"certificate.key_type",     // not a secret: "ecdsa" or "rsa"
+		"settings.old_secrets_for",                            // not a secret: a duration
+		"certificate.key_type",                                // not a secret: "ecdsa" or "rsa"
+		"route.cors.credentials",                              // not a secret: a boolean
+		"route.auth.remove.keys", "frontend.auth.remove.keys", // not secrets: the names of API keys
 	}
 	for _, k := range state.Kinds() {
 		for _, f := range apitest.Fields(k) {
