@@ -40,6 +40,7 @@ func relocated(t *testing.T, file string) string {
 	}
 	return strings.NewReplacer(
 		"/etc/lbnode", "$ROOT/etc/lbnode", "/var/lib/lbnode", "$ROOT/var/lib/lbnode", "/run/systemd", "$ROOT/run/systemd",
+		"/usr/share/lbnode", "$ROOT/usr/share/lbnode",
 		"owner: root", "owner: "+strconv.Quote(strconv.Itoa(os.Getuid())), "group: lbnode", "group: "+strconv.Quote(strconv.Itoa(os.Getgid())),
 	).Replace(string(b))
 }
@@ -170,10 +171,14 @@ func TestPostinst_namesNodeID(t *testing.T) {
 	root, succeed := t.TempDir(), "#!/bin/sh\n"
 	plantFiles(t, root, map[string]string{
 		hostKeyFile: "", hostIdentity: string(identity), "run/systemd/system/x": "", "getent": succeed, "chgrp": succeed, "systemctl": succeed,
+		"usr/share/lbnode/config.yaml": "packaged",
 	})
 	cmd := exec.Command("sh", "-c", relocated(t, "../../packaging/lbnode/postinst"), "postinst", "configure")
 	cmd.Env = []string{"ROOT=" + root, "PATH=" + root + ":" + os.Getenv("PATH")}
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "lbctl node upgrade n1\n") {
 		t.Errorf("postinst printed %q (%v), want lbctl node upgrade n1", out, err)
+	}
+	if got, err := os.ReadFile(filepath.Join(root, "etc/lbnode/config.yaml")); string(got) != "packaged" {
+		t.Errorf("config.yaml is %q (%v), want the packaged file", got, err)
 	}
 }
