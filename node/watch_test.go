@@ -104,7 +104,7 @@ func TestWatch_continuesOnAnotherNode(t *testing.T) {
 	for c := range nodes[0].Store().View().ChangesAfter(0) {
 		want = append(want, c.Index)
 	}
-	if !slices.Equal(got, want) || len(want) != writes+1 {
+	if !slices.Equal(got, want) || len(want) != writes+3 { // two joins and the final write
 		t.Errorf("%d changes were seen, %d were made:\n%v\n%v", len(got), len(want), got, want)
 	}
 	if len(told) < 2 {
