@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // The container examples form a cluster. The test runs them as plain processes with the examples' environment
@@ -28,7 +30,7 @@ func TestExamples_containers(t *testing.T) {
 				if env["LBNODE_CLUSTER_ADDR"] == "" || env["LBNODE_PROXY_ADDR"] == "" || !strings.HasSuffix(env["LBNODE_JOIN"], ":7946") {
 					t.Fatalf("the variables are %v", env)
 				}
-				env["LBNODE_JOIN"] = join
+				env["LBNODE_JOIN"], env["LBNODE_PROXY_TLS_ADDR"] = join, testenv.Addr(t)
 				for name, value := range env {
 					c.nodes[i].env = append(c.nodes[i].env, name+"="+value)
 				}
