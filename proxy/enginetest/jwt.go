@@ -103,7 +103,7 @@ func testJWT(t *testing.T, mk New) {
 	c.send(get).want(401, "*")
 	// JSON decoding replaces invalid UTF-8 with U+FFFD, so Müller and Möller in Latin-1 would become the same user. The
 	// token must be rejected.
-	if resp, body := ask(id.token(map[string]any{"iss": "id", "aud": "shop", "role": "admin", "sub": "M\xfcller"})); resp.StatusCode != 401 || !strings.Contains(body, "sub is not valid UTF-8") {
+	if resp, body := ask(id.token(map[string]any{"iss": "id", "aud": "shop", "role": "admin", "sub": "M\xfcller"})); resp.StatusCode != 401 || !strings.Contains(body, "sub claim is not valid UTF-8") {
 		t.Errorf("a user name that is not UTF-8: %d %q, want 401", resp.StatusCode, body)
 	}
 	// An unknown key id triggers a refetch of the keys, at a limited rate.
