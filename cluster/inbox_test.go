@@ -52,6 +52,45 @@ func TestSnapshot_answerLost(t *testing.T) {
 	sameState(t, []*member{a, b})
 }
 
+// A deposed leader that catches up from a snapshot must drop the entries that it never committed. If it kept them and
+// became the leader again, it could send them to a lagging follower as committed entries.
+func TestSnapshot_dropsUncommittedEntries(t *testing.T) {
+	t.Parallel()
+	wires := newFaultNet()
+	all := wires.three(t)
+	deposed := leaderOf(t, all)
+	rest := others(all, deposed)
+	wires.split([]string{deposed.ID()}, []string{rest[0].ID(), rest[1].ID()})
+	lost := &raft.Log{Index: deposed.raft.Load().LastIndex() + 1}
+	if err := deposed.raft.Load().Apply([]byte("never committed"), 0).Error(); err == nil {
+		t.Fatal("the isolated leader committed an entry")
+	}
+	if err := deposed.store.GetLog(lost.Index, lost); err != nil {
+		t.Skipf("the leader stepped down before it stored the entry: %v", err)
+	}
+
+	leader := leaderOf(t, rest)
+	for i := range 100 { // more entries than fit in one request
+		leader.propose(fmt.Sprint(i))
+	}
+	sameState(t, rest)
+	for _, m := range rest {
+		r := m.raft.Load()
+		cfg := r.ReloadableConfig()
+		cfg.TrailingLogs = 4
+		must(t, r.ReloadConfig(cfg))
+		must(t, r.Snapshot().Error())
+	}
+	wires.heal()
+	leader.propose("after the snapshot")
+	sameState(t, all)
+
+	var kept raft.Log
+	if err := deposed.store.Log.GetLog(lost.Index, &kept); err == nil && string(kept.Data) == "never committed" {
+		t.Errorf("the log still has the uncommitted entry %d", lost.Index)
+	}
+}
+
 // slowConn delays large messages.
 type slowConn struct {
 	net.Conn

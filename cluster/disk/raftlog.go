@@ -50,10 +50,32 @@ func (r *Log) StoreLogs(logs []*raft.Log) error {
 	if err := r.space.Check(need); err != nil && refusable && !replaces && !r.guard.failed.Load() {
 		return err
 	}
+	if len(logs) > 0 {
+		if err := r.dropBeforeGap(logs[0].Index); err != nil {
+			return err
+		}
+	}
 	if r.OnStore != nil && !r.guard.failed.Load() {
 		r.OnStore(logs)
 	}
 	return r.LogCache.StoreLogs(logs)
+}
+
+// dropBeforeGap deletes all entries if the entry at index next would not directly follow the last one.
+//
+// Such a gap means that the node has installed a leader's snapshot, which covers all entries in the log. Raft v1.7.3
+// keeps the newest of those entries, although the last ones may never have been committed. As a leader, the node could
+// later send them to a lagging follower, which would apply them.
+func (r *Log) dropBeforeGap(next uint64) error {
+	last, err := r.LastIndex()
+	if err != nil || last == 0 || next <= last+1 {
+		return err
+	}
+	first, err := r.FirstIndex()
+	if err != nil {
+		return err
+	}
+	return r.LogCache.DeleteRange(first, last)
 }
 
 // DeleteRange implements raft.LogStore. If it returns ErrNoSpace, nothing was deleted.

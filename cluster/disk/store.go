@@ -182,8 +182,8 @@ func checkSnapshots(d *Dir, files raft.SnapshotStore) (newest *raft.SnapshotMeta
 }
 
 // checkLog reads every log entry and verifies its checksum. The log must continue from the snapshot without a gap, and
-// terms must not decrease. Gaps before the end of the snapshot are allowed, because Raft keeps a follower's old log
-// when it installs a snapshot.
+// terms must not decrease. Gaps before the end of the snapshot are allowed, because versions up to 0.2.0 keep a
+// follower's old log when they install a snapshot.
 func (s *Store) checkLog(log Backend, snap *raft.SnapshotMeta) error {
 	first, err := log.FirstIndex()
 	if err != nil {
