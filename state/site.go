@@ -24,3 +24,34 @@ func (r *reverter) sharedBySites(o ObjectChange) bool {
 	}
 	return false
 }
+
+// removeSitePool plans the deletion of a pool together with its backends, if the change being undone created the pool
+// for a site and nothing else uses it. It reports whether it did so.
+//
+// A draining backend would keep the pool from being deleted, so the backends are removed at once. Their in-flight
+// requests still finish, because the proxy holds on to a removed backend until it is idle.
+func (r *reverter) removeSitePool(p *Pool) bool {
+	createsSite := slices.ContainsFunc(r.change.Objects, func(c ObjectChange) bool {
+		return c.Kind == KindFrontend && c.ID == p.ID && c.Before == nil && strings.HasPrefix(c.ID, SitePrefix)
+	})
+	if !createsSite {
+		return false
+	}
+	drains := map[string]*Op{} // the planned deletions of backends, by kind/id
+	for i := range r.plan.ops {
+		if op := &r.plan.ops[i]; op.Kind == KindBackend && op.Verb == VerbDelete && !r.t.v.HasMeetings(op.ID) {
+			drains["backend/"+op.ID] = op
+		}
+	}
+	users := slices.Concat(r.poolRefs(p), r.fallbackRefs(p.ID), r.streamRefs(p.ID))
+	if slices.ContainsFunc(users, func(ref string) bool { return drains[ref] == nil }) {
+		return false
+	}
+	for _, ref := range users {
+		drains[ref].Force = true
+		r.applier.remove(KindBackend, drains[ref].ID)
+	}
+	r.applier.remove(KindPool, p.ID)
+	r.plan.push(Op{Verb: VerbDelete, Kind: KindPool, ID: p.ID})
+	return true
+}

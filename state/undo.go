@@ -233,11 +233,15 @@ func (r *reverter) remove(o ObjectChange, cur Object) {
 }
 
 // planRemoval plans the deletion of an object that was created by the change being undone. A pool is kept if the undo
-// drains its backends, and a local CA is always kept. Any other object that cannot be deleted is still planned for
-// deletion, so that Apply reports the conflict. A [Reversal] must succeed, so it keeps such an object instead.
+// drains its backends, unless the pool belongs to a new site. A local CA is always kept. Any other object that cannot be
+// deleted is still planned for deletion, so that Apply reports the conflict. A [Reversal] must succeed, so it keeps
+// such an object instead.
 func (r *reverter) planRemoval(o ObjectChange, cur Object) {
 	if b, ok := cur.(*Backend); ok {
 		r.plan.drained[b.Pool] = true
+	}
+	if p, ok := cur.(*Pool); ok && r.plan.drained[p.ID] && r.removeSitePool(p) {
+		return
 	}
 	if o.Kind == KindPool && r.plan.drained[o.ID] || r.sharedBySites(o) {
 		r.kept = append(r.kept, string(o.Kind)+"/"+o.ID)
