@@ -5,7 +5,7 @@ import "encoding/json"
 // ExposeInput is the body of POST /expose. It describes a site: a frontend, a route, a pool and a certificate that share
 // one ID. If the site exists, omitted fields keep their values.
 type ExposeInput struct {
-	// The site's host names, wildcards or IP addresses. The first entry names a new site and cannot be removed later.
+	// The site's host names, wildcards or IP addresses. The first entry names a new site. Removing that entry later requires force.
 	Hosts []string `json:"hosts" min:"1" max:"64"`
 	// The backends' addresses. Backends that an earlier request listed and this one omits are drained and removed.
 	Backends []string `json:"backends,omitempty" max:"256"`

@@ -15,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/internal/auth"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Config holds a Server's dependencies and settings. All fields are required; [DefaultConfig] sets the ones that have
@@ -48,6 +49,8 @@ type Config struct {
 	KeyFailures func(context.Context) map[string][]diagnose.KeyFailure
 	// LookupHost returns the IP addresses of a host name. It is used to check that a site's names point to the cluster.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// Probe runs a pool's health check against a backend once, and returns the reason if the check fails.
+	Probe func(context.Context, *state.Backend, *state.Pool) error
 	// Room returns an error if the node lacks the memory to process a body of the given size in bytes.
 	Room func(size int) error
 
@@ -71,6 +74,7 @@ func DefaultConfig() Config {
 		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID, NewRequestID: newTimeUUID,
 		KeyFailures:  func(context.Context) map[string][]diagnose.KeyFailure { return nil },
 		LookupHost:   net.DefaultResolver.LookupHost,
+		Probe:        func(context.Context, *state.Backend, *state.Pool) error { return nil },
 		Room:         func(int) error { return nil },
 		WriteTimeout: 15 * time.Second, IndexTimeout: api.DefaultReadWait, StatsTimeout: 2 * time.Second, JoinWait: time.Second,
 	}

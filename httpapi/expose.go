@@ -16,7 +16,7 @@ import (
 
 func exposeEndpoints() []endpoint {
 	return []endpoint{
-		{method: http.MethodPost, path: "/expose", params: []string{paramDryRun}, handle: expose},
+		{method: http.MethodPost, path: "/expose", params: []string{paramDryRun, paramForce}, handle: expose},
 		{method: http.MethodGet, path: "/expose/{host}", params: []string{paramMinIndex}, handle: getSiteStatus},
 		{method: http.MethodDelete, path: "/expose/{host}", params: []string{paramDryRun}, handle: unexpose},
 	}
@@ -25,6 +25,10 @@ func exposeEndpoints() []endpoint {
 // expose handles POST /expose. It creates or updates a site in a single change.
 func expose(c *call) (response, error) {
 	dry, err := c.params.flag(paramDryRun)
+	if err != nil {
+		return response{}, err
+	}
+	force, err := c.params.flag(paramForce)
 	if err != nil {
 		return response{}, err
 	}
@@ -41,7 +45,7 @@ func expose(c *call) (response, error) {
 	if own == nil { // the node's ports are unknown, so the plan might add listeners that the site does not need
 		return response{}, &failure{status: http.StatusServiceUnavailable, code: api.CodeBusy, retryAfter: time.Second, detail: "this node is still starting; nothing was changed, try again"}
 	}
-	plan, err := planSite(v, in, *own, c.now())
+	plan, err := planSite(v, in, *own, c.now(), force)
 	if err != nil {
 		return response{}, err
 	}
@@ -113,7 +117,7 @@ func (c *call) targetSite(v *state.View) (*state.Frontend, error) {
 	switch {
 	case f == nil:
 		return nil, &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: fmt.Sprintf("there is no site with the host %q", host)}
-	case primaryHost(f) == "":
+	case !isSite(v, f):
 		return nil, &failure{
 			status: http.StatusNotFound, code: api.CodeNotFound,
 			detail: fmt.Sprintf("%s belongs to frontend %q, which `lbctl expose` did not create; use `lbctl set` or `lbctl delete` instead", host, f.ID),
@@ -141,6 +145,11 @@ func (c *call) commitSite(p *sitePlan, part string, dry bool) (api.ExposeResult,
 	next, res := state.Apply(p.v, p.v.Index+1, p.v.Term, trialCommand(b.ops, c.now()))
 	if res.Refusal != nil {
 		return out, nil, b.locateRefusal(res.Refusal)
+	}
+	if p.updates() && !p.force {
+		if err := c.checkSiteSurvives(p.v, next, p.id); err != nil {
+			return out, nil, err
+		}
 	}
 	changes := changesOf(next, res)
 	switch prior, retried := c.priorChange(p.v); {

@@ -27,9 +27,13 @@ type sitePlan struct {
 	kept []string // objects that the plan leaves in place, as kind/id
 
 	in             api.ExposeInput
+	force          bool            // allow an update that drops the primary host or the last healthy backends
 	frontend       *state.Frontend // nil for a new site
 	added, removed []string        // the changes to the site's hosts
 }
+
+// updates reports whether the plan updates an existing site, as opposed to creating or removing one.
+func (p *sitePlan) updates() bool { return p.frontend != nil && len(p.in.Hosts) > 0 }
 
 // siteOp is an operation together with the part of the request that caused it.
 type siteOp struct {
@@ -50,8 +54,8 @@ type fields = map[string]any
 
 // planSite returns the operations that make the configuration match a site's description. own lists the addresses that
 // the node already serves.
-func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time) (*sitePlan, error) {
-	p := &sitePlan{v: v, in: in}
+func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time, force bool) (*sitePlan, error) {
+	p := &sitePlan{v: v, in: in, force: force}
 	if err := p.checkInput(); err != nil {
 		return nil, err
 	}
@@ -166,10 +170,10 @@ func (p *sitePlan) findSite() error {
 			continue
 		}
 		switch primary := primaryHost(f); {
-		case primary == "":
+		case !isSite(p.v, f):
 			return inUse("frontend/"+f.ID, "%s belongs to frontend %q, which `lbctl expose` did not create; remove the host from that frontend first", host, f.ID)
-		case !slices.Contains(hosts, primary):
-			return inUse("frontend/"+f.ID, "%s belongs to the site %s; list %s too to update that site, or expose that site without %s first", host, primary, primary, host)
+		case !slices.Contains(hosts, primary) && !p.force:
+			return inUse("frontend/"+f.ID, "%s belongs to the site %s; list %s too, or add --force to remove %s from the site", host, primary, primary, primary)
 		case p.frontend != nil && p.frontend != f:
 			return inUse("frontend/"+f.ID, "%s and %s are different sites; to merge them, run `lbctl unexpose %s` first", primaryHost(p.frontend), primary, primary)
 		}
@@ -179,7 +183,7 @@ func (p *sitePlan) findSite() error {
 		p.id, p.removed = p.frontend.ID, without(p.frontend.Hosts, hosts)
 		return nil
 	}
-	p.id = siteID(hosts[0])
+	p.id = freeSiteID(p.v, hosts[0])
 	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute} {
 		if p.v.Get(k, p.id) != nil {
 			return inUse(string(k)+"/"+p.id, "the site needs the ID %q, but a %s already has it; delete that %s first", p.id, k, k)
@@ -369,7 +373,7 @@ func planSiteRemoval(v *state.View, f *state.Frontend) (*sitePlan, error) {
 	p.push(api.OpDelete, state.KindFrontend, p.id, nil, "")
 	removePool := func() {
 		for b := range v.PoolBackends(p.id) {
-			if ownsBackend(p.id, b) { // a draining backend would keep the pool from being deleted
+			if ownsBackend(p.id, b) { // a draining backend would keep the pool from being deleted; in-flight requests finish either way
 				p.push(api.OpDelete, state.KindBackend, b.ID, nil, "")
 				p.ops[len(p.ops)-1].Force = true
 			}

@@ -14,8 +14,9 @@ import (
 )
 
 // A site is not a kind of object. It is a frontend, a route, a pool and a certificate whose common ID is derived from
-// one of the frontend's hosts, called the primary host. The IDs are the only record of which objects belong to a site,
-// so a site survives exports and backups, and the way in which IDs are derived must never change.
+// the site's first host, called the primary host. A site keeps its ID if that host is removed. The IDs are the only
+// record of which objects belong to a site, so a site survives exports and backups, and the way in which IDs are
+// derived must never change.
 
 // maxSiteID limits the length of a site's ID, which leaves room for the suffix of a backend's ID.
 const maxSiteID = 48
@@ -24,6 +25,18 @@ const maxSiteID = 48
 func siteID(host string) string {
 	name := strings.NewReplacer("*", "_", ":", "-", "[", "", "]", "").Replace(host)
 	return fitID(state.SitePrefix+name, host, maxSiteID)
+}
+
+// freeSiteID returns the ID for a new site. It adds a number if the usual ID belongs to a site that no longer has the host.
+func freeSiteID(v *state.View, host string) string {
+	id := siteID(host)
+	for n := 2; ; n++ {
+		if f, ok := v.Frontend(id); !ok || !isSite(v, f) {
+			return id
+		}
+		numbered := siteID(host) + "-" + strconv.Itoa(n)
+		id = fitID(numbered, numbered, maxSiteID)
+	}
 }
 
 // siteBackendID returns the ID of a site's backend, such as site-shop.example.com_10.0.1.15-8080.
@@ -50,14 +63,27 @@ func shortHash(s string) string {
 	return fmt.Sprintf("%x", sum[:5])
 }
 
-// primaryHost returns the host that f's ID is derived from, or "" if f is not the frontend of a site.
+// isSite reports whether f is the frontend of a site. That is the case if its ID is derived from one of its hosts, or if
+// the ID has the prefix of sites and a route and a pool have the same ID.
+func isSite(v *state.View, f *state.Frontend) bool {
+	if len(f.Hosts) == 0 || !strings.HasPrefix(f.ID, state.SitePrefix) {
+		return false
+	}
+	return siteID(primaryHost(f)) == f.ID || v.Get(state.KindRoute, f.ID) != nil && v.Get(state.KindPool, f.ID) != nil
+}
+
+// primaryHost returns the host that the ID of a site's frontend is derived from. If the frontend no longer has that host,
+// primaryHost returns its first host.
 func primaryHost(f *state.Frontend) string {
 	for _, host := range f.Hosts {
 		if siteID(host) == f.ID {
 			return host
 		}
 	}
-	return ""
+	if len(f.Hosts) == 0 {
+		return ""
+	}
+	return f.Hosts[0]
 }
 
 // ownsBackend reports whether POST /expose added b to the site, as opposed to an operator or DNS discovery.

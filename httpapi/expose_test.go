@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -57,11 +58,13 @@ func TestExpose_oneChange(t *testing.T) {
 		t.Errorf("the same request again = %+v", again)
 	}
 	h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", got.Index), "").want(http.StatusOK)
-	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute, state.KindCertificate, state.KindListener} {
+	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute, state.KindCertificate, state.KindListener, state.KindPool, state.KindBackend} {
 		if n := h.store.View().Len(k); n > 0 {
 			t.Errorf("%d objects of kind %s are left after the rollback", n, k)
 		}
 	}
+	h.expose(shopSite)
+	h.expose(`{"hosts":["shop.test"],"backends":["10.0.0.3:80"]}`)
 	h.expose(shopSite)
 	if b := h.backend("site-shop.test_10.0.0.1-80"); b.AdminState != "ready" {
 		t.Errorf("a draining backend that is listed again is %s", b.AdminState)
@@ -78,6 +81,74 @@ func TestExpose_rollbackKeepsLaterSites(t *testing.T) {
 		if n := h.store.View().Len(k); n != want {
 			t.Errorf("%d objects of kind %s are left, want %d", n, k, want)
 		}
+	}
+}
+
+func TestExpose_rollbackKeepsUsedPool(t *testing.T) {
+	t.Parallel()
+	for path, body := range map[string]string{
+		"/routes/other":  `{"match":{"host":"other.test"},"backend_pool":"site-shop.test"}`,
+		"/backends/mine": `{"address":"h:1","pool":"site-shop.test"}`,
+		"/pools/other":   `{"fallback":"site-shop.test"}`,
+	} {
+		h := newHarness(t)
+		index := h.expose(shopSite).Index
+		h.do(http.MethodPut, path, body).want(http.StatusCreated)
+		var res api.RollbackResult
+		h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", index), "").want(http.StatusOK).into(&res)
+		if b := h.backend("site-shop.test_10.0.0.1-80"); b.AdminState != "decommissioned" || !slices.Contains(res.Kept, "pool/site-shop.test") {
+			t.Errorf("with %s: the site's backend is %s, and %v were kept", path, b.AdminState, res.Kept)
+		}
+	}
+}
+
+func TestExpose_deadBackends(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *httpapi.Config) {
+		c.Probe = func(_ context.Context, b *state.Backend, p *state.Pool) error {
+			if strings.HasPrefix(b.Address, "dead") && p.Health.Path != "/up" {
+				return errors.New("connection refused")
+			}
+			return nil
+		}
+	})
+	h.expose(`{"hosts":["new.test"],"backends":["dead:1"]}`)
+	for _, tt := range []struct {
+		query, fields string
+		status        int
+	}{
+		{"", `"backends":["dead:1","dead:2"]`, http.StatusConflict},
+		{"?dry_run=true", `"backends":["dead:1"]`, http.StatusConflict},
+		{"?force=true", `"backends":["dead:1"]`, http.StatusOK},
+		{"", `"backends":["dead:1","live:2"]`, http.StatusOK},
+		{"", `"backends":["dead:1"],"pool":{"health":{"path":"/up"}}`, http.StatusOK},
+	} {
+		index := h.expose(shopSite).Index
+		got := h.do(http.MethodPost, "/expose"+tt.query, `{"hosts":["shop.test"],`+tt.fields+`}`).want(tt.status)
+		if tt.status == http.StatusConflict && (h.store.View().Index != index || !strings.Contains(got.body, "dead:1: connection refused")) {
+			t.Errorf("%s: got %s at index %d, want the reason and no change after index %d", tt.fields, got.body, h.store.View().Index, index)
+		}
+	}
+}
+
+func TestExpose_dropsFirstHost(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(shopSite)
+	var got api.ExposeResult
+	h.do(http.MethodPost, "/expose?force=true", `{"hosts":["www.shop.test"]}`).want(http.StatusOK).into(&got)
+	wantChanges(t, got, "updated certificate/site-shop.test [/names]", "updated frontend/site-shop.test [/hosts]", "updated route/site-shop.test [/match/host /match/hosts]")
+	if got.URL != "https://www.shop.test/" {
+		t.Errorf("the URL is %s, want that of the remaining host", got.URL)
+	}
+	wantChanges(t, h.expose(`{"hosts":["www.shop.test"]}`))
+	if id := h.expose(`{"hosts":["shop.test"],"backends":["h:1"]}`).ID; id != "site-shop.test-2" {
+		t.Errorf("a new site with the dropped host has the ID %s", id)
+	}
+	h.do(http.MethodDelete, "/expose/shop.test", "").want(http.StatusOK)
+	h.do(http.MethodDelete, "/expose/www.shop.test", "").want(http.StatusOK)
+	if n := h.store.View().Len(state.KindPool); n > 0 {
+		t.Errorf("%d pools are left after both sites were removed", n)
 	}
 }
 

@@ -7,6 +7,7 @@
       A site is a frontend, a route, a pool with backends, and a certificate. The request also creates the issuer and the
       listeners for ports 80 and 443 if they are needed. The response is 409 if a host belongs to something else.
     parameters:
+      - {name: force, in: query, schema: {type: boolean}, description: "Allow an update that removes the site's first host, or that replaces its healthy backends with backends that fail their health check."}
       - {$ref: "#/components/parameters/DryRun"}
       - {$ref: "#/components/parameters/IdempotencyKey"}
     requestBody:

@@ -558,7 +558,7 @@ ExposeInput:
     backends: {type: array, items: {type: string}, maxItems: 256, description: The backends' addresses. Backends that an earlier request listed and this one omits are drained and removed.}
     email: {type: string, description: The contact address for a public CA. It is used only if the request creates the issuer.}
     frontend: {type: object, description: 'A merge patch (RFC 7396) for the site''s frontend, which holds logins, access lists and rate limits.'}
-    hosts: {type: array, items: {type: string}, minItems: 1, maxItems: 64, description: 'The site''s host names, wildcards or IP addresses. The first entry names a new site and cannot be removed later.'}
+    hosts: {type: array, items: {type: string}, minItems: 1, maxItems: 64, description: 'The site''s host names, wildcards or IP addresses. The first entry names a new site. Removing that entry later requires force.'}
     https: {type: boolean, description: Whether the site has a certificate and redirects HTTP to HTTPS. The default for a new site is true.}
     issuer: {type: string, description: 'The ID of the certificate''s issuer. The issuers local, letsencrypt and letsencrypt-staging are created if they do not exist. The default is the local CA for private names, and otherwise the cluster''s public issuer or letsencrypt.'}
     pool: {type: object, description: A merge patch for the site's pool.}

@@ -216,6 +216,7 @@ func (n *Node) buildAPI() (err error) {
 	cfg.Explain, cfg.Listeners, cfg.KeyFailures = apiExplain{n}, n.proxyListeners, n.keyFailures
 	cfg.Loads, cfg.Callbacks, cfg.Meetings = apiLoads{n.loads}, apiCallbacks{n}, apiMeetings{n}
 	cfg.Drain, cfg.Reads, cfg.Keys = apiDrain{n.drains}, apiReads{n.cluster}, apiKeys{n}
+	cfg.Probe = n.health.Probe
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}

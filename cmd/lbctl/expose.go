@@ -60,6 +60,9 @@ certificate. All four get the id site-HOST. If necessary, it also adds an issuer
 Run it again to change the hosts, backends or settings. Backends that are no longer listed drain. Settings that you
 omit are kept, and so are the backends if you list none. Logins and limits apply to all routes of the site's hosts.
 
+An update is rejected if it removes the site's first host, or if none of the backends that replace the healthy ones
+passes its health check. Use --force to make the change anyway.
+
 The command waits up to two minutes for the site to work. If something is missing, it says what, and exits with 7.`,
 		Args:              wantArgs(1, -1, "HOST"),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -68,6 +71,7 @@ The command waits up to two minutes for the site to work. If something is missin
 	n := exposeResource()
 	dry := cmd.Flags().Bool("dry-run", false, "show the changes without making them")
 	wait := cmd.Flags().Bool("wait", true, "wait until the backends are healthy and the certificate is issued")
+	force := cmd.Flags().Bool("force", false, "allow removing the site's first host, and replacing healthy backends with unhealthy ones")
 	register(cmd, "expose", n.fields)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		doc, _, err := a.document(cmd, n)
@@ -77,7 +81,7 @@ The command waits up to two minutes for the site to work. If something is missin
 		if !put(doc, []string{"hosts"}, strings.Split(args[0], ",")) || len(args) > 1 && !put(doc, []string{"backends"}, splitCommas(args[1:])) {
 			return usagef("-j must not set hosts or backends; give them as arguments")
 		}
-		out, err := a.expose(cmd.Context(), doc, *dry)
+		out, err := a.expose(cmd.Context(), doc, *dry, *force)
 		if err != nil {
 			return err
 		}
@@ -130,17 +134,21 @@ func dryRunQuery(dry bool) url.Values {
 	if dry {
 		return url.Values{"dry_run": {"true"}}
 	}
-	return nil
+	return url.Values{}
 }
 
 // expose sends the request that creates or updates a site. If the CA's terms of service must be accepted and standard
 // input is a terminal, it prompts the user and retries.
-func (a *app) expose(ctx context.Context, doc map[string]any, dry bool) (api.ExposeResult, error) {
+func (a *app) expose(ctx context.Context, doc map[string]any, dry, force bool) (api.ExposeResult, error) {
 	body, err := json.Marshal(doc)
 	if err != nil {
 		return api.ExposeResult{}, fmt.Errorf("encode the request: %w", err)
 	}
-	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/expose", Query: dryRunQuery(dry), Body: body})
+	query := dryRunQuery(dry)
+	if force {
+		query.Set("force", "true")
+	}
+	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/expose", Query: query, Body: body})
 	if err == nil {
 		return client.Decode[api.ExposeResult](resp)
 	}
@@ -157,7 +165,7 @@ func (a *app) expose(ctx context.Context, doc map[string]any, dry bool) (api.Exp
 		}
 	}
 	doc["agree_tos"] = true
-	return a.expose(ctx, doc, dry)
+	return a.expose(ctx, doc, dry, force)
 }
 
 // askConsent asks the user to accept the CA's terms of service, and stores the user's email address in doc.
@@ -192,7 +200,8 @@ func (a *app) unexposeCmd() *cobra.Command {
 		Use:   "unexpose HOST",
 		Short: "Remove a site that expose created",
 		Long: `Unexpose removes a site with all of its hosts in one change, which lbctl rollback can undo. Issuers, listeners and
-objects that something else uses are kept. To remove only one host, run lbctl expose without that host.`,
+objects that something else uses are kept. In-flight requests finish. To remove only one host, run lbctl expose
+without that host.`,
 		Args:              wantArgs(1, 1, "HOST"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}

@@ -1,0 +1,50 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// Neither a failed update nor the removal of a site interrupts a request, and one rollback restores the configuration.
+func TestExpose_changesKeepRequests(t *testing.T) {
+	t.Parallel()
+	n, shop := newCluster(t, 1).nodes[0], newBackend(t, "shop")
+	l := ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	const host = "127.0.0.1"
+	before, _ := l.run(0, "export")
+	for _, removal := range []string{"rollback", "unexpose"} {
+		out, _ := l.run(0, "expose", host, shop.addr, "--https=false", "-o", "json")
+		var site api.ExposeResult
+		if err := json.Unmarshal([]byte(out), &site); err != nil {
+			t.Fatal(err)
+		}
+		if _, why := l.run(4, "expose", host, freeAddr(t)); !strings.Contains(why, "refused") {
+			t.Errorf("with a dead backend, expose printed %q, want the reason", why)
+		}
+		shop.holdAgain()
+		long := n.hold("/hold", shop)
+		if removal == "rollback" {
+			l.run(0, "rollback", strconv.FormatUint(site.Index, 10))
+		} else {
+			l.run(0, "unexpose", host)
+		}
+		if after, _ := l.run(0, "export"); after != before {
+			t.Errorf("after %s, the configuration is\n%swant\n%s", removal, after, before)
+		}
+		eventually(t, formTime, "the proxy drops the site", func() error {
+			a, err := n.get("/")
+			if err == nil && a.status == http.StatusOK {
+				err = fmt.Errorf("GET / = %s", a)
+			}
+			return err
+		})
+		shop.release()
+		long.finished(t)
+	}
+}
