@@ -17,7 +17,16 @@ func (n *Node) closeVotedDown(old, v *state.View) {
 		}
 		n.engine.CutOffStreams(id)
 		n.udp.CutOff(id)
-		n.opts.Before.CutOff(id) // after an upgrade, make the old process abort its requests to this backend too
+		n.opts.Before.CutOffStreams(id) // after an upgrade, the old process may also have connections to this backend
+	}
+}
+
+// cutOffForSuccessor aborts this process's connections to a backend when the new process requests it after an upgrade.
+func (n *Node) cutOffForSuccessor(backendID string, streamsOnly bool) {
+	if streamsOnly {
+		n.engine.CutOffStreams(backendID)
+	} else {
+		n.engine.CutOff(backendID)
 	}
 }
 

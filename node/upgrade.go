@@ -190,7 +190,7 @@ func (n *Node) finishRequests(stop <-chan struct{}, next *handover.Successor) er
 	}()
 	go func() {
 		defer close(told)
-		next.Finish(done, quiet, n.inFlightByBackend, n.engine.CutOff)
+		next.Finish(done, quiet, n.inFlightByBackend, n.cutOffForSuccessor)
 	}()
 	n.engine.BeginHandOver()
 	n.stopUDP()

@@ -27,6 +27,11 @@ type message struct {
 	Quiet   bool    `json:"quiet,omitempty"`   // the old process will send no new requests to backends
 }
 
+// streamsPrefix precedes the backend ID in message.CutOff if the old process must abort only its stream connections.
+// Version 0.2.0 has no streams, and ignores such a message because no backend ID contains a slash. A separate field
+// would block that version's message reader.
+const streamsPrefix = "streams/"
+
 // Running holds the number of in-flight requests for each backend.
 type Running map[string]int64
 

@@ -62,6 +62,7 @@ func succeed(p *Predecessor, role string) error {
 	for !p.Quiet() || p.InFlight("b1") > 1 {
 		time.Sleep(time.Millisecond)
 	}
+	p.CutOffStreams("b1")
 	p.CutOff("b1")
 	for p.InFlight("b1") > 0 {
 		time.Sleep(time.Millisecond)
@@ -112,7 +113,7 @@ func TestHandover(t *testing.T) {
 	for _, n := range []int64{3, 2, 1} {
 		counts <- n
 	}
-	last := int64(0)
+	last, cuts := int64(0), make(chan string, 2)
 	done, end := context.WithCancel(t.Context())
 	quiet, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -128,8 +129,8 @@ func TestHandover(t *testing.T) {
 				return Running{}
 			}
 			return Running{"b1": last}
-		}, func(backend string) {
-			if backend == "b1" {
+		}, func(backend string, streamsOnly bool) {
+			if cuts <- fmt.Sprint(backend, " ", streamsOnly); !streamsOnly {
 				counts <- 0
 			}
 		})
@@ -137,6 +138,9 @@ func TestHandover(t *testing.T) {
 	b, err := io.ReadAll(c)
 	if err != nil || string(b) != "3 before" {
 		t.Errorf("the new process says %q, %v, want what ran when it took over", b, err)
+	}
+	if first, second := <-cuts, <-cuts; first != "b1 true" || second != "b1 false" {
+		t.Errorf("cutOff was called with %q and %q, want first the streams and then all requests of b1", first, second)
 	}
 	end()
 	<-finished

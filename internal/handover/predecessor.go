@@ -169,3 +169,10 @@ func (p *Predecessor) CutOff(backend string) {
 		_ = p.link.send(message{CutOff: backend}) // fails only if the old process has exited, which also ends its requests
 	}
 }
+
+// CutOffStreams asks the old process to abort its stream connections to a backend, but not its HTTP requests.
+func (p *Predecessor) CutOffStreams(backend string) {
+	if p.InFlight(backend) > 0 {
+		_ = p.link.send(message{CutOff: streamsPrefix + backend}) // fails only if the old process has exited, which also ends its connections
+	}
+}

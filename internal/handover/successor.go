@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -35,7 +36,7 @@ type Successor struct {
 	hurried  atomic.Bool
 
 	mu     sync.Mutex
-	cutOff func(backend string)
+	cutOff func(backend string, streamsOnly bool)
 }
 
 // Start launches the new process and waits until it has loaded its settings. On error, the new process is killed.
@@ -72,7 +73,7 @@ func (s *Successor) receiveMessages() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.cutOff != nil {
-				s.cutOff(m.CutOff)
+				s.cutOff(strings.CutPrefix(m.CutOff, streamsPrefix))
 			}
 		})
 	}()
@@ -114,10 +115,10 @@ func (s *Successor) Take(ctx context.Context, running Running) error {
 // reportInterval is how often the in-flight counts are sent to the new process.
 const reportInterval = 100 * time.Millisecond
 
-// Finish reports in-flight request counts to the new process and handles its [Predecessor.CutOff] calls, until the
-// context named done is canceled. The caller must cancel the context named quiet once this process has stopped starting
-// new requests.
-func (s *Successor) Finish(done, quiet context.Context, running func() Running, cutOff func(backend string)) {
+// Finish reports in-flight request counts to the new process and handles its [Predecessor.CutOff] and
+// [Predecessor.CutOffStreams] calls, until the context named done is canceled. The caller must cancel the context named
+// quiet once this process has stopped starting new requests.
+func (s *Successor) Finish(done, quiet context.Context, running func() Running, cutOff func(backend string, streamsOnly bool)) {
 	s.mu.Lock()
 	s.cutOff = cutOff
 	s.mu.Unlock()
