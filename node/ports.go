@@ -23,7 +23,7 @@ func (n *Node) buildPorts() {
 
 // reservedPorts returns the addresses of the node's servers other than the proxy.
 func (n *Node) reservedPorts() (out []ports.Reserved) {
-	add := func(setting string, addrs ...string) {
+	add := func(setting string, tcpOnly bool, addrs ...string) {
 		for _, addr := range addrs {
 			_, text, _ := net.SplitHostPort(addr) // an unset address has no port and is skipped below
 			at, err := netip.ParseAddrPort(addr)
@@ -31,14 +31,14 @@ func (n *Node) reservedPorts() (out []ports.Reserved) {
 				at, err = netip.ParseAddrPort("[::]:" + text)
 			}
 			if err == nil {
-				out = append(out, ports.Reserved{Addr: at, Setting: setting})
+				out = append(out, ports.Reserved{Addr: at, Setting: setting, TCPOnly: tcpOnly})
 			}
 		}
 	}
-	add("--api-addr", n.apiAddr.Addr().String())
-	add("--cluster-addr", n.cfg.ClusterAddr)
-	add("--dns-addr", n.cfg.DNSAddrs...)
-	add("--bbb-addr", n.cfg.BBBAddr)
+	add("--api-addr", true, n.apiAddr.Addr().String())
+	add("--cluster-addr", false, n.cfg.ClusterAddr)
+	add("--dns-addr", false, n.cfg.DNSAddrs...)
+	add("--bbb-addr", true, n.cfg.BBBAddr)
 	return out
 }
 

@@ -42,6 +42,7 @@ type Config struct {
 type Reserved struct {
 	Addr    netip.AddrPort
 	Setting string // such as --api-addr
+	TCPOnly bool   // the UDP port with the same number is free
 }
 
 // Report describes the ports of one node. It is immutable, and its JSON form is exchanged between nodes.

@@ -118,7 +118,7 @@ func TestKeeper_nodeSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFixture(t, Config{Allowed: allowed, Reserved: []Reserved{{Addr("127.0.0.1", 9080), "--api-addr"}}},
+	f := newFixture(t, Config{Allowed: allowed, Reserved: []Reserved{{Addr("127.0.0.1", 9080), "--api-addr", true}}},
 		Socket{Addr: Addr("0.0.0.0", 80), Protocol: HTTP}, Socket{Addr: Addr("127.0.0.1", 443), Protocol: HTTPS}, Socket{Addr: Addr("", 81), Protocol: HTTP})
 	f.put(`{"id":"same","port":80,"address":"10.0.0.1"}`, `{"id":"wider","port":443}`, `{"id":"protocol","port":81,"protocol":"https"}`,
 		`{"id":"api","port":9080}`, `{"id":"denied","port":9000}`, `{"id":"allowed","port":8999}`)
@@ -132,6 +132,15 @@ func TestKeeper_nodeSettings(t *testing.T) {
 	f.wantEvents()
 	if s, ok := f.SocketAt(Addr("10.0.0.1", 80)); !ok || s.Listeners != nil {
 		t.Errorf("after its listener was deleted, the fixed socket is %+v", s)
+	}
+}
+
+func TestKeeper_reservedUDPPort(t *testing.T) {
+	k := &Keeper{cfg: Config{Reserved: []Reserved{{Addr("", 9080), "--api-addr", true}, {Addr("", 7946), "--cluster-addr", false}}}}
+	for port, want := range map[int]bool{9080: true, 7946: false} {
+		if err := k.checkPermitted(Want{Addr: Addr("", port), Protocol: UDP}); (err == nil) != want {
+			t.Errorf("UDP port %d: checkPermitted() = %v, want permitted = %t", port, err, want)
+		}
 	}
 }
 

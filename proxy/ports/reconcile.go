@@ -61,7 +61,7 @@ func (k *Keeper) checkPermitted(w Want) error {
 		return fmt.Errorf("port %d is not in this node's --allowed-ports (%s); allow the port or choose another", port, k.cfg.Allowed)
 	}
 	for _, r := range k.cfg.Reserved {
-		if overlaps(Canonical(r.Addr), w.Addr) {
+		if overlaps(Canonical(r.Addr), w.Addr) && (!r.TCPOnly || w.Protocol != UDP) {
 			return fmt.Errorf("port %d is used by this node's %s; choose another port", port, r.Setting)
 		}
 	}
