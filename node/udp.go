@@ -15,7 +15,7 @@ const udpGrace = time.Second
 
 // buildUDP creates the server for UDP streams. It returns an engine that opens both TCP and UDP ports.
 func (n *Node) buildUDP() ports.Engine {
-	n.udp = udp.New(udp.Config{Proxy: n.proxy, Listen: listen.Config{Virtual: n.isVirtualIP, Given: n.opts.Given}, Logger: n.log})
+	n.udp = udp.New(udp.Config{Proxy: n.proxy, Limit: n.engine, Listen: listen.Config{Virtual: n.isVirtualIP, Given: n.opts.Given}, Logger: n.log})
 	n.dataPath.push(func() error { n.stopUDP(); return nil })
 	return portEngines{tcp: n.engine, udp: n.udp}
 }

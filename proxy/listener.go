@@ -13,7 +13,7 @@ import (
 
 var (
 	refuseNoListener  = refusal(404, "no_route", "no listener on this port serves the request's host", stats.NoRoute, false)
-	refuseMisdirected = refusal(421, "misdirected", "this connection was opened for a host served by a different listener; open a new connection", stats.BadRequest, false)
+	refuseMisdirected = refusal(421, "misdirected", "this connection was opened for a host served by a different listener or stream; open a new connection", stats.BadRequest, false)
 )
 
 // refuseStray returns the response to a request whose host is not served on the socket where it arrived.

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -25,11 +26,16 @@ var (
 	RefuseNotTLS = refusal(400, "tls_required", "the stream accepts only TLS connections", stats.BadRequest, true)
 	// RefuseHandshake is the Refusal for a connection whose TLS handshake failed.
 	RefuseHandshake = refusal(400, "handshake_failed", "the TLS handshake with the client failed", stats.BadRequest, true)
+	// RefuseNodeFull is the Refusal for a UDP session that would exceed the node's connection limit.
+	RefuseNodeFull = refusal(503, "connection_refused", "the node is at --max-connections", stats.ConnRefused, true)
 
 	refuseClient     = refusal(403, "access_denied", "connections from this IP address are not allowed", stats.Denied, true)
 	refuseStreamFull = refusal(503, "connection_refused", "the stream is at max_connections", stats.ConnRefused, true)
 	refuseClientFull = refusal(429, "client_connections", "the client is at max_connections_per_client", stats.ClientConns, true)
 )
+
+// ErrStreamLoop is the error of an attempt to forward a stream's traffic to the stream itself.
+var ErrStreamLoop = errors.New("the backend's address is the stream's own port; change the port of the backend or the stream")
 
 // StreamPort returns the TCP streams that accept connections on a local address, or nil if there are none.
 func (p *Proxy) StreamPort(local netip.AddrPort) *route.Port {
@@ -45,6 +51,12 @@ func (p *Proxy) MatchStream(c *route.Connection) *route.StreamMatch {
 		return t.MatchStream(c)
 	}
 	return nil
+}
+
+// HasTCPStreams reports whether any TCP stream is configured.
+func (p *Proxy) HasTCPStreams() bool {
+	t := p.table.Load()
+	return t != nil && t.HasPorts()
 }
 
 // IsOwnChallenge reports whether a ClientHello is a CA's TLS-ALPN-01 challenge for one of the cluster's pending orders
@@ -116,6 +128,12 @@ func (p *Proxy) matchStream(x *Exchange, m *route.StreamMatch) *Refusal {
 		return refuseFenced
 	}
 	return nil
+}
+
+// LoopsBack reports whether dialing backend would connect to the same stream again. local is the IP address on which
+// the client's traffic arrived.
+func (c *StreamConn) LoopsBack(local netip.Addr, backend netip.AddrPort) bool {
+	return local.IsValid() && backend.Addr().Unmap() == local && c.Stream.Spec.HasPort(int(backend.Port()))
 }
 
 // Finish releases the connection's resources and records its outcome in the stream's counters.

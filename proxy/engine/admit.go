@@ -66,6 +66,9 @@ func (e *exchange) buildMatch() {
 	if s := c.via.settings.Load(); s.Listeners != nil {
 		c.matchListener(s, m)
 	}
+	if c.tls != nil && l.proxy.HasTCPStreams() && c.belongsToStream(m) {
+		m.Stray = route.Misdirected
+	}
 }
 
 // awaitDecision parks the exchange while a worker runs a slow action, such as a password check. If the work cannot be

@@ -301,6 +301,10 @@ func (e *exchange) endAttempt(k upstream.Kind, err error) {
 	if l.engine.log != nil {
 		e.attemptTime, e.err = e.attempt.ElapsedAt(o.At), err
 	}
+	if e.relay != nil && e.relay.clientChosePort(k) {
+		e.attempt.Abandon()
+		return
+	}
 	e.attempt.End(o)
 }
 

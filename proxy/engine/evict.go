@@ -54,7 +54,17 @@ func (e *Engine) closeIdlest() bool {
 
 // admit counts a new connection against the limits, evicting an idle client if necessary. If it returns true, the
 // caller must eventually call releaseConn. It blocks, so it must not be called on a loop.
-func (e *Engine) admit(client netip.Addr) bool {
+func (e *Engine) admit(client netip.Addr) bool { return e.countAdmission(e.acquire(client)) }
+
+// AcquireSession counts a UDP session against the node's connection limit, evicting an idle client if necessary. If it
+// returns true, the caller must eventually call ReleaseSession. The per-client limit does not apply, because datagrams
+// with a forged source address could otherwise lock a client out of TCP.
+func (e *Engine) AcquireSession() bool { return e.acquire(netip.Addr{}) == connlimit.Open }
+
+// ReleaseSession removes a UDP session from the node's connection count.
+func (e *Engine) ReleaseSession() { e.connLimit.Release(netip.Addr{}) }
+
+func (e *Engine) acquire(client netip.Addr) connlimit.Verdict {
 	v := e.connLimit.Acquire(client)
 	for range 3 { // retry, because another new connection may take the freed slot
 		if v != connlimit.Full || !e.closeIdlest() {
@@ -62,5 +72,5 @@ func (e *Engine) admit(client netip.Addr) bool {
 		}
 		v = e.connLimit.Acquire(client)
 	}
-	return e.countAdmission(v)
+	return v
 }

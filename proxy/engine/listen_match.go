@@ -1,7 +1,10 @@
 package engine
 
 import (
+	"strings"
+
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/preamble"
 	"github.com/lbnode/lbnode/proxy/route"
 )
 
@@ -16,4 +19,22 @@ func (c *client) matchListener(s *ports.Socket, m *route.Request) {
 		serverName = c.tls.serverName
 	}
 	m.Listener, m.Stray = s.Place(c.local, serverName, m.Host)
+}
+
+// belongsToStream reports whether a new TLS connection for the host of request m would be routed to a stream. Such a
+// request arrives when a browser reuses the connection c for another host in the same certificate (RFC 9113 §9.1.1).
+func (c *client) belongsToStream(m *route.Request) bool {
+	if c.tls.serverName == "" || m.Host == c.tls.serverName {
+		return false
+	}
+	host := route.NormalHost(m.Host)
+	if strings.EqualFold(host, c.tls.serverName) {
+		return false
+	}
+	hello := &preamble.Hello{ServerName: host, Protocols: []string{"http/1.1"}}
+	if c.h2 != nil {
+		hello.Protocols = append(hello.Protocols, "h2")
+	}
+	_, local := c.addrs()
+	return c.loop.proxy.MatchStream(&route.Connection{Client: c.peer, Local: local, Hello: hello, HTTPS: true}) != nil
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// relay is the state of an exchange that serves a TCP stream instead of an HTTP request. The exchange picks a backend,
-// queues and retries as it does for a request, and becomes a tunnel as soon as the backend is connected.
+// relay holds the extra state of an exchange that forwards a raw TCP connection instead of an HTTP request. Backend
+// selection, queuing and retries work as for HTTP. Once the backend is connected, bytes are copied in both directions.
 type relay struct {
 	ex   *exchange
 	conn proxy.StreamConn
@@ -34,7 +34,7 @@ type greeting struct {
 	postgres    bool   // the backend expects an SSLRequest before a ClientHello
 }
 
-// addRelay starts serving a connection that has been routed to a stream.
+// addRelay registers a TCP stream connection with the event loop and starts connecting to a backend.
 func (l *loop) addRelay(h connHandle, a *streamClient) {
 	if l.stage == stageEnd {
 		h.close()
@@ -47,7 +47,7 @@ func (l *loop) addRelay(h connHandle, a *streamClient) {
 		return
 	}
 	c.via, c.peer, c.fromProxy = a.port, a.client(), a.proxy
-	c.port, c.proxied = a.named.Port(), a.named.IsValid()
+	c.port, c.proxied, c.local = a.named.Port(), a.named.IsValid(), localOf(a.raw).Addr()
 	c.tls, c.readable = a.tls, a.tls != nil // crypto/tls may hold data that arrived with the handshake
 	c.saveInput(a.input)
 	e := l.allocExchange(c)
@@ -66,7 +66,7 @@ func (l *loop) addRelay(h connHandle, a *streamClient) {
 	e.retryNextBackend()
 }
 
-// CutOffStreams is like CutOff, but closes only the connections of streams.
+// CutOffStreams resets the TCP stream connections to a backend. Unlike CutOff, it does not affect HTTP requests.
 func (e *Engine) CutOffStreams(backendID string) {
 	e.eachLoop(func(l *loop) {
 		var all []*relay
@@ -81,15 +81,19 @@ func (e *Engine) CutOffStreams(backendID string) {
 	})
 }
 
-// dial starts connecting to the backend of the current attempt. If that fails at once, dial ends the attempt and returns
-// false.
+// dial starts connecting to the selected backend. If the connection fails immediately, dial records the failed attempt
+// and returns false.
 func (r *relay) dial() bool {
 	e := r.ex
 	var err error
-	if pool, ep := &e.loop.backends, e.attempt.Endpoint; r.dialsAsync(ep) {
+	pool, ep := &e.loop.backends, e.attempt.Endpoint
+	switch to := netip.AddrPortFrom(ep.IP, cmp.Or(r.backendPort, ep.Port)); {
+	case r.conn.LoopsBack(e.client.local, to):
+		err = proxy.ErrStreamLoop
+	case r.dialsAsync(ep):
 		err = pool.awaitConn(e)
-	} else {
-		err = pool.dialAddr(e, netip.AddrPortFrom(ep.IP, cmp.Or(r.backendPort, ep.Port)))
+	default:
+		err = pool.dialAddr(e, to)
 	}
 	if err != nil {
 		e.lastFailure = upstream.DialKind(err)
@@ -98,13 +102,19 @@ func (r *relay) dial() bool {
 	return err == nil
 }
 
-// dialsAsync reports whether the connection to ep is dialed on a goroutine.
+// clientChosePort reports whether an attempt failed to connect to a backend port that the client selected through
+// same_port. Such a failure must not affect the backend's health, or any client could take the backend out of service.
+func (r *relay) clientChosePort(k upstream.Kind) bool {
+	return r.backendPort != 0 && (k == upstream.ConnectFailed || k == upstream.ConnectTimeout)
+}
+
+// dialsAsync reports whether connecting to ep can block, and must therefore run on a separate goroutine.
 func (r *relay) dialsAsync(ep *upstream.Endpoint) bool {
 	return r.ex.loop.engine.cfg.Portable || !ep.IP.IsValid() || r.encrypts(ep) || r.requestsTLS(ep)
 }
 
-// encrypts reports whether the proxy uses TLS to connect to ep. It does so only if it terminated the client's TLS;
-// otherwise the client's bytes pass through unchanged, even to an https backend.
+// encrypts reports whether the proxy opens its own TLS connection to ep. This requires that the proxy has terminated
+// the client's TLS. Otherwise, the client's bytes are forwarded unchanged, even to an https backend.
 func (g *greeting) encrypts(ep *upstream.Endpoint) bool { return g.terminated && ep.Scheme == "https" }
 
 // requestsTLS reports whether the connection to ep begins with PostgreSQL's SSLRequest.
@@ -120,8 +130,8 @@ func (g *greeting) address(ep *upstream.Endpoint) string {
 	return net.JoinHostPort(ep.Host, strconv.Itoa(int(g.backendPort)))
 }
 
-// handshake prepares a new backend connection for the client's data. A non-empty serverName overrides the
-// pool's TLS server name. handshake blocks.
+// handshake sends PostgreSQL's SSLRequest and runs the TLS handshake on a new backend connection, if the stream needs
+// them. A non-empty serverName overrides the pool's TLS server name. It must not be called on an event loop.
 func (g *greeting) handshake(ctx context.Context, raw net.Conn, ep *upstream.Endpoint, serverName string) (dialedConn, error) {
 	if g.requestsTLS(ep) {
 		stop := context.AfterFunc(ctx, func() { raw.Close() })
@@ -145,8 +155,8 @@ func (g *greeting) handshake(ctx context.Context, raw net.Conn, ep *upstream.End
 	return dialedConn{tls: &tlsConn{conn: conn, mem: mem}}, nil
 }
 
-// start turns the exchange into a tunnel once the backend is connected. It reports whether the exchange is still using
-// that connection.
+// start begins copying data in both directions after the backend has connected. It returns false if the first write to
+// the backend fails.
 func (r *relay) start() bool {
 	e := r.ex
 	l, c, bc := e.loop, e.client, e.backend
@@ -175,8 +185,8 @@ func (r *relay) start() bool {
 	return true
 }
 
-// startKeepAlive enables TCP keep-alive on both connections. It runs from a timer, so short-lived connections avoid the
-// eight system calls.
+// startKeepAlive enables TCP keep-alive on the client and backend sockets. A timer delays the call, so that short-lived
+// connections do not pay for the setsockopt calls.
 func (r *relay) startKeepAlive() {
 	const probes = 3
 	e := r.ex
@@ -200,10 +210,13 @@ func (r *relay) reject(f *proxy.Refusal) {
 	r.finish()
 }
 
-// end closes both connections. The value of k says why; Reset and ClientGone mean that the backend's or the client's
-// connection broke.
+// end closes the client and backend connections for the reason k. Reset means that the backend connection broke, and
+// ClientGone means that the client connection broke.
 func (r *relay) end(k upstream.Kind, err error) {
 	e := r.ex
+	if e.loop.stage == stageEnd { // the node is stopping and its drain timeout has expired
+		k = upstream.DrainClosed
+	}
 	if !e.tunnel.active {
 		e.abortAttempt(k, err)
 		r.reject(cmp.Or(proxy.RefusalOf(k), &proxy.Refusal{Kind: k.Stats()}))
@@ -232,10 +245,11 @@ func (r *relay) end(k upstream.Kind, err error) {
 	r.finish()
 }
 
-// passOnReset handles a broken connection of a TCP stream. Unless the peer of that connection had already finished
-// sending, it forwards the remaining data, which often explains the reset, and resets the other connection too. It
-// returns OK if either peer had finished sending, because a reset is then a normal way to close. Otherwise it returns
-// k.
+// passOnReset propagates a TCP reset from the broken socket to the other socket, unless the broken socket had already
+// received a FIN. Unread data is forwarded first, because it often contains an error message.
+//
+// Many programs close with a reset after either side has sent a FIN, so passOnReset returns OK in that case. Otherwise,
+// it returns k.
 func (r *relay) passOnReset(broken, other *sock, k upstream.Kind) upstream.Kind {
 	t := &r.ex.tunnel
 	finished := t.backendEnded
@@ -268,7 +282,7 @@ func (r *relay) finish() {
 	l, c := e.loop, e.client
 	l.readClock()
 	o := stats.Outcome{Status: e.resp.status, Kind: e.kind, Duration: -1, End: l.wallTime, Shard: l.shard}
-	r.conn.Finish(&e.core, o) // o has no byte counts yet, because tunnel.count has already recorded them
+	r.conn.Finish(&e.core, o) // omit the byte counts, which were added to the stream's counters while data was copied
 	o.BytesIn, o.BytesOut = e.req.bytes, e.resp.bytes
 	l.total.Record(o)
 	if log := l.engine.log; log != nil && log.Wants(e.resp.status) {

@@ -18,6 +18,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/enginetest"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/certtest"
 	"github.com/lbnode/lbnode/test/testenv"
@@ -33,6 +34,20 @@ type streamLab struct {
 	addr   netip.AddrPort // the port for streams
 	https  netip.AddrPort
 	log    entryLog
+
+	failures failureLog
+}
+
+// failureLog is a [proxy.Observer] that receives the id of the backend of each failed attempt.
+type failureLog chan string
+
+func (l failureLog) Outcome(backendID string, o upstream.Outcome) {
+	if o.Failed() {
+		select {
+		case l <- backendID:
+		default:
+		}
+	}
 }
 
 // entryLog is an access log that passes its entries to the test.
@@ -61,7 +76,8 @@ func eachBackEnd(t *testing.T, test func(*testing.T, *streamLab), change ...func
 
 func newStreamLab(t *testing.T, change ...func(*Config)) *streamLab {
 	w := &streamLab{t: t, view: viewtest.New(t), ca: certtest.New(t, "CA"), addr: netip.MustParseAddrPort(testenv.Addr(t)), log: make(entryLog, 100)}
-	w.proxy = proxyOf(t, w.view, func(c *proxy.Config) { c.AccessLog = w.log })
+	w.failures = make(failureLog, 100)
+	w.proxy = proxyOf(t, w.view, func(c *proxy.Config) { c.AccessLog, c.Observer = w.log, w.failures })
 	cert := w.ca.Leaf("proxy", "*.example.com").TLS(t)
 	w.engine = startOn(t, w.proxy, append(change, func(c *Config) {
 		c.TLSAddrs, c.Certificate = []string{"127.0.0.1:0"}, func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &cert, nil }

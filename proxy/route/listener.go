@@ -9,7 +9,7 @@ type Stray uint8
 const (
 	NotStray    Stray = iota
 	NoListener        // none of the socket's listeners serves the request's host and address
-	Misdirected       // the TLS server name and the host belong to different listeners
+	Misdirected       // the TLS server name and the host belong to different listeners, or the host belongs to a stream
 )
 
 func (c *rule) matchesListener(r *Request) bool {

@@ -83,6 +83,9 @@ func (p *Port) add(s *Stream) {
 	}
 }
 
+// HasPorts reports whether the table has any TCP stream.
+func (t *Table) HasPorts() bool { return len(t.ports) > 0 }
+
 // Port returns the TCP streams that accept connections on a local address, or nil if there are none.
 func (t *Table) Port(local netip.AddrPort) *Port {
 	if p := t.ports[local]; p != nil {

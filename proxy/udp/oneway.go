@@ -54,6 +54,9 @@ func (s *session) sendOneWay(m *route.StreamMatch, datagram []byte) *proxy.Refus
 	refusal := s.tryBackends(&x, upstream.OK, func() error {
 		for {
 			socket, err := s.port.server.shared.get(s.backendAddress(), s.dial)
+			if err == nil {
+				err = s.checkLoop(socket.conn)
+			}
 			if err != nil {
 				return err
 			}

@@ -18,9 +18,17 @@ import (
 
 var errStopped = errors.New("the node is shutting down")
 
+// Limiter enforces the node's connection limit, which UDP sessions share with TCP connections.
+type Limiter interface {
+	// AcquireSession reports whether a session may start. If it returns true, the caller must call ReleaseSession once.
+	AcquireSession() bool
+	ReleaseSession()
+}
+
 // Config configures a Server.
 type Config struct {
 	Proxy  *proxy.Proxy
+	Limit  Limiter
 	Listen listen.Config
 	Logger *slog.Logger
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// session is a series of datagrams that counts as one connection of a stream. It belongs to the goroutine of its flow.
+// session is a series of UDP datagrams from one client address. Limits, metrics and the access log treat a session as
+// one connection. Only the goroutine that runs flow.run may modify the non-atomic fields.
 type session struct {
 	*flow
 	proxy    *proxy.Proxy
@@ -25,11 +26,11 @@ type session struct {
 	start    time.Time
 	consumed bool // the session has taken at least one datagram from the queue
 
-	attempt  upstream.Attempt // the latest attempt
-	err      error            // the error of the latest failed attempt
+	attempt  upstream.Attempt // the most recently selected backend
+	err      error            // the most recent error from a backend
 	bytesIn  uint64
 	bytesOut atomic.Uint64
-	active   atomic.Int64 // time from start to the latest datagram in either direction
+	active   atomic.Int64 // time of the last datagram in either direction, in nanoseconds since start
 }
 
 // result describes how a session ended.
@@ -41,7 +42,7 @@ type result struct {
 
 func refused(f *proxy.Refusal) result { return result{f.Status, f.Kind, f.Code} }
 
-// relayed returns the result of a session that reached a backend. k says how the session ended.
+// relayed returns the result of a session that reached a backend and ended for the reason k.
 func relayed(k upstream.Kind) result {
 	r := result{status: proxy.StatusRelayed, kind: k.Stats()}
 	if k != upstream.OK {
@@ -50,7 +51,8 @@ func relayed(k upstream.Kind) result {
 	return r
 }
 
-// admit starts a session. It returns nil if no stream matches the flow or the stream rejects the client.
+// admit starts a session for the client. It returns nil if no stream listens on the local address, or if an access list
+// or a connection limit rejects the client.
 func (f *flow) admit() *session {
 	server := f.port.server
 	p, m := server.cfg.Proxy, f.port.match(f.flowKey)
@@ -65,18 +67,26 @@ func (f *flow) admit() *session {
 		s.finish(refused(refusal))
 		return nil
 	}
+	if !server.cfg.Limit.AcquireSession() {
+		s.finish(refused(proxy.RefuseNodeFull))
+		return nil
+	}
 	server.mu.Lock()
 	defer server.mu.Unlock()
 	f.stats = s.counters
 	return s
 }
 
+// run forwards datagrams until the session ends, and then releases the session's resources.
 func (s *session) run() {
+	var r result
 	if s.spec.Responses == 0 {
-		s.finish(s.runOneWay())
+		r = s.runOneWay()
 	} else {
-		s.finish(s.runTwoWay())
+		r = s.runTwoWay()
 	}
+	s.port.server.cfg.Limit.ReleaseSession()
+	s.finish(r)
 }
 
 // take removes the next datagram from the queue and counts it as received. It returns false if the queue is empty.
@@ -93,8 +103,8 @@ func (s *session) take() ([]byte, bool) {
 
 func (s *session) touch() { s.active.Store(int64(time.Since(s.start))) }
 
-// wait blocks until the flow is woken. It returns false if the session has reached its idle timeout, the port is
-// closed, or stop is closed.
+// wait blocks until the session may have work to do, such as a queued datagram. It returns false if the idle timeout
+// has expired, the listening socket is closed, or the stop channel is closed.
 func (s *session) wait(stop <-chan struct{}) bool {
 	left := func() time.Duration {
 		return time.Duration(s.spec.Timeouts.Idle) + time.Duration(s.active.Load()) - time.Since(s.start)
@@ -110,9 +120,9 @@ func (s *session) wait(stop <-chan struct{}) bool {
 	return false
 }
 
-// tryBackends picks backends for x and calls try for each until it succeeds. The successful attempt stays open in
-// s.attempt. If failed is not OK, it is the outcome of the previous attempt on x, and the first new attempt counts as a
-// retry.
+// tryBackends selects one backend after another and calls try for each, until try returns nil or no retries are left.
+// After a success, the caller must end s.attempt. To continue after a backend has failed, pass the kind of that failure
+// as failed. Otherwise, pass OK.
 func (s *session) tryBackends(x *proxy.Exchange, failed upstream.Kind, try func() error) *proxy.Refusal {
 	for failed == upstream.OK || x.Retry(failed, true) {
 		a, refusal := x.AwaitNext(s.port.ctx)
@@ -132,7 +142,7 @@ func (s *session) tryBackends(x *proxy.Exchange, failed upstream.Kind, try func(
 	return proxy.RefusalOf(failed)
 }
 
-// failAttempt ends the current attempt because its backend is unreachable, and returns the kind of the failure.
+// failAttempt records that the selected backend is unreachable, and returns the kind of the failure.
 func (s *session) failAttempt(err error, o upstream.Outcome) upstream.Kind {
 	s.err, o.Err, o.Kind = err, err, upstream.DialKind(err)
 	// With same_port, the client chooses the backend's port, so a closed port must not count against the backend's health.
@@ -144,7 +154,7 @@ func (s *session) failAttempt(err error, o upstream.Outcome) upstream.Kind {
 	return o.Kind
 }
 
-// backendAddress returns the host:port of the current attempt's backend.
+// backendAddress returns the host:port of the selected backend.
 func (s *session) backendAddress() string {
 	if ep := s.attempt.Endpoint; s.spec.SamePort {
 		return net.JoinHostPort(ep.Host, strconv.Itoa(int(s.port.addr.Port())))
@@ -152,7 +162,7 @@ func (s *session) backendAddress() string {
 	return s.attempt.Endpoint.HostPort
 }
 
-// dial opens a socket to the current attempt's backend. Only the lookup of a host name can block.
+// dial opens a UDP socket to the selected backend. It blocks only if the backend's host name must be resolved.
 func (s *session) dial() (*net.UDPConn, error) {
 	ctx, cancel := context.WithTimeout(s.port.ctx, time.Duration(s.spec.Timeouts.Connect))
 	defer cancel()
@@ -163,8 +173,16 @@ func (s *session) dial() (*net.UDPConn, error) {
 	return conn.(*net.UDPConn), nil
 }
 
-// withHeader returns the datagram with a PROXY header if the current attempt's backend needs one. Every datagram gets
-// a header, because any datagram can be lost. Version 1 is not defined for UDP, so the header always has version 2.
+// checkLoop returns an error if datagrams written to the backend socket conn would arrive at the same stream again.
+func (s *session) checkLoop(conn *net.UDPConn) error {
+	if s.conn.LoopsBack(s.local, conn.RemoteAddr().(*net.UDPAddr).AddrPort()) {
+		return proxy.ErrStreamLoop
+	}
+	return nil
+}
+
+// withHeader prepends a PROXY protocol header to the datagram if the selected backend expects the protocol. Every
+// datagram gets a header, because any datagram can be lost. Version 1 is not defined for UDP, so version 2 is used.
 func (s *session) withHeader(datagram []byte) []byte {
 	if s.attempt.Endpoint.Proxy == "" {
 		return datagram
@@ -179,7 +197,7 @@ func (s *session) withHeader(datagram []byte) []byte {
 // finish records the session in the statistics and the access log.
 func (s *session) finish(r result) {
 	o := stats.Outcome{Status: r.status, Kind: r.kind, Duration: -1}
-	s.conn.Finish(&s.exchange, o) // o omits byte counts, because the stream's counters already include them
+	s.conn.Finish(&s.exchange, o) // omit the byte counts, which were added to the stream's counters for each datagram
 	o.BytesIn, o.BytesOut = s.bytesIn, s.bytesOut.Load()
 	s.proxy.Stats().Total().Record(o)
 	log := s.proxy.AccessLog()

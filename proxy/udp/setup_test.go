@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,7 +36,19 @@ type lab struct {
 	entries  chan proxy.Entry
 	failures chan string // ids of the backends whose attempts have failed
 	received chan string // "id datagram" for each datagram that a backend has received
+
+	room atomic.Int64 // number of sessions that the node's connection limit still allows
 }
+
+func (l *lab) AcquireSession() bool {
+	if l.room.Add(-1) < 0 {
+		l.room.Add(1)
+		return false
+	}
+	return true
+}
+
+func (l *lab) ReleaseSession() { l.room.Add(1) }
 
 func (*lab) Wants(int) bool { return true }
 
@@ -54,6 +67,7 @@ func newLab(t *testing.T, pool, stream string) *lab {
 		t: t, view: viewtest.New(t), addr: freeAddr(t),
 		entries: make(chan proxy.Entry, 1000), failures: make(chan string, 1000), received: make(chan string, 1000),
 	}
+	l.room.Store(1000)
 	reg, err := stats.New(stats.DefaultConfig())
 	l.check(err)
 	cfg := proxy.DefaultConfig()
@@ -75,7 +89,7 @@ func (l *lab) socket() ports.Socket {
 }
 
 func (l *lab) start(given *listen.Sockets) *Server {
-	s := New(Config{Proxy: l.proxy, Listen: listen.Config{Given: given}, Logger: slog.New(slog.DiscardHandler)})
+	s := New(Config{Proxy: l.proxy, Limit: l, Listen: listen.Config{Given: given}, Logger: slog.New(slog.DiscardHandler)})
 	l.t.Cleanup(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()

@@ -43,7 +43,7 @@ func (s *session) runTwoWay() result {
 	var replay [][]byte
 	for failed := upstream.OK; ; {
 		l := &link{done: make(chan struct{})}
-		if refusal := s.tryBackends(&s.exchange, failed, func() (err error) { l.conn, err = s.dial(); return err }); refusal != nil {
+		if refusal := s.tryBackends(&s.exchange, failed, func() error { return s.connect(l) }); refusal != nil {
 			return refused(refusal)
 		}
 		s.setBackend(s.attempt.Upstream.ID())
@@ -67,6 +67,17 @@ func (s *session) runTwoWay() result {
 		}
 		failed, replay = s.failAttempt(err, o), l.unanswered()
 	}
+}
+
+// connect opens l's socket to the selected backend.
+func (s *session) connect(l *link) (err error) {
+	if l.conn, err = s.dial(); err != nil {
+		return err
+	}
+	if err = s.checkLoop(l.conn); err != nil {
+		l.conn.Close()
+	}
+	return err
 }
 
 // forward sends the client's datagrams over l until the session ends or the backend is unreachable. It returns an error

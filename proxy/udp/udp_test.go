@@ -94,6 +94,33 @@ func TestSession_admission(t *testing.T) {
 	equal(t, "datagrams at the backend", len(l.received), 3)
 }
 
+func TestSession_nodeLimit(t *testing.T) {
+	l := newLab(t, "", `,"responses":2`)
+	l.backend("a", "p")
+	l.room.Store(1)
+	first := l.client()
+	first.send("quiet")
+	next(t, l.received)
+	l.client().send("second session")
+	l.ended("connection_refused")
+	l.server.CutOff("a")
+	l.ended("drain_closed")
+	l.client().ask("third session")
+}
+
+func TestSession_skipsItsOwnPort(t *testing.T) {
+	for name, members := range map[string]string{"two-way": "", "one-way": `,"responses":0`} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, "", members+`,"max_connections":5`)
+			l.put(state.KindBackend, `{"id":"a","pool":"p","address":%q}`, l.addr)
+			l.client().send("hello")
+			if e := l.ended("connect_failed"); !strings.Contains(e.Error, "own port") {
+				t.Errorf("access log entry = %+v", e)
+			}
+		})
+	}
+}
+
 func TestSession_split(t *testing.T) {
 	l := newLab(t, "", "")
 	l.backend("a", "p")

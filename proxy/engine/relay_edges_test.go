@@ -1,0 +1,79 @@
+//go:build linux
+
+package engine
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
+)
+
+func TestRelay_samePortRefusalIsNotAFailure(t *testing.T) {
+	eachBackEnd(t, func(t *testing.T, w *streamLab) {
+		w.pool("s", "", "127.0.0.3:1", "127.0.0.4:1")
+		w.stream("s", w.addr, `,"same_port":true`)
+		w.expectEnd(w.dial(w.addr), io.EOF)
+		if e := w.logged("connect_failed"); e.Attempts != 2 || e.Error == "" {
+			t.Errorf("access log entry = %+v", e)
+		}
+		if n := len(w.failures); n != 0 {
+			t.Errorf("%d failures were reported to the health checker, want none", n)
+		}
+		if n := w.proxy.Set().InFlight("s0") + w.proxy.Set().InFlight("s1"); n != 0 {
+			t.Errorf("%d attempts are still in flight", n)
+		}
+	})
+}
+
+func TestRelay_skipsItsOwnPort(t *testing.T) {
+	eachBackEnd(t, func(t *testing.T, w *streamLab) {
+		w.pool("s", "", w.addr.String())
+		w.stream("s", w.addr, `,"max_connections":5`)
+		w.expectEnd(w.dial(w.addr), io.EOF)
+		if e := w.logged("connect_failed"); !strings.Contains(e.Error, "own port") {
+			t.Errorf("access log entry = %+v", e)
+		}
+	})
+}
+
+func TestRelay_resetAtDrainTimeout(t *testing.T) {
+	eachBackEnd(t, func(t *testing.T, w *streamLab) {
+		client, server := w.connect("")
+		expired, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := w.engine.Shutdown(expired); err == nil {
+			t.Error("Shutdown() = nil, want an error")
+		}
+		w.expectEnd(client, syscall.ECONNRESET)
+		w.expectEnd(server, syscall.ECONNRESET)
+		w.logged("drain_closed")
+	})
+}
+
+// Browsers reuse an HTTP/2 connection for every host that has the same address and is in the certificate.
+func TestPassthrough_reusedConnection(t *testing.T) {
+	eachBackEnd(t, func(t *testing.T, w *streamLab) {
+		w.pool("vault", "", testenv.Addr(t))
+		w.stream("vault", w.https, `,"sni":["vault.example.com"]`)
+		w.stream("elsewhere", w.addr, `,"sni":["db.example.com"],"backend_pool":"vault"`)
+		for _, tc := range []struct {
+			serverName, host string
+			want             int
+		}{
+			{"www.example.com", "vault.example.com", 421},
+			{"www.example.com", "Vault.example.com:443", 421},
+			{"www.example.com", "db.example.com", 404},
+			{"www.example.com", "www.example.com:443", 404},
+			{"", "vault.example.com", 404}, // a new connection without a server name would not reach the stream either
+		} {
+			conn, _ := handshakeOver(w.dial(w.https), tc.serverName)
+			w.send(conn, "GET / HTTP/1.1\r\nHost: "+tc.host+"\r\n\r\n")
+			w.expect(conn, fmt.Sprint("HTTP/1.1 ", tc.want))
+		}
+	})
+}
