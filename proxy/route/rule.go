@@ -19,7 +19,7 @@ type rule struct {
 	host   string // empty matches any host; a wildcard suffix starts with a dot
 	wild   bool
 	path   string // the decoded path; for a regex, its literal prefix
-	re     *regexp.Regexp
+	re     *pattern
 	scheme string   // empty matches any scheme
 	method []string // nil matches any method
 	header []condition
@@ -44,16 +44,16 @@ func (c *rule) planOrNil() *action.Plan {
 // condition is one header or query condition.
 type condition struct {
 	name  string
-	value string         // must match exactly, unless re or any is set
-	re    *regexp.Regexp // matches the whole value
-	any   bool           // any value matches, as long as the header or parameter is present
+	value string   // must match exactly, unless re or any is set
+	re    *pattern // matches the whole value
+	any   bool     // any value matches, as long as the header or parameter is present
 }
 
 func newRule(r *state.Route) *rule {
 	m := r.Match
 	c := &rule{route: r, path: m.Path, scheme: m.Scheme, listeners: r.Listeners}
 	if m.PathType == state.PathRegex {
-		c.re = anchored(m.Path)
+		c.re = newPattern(m.Path)
 		c.path, _ = regexp.MustCompile(m.Path).LiteralPrefix()
 	} else if _, clean, err := readings(m.Path); err == nil {
 		c.path = clean
@@ -111,7 +111,7 @@ func conditions(m map[string]string, name func(string) string) []condition {
 	for k, v := range m {
 		c := condition{name: name(k), value: v}
 		if expr, ok := strings.CutPrefix(v, "~"); ok {
-			c.re = anchored(expr)
+			c.re = newPattern(expr)
 		} else if v == "*" {
 			c.any = true
 		}
