@@ -20,6 +20,7 @@ type outcome struct {
 	Wrong                      int // last status other than 200, or 0
 	Seconds                    float64
 	P50, P99, P999, Max        float64
+	Bytes                      int64 `json:",omitempty"` // total size of the response bodies; only counted by [lab.drive]
 }
 
 // parseOutcome parses the summary line that the load generator (csrc/load.c) prints last.
@@ -47,8 +48,13 @@ func parseOutcome(line string) (outcome, error) {
 // loadArgs returns the load generator's arguments for a workload.
 func loadArgs(w workload, s site, warm, length time.Duration) []string {
 	port := s.HTTP
-	if w.TLS {
+	switch {
+	case w.TLS:
 		port = s.HTTPS
+	case w.Mode == "dns":
+		port = s.DNS
+	case w.Feature == withTCP, w.Feature == withUDP:
+		port = s.Stream
 	}
 	args := []string{
 		"-p", strconv.Itoa(port), "-u", w.Path, "-c", strconv.Itoa(w.Conns), "-n", strconv.Itoa(w.Expect), "-b", strconv.Itoa(w.Body),
@@ -57,8 +63,8 @@ func loadArgs(w workload, s site, warm, length time.Duration) []string {
 	if w.TLS {
 		args = append(args, "-s")
 	}
-	if w.Sources {
-		args = append(args, "-a")
+	if w.Mode != "" {
+		args = append(args, "-m", w.Mode)
 	}
 	return args
 }
@@ -133,11 +139,7 @@ func (l *lab) generateH2(ctx context.Context, w workload, s site, length time.Du
 		}
 		args = append(args, "-d", file)
 	}
-	if w.Clear {
-		args = append(args, fmt.Sprintf("http://127.0.0.1:%d%s", s.H2C, w.Path))
-	} else {
-		args = append(args, fmt.Sprintf("https://127.0.0.1:%d%s", s.HTTPS, w.Path))
-	}
+	args = append(args, fmt.Sprintf("https://127.0.0.1:%d%s", s.HTTPS, w.Path))
 	cmd := exec.CommandContext(ctx, "h2load", args...)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -23,17 +24,17 @@ func (l *lab) measureIdle(ctx context.Context, res *results) error {
 	if res.conns < l.cfg.idleConns() {
 		l.skip("idle connections beyond %s: the limit of open files is %s", thousands(res.conns), thousands(l.files))
 	}
-	kinds := []string{"plain"}
+	kinds := []string{"plain", "stream"}
 	if l.withTLS {
 		kinds = append(kinds, "tls")
 	}
 	for _, kind := range kinds {
 		for _, p := range l.peers {
-			if p.floor {
-				continue // the TCP relay baseline has no per-connection state to measure
+			if p.floor || kind == "stream" && !slices.Contains(p.features, withTCP) {
+				continue
 			}
-			l.logf("%s idle connections (%s): %s", thousands(res.conns), kind, p.name)
-			s, err := l.measureIdleOf(ctx, p, kind == "tls", res.conns)
+			l.logf("idle connections (%s): %s", kind, p.name)
+			s, err := l.measureIdleOf(ctx, p, kind, res.conns)
 			l.stopAll()
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -48,12 +49,15 @@ func (l *lab) measureIdle(ctx context.Context, res *results) error {
 	return l.measureIdleH2(ctx, res)
 }
 
-func (l *lab) measureIdleOf(ctx context.Context, p installedPeer, tls bool, conns int) (idleSample, error) {
-	r, err := l.startPeer(ctx, p, workload{})
+func (l *lab) measureIdleOf(ctx context.Context, p installedPeer, kind string, conns int) (idleSample, error) {
+	w := workload{Path: smallPath, Conns: 16, Expect: small, TLS: kind == "tls"}
+	if kind == "stream" {
+		w.Feature, conns = withTCP, conns/2 // a stream needs two descriptors
+	}
+	r, err := l.startPeer(ctx, p, w)
 	if err != nil {
 		return idleSample{}, err
 	}
-	w := workload{Path: smallPath, Conns: 16, Expect: small, TLS: tls}
 	// Warm up first, so that fixed allocations are not attributed to the idle connections.
 	if _, err := l.generate(ctx, loadArgs(w, r.site, 0, 300*time.Millisecond), 20*time.Second, func() error { return nil }); err != nil {
 		return idleSample{}, err

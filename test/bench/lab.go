@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -20,7 +21,9 @@ type lab struct {
 	dir     string // absolute path
 	log     io.Writer
 	cert    certificate
-	files   int // limit of open files
+	rsaCert certificate // created on first use
+	issuer  *issuer     // created on first use
+	files   int         // limit of open files
 	withTLS bool
 	withH2  bool // h2load is installed
 
@@ -104,6 +107,9 @@ func (l *lab) startOrigin() error {
 // close stops all remaining processes.
 func (l *lab) close() {
 	l.stopAll()
+	if l.issuer != nil {
+		l.issuer.server.Close()
+	}
 	for _, c := range []*child{l.origin, l.origin2} {
 		if c != nil {
 			c.stop()
@@ -128,23 +134,28 @@ func (l *lab) skip(format string, args ...any) {
 
 // startPeer starts one proxy, configured for workload w.
 func (l *lab) startPeer(ctx context.Context, p installedPeer, w workload) (*running, error) {
-	ports, err := freePorts(6)
+	ports, err := freePorts(8)
 	if err != nil {
 		return nil, err
 	}
 	s := site{
-		HTTP: ports[0], HTTPS: ports[1], API: ports[2], Node: ports[3], H2C: ports[4],
+		HTTP: ports[0], HTTPS: ports[1], API: ports[2], Node: ports[3], H2C: ports[4], Stream: ports[6], DNS: ports[7],
 		Threads: max(1, len(l.cfg.ProxyCPUs)), Conns: min(l.files/5*4, maxConns), Files: l.files,
-		Dir: filepath.Join(l.dir, p.name), certificate: l.cert, Routes: w.Routes,
+		Dir: filepath.Join(l.dir, p.name), certificate: l.cert, Routes: w.Routes, Feature: w.Feature,
 	}
 	for i := range 3 {
 		s.Servers = append(s.Servers, fmt.Sprintf("127.0.0.%d:%d", i+1, l.originPort))
 	}
 	if w.scaled() {
-		s.Algorithms, s.Order = w.Algorithm != "", w.Floor
 		s.Dir += "-" + w.ID
 	} else {
 		s.Behind = local(l.origin2At)
+	}
+	if err := l.prepare(&s); err != nil {
+		return nil, err
+	}
+	if p.floor {
+		s.Stream = s.HTTP
 	}
 	var origin *child
 	if w.Servers > 0 {
@@ -170,7 +181,7 @@ func (l *lab) startPeer(ctx context.Context, p installedPeer, w workload) (*runn
 // startAll starts every proxy that supports workload w, and skips those that fail to start.
 func (l *lab) startAll(ctx context.Context, w workload) error {
 	for _, p := range l.peers {
-		if w.scaled() && (p.floor || p.brief) {
+		if w.scaled() && (p.floor || p.brief) || w.Feature != "" && !slices.Contains(p.features, w.Feature) {
 			continue
 		}
 		if _, err := l.startPeer(ctx, p, w); err != nil {
@@ -184,7 +195,7 @@ func (l *lab) startAll(ctx context.Context, w workload) error {
 			l.skip("%s%s: %v", p.name, where, err)
 		}
 	}
-	if len(l.up) == 0 && !w.scaled() {
+	if len(l.up) == 0 && !w.scaled() && w.Feature == "" {
 		return errors.New("no peer is up")
 	}
 	return nil

@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 )
 
 const (
 	connectAll = 5 * time.Second        // warm-up long enough for a proxy to connect to thousands of backends
 	turns      = 8                      // number of short runs that each measurement is split into
+	briefTurns = 3                      // number of short runs for a peer that is marked brief
 	turnWarm   = 100 * time.Millisecond // warm-up before each short run
 )
 
@@ -39,12 +39,13 @@ type results struct {
 // measureAll runs every selected proxy benchmark.
 func (l *lab) measureAll(ctx context.Context) (*results, error) {
 	res := &results{samples: map[cell][]sample{}, idle: map[cell]idleSample{}, rest: map[string]float64{}}
-	var plain, routes, servers, algorithms []workload
+	var plain, routes, servers []workload
+	featured := map[feature][]workload{}
 	for _, w := range l.cfg.workloads() {
 		switch {
 		case w.TLS && !l.withTLS && w.Streams == 0, w.Streams > 0 && !l.withH2:
-		case w.Algorithm != "", w.Floor != "":
-			algorithms = append(algorithms, w)
+		case w.Feature != "":
+			featured[w.Feature] = append(featured[w.Feature], w)
 		case w.Routes > 0:
 			routes = append(routes, w)
 		case w.Servers > 0:
@@ -66,8 +67,13 @@ func (l *lab) measureAll(ctx context.Context) (*results, error) {
 			return nil, err
 		}
 	}
-	if err := l.measureAlgorithms(ctx, algorithms, res); err != nil {
-		return nil, err
+	for _, f := range features {
+		if len(featured[f]) == 0 {
+			continue
+		}
+		if err := l.measurePlain(ctx, featured[f], res); err != nil {
+			return nil, err
+		}
 	}
 	if l.wants(stormID) {
 		if err := l.measureStorm(ctx, res); err != nil {
@@ -87,15 +93,17 @@ func (l *lab) measureAll(ctx context.Context) (*results, error) {
 	return res, nil
 }
 
-// measurePlain measures every proxy on every workload once per round.
+// measurePlain measures every proxy on every workload once per round. All workloads must have the same Feature.
 func (l *lab) measurePlain(ctx context.Context, work []workload, res *results) error {
 	defer l.stopAll()
 	l.logf("starting the peers")
-	if err := l.startAll(ctx, workload{}); err != nil {
+	if err := l.startAll(ctx, workload{Feature: work[0].Feature}); err != nil {
 		return err
 	}
-	if err := l.measureIdleCPU(ctx, res); err != nil {
-		return err
+	if work[0].Feature == "" {
+		if err := l.measureIdleCPU(ctx, res); err != nil {
+			return err
+		}
 	}
 	for round := range l.cfg.Rounds {
 		for _, w := range work {
@@ -155,62 +163,6 @@ func (l *lab) measureSizes(ctx context.Context, sizes []workload, res *results) 
 	return nil
 }
 
-// measureAlgorithms measures each balancing algorithm with a small and a large pool, and a plain TCP relay as a
-// baseline. Each round starts new processes, because the memory layout of 10,000 backends affects a process for its
-// whole life.
-func (l *lab) measureAlgorithms(ctx context.Context, work []workload, res *results) error {
-	if len(work) == 0 {
-		return nil
-	}
-	for round := range l.cfg.Rounds {
-		l.logf("round %d of %d: algorithms", round+1, l.cfg.Rounds)
-		if err := l.measureAlgorithmsOnce(ctx, work, round, res); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (l *lab) measureAlgorithmsOnce(ctx context.Context, work []workload, round int, res *results) error {
-	defer l.stopAll()
-	type place struct {
-		peer    string
-		servers int
-		floor   order
-	}
-	placeOf := func(w workload) place { return place{w.onlyPeer(), w.Servers, w.Floor} }
-	at := map[place]*running{}
-	for _, w := range work {
-		i := slices.IndexFunc(l.peers, func(p installedPeer) bool { return p.name == w.onlyPeer() })
-		if _, tried := at[placeOf(w)]; tried || i < 0 {
-			continue
-		}
-		r, err := l.startPeer(ctx, l.peers[i], w)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil {
-			l.skip("%s (%s): %v", w.onlyPeer(), w.Name, err)
-		}
-		at[placeOf(w)] = r
-	}
-	for _, group := range bySize(work) {
-		var asked []*running
-		for _, w := range group {
-			if r := at[placeOf(w)]; r != nil {
-				asked = append(asked, r)
-			}
-		}
-		if len(asked) < len(group) {
-			continue
-		}
-		if err := l.measureTurns(ctx, group, asked, round, res); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // measureTurns measures related workloads in short alternating runs, so that fluctuations in machine speed affect them
 // equally. If one workload fails, that pass is discarded for all of them.
 func (l *lab) measureTurns(ctx context.Context, work []workload, at []*running, round int, res *results) error {
@@ -243,18 +195,6 @@ func (l *lab) measureTurns(ctx context.Context, work []workload, at []*running, 
 	return nil
 }
 
-// bySize groups workloads that differ only in pool size.
-func bySize(work []workload) (groups [][]workload) {
-	for _, w := range work {
-		i := slices.IndexFunc(groups, func(g []workload) bool { return g[0].Algorithm == w.Algorithm && g[0].Floor == w.Floor })
-		if i < 0 {
-			i, groups = len(groups), append(groups, nil)
-		}
-		groups[i] = append(groups[i], w)
-	}
-	return groups
-}
-
 // wants reports whether -only selects a measurement other than a workload, such as "idle".
 func (l *lab) wants(what string) bool { return l.cfg.Only == nil || l.cfg.Only.MatchString(what) }
 
@@ -262,7 +202,13 @@ func (l *lab) wants(what string) bool { return l.cfg.Only == nil || l.cfg.Only.M
 func (l *lab) measureUp(ctx context.Context, w workload, round, turn int, warm, long time.Duration, res *results) error {
 	for i := range l.up {
 		r := l.up[(i+round+turn)%len(l.up)] // rotate the order, so that no proxy is always first
-		if (w.TLS || w.Clear) && r.peer.floor || w.H2Backend && !r.peer.behind || r.peer.brief && round > 0 {
+		c := cell{w.ID, r.peer.name}
+		switch {
+		case r.peer.floor && (w.TLS || w.client != nil || w.Mode == "websocket"), w.H2Backend && !r.peer.behind:
+			continue
+		case r.peer.brief && (round > 0 || turn >= briefTurns):
+			continue
+		case turn > 1 && len(res.samples[c]) == 0: // the proxy has failed twice, so it probably lacks the feature
 			continue
 		}
 		s, err := l.measure(ctx, r, w, round, warm, long)
@@ -273,7 +219,7 @@ func (l *lab) measureUp(ctx context.Context, w workload, round, turn int, warm, 
 			l.skip("%s, %s, round %d: %v", r.peer.name, w.Name, round+1, err)
 			continue
 		}
-		if err := l.record(res, cell{w.ID, r.peer.name}, round, s); err != nil {
+		if err := l.record(res, c, round, s); err != nil {
 			return err
 		}
 	}
@@ -308,7 +254,10 @@ func (l *lab) measure(ctx context.Context, r *running, w workload, round int, wa
 	}
 	var o outcome
 	var err error
-	if w.Streams > 0 {
+	switch {
+	case w.client != nil:
+		o, err = l.drive(ctx, w, r, warm, length, read)
+	case w.Streams > 0:
 		if round == 0 { // warm up
 			if _, err = l.generateH2(ctx, w, r.site, max(warm, 100*time.Millisecond)); err != nil {
 				return sample{}, err
@@ -317,7 +266,7 @@ func (l *lab) measure(ctx context.Context, r *running, w workload, round int, wa
 		if err = read(); err == nil {
 			o, err = l.generateH2(ctx, w, r.site, length)
 		}
-	} else {
+	default:
 		limit := warm + length + 20*time.Second
 		o, err = l.generate(ctx, loadArgs(w, r.site, warm, length), limit, read)
 	}
@@ -331,13 +280,14 @@ func (l *lab) measure(ctx context.Context, r *running, w workload, round int, wa
 	if o.N == 0 || o.Seconds <= 0 {
 		return sample{}, fmt.Errorf("no response (%d errors)", o.Errors)
 	}
-	return sample{outcome: o, CPU: float64((after - before).Microseconds()) / float64(o.N), RPS: float64(o.N) / o.Seconds}, nil
+	n := float64(o.N) / float64(max(w.Per, 1))
+	return sample{outcome: o, CPU: float64((after - before).Microseconds()) / n, RPS: n / o.Seconds}, nil
 }
 
 // measureIdleCPU measures the CPU time that each proxy uses without traffic, for example for timers, health checks and
 // consensus.
 func (l *lab) measureIdleCPU(ctx context.Context, res *results) error {
-	const length = 2 * time.Second
+	length := 5 * l.cfg.Time
 	before := map[string]time.Duration{}
 	for _, r := range l.up {
 		spent, err := r.proc.cpuTime(r.pids())

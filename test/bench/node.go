@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/lbnode/lbnode/state"
 )
 
 const (
@@ -34,7 +32,10 @@ type object struct {
 	Value any    `json:"value"`
 }
 
-func create(kind, id string, value map[string]any) object {
+// fields is a JSON object.
+type fields = map[string]any
+
+func create(kind, id string, value fields) object {
 	return object{Op: "create", Kind: kind, ID: id, Value: value}
 }
 
@@ -69,7 +70,6 @@ func configureNode(ctx context.Context, s site, alive func() bool) error {
 
 // nodeObjects returns the API objects for the proxy configuration s, with pools before the objects that refer to them.
 func nodeObjects(s site) []object {
-	type fields = map[string]any
 	web := fields{"algorithm": "least_connections"}
 	if len(s.Servers) > 100 {
 		web["health"] = fields{"interval": "60s"} // otherwise thousands of checks per second would dominate the result
@@ -87,15 +87,7 @@ func nodeObjects(s site) []object {
 		all = append(all, create("pool", "h2", fields{"protocol": "h2c", "health": fields{"type": "tcp"}}),
 			create("backend", "h2", fields{"address": s.Behind, "pool": "h2"}), route("h2", "/b", "h2"))
 	}
-	if s.Algorithms {
-		for _, a := range state.Algorithms() {
-			v := fields{"match": fields{"path": algorithmPath(a)}, "backend_pool": "web", "algorithm": a}
-			if a == state.ConsistentHash {
-				v["hash"] = fields{"source": state.HashPath}
-			}
-			all = append(all, create("route", "a-"+string(a), v))
-		}
-	}
+	all = append(all, featureObjects(s)...)
 	for i, p := range s.Prefixes() {
 		all = append(all, route(fmt.Sprintf("r%05d", i), p, "web"))
 	}

@@ -200,7 +200,7 @@ func TestParseFlags(t *testing.T) {
 		{"-time", "2m"},
 		{"-warm", "-1s"},
 		{"-peers", ""},
-		{"-peers", "traefik"},
+		{"-peers", "envoy"},
 		{"-proxy-cpus", "x"},
 		{"-load-cpus", "-1"},
 		{"-load-cpus", "0"},

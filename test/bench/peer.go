@@ -15,14 +15,15 @@ import (
 
 // peer is a proxy that takes part in the comparison.
 type peer struct {
-	name    string
-	binary  string   // program name or path
-	version []string // command-line arguments that print the proxy's version
-	floor   bool     // TCP-only baseline; skips workloads that need routing or TLS
-	node    bool     // the proxy is lbnode, which is configured through its admin API
-	brief   bool     // measure this proxy only in the first round of the benchmark
-	behind  bool     // supports cleartext HTTP/2 to backends
-	command func(s site) (argv []string, err error)
+	name     string
+	binary   string    // program name or path
+	version  []string  // command-line arguments that print the proxy's version
+	floor    bool      // TCP-only baseline; skips workloads that need routing or TLS
+	node     bool      // the proxy is lbnode, which is configured through its admin API
+	brief    bool      // measure this proxy only in the first round of the benchmark
+	behind   bool      // supports cleartext HTTP/2 to backends
+	features []feature // the features that the proxy is measured with
+	command  func(s site) (argv []string, err error)
 }
 
 const (
@@ -50,41 +51,44 @@ func (r *running) stop() {
 func peers(cfg Config) []peer {
 	node := func(binary, engine string) func(s site) ([]string, error) {
 		return func(s site) ([]string, error) {
+			log := "off"
+			if s.Feature == withLog {
+				log = filepath.Join(s.Dir, "access.log")
+			}
 			return []string{
 				binary, "--name", "bench", "--data-dir", filepath.Join(s.Dir, "data"), "--engine", engine,
 				"--proxy-addr", local(s.HTTP), "--proxy-addr", local(s.H2C), "--proxy-tls-addr", local(s.HTTPS), "--tls-cert-file", s.Cert, "--tls-key-file", s.Key,
-				"--api-addr", local(s.API), "--cluster-addr", local(s.Node),
+				"--api-addr", local(s.API), "--cluster-addr", local(s.Node), "--access-log", log,
 			}, nil
 		}
 	}
+	basic := []feature{withRSA, withRegex, withLog, withGzip}
 	all := []peer{
-		{name: "haproxy", binary: "haproxy", behind: true, version: []string{"-v"}, command: func(s site) ([]string, error) {
+		{name: "haproxy", binary: "haproxy", features: featuresExcept(withUDP), behind: true, version: []string{"-v"}, command: func(s site) ([]string, error) {
 			file, err := s.render("haproxy.cfg")
 			return []string{"haproxy", "-db", "-f", file}, errors.Join(err, s.writeMap())
 		}},
-		{name: "nginx", binary: "nginx", version: []string{"-v"}, command: func(s site) ([]string, error) {
+		{name: "nginx", binary: "nginx", features: featuresExcept(withJWT), version: []string{"-v"}, command: func(s site) ([]string, error) {
 			file, err := s.render("nginx.conf")
 			return []string{"nginx", "-p", s.Dir, "-e", filepath.Join(s.Dir, "error.log"), "-c", file}, err
 		}},
-		{name: "caddy", binary: "caddy", brief: true, version: []string{"version"}, command: func(s site) ([]string, error) {
+		{name: "caddy", binary: "caddy", features: basic, brief: true, version: []string{"version"}, command: func(s site) ([]string, error) {
 			file, err := s.render("caddy.json")
 			return []string{"caddy", "run", "--config", file}, err
 		}},
-		{name: ours, binary: cfg.Node, version: []string{"version"}, node: true, behind: true, command: node(cfg.Node, "auto")},
+		{name: "traefik", binary: "traefik", features: basic, brief: true, version: []string{"version"}, command: func(s site) ([]string, error) {
+			_, routesErr := s.render("traefik-routes.yaml")
+			file, err := s.render("traefik.yaml")
+			return []string{"traefik", "--configFile", file}, errors.Join(routesErr, err)
+		}},
+		{name: ours, binary: cfg.Node, features: features, version: []string{"version"}, node: true, behind: true, command: node(cfg.Node, "auto")},
 		{name: "lbnode-portable", binary: cfg.Node, version: []string{"version"}, node: true, behind: true, brief: true, command: node(cfg.Node, "portable")},
-		{name: relay, binary: filepath.Join(cfg.Dir, "bin", "relay"), floor: true, command: func(s site) ([]string, error) {
-			command := []string{filepath.Join(cfg.Dir, "bin", "relay")}
-			switch s.Order {
-			case inTurn:
-				command = []string{filepath.Join(cfg.Dir, "bin", "turns")}
-			case shuffled:
-				command = []string{filepath.Join(cfg.Dir, "bin", "turns"), "-r"}
-			}
-			return append(append(command, local(s.HTTP)), s.Servers...), nil
+		{name: relay, binary: filepath.Join(cfg.Dir, "bin", "relay"), floor: true, features: []feature{withTCP}, command: func(s site) ([]string, error) {
+			return append([]string{filepath.Join(cfg.Dir, "bin", "relay"), local(s.HTTP)}, s.Servers...), nil
 		}},
 	}
 	if cfg.Before != "" {
-		all = append(all, peer{name: before, binary: cfg.Before, version: []string{"version"}, node: true, behind: true, command: node(cfg.Before, "auto")})
+		all = append(all, peer{name: before, binary: cfg.Before, features: featuresExcept(withTCP, withUDP), version: []string{"version"}, node: true, behind: true, command: node(cfg.Before, "auto")})
 	}
 	return all
 }
@@ -197,6 +201,9 @@ func (r *running) check(ctx context.Context) error {
 	}
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("unexpected status %s", resp.Status)
+	}
+	if r.site.Feature == withLimit && (!strings.Contains(strings.ToLower(string(head)), "\r\nx-tenant: blue\r\n") || resp.Header.Get("X-Frame-Options") == "") {
+		return fmt.Errorf("the headers are not changed:\n%s", head)
 	}
 	if !r.peer.floor && !strings.Contains(strings.ToLower(string(head)), "\r\nx-forwarded-for: 127.0.0.1\r\n") {
 		return fmt.Errorf("X-Forwarded-For is not added:\n%s", head)

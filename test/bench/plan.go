@@ -1,10 +1,6 @@
 package main
 
-import (
-	"fmt"
-
-	"github.com/lbnode/lbnode/state"
-)
+import "fmt"
 
 // workload describes one row of the comparison: the requests and the proxy configuration that they need.
 type workload struct {
@@ -15,27 +11,20 @@ type workload struct {
 	Expect    int // expected response body size in bytes
 	TLS       bool
 	Streams   int  // HTTP/2 streams per connection; 0 means HTTP/1.1
-	Clear     bool // HTTP/2 without TLS, by prior knowledge
 	H2Backend bool // also use cleartext HTTP/2 between the proxy and the backend
 	Rate      int  // open-loop requests per second; 0 means closed loop
 
 	Routes  int // number of extra routes; 0 means only the three basic ones
 	Servers int // pool size; 0 means three
 
-	Algorithm state.Algorithm // send requests to the route that uses this algorithm; lbnode only
-	Keys      int             // number of distinct paths; 0 means one
-	Sources   bool            // connect from many client IP addresses
-	Floor     order           // if set, measure only the TCP relay, which picks backends in this order
+	Feature feature // selects additional proxy configuration
+	Keys    int     // number of distinct paths; 0 means one
+	Mode    string  // the load generator's -m option; empty means keep-alive requests
+	Per     int     // number of operations that one figure covers; 0 means one
+
+	// client, if not nil, generates the load inside this process instead of running the load generator.
+	client client
 }
-
-// order is the sequence in which the baseline TCP relay picks backends. If it is empty, each client is pinned to one
-// backend.
-type order string
-
-const (
-	inTurn   order = "in-turn"
-	shuffled order = "shuffled"
-)
 
 // Response and request body sizes. csrc/origin.c uses the same values.
 const (
@@ -66,25 +55,21 @@ func (c Config) workloads() []workload {
 		return workload{ID: fmt.Sprintf("get-%d", conns), Name: fmt.Sprintf("GET 128 B, %s", connections(conns)), Path: smallPath, Conns: conns, Expect: small}
 	}
 	all := []workload{
-		get(1), get(16), get(64), get(256), get(1000),
+		get(1), get(64), get(1000),
 		{ID: "get16k", Name: "GET 16 KiB, 64 connections", Path: "/m", Conns: 64, Expect: medium},
 		{ID: "get1m", Name: "GET 1 MiB, 16 connections", Path: "/l", Conns: 16, Expect: large},
 		{ID: "post4k", Name: "POST 4 KiB, 64 connections", Path: smallPath, Conns: 64, Body: posted, Expect: small},
 		{ID: "tls", Name: "TLS GET 128 B, 64 connections", Path: smallPath, Conns: 64, Expect: small, TLS: true},
 		{ID: "h2-6x10", Name: "HTTP/2 TLS GET 128 B, 6 × 10 streams", Path: smallPath, Conns: 6, Streams: 10, Expect: small, TLS: true},
-		{ID: "h2-1x100", Name: "HTTP/2 TLS GET 128 B, 1 × 100 streams", Path: smallPath, Conns: 1, Streams: 100, Expect: small, TLS: true},
 		{ID: "h2-64x1", Name: "HTTP/2 TLS GET 128 B, 64 × 1 stream", Path: smallPath, Conns: 64, Streams: 1, Expect: small, TLS: true},
 		{ID: "h2-16k", Name: "HTTP/2 TLS GET 16 KiB, 6 × 10 streams", Path: "/m", Conns: 6, Streams: 10, Expect: medium, TLS: true},
-		{ID: "h2-post4k", Name: "HTTP/2 TLS POST 4 KiB, 6 × 10 streams", Path: smallPath, Conns: 6, Streams: 10, Body: posted, Expect: small, TLS: true},
-		{ID: "h2c-6x10", Name: "h2c GET 128 B, 6 × 10 streams", Path: smallPath, Conns: 6, Streams: 10, Expect: small, Clear: true},
 		{ID: "h2-behind", Name: "HTTP/2 TLS, 6 × 10 streams, h2c backend", Path: h2Path, Conns: 6, Streams: 10, Expect: small, TLS: true, H2Backend: true},
 		{ID: "rate4k", Name: "4,000/s", Path: smallPath, Conns: 64, Expect: small, Rate: 4000},
 		{ID: "rate20k", Name: "20,000/s", Path: smallPath, Conns: 64, Expect: small, Rate: steady},
 	}
-	skip := map[string]bool{}
+	all = append(append(all, productionWorkloads()...), streamWorkloads()...)
 	routes, servers := []int{fewRoutes, 50000}, []int{fewServers, 10000}
 	if c.Short {
-		skip = map[string]bool{"get-16": true}
 		routes, servers = []int{fewRoutes, 1000}, []int{fewServers, 1000}
 	}
 	for _, n := range routes {
@@ -93,52 +78,14 @@ func (c Config) workloads() []workload {
 	for _, n := range servers {
 		all = append(all, workload{ID: fmt.Sprintf("servers-%d", n), Name: thousands(n) + " backends", Path: smallPath, Conns: 64, Expect: small, Servers: n})
 	}
-	for _, a := range state.Algorithms() {
-		for _, n := range servers {
-			all = append(all, algorithmWorkload(a, n))
-		}
-	}
-	for _, o := range []order{inTurn, shuffled} {
-		for _, n := range servers {
-			all = append(all, workload{ID: fmt.Sprintf("relay-%s-%d", o, n), Name: fmt.Sprintf("relay, %s, %s servers", o, thousands(n)), Path: smallPath, Conns: 64, Expect: small, Servers: n, Rate: steady, Floor: o})
-		}
-	}
 	var chosen []workload
 	for _, w := range all {
-		if !skip[w.ID] && (c.Only == nil || c.Only.MatchString(w.ID)) {
+		if c.Only == nil || c.Only.MatchString(w.ID) {
 			chosen = append(chosen, w)
 		}
 	}
 	return chosen
 }
-
-// algorithmWorkload returns the workload that benchmarks one balancing algorithm with a pool of n backends. Hashing
-// algorithms get varied keys. The request rate is fixed, because a closed loop would penalize a slower algorithm twice:
-// it would also handle fewer requests per batch, which raises the cost per request.
-func algorithmWorkload(a state.Algorithm, n int) workload {
-	w := workload{
-		ID: fmt.Sprintf("%s-%d", a, n), Name: fmt.Sprintf("%s, %s backends", a, thousands(n)), Path: algorithmPath(a) + "/s00000/path?q=1",
-		Conns: 64, Expect: small, Servers: n, Rate: steady, Algorithm: a,
-	}
-	switch a {
-	case state.ConsistentHash:
-		w.Keys = 50_000
-	case state.IPHash:
-		w.Sources = true
-	}
-	return w
-}
-
-// onlyPeer returns the name of the proxy to measure for a workload that compares algorithms: the TCP relay for a
-// baseline, and otherwise lbnode.
-func (w workload) onlyPeer() string {
-	if w.Floor != "" {
-		return relay
-	}
-	return ours
-}
-
-func algorithmPath(a state.Algorithm) string { return "/a/" + string(a) }
 
 // idleConns returns the number of idle connections for the memory test, before applying the open file limit.
 func (c Config) idleConns() int {

@@ -38,11 +38,14 @@ type reporter struct {
 // makeReport returns the tables, preceded by the machine, command and versions.
 func makeReport(cfg Config, host machine, peers []installedPeer, res *results, began time.Time) string {
 	r := &reporter{cfg: cfg, peers: peers, res: res, work: map[string]workload{}}
-	var closed, open, scaled []workload
+	var closed, open, scaled, production, streams []workload
 	for _, w := range cfg.workloads() {
 		r.work[w.ID] = w
 		switch {
-		case w.Algorithm != "", w.Floor != "":
+		case w.Feature == withTCP, w.Feature == withUDP:
+			streams = append(streams, w)
+		case w.Feature != "", w.Mode != "", w.client != nil:
+			production = append(production, w)
 		case w.scaled():
 			scaled = append(scaled, w)
 		case w.Rate > 0:
@@ -64,15 +67,18 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 	}
 	r.section(&b, "CPU time per request", "Median µs, ratio to the first column in parentheses, and range. Lower is better.",
 		r.table(closed, func(s sample) float64 { return s.CPU }))
-	r.section(&b, "Compared with the older build", "lbnode's CPU time per request relative to `-before`: the median ratio of adjacent turns and its confidence interval.", r.beforeTable(slices.Concat(closed, open)))
+	r.section(&b, "Production work", "Median CPU µs per operation. The last column is the median ratio to the best other proxy in adjacent turns.",
+		r.bestTable(production, cpuOf)+r.gzipSizes())
+	r.section(&b, "Streams", "Median CPU µs per operation.", r.bestTable(streams, cpuOf))
+	r.section(&b, "Stream throughput", "Operations per second. Higher is better.", r.bestTable(streams, rateOf))
+	r.section(&b, "Compared with the older build", "lbnode's CPU time per request relative to `-before`: the median ratio of adjacent turns and its confidence interval.", r.beforeTable(slices.Concat(closed, open, production)))
 	r.section(&b, "Requests per second", "With large bodies, the origin and the load generator are the bottleneck.",
 		r.table(closed, func(s sample) float64 { return s.RPS }))
 	r.section(&b, "Latency at a fixed rate", "µs, with 64 connections in an open loop.", r.latency(open))
 	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on keep-alive connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
 		stormRate, stormClients), r.stormTable())
 	r.section(&b, "Configuration size", "CPU µs per request for GET 128 B over 64 connections. The route rows run at 20,000 requests per second.", r.table(scaled, func(s sample) float64 { return s.CPU }))
-	r.section(&b, "Algorithms", "lbnode's CPU µs per request at 20,000 requests per second. ip_hash has 64 client addresses, and consistent_hash has 50,000 paths.", r.algorithmTable())
-	r.section(&b, "Idle connections", fmt.Sprintf("%s keep-alive connections (%s for HTTP/2) after one request each.",
+	r.section(&b, "Idle connections", fmt.Sprintf("%s keep-alive connections (%s for HTTP/2, half as many for streams) after one request each.",
 		thousands(res.conns), thousands(res.connsH2)), r.memory())
 	r.section(&b, "Scheduling and allocations", "", r.pulse())
 	r.errors()
@@ -219,7 +225,9 @@ func (r *reporter) memory() string {
 	add("KiB per connection", "plain", perConn)
 	add("KiB per connection, TLS", "tls", perConn)
 	add("KiB per connection, HTTP/2 TLS", "h2", perConn)
+	add("KiB per connection, TCP stream", "stream", perConn)
 	add("Total MiB", "plain", total)
+	add("Total MiB, TCP stream", "stream", total)
 	add("Total MiB, TLS", "tls", total)
 	add("Total MiB, HTTP/2 TLS", "h2", total)
 	if len(r.res.rest) > 0 {

@@ -1,25 +1,17 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 )
-
-// growth returns the ratio of the CPU time per request with a large configuration to that with the smallest one. It is
-// the median over pairs of back-to-back runs.
-func (r *reporter) growth(large workload) float64 {
-	return median(paired(r.res.samples[cell{large.ID, large.onlyPeer()}], r.res.samples[cell{smallest(large), large.onlyPeer()}]))
-}
 
 // beforeTable compares lbnode with the older build given by -before. It returns "" if there is none.
 func (r *reporter) beforeTable(work []workload) string {
 	t := table{head: []string{"", "ratio", "95 %"}}
 	for _, w := range work {
-		if ratios := paired(r.res.samples[cell{w.ID, "lbnode"}], r.res.samples[cell{w.ID, before}]); len(ratios) > 0 {
+		if ratios := paired(r.res.samples[cell{w.ID, "lbnode"}], r.res.samples[cell{w.ID, before}], cpuOf); len(ratios) > 0 {
 			s := medianWithin(ratios)
 			t.rows = append(t.rows, []string{w.Name, fmt.Sprintf("%.3f", s.Median), fmt.Sprintf("%.2f–%.2f", s.Min, s.Max)})
 		}
@@ -30,37 +22,60 @@ func (r *reporter) beforeTable(work []workload) string {
 	return t.String()
 }
 
-// smallest returns the id of the variant of w that has the fewest routes or backends.
-func smallest(w workload) string {
-	if w.Routes > 0 {
-		return strings.TrimSuffix(w.ID, strconv.Itoa(w.Routes)) + strconv.Itoa(fewRoutes)
-	}
-	return strings.TrimSuffix(w.ID, strconv.Itoa(w.Servers)) + strconv.Itoa(fewServers)
-}
-
-// algorithmTable returns a table with one row per balancing algorithm and one per TCP relay baseline.
-func (r *reporter) algorithmTable() string {
+// bestTable returns a table of CPU times, with lbnode's ratio to the best other proxy in the last column. It omits the
+// proxies that ran none of the workloads.
+func (r *reporter) bestTable(work []workload, f func(sample) float64) string {
+	peers := slices.DeleteFunc(slices.Clone(r.peers), func(p installedPeer) bool {
+		return !slices.ContainsFunc(work, func(w workload) bool { return len(r.res.samples[cell{w.ID, p.name}]) > 0 })
+	})
 	t := table{head: []string{""}}
-	for _, group := range bySize(slices.DeleteFunc(r.cfg.workloads(), func(w workload) bool { return w.Algorithm == "" && w.Floor == "" })) {
-		row, any := []string{cmp.Or(string(group[0].Algorithm), "relay, "+string(group[0].Floor))}, false
-		for i, w := range group {
-			if len(t.head) <= len(group) {
-				t.head = append(t.head, thousands(w.Servers)+" backends")
-			}
-			s := summarize(r.res.samples[cell{w.ID, w.onlyPeer()}], func(s sample) float64 { return s.CPU })
-			any = any || !math.IsNaN(s.Median)
-			ratio := math.NaN()
-			if i > 0 {
-				ratio = r.growth(w)
-			}
-			row = append(row, figure(s, ratio))
+	for _, p := range peers {
+		t.head = append(t.head, p.name)
+	}
+	t.head = append(t.head, "lbnode / best")
+	for _, w := range work {
+		row, measured := []string{w.Name}, false
+		for _, p := range peers {
+			s := summarize(r.res.samples[cell{w.ID, p.name}], f)
+			row, measured = append(row, short(s.Median)), measured || !math.IsNaN(s.Median)
 		}
-		if any {
-			t.rows = append(t.rows, row)
+		if measured {
+			t.rows = append(t.rows, append(row, r.ratioToBest(w, f)))
 		}
 	}
 	if len(t.rows) == 0 {
 		return ""
 	}
 	return t.String()
+}
+
+// ratioToBest compares lbnode with the other proxy that used the least CPU time on w. It returns the median ratio of f
+// in adjacent turns.
+func (r *reporter) ratioToBest(w workload, f func(sample) float64) string {
+	var best []sample
+	for _, p := range r.peers {
+		s := r.res.samples[cell{w.ID, p.name}]
+		if !p.node && !p.floor && len(s) > 0 && (best == nil || summarize(s, cpuOf).Median < summarize(best, cpuOf).Median) {
+			best = s
+		}
+	}
+	return short(median(paired(r.res.samples[cell{w.ID, ours}], best, f)))
+}
+
+func cpuOf(s sample) float64 { return s.CPU }
+
+func rateOf(s sample) float64 { return s.RPS }
+
+// gzipSizes returns a sentence with the compressed size that each proxy produced, or "" if gzip was not measured.
+func (r *reporter) gzipSizes() string {
+	var sizes []string
+	for _, p := range r.peers {
+		if s := r.res.samples[cell{gzipID, p.name}]; len(s) > 0 {
+			sizes = append(sizes, fmt.Sprintf("%s %s", p.name, thousands(int(s[0].Bytes)/s[0].N)))
+		}
+	}
+	if len(sizes) == 0 {
+		return ""
+	}
+	return "\nBytes after gzip: " + strings.Join(sizes, ", ") + ".\n"
 }

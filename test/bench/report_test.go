@@ -53,7 +53,7 @@ func TestMedianWithin(t *testing.T) {
 		for i := range n {
 			a, b = append(a, sample{CPU: float64(2 * (n - i))}), append(b, sample{CPU: 2})
 		}
-		if got := medianWithin(paired(a, append(b, sample{CPU: 1}))); got != want {
+		if got := medianWithin(paired(a, append(b, sample{CPU: 1}), cpuOf)); got != want {
 			t.Errorf("medianWithin(1 to %d) = %v, want %v", n, got, want)
 		}
 	}
@@ -167,17 +167,22 @@ func TestMakeReport(t *testing.T) {
 	}
 }
 
-func TestAlgorithmTable(t *testing.T) {
+// The best proxy is neither the relay nor another lbnode build, and a proxy without samples gets no column.
+func TestBestTable(t *testing.T) {
 	t.Parallel()
-	cfg, err := parseFlags([]string{"-rounds", "1"}, t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &reporter{cfg: cfg, res: &results{samples: map[cell][]sample{
-		{"ip_hash-3", ours}: {{CPU: 10}, {CPU: 20}, {CPU: 10}}, {"ip_hash-10000", ours}: {{CPU: 11}, {CPU: 22}, {CPU: 14}},
+	r := &reporter{res: &results{samples: map[cell][]sample{
+		{"w", "haproxy"}: {{CPU: 30}, {CPU: 60}, {CPU: 30}},
+		{"w", "nginx"}:   {{CPU: 20}, {CPU: 40}, {CPU: 20}},
+		{"w", ours}:      {{CPU: 10}, {CPU: 20}, {CPU: 18}},
+		{"w", relay}:     {{CPU: 5}, {CPU: 5}, {CPU: 5}},
 	}}}
-	if table := r.algorithmTable(); !strings.Contains(table, "ip_hash") || !strings.Contains(table, "14.0 (1.10) 11.0–22.0") || strings.Contains(table, "random") {
-		t.Errorf("the table of algorithms:\n%s", table)
+	for _, p := range peers(Config{}) {
+		r.peers = append(r.peers, installedPeer{peer: p})
+	}
+	table := r.bestTable([]workload{{ID: "w", Name: "work"}, {ID: "x", Name: "unmeasured"}}, cpuOf)
+	got := regexp.MustCompile(` +`).ReplaceAllString(table, " ")
+	if !strings.Contains(got, "| work | 30.0 | 20.0 | 18.0 | 5.00 | 0.50 |") || strings.Contains(got, "caddy") || strings.Contains(got, "unmeasured") {
+		t.Errorf("unexpected table:\n%s", table)
 	}
 }
 

@@ -16,17 +16,18 @@ var confFiles embed.FS
 type site struct {
 	HTTP, HTTPS int // ports on 127.0.0.1
 	H2C         int // port for cleartext HTTP/2
+	Stream, DNS int // ports for TCP and UDP streams; each UDP session on DNS ends after one response
 	API, Node   int // lbnode's admin API and cluster ports
 	Threads     int
 	Conns       int // maximum client connections
 	Files       int // limit of open files
 	Dir         string
 	certificate
-	Servers    []string // host:port
-	Behind     string   // host:port of a cleartext HTTP/2 backend; may be empty
-	Algorithms bool     // add one route per algorithm; lbnode only
-	Order      order    // order in which backends are picked; only for the TCP relay
-	Routes     int      // number of prefix routes in addition to the three basic ones
+	Servers []string // host:port
+	Behind  string   // host:port of a cleartext HTTP/2 backend; may be empty
+	Feature feature
+	Issuer  *issuer // nil unless Feature is withJWT
+	Routes  int     // number of prefix routes in addition to the three basic ones
 }
 
 // Prefixes returns the paths of the extra routes, without trailing slashes.
@@ -34,6 +35,19 @@ func (s site) Prefixes() []string {
 	p := make([]string, s.Routes)
 	for i := range p {
 		p[i] = fmt.Sprintf("/s%05d", i)
+	}
+	return p
+}
+
+// Regexes returns the patterns of the regular expression routes. They share a literal prefix, so an index of prefixes
+// cannot tell them apart.
+func (s site) Regexes() []string {
+	if s.Feature != withRegex {
+		return nil
+	}
+	p := make([]string, regexRoutes)
+	for i := range p {
+		p[i] = fmt.Sprintf("/r/v[0-9]+/s%05d/items/[0-9]+", i)
 	}
 	return p
 }

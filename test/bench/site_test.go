@@ -10,7 +10,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -84,13 +83,13 @@ func TestNodeObjects(t *testing.T) {
 	t.Parallel()
 	s := testSite(t, 2, 3)
 	full := s
-	full.Behind, full.Algorithms = "127.0.0.1:1", true
+	full.Behind, full.Feature = "127.0.0.1:1", withRegex
 	for _, tt := range []struct {
 		s    site
 		want map[string]int
 	}{
 		{s, map[string]int{"pool": 2, "backend": 4, "route": 5}},
-		{full, map[string]int{"pool": 3, "backend": 5, "route": 6 + len(state.Algorithms())}},
+		{full, map[string]int{"pool": 3, "backend": 5, "route": 6 + regexRoutes}},
 	} {
 		count := map[string]int{}
 		for _, o := range nodeObjects(tt.s) {
@@ -136,7 +135,10 @@ func TestTools(t *testing.T) {
 		{Path: smallPath, Conns: 4, Body: posted, Expect: small},
 		{Path: smallPath, Conns: 4, Expect: small, Rate: 200},
 		{Path: "/s00000/path", Conns: 4, Expect: small, Routes: 50},
-		{Path: "/s00000/path", Conns: 4, Expect: small, Keys: 50, Sources: true},
+		{Path: "/s00000/path", Conns: 4, Expect: small, Keys: 50},
+		{Path: smallPath, Conns: 4, Expect: small, Mode: "close"},
+		{Path: smallPath, Conns: 4, Mode: "echo"},
+		{Path: "/w", Conns: 4, Mode: "websocket"},
 	} {
 		ready := false
 		args := loadArgs(w, r.site, 50*time.Millisecond, 200*time.Millisecond)

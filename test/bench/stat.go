@@ -22,10 +22,10 @@ func summarize(samples []sample, f func(sample) float64) spread {
 	return spread{median(x), slices.Min(x), slices.Max(x)}
 }
 
-// paired returns the CPU time ratios of corresponding samples in a and b.
-func paired(a, b []sample) (ratios []float64) {
+// paired returns the ratios of f for corresponding samples in a and b.
+func paired(a, b []sample, f func(sample) float64) (ratios []float64) {
 	for i := range min(len(a), len(b)) {
-		ratios = append(ratios, a[i].CPU/b[i].CPU)
+		ratios = append(ratios, f(a[i])/f(b[i]))
 	}
 	return ratios
 }

@@ -2,12 +2,8 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +12,7 @@ import (
 const (
 	stormID      = "storm"
 	stormClients = 64
+	stormRounds  = 3   // minimum number of rounds, because a single p99 is too noisy
 	stormRate    = 250 // requests per second on keep-alive connections
 )
 
@@ -23,26 +20,15 @@ const (
 // handshakes.
 func (l *lab) measureStorm(ctx context.Context, res *results) error {
 	defer l.stopAll()
-	defer func(usual certificate) { l.cert = usual }(l.cert)
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
+	if err := l.startAll(ctx, workload{Feature: withRSA}); err != nil {
 		return err
 	}
-	dir := filepath.Join(l.dir, "rsa")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	if l.cert, err = writeCertificate(dir, key); err != nil {
-		return err
-	}
-	if err := l.startAll(ctx, workload{}); err != nil {
-		return err
-	}
-	for round := range l.cfg.Rounds {
-		l.logf("round %d of %d: handshake storm", round+1, l.cfg.Rounds)
+	rounds := max(l.cfg.Rounds, stormRounds)
+	for round := range rounds {
+		l.logf("round %d of %d: handshake storm", round+1, rounds)
 		for i := range l.up {
 			r := l.up[(i+round)%len(l.up)]
-			if r.peer.floor || r.peer.brief && round > 0 {
+			if r.peer.brief && round > 0 {
 				continue
 			}
 			s, err := l.stormOnce(ctx, r, round)

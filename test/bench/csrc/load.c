@@ -6,6 +6,13 @@
  *                           time, so that a stalling proxy cannot hide the delay (coordinated omission)
  *   idle         (-i)       each connection makes one request and then stays idle
  *
+ * By default it sends requests on keep-alive connections. -m selects another mode:
+ *
+ *   close      each request uses a new connection, which the client closes
+ *   echo       each request is a message of 100 bytes that the origin sends back
+ *   websocket  like echo, after a WebSocket handshake
+ *   udp, dns   like echo, over UDP
+ *
  * It connects, warms up, waits until no request is in flight, prints "ready" and waits for a line on stdin. The
  * runner samples the proxy's CPU time or memory at that point and again after the last response, so the difference
  * covers exactly the counted requests. The last line reports the result, with times in seconds and latencies in
@@ -17,6 +24,7 @@
  */
 #define _GNU_SOURCE
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,6 +38,7 @@
 #include "wire.h"
 
 #define LITTLE 1024 /* responses up to this size are read in batches */
+#define MESSAGE 100 /* size of an echoed message */
 #define GRACE 2.0 /* seconds to wait for responses after the last request */
 
 struct conn {
@@ -44,7 +53,8 @@ struct conn {
 
 static struct {
   const char *port, *path;
-  int conns, body, tls, idle, sources;
+  int conns, body, tls, idle;
+  int close, echo, websocket, udp;
   long routes, expect;
   double seconds, warm, rate;
 } opt = {.path = "/s", .conns = 1, .seconds = 1, .expect = -1};
@@ -71,12 +81,28 @@ static double now(void) {
   return t.tv_sec + t.tv_nsec * 1e-9;
 }
 
+/* upgrade performs a WebSocket handshake with the sample key of RFC 6455. It blocks. */
+static void upgrade(int fd) {
+  char buf[1024] = "";
+  struct pollfd p = {fd, POLLIN, 0};
+  dprintf(fd, "GET %s HTTP/1.1\r\nHost: 127.0.0.1:%s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+              "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n", opt.path, opt.port);
+  for (int len = 0, n; !strstr(buf, "\r\n\r\n"); len += n)
+    if (poll(&p, 1, 10000) != 1 || (n = recv(fd, buf + len, sizeof buf - 1 - len, 0)) <= 0)
+      break;
+  if (strncmp(buf, "HTTP/1.1 101", 12)) {
+    fprintf(stderr, "load: the WebSocket handshake failed: %s\n", buf);
+    exit(1);
+  }
+}
+
 static void open_conn(struct conn *c) {
-  int n = opt.sources ? (c - conns) % 250 + 1 : 0;
-  if (wire_open(&c->wire, atoi(opt.port), opt.tls, n ? 0x7f020000 + n : INADDR_LOOPBACK)) {
+  if (wire_open(&c->wire, atoi(opt.port), opt.tls, opt.udp ? SOCK_DGRAM : SOCK_STREAM)) {
     perror("load: connect");
     exit(1);
   }
+  if (opt.websocket)
+    upgrade(c->wire.fd);
   c->busy = c->head_len = 0;
   struct epoll_event e = {EPOLLIN, {.ptr = c}};
   epoll_ctl(ep, EPOLL_CTL_ADD, c->wire.fd, &e);
@@ -91,7 +117,11 @@ static void reopen(struct conn *c) {
 
 /* build_request builds a browser-like request head. Five digits "00000" in the path become a route's number. */
 static void build_request(void) {
-  request = malloc(2048 + opt.body);
+  request = calloc(1, 2048 + opt.body);
+  if (opt.echo) { /* a masked, binary WebSocket frame */
+    request[0] = 0x82, request[1] = 0x80 | (MESSAGE - 6), request_len = MESSAGE;
+    return;
+  }
   request_len = sprintf(request, "%s %s HTTP/1.1\r\nHost: 127.0.0.1:%s\r\n", opt.body ? "POST" : "GET", opt.path, opt.port);
   request_len += sprintf(request + request_len,
                          "User-Agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36\r\n"
@@ -117,7 +147,7 @@ static void fire(struct conn *c, double due) {
     for (int i = 4; i >= 0; i--, r /= 10)
       c->request[route_at + i] = '0' + r % 10;
   }
-  c->busy = 1, c->left = -1, c->head_len = 0, c->due = due;
+  c->busy = 1, c->left = opt.echo ? MESSAGE : -1, c->head_len = 0, c->due = due;
   in_flight++, sent++;
   const char *out = c->request;
   int n = c->wire.ssl ? tls_seal(c->wire.ssl, c->request, request_len, &out) : request_len;
@@ -157,6 +187,8 @@ static void done(struct conn *c) {
   if (measuring)
     latency[answers] = (t - c->due) * 1e6;
   answers++;
+  if (opt.close)
+    reopen(c);
   if (repeating)
     fire(c, t);
   else
@@ -343,13 +375,13 @@ static float quantile(double q) { return answers ? latency[(long)(q * (answers -
 
 static void usage(void) {
   fprintf(stderr, "usage: load -p PORT [-u PATH] [-c CONNS] [-d SECONDS] [-w WARM-UP] [-r RATE] [-b POST-BYTES]\n"
-                  "            [-n EXPECTED-BODY] [-k ROUTES] [-s (TLS)] [-i (idle)] [-a (addresses)]\n");
+                  "            [-n EXPECTED-BODY] [-k ROUTES] [-s (TLS)] [-i (idle)] [-m MODE]\n");
   exit(2);
 }
 
 static void options(int argc, char **argv) {
   int o;
-  while ((o = getopt(argc, argv, "p:u:c:d:w:r:b:n:k:sia")) != -1)
+  while ((o = getopt(argc, argv, "p:u:c:d:w:r:b:n:k:sim:")) != -1)
     switch (o) {
     case 'p': opt.port = optarg; break;
     case 'u': opt.path = optarg; break;
@@ -362,7 +394,14 @@ static void options(int argc, char **argv) {
     case 'k': opt.routes = atol(optarg); break;
     case 's': opt.tls = 1; break;
     case 'i': opt.idle = 1; break;
-    case 'a': opt.sources = 1; break; /* up to 250 client addresses instead of one */
+    case 'm':
+      opt.close = !strcmp(optarg, "close");
+      opt.websocket = !strcmp(optarg, "websocket");
+      opt.udp = !strcmp(optarg, "udp") || !strcmp(optarg, "dns");
+      opt.echo = opt.websocket || opt.udp || !strcmp(optarg, "echo");
+      if (!opt.close && !opt.echo)
+        usage();
+      break;
     default: usage();
     }
   if (!opt.port || opt.conns < 1 || strlen(opt.path) > 512)

@@ -6,8 +6,10 @@
  *
  * The first letter of the path selects the response:
  *   /s...  128 bytes (the default)      /m...  16 KiB      /l...  1 MiB
+ *   /j...  50 KB of JSON                /w...  a WebSocket handshake for the sample key of RFC 6455
  *   /v...  the request head as received, so that the runner can see which headers a proxy adds
  * A request body is read according to its Content-Length and discarded, and the response has 128 bytes.
+ * Input that begins with the byte 0x82, like a binary WebSocket frame, is sent back. So are UDP datagrams.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -23,14 +25,14 @@
 
 #define LITTLE 1024 /* responses up to this size are sent in batches */
 
-enum { SMALL, MEDIUM, LARGE, KINDS };
-static const int size[KINDS] = {128, 16 << 10, 1 << 20};
+enum { SMALL, MEDIUM, LARGE, JSON, SWITCH, KINDS };
+static const int size[KINDS] = {128, 16 << 10, 1 << 20, 50000, 0};
 
 static char *answer[KINDS]; /* head and body, ready to send */
 static int answer_len[KINDS];
 
 struct conn {
-  int fd, listener;
+  int fd, listener, udp;
   int in;          /* bytes in buf */
   long skip;       /* bytes of a request body still to come */
   const char *out; /* response being sent, or NULL */
@@ -98,6 +100,11 @@ static int process(struct conn *c) {
       reply(c, SMALL);
       continue;
     }
+    if (c->in && c->buf[0] == (char)0x82) {
+      c->out = c->echo = memcpy(malloc(c->in), c->buf, c->in);
+      c->out_len = c->in, c->out_off = c->in = 0;
+      continue;
+    }
     char *end = memmem(c->buf, c->in, "\r\n\r\n", 4);
     if (!end)
       return c->in == sizeof c->buf ? -1 : 1;
@@ -113,7 +120,7 @@ static int process(struct conn *c) {
     if (!c->skip && kind == 'v')
       reply_echo(c, head_len);
     else if (!c->skip)
-      reply(c, kind == 'm' ? MEDIUM : kind == 'l' ? LARGE : SMALL);
+      reply(c, kind == 'm' ? MEDIUM : kind == 'l' ? LARGE : kind == 'j' ? JSON : kind == 'w' ? SWITCH : SMALL);
     consume(c, head_len);
   }
 }
@@ -131,6 +138,24 @@ static void accept_all(struct conn *l) {
     perror("origin: accept");
     exit(1);
   }
+}
+
+/* echo_datagrams sends a batch of datagrams back to their senders. */
+static void echo_datagrams(struct conn *u) {
+  enum { MOST = 64 };
+  static char bufs[MOST][LITTLE];
+  struct sockaddr_in from[MOST];
+  struct iovec iov[MOST];
+  struct mmsghdr msgs[MOST];
+  for (int i = 0; i < MOST; i++) {
+    iov[i] = (struct iovec){bufs[i], LITTLE};
+    msgs[i].msg_hdr = (struct msghdr){.msg_name = &from[i], .msg_namelen = sizeof *from, .msg_iov = &iov[i], .msg_iovlen = 1};
+  }
+  int n = recvmmsg(u->fd, msgs, MOST, 0, NULL);
+  for (int i = 0; i < n; i++)
+    iov[i].iov_len = msgs[i].msg_len;
+  if (n > 0)
+    sendmmsg(u->fd, msgs, n, 0);
 }
 
 static void settle(struct conn *c, int state) {
@@ -159,6 +184,8 @@ static void handle_all(struct epoll_event *ev, int n) {
     struct conn *c = ev[i].data.ptr;
     if (c->listener)
       accept_all(c);
+    else if (c->udp)
+      echo_datagrams(c);
     else if (c->out || (ev[i].events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) || !(ev[i].events & EPOLLIN))
       handle(c, ev[i].events);
     else
@@ -204,7 +231,25 @@ static int listen_on(const char *spec) {
   struct conn *l = calloc(1, sizeof *l);
   l->fd = fd, l->listener = 1;
   watch(l, EPOLLIN);
-  return 0;
+  if (!a.sin_addr.s_addr)
+    return 0;
+  struct conn *u = calloc(1, sizeof *u);
+  u->fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0), u->udp = 1;
+  watch(u, EPOLLIN);
+  return bind(u->fd, (void *)&a, sizeof a);
+}
+
+/* fill_json writes size bytes of JSON records that compress about as well as a typical API response. */
+static void fill_json(char *out, int size) {
+  static const char *const words[] = {"open", "closed", "pending", "archived", "north", "south", "basic", "premium"};
+  int n = sprintf(out, "[");
+  while (size - n > 256) {
+    int id = rand() % 100000;
+    n += sprintf(out + n, "{\"id\":%d,\"key\":\"%08x%08x\",\"state\":\"%s\",\"plan\":\"%s\",\"price\":%d.%02d,\"url\":\"/items/%d\"},", id, rand(),
+                 rand(), words[rand() % 4], words[4 + rand() % 4], rand() % 1000, rand() % 100, id);
+  }
+  memset(out + n - 1, ' ', size - n);
+  out[size - 1] = ']';
 }
 
 int main(int argc, char **argv) {
@@ -212,11 +257,15 @@ int main(int argc, char **argv) {
     answer[k] = malloc(size[k] + 512);
     int head = sprintf(answer[k],
                        "HTTP/1.1 200 OK\r\nServer: origin\r\nDate: Sun, 22 Nov 2026 12:00:00 GMT\r\n"
-                       "Content-Type: text/plain; charset=utf-8\r\nCache-Control: no-cache\r\nContent-Length: %d\r\n\r\n",
-                       size[k]);
+                       "Content-Type: %s\r\nCache-Control: no-cache\r\nContent-Length: %d\r\n\r\n",
+                       k == JSON ? "application/json" : "text/plain; charset=utf-8", size[k]);
     memset(answer[k] + head, 'x', size[k]);
+    if (k == JSON)
+      fill_json(answer[k] + head, size[k]);
     answer_len[k] = head + size[k];
   }
+  answer_len[SWITCH] = sprintf(answer[SWITCH], "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                                               "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n");
   ep = epoll_create1(0);
   for (int i = 1; i < argc; i++)
     if (listen_on(argv[i])) {

@@ -79,15 +79,12 @@ static void tls_put(SSL *ssl, const char *buf, int size) { (void)ssl, (void)buf,
 static int tls_take(SSL *ssl, char *buf, int size) { return (void)ssl, (void)buf, (void)size, -1; }
 #endif
 
-/* wire_open connects from a client address of 127.0.0.0/8. */
-static int wire_open(struct wire *w, int port, int tls, unsigned from) {
+/* wire_open connects a socket of the given type, SOCK_STREAM or SOCK_DGRAM. */
+static int wire_open(struct wire *w, int port, int tls, int type) {
   struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
   int one = 1;
   w->ssl = NULL;
-  w->fd = socket(AF_INET, SOCK_STREAM, 0);
-  struct sockaddr_in own = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(from)};
-  if (from != INADDR_LOOPBACK && bind(w->fd, (void *)&own, sizeof own))
-    return -1;
+  w->fd = socket(AF_INET, type, 0);
   if (w->fd < 0 || connect(w->fd, (void *)&a, sizeof a))
     return -1;
   setsockopt(w->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
