@@ -22,6 +22,8 @@ type listener struct {
 	binding *binding
 	fd, idx int32
 	shared  bool // another process also accepts from the socket
+	posted  bool // the loop will accept again without an event
+	next    int  // index of the loop that gets the next connection, unless the port is fixed
 	retry   timer
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/lbnode/lbnode/proxy/ports"
 )
 
-// With epoll, the loops accept the connections to Config.Addrs themselves. All other sockets are served by
-// [Engine.acceptLoop].
+// With epoll, the loops accept plaintext connections themselves. Each address in Config.Addrs has one socket per loop.
+// For ports that are opened later, see listen_spread_linux.go. TLS ports are served by [Engine.acceptLoop].
 
 // listen gives each loop a listening socket for addr, using inherited sockets if there are any. With port 0, all loops
 // share the same free port.
@@ -105,20 +105,37 @@ func (l *loop) addListener(b *binding, fd int32, shared bool) error {
 	return nil
 }
 
+// acceptBudget is the number of connections that a loop accepts before it serves its other sockets.
+const acceptBudget = 64
+
+// accept accepts pending connections. If more than acceptBudget are pending, it continues in the loop's next iteration.
 func (ln *listener) accept() {
+	if !ln.posted && ln.acceptSome() {
+		ln.posted = ln.loop.post(func() {
+			ln.posted = false
+			ln.accept()
+		})
+	}
+}
+
+// acceptSome accepts up to acceptBudget connections, and reports whether more may be pending.
+func (ln *listener) acceptSome() bool {
+	if ln.fd < 0 {
+		return false
+	}
 	l := ln.loop
 	var sa syscall.RawSockaddrAny
-	for ln.fd >= 0 {
+	for range acceptBudget {
 		fd, e := accept(ln.fd, &sa)
 		switch {
 		case e == syscall.EAGAIN:
-			return
+			return false
 		case e == syscall.EINTR || e == syscall.ECONNABORTED:
 			continue
 		case e != 0:
 			l.engine.logAcceptError(e)
 			l.arm(&ln.retry, acceptRetry)
-			return
+			return false
 		}
 		noDelay(fd)
 		a := l.engine.arrive(ln.binding, addrPort(&sa).Addr())
@@ -128,13 +145,14 @@ func (ln *listener) accept() {
 			v = l.engine.connLimit.Acquire(client)
 		}
 		switch {
-		case v == connlimit.Full && l.awaitFreeSlot(fd, a):
+		case v == connlimit.Full && ln.awaitFreeSlot(fd, a):
 		case !l.engine.countAdmission(v):
 			closeFD(fd)
 		default:
-			l.addClient(connHandle{fd: fd}, a)
+			ln.serve(fd, a)
 		}
 	}
+	return true
 }
 
 // maxWaitingClients limits how many new connections may wait at the connection limit for an idle connection to be
@@ -143,7 +161,8 @@ const maxWaitingClients = 64
 
 // awaitFreeSlot admits a new client at the connection limit. It does so on a separate goroutine, because it may have to
 // evict an idle client from another loop. It returns false if too many clients are already waiting.
-func (l *loop) awaitFreeSlot(fd int32, a arrival) bool {
+func (ln *listener) awaitFreeSlot(fd int32, a arrival) bool {
+	l := ln.loop
 	e, client := l.engine, a.limitKey()
 	if e.waitingClients.Add(1) > maxWaitingClients {
 		e.waitingClients.Add(-1)
@@ -155,7 +174,7 @@ func (l *loop) awaitFreeSlot(fd int32, a arrival) bool {
 			closeFD(fd)
 			return
 		}
-		if !l.post(func() { l.addClient(connHandle{fd: fd}, a) }) {
+		if !l.post(func() { ln.serve(fd, a) }) {
 			closeFD(fd)
 			e.releaseConn(client)
 		}
@@ -185,8 +204,7 @@ func (l *loop) closeListeners() {
 // backlog.
 func (ln *listener) close() {
 	l := ln.loop
-	if !ln.shared {
-		ln.accept()
+	for !ln.shared && ln.acceptSome() {
 	}
 	l.timers.drop(&ln.retry)
 	epollDel(l.ep.fd, ln.fd) // closing does not deregister a socket that another process still has open

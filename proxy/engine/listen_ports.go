@@ -14,8 +14,8 @@ import (
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 )
 
-// This file opens and closes ports while the engine is running. With or without epoll, such a port is served by an
-// accept goroutine, so its protocol can change without closing the socket.
+// This file opens and closes ports while the engine is running. The protocol of such a port can change without
+// closing the socket.
 
 // errNotServing is returned by OpenPort before Start and once the engine has stopped accepting connections.
 var errNotServing = errors.New("the node is not accepting connections")
@@ -24,6 +24,7 @@ var errNotServing = errors.New("the node is not accepting connections")
 type binding struct {
 	addr    net.Addr
 	sockets []*listen.Listener // served by accept goroutines; empty if the event loops own the sockets
+	loop    *loop              // the loop that owns the sockets of a port from OpenPort, or nil
 	port    atomic.Pointer[port]
 }
 
@@ -139,7 +140,11 @@ func (e *Engine) OpenPort(s ports.Socket) error {
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", s.HostPort(), err)
 	}
-	e.startAccepting(e.addBinding(sockets[0].Addr(), sockets, s))
+	if e.cfg.Portable || s.Protocol == ports.HTTPS || s.Protocol == ports.TLS {
+		e.startAccepting(e.addBinding(sockets[0].Addr(), sockets, s))
+	} else if err := e.acceptOnLoop(sockets, s); err != nil {
+		return fmt.Errorf("listen on %s: %w", s.HostPort(), err)
+	}
 	e.announcePorts()
 	return nil
 }
@@ -152,12 +157,30 @@ func (e *Engine) ClosePort(s ports.Socket) {
 	if b == nil || b.settings().Fixed {
 		return
 	}
+	e.removeBinding(b)
+	e.retire(b.port.Load())
+	e.announcePorts()
+}
+
+// removeBinding closes the sockets of b, so that the address can be bound again at once. The caller holds e.mu.
+func (e *Engine) removeBinding(b *binding) {
 	for _, ln := range b.sockets {
 		ln.Close()
 	}
+	if b.loop != nil {
+		b.loop.call(func() { b.loop.closeListenersOf(b) })
+	}
 	e.bindings = slices.DeleteFunc(e.bindings, func(other *binding) bool { return other == b })
-	e.retire(b.port.Load())
-	e.announcePorts()
+}
+
+// call runs f on the loop and waits for it. It returns false if the loop has ended.
+func (l *loop) call(f func()) bool {
+	done := make(chan struct{})
+	if !l.post(func() { f(); close(done) }) {
+		return false
+	}
+	<-done
+	return true
 }
 
 // announcePorts tells the proxy which addresses serve HTTP and HTTPS. The caller holds e.mu.

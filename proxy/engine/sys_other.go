@@ -8,6 +8,9 @@ import (
 	"net/netip"
 	"os"
 	"syscall"
+
+	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/proxy/ports"
 )
 
 // On systems without epoll, all connections use package netpoll, so no sock has a descriptor and no event loop has a
@@ -37,6 +40,8 @@ func (*ring) run([]socketCall) int   { return 0 }
 
 func (*Engine) listen(string) error { return errors.ErrUnsupported }
 
+func (*Engine) acceptOnLoop([]*listen.Listener, ports.Socket) error { return errors.ErrUnsupported }
+
 func (*poller) openEpoll(func() (*ring, error)) error      { return errors.ErrUnsupported }
 func (*poller) addSlot(int32, slot, uint32) (int32, error) { return 0, errors.ErrUnsupported }
 func (*loop) dupListeners() []*os.File                     { return nil }
@@ -44,6 +49,7 @@ func (*epoll) poll(bool, *timerWheel, int64) []event       { return nil }
 func (*poller) closeEpoll()                                {}
 func (*listener) accept()                                  {}
 func (*loop) stopAccepting()                               {}
+func (*loop) closeListenersOf(*binding)                    {}
 func (*loop) closeListeners()                              {}
 
 func dup(net.Conn) (int32, error)                      { return -1, errors.ErrUnsupported }
