@@ -94,7 +94,7 @@ func (e *Engine) routeAtOnce(fd int32, a arrival) *streamClient {
 	if m == nil || m.Stream.Spec.TerminateTLS {
 		return nil
 	}
-	s := &streamClient{arrival: a, match: m}
+	s := &streamClient{arrival: a, local: local, match: m}
 	if m.Stream.Spec.SamePort {
 		s.backendPort = local.Port()
 	}

@@ -47,7 +47,7 @@ func (l *loop) addRelay(h connHandle, a *streamClient) {
 		return
 	}
 	c.via, c.peer, c.fromProxy = a.port, a.client(), a.proxy
-	c.port, c.proxied, c.local = a.named.Port(), a.named.IsValid(), localOf(a.raw).Addr()
+	c.port, c.proxied, c.local = a.named.Port(), a.named.IsValid(), a.local.Addr()
 	c.tls, c.readable = a.tls, a.tls != nil // crypto/tls may hold data that arrived with the handshake
 	c.saveInput(a.input)
 	e := l.allocExchange(c)

@@ -28,8 +28,9 @@ const postgresNeedsTLS = "this server accepts only TLS connections; connect with
 type streamClient struct {
 	arrival
 	greeting
-	raw   net.Conn       // the accepted socket
+	raw   net.Conn       // the accepted socket; nil if an event loop accepted and routed the connection
 	conn  net.Conn       // reads from raw, after any PROXY header
+	local netip.AddrPort // the address that the client connected to
 	named netip.AddrPort // the client address from the PROXY header, if any
 
 	match   *route.StreamMatch
@@ -55,20 +56,10 @@ func (s *streamClient) limitKey() netip.Addr {
 	return s.arrival.limitKey()
 }
 
-// localOf returns the local address of a connection, in the form that the routing table uses.
-func localOf(c net.Conn) netip.AddrPort {
-	tcp, ok := c.LocalAddr().(*net.TCPAddr)
-	if !ok {
-		return netip.AddrPort{}
-	}
-	at := tcp.AddrPort()
-	return netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port())
-}
-
 // serveStream serves an admitted connection on a port that has only streams. It does not block.
 func (e *Engine) serveStream(raw net.Conn, l *loop, a arrival) {
-	s := &streamClient{arrival: a, raw: raw, conn: raw}
-	p := e.cfg.Proxy.StreamPort(localOf(raw))
+	s := &streamClient{arrival: a, raw: raw, conn: raw, local: addrPortOf(raw.LocalAddr())}
+	p := e.cfg.Proxy.StreamPort(s.local)
 	inspects := p != nil && p.Inspects
 	if !a.proxy && !inspects {
 		e.routeUnread(s, l)
@@ -90,7 +81,7 @@ func (e *Engine) serveStream(raw net.Conn, l *loop, a arrival) {
 
 // routeUnread routes a connection without reading from it, so that a server that speaks first is not delayed.
 func (e *Engine) routeUnread(s *streamClient, l *loop) {
-	s.match = e.cfg.Proxy.MatchStream(&route.Connection{Client: s.client(), Local: localOf(s.raw)})
+	s.match = e.cfg.Proxy.MatchStream(&route.Connection{Client: s.client(), Local: s.local})
 	if s.match == nil {
 		e.rejectUnmatched(s)
 		return
@@ -117,7 +108,7 @@ func (e *Engine) routeInspected(s *streamClient, l *loop, p *route.Port) {
 		e.dropStreamClient(s)
 		return
 	}
-	s.match = e.cfg.Proxy.MatchStream(&route.Connection{Client: s.client(), Local: localOf(s.raw), Hello: hello})
+	s.match = e.cfg.Proxy.MatchStream(&route.Connection{Client: s.client(), Local: s.local, Hello: hello})
 	s.setHello(hello)
 	isPostgres := p.StartTLS == state.StartTLSPostgres
 	terminates := s.match != nil && s.match.Stream.Spec.TerminateTLS
@@ -150,7 +141,7 @@ func (e *Engine) divertFromHTTPS(s *streamClient, l *loop) net.Conn {
 	if hello == nil || e.cfg.Proxy.IsOwnChallenge(hello) {
 		return in
 	}
-	if s.match = e.cfg.Proxy.MatchStream(&route.Connection{Client: s.client(), Local: localOf(s.raw), Hello: hello, HTTPS: true}); s.match == nil {
+	if s.match = e.cfg.Proxy.MatchStream(&route.Connection{Client: s.client(), Local: s.local, Hello: hello, HTTPS: true}); s.match == nil {
 		return in
 	}
 	s.setHello(hello)
@@ -188,7 +179,7 @@ func (g *greeting) setHello(h *preamble.Hello) {
 func (e *Engine) passToRelay(s *streamClient, l *loop, in *preamble.Conn) {
 	spec := s.match.Stream.Spec
 	if spec.SamePort {
-		s.backendPort = localOf(s.raw).Port()
+		s.backendPort = s.local.Port()
 	}
 	switch {
 	case s.refusal != nil || s.match.Denied:

@@ -166,8 +166,9 @@ func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 	if name.IsValid() {
 		a.peer, client = name.Addr(), name.Addr()
 	}
-	if p := e.cfg.Proxy.StreamPort(localOf(raw)); p != nil && p.Inspects {
-		if behind = e.divertFromHTTPS(&streamClient{arrival: a, raw: raw, conn: behind, named: name}, l); behind == nil {
+	local := addrPortOf(raw.LocalAddr())
+	if p := e.cfg.Proxy.StreamPort(local); p != nil && p.Inspects {
+		if behind = e.divertFromHTTPS(&streamClient{arrival: a, raw: raw, conn: behind, local: local, named: name}, l); behind == nil {
 			return
 		}
 	}
