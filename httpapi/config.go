@@ -113,6 +113,7 @@ func (c Config) Validate() error {
 	need(c.Access.Limiter != nil, "Access.Limiter")
 	need(c.KeyFailures != nil, "KeyFailures")
 	need(c.LookupHost != nil, "LookupHost")
+	need(c.Probe != nil, "Probe")
 	need(c.Room != nil, "Room")
 	need(c.Logger != nil, "Logger")
 	need(c.Now != nil, "Now")
