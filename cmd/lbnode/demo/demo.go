@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -69,6 +70,7 @@ type demo struct {
 
 	backends []sampleBackend
 	shop     sampleBackend // the backend of the HTTPS site
+	shoppers *traffic      // the client of the HTTPS site
 	nodes    []member
 	client   *client.Client
 
@@ -147,7 +149,7 @@ func (d *demo) plan() error {
 		return failed
 	}
 	for i := range d.nodes {
-		t := &traffic{}
+		t := &traffic{transport: &http.Transport{}}
 		for j := range nodes {
 			t.urls = append(t.urls, "http://"+d.nodes[(i+j)%nodes].proxy+"/users")
 		}
@@ -231,6 +233,11 @@ func (d *demo) exposeSite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var addrs []string
+	for _, n := range d.nodes {
+		addrs = append(addrs, n.tls)
+	}
+	d.shoppers = siteTraffic(addrs, root.Certificate)
 	return os.WriteFile(d.rootFile(), []byte(root.Certificate), 0o600)
 }
 

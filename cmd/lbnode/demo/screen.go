@@ -82,6 +82,7 @@ func (d *demo) watch(ctx context.Context) {
 	for _, n := range d.nodes {
 		streams.Go(func() { n.traffic.run(ctx, requestInterval) })
 	}
+	streams.Go(func() { d.shoppers.run(ctx, 4*requestInterval) })
 	every := time.Second
 	if !d.redraw {
 		every = 5 * time.Second

@@ -1,10 +1,27 @@
 package demo
 
 import (
+	"crypto/tls"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/certtest"
 )
+
+func TestSiteTraffic(t *testing.T) {
+	t.Parallel()
+	ca := certtest.New(t, "ca")
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	s.TLS = &tls.Config{Certificates: []tls.Certificate{ca.Leaf(siteHost).TLS(t)}}
+	s.StartTLS()
+	defer s.Close()
+	tr := siteTraffic([]string{s.Listener.Addr().String()}, ca.PEM())
+	defer tr.transport.CloseIdleConnections()
+	if tr.sendRequest(t.Context(), &http.Client{Transport: tr.transport}); tr.ok.Load() != 1 {
+		t.Error("the request to the HTTPS site failed")
+	}
+}
 
 func TestTraffic_triesNextNode(t *testing.T) {
 	t.Parallel()
