@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/lbnode/lbnode/api"
 )
 
 func addKey(name string) string {
@@ -33,26 +31,5 @@ func TestAccounts_concurrentEdits(t *testing.T) {
 	history := h.do("GET", "/history", "").body
 	if !strings.Contains(history, "(added key k5)") || !strings.Contains(history, "(removed key k3)") || strings.Contains(history, "sha256:") {
 		t.Errorf("the history must name the keys and omit their hashes: %s", history)
-	}
-}
-
-func TestWarnings_openRouteWithForgeableUser(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.do("PUT", "/backends/b", `{"address":"h:1","pool":"p"}`).want(http.StatusCreated)
-	h.do("PUT", "/frontends/f", `{"hosts":["a.test"],`+addKey("k")[1:]).want(http.StatusCreated)
-	h.do("PUT", "/routes/site", `{"backend_pool":"p","match":{"host":"a.test"},"request_headers":{"set":{"X-User":"{user}"}}}`).want(http.StatusCreated)
-	for _, tt := range []struct {
-		method, route, body string
-		warns               bool
-	}{
-		{"PUT", "open", `{"backend_pool":"p","match":{"host":"a.test","path":"/open"},"auth":{"none":true}}`, true},
-		{"PATCH", "open", `{"request_headers":{"remove":["x-user"]}}`, false},
-		{"PATCH", "site", `{"request_headers":{"set":{"X-Name":"{user}"}}}`, true},
-	} {
-		texts := strings.Join(api.Warnings(h.do(tt.method, "/routes/"+tt.route, tt.body).header), "\n")
-		if strings.Contains(texts, "can forge the") != tt.warns || !tt.warns && texts != "" {
-			t.Errorf("%s: warnings %q, want a warning = %t", tt.body, texts, tt.warns)
-		}
 	}
 }

@@ -193,7 +193,6 @@ func (a *adviser) route(r *state.Route) {
 	a.checkUnbound(r)
 	a.checkLostConditions(r)
 	a.checkAddedHosts(r)
-	a.checkOpenRoute(r)
 	a.addCostlyExpressions(r)
 	a.checkCompressTypes(r)
 	for method := range strings.SplitSeq(r.Match.Method, ",") {

@@ -60,7 +60,7 @@ type authPair struct{ authenticated, open *state.Route }
 // checkSpoofableIdentity warns if clients can forge an identity header by reaching the same backends through a route
 // without authentication.
 func (a *adviser) checkSpoofableIdentity(r *state.Route) {
-	if a.after.HasFrontendAuth() { // a frontend's auth may protect any of the routes
+	if a.after.HasFrontendAuth() || r.Auth.None { // a frontend's auth may protect any of the routes, and an open route removes the headers
 		return
 	}
 	for _, pool := range r.Destinations() {
@@ -99,7 +99,7 @@ func (a *adviser) authPairOf(pool string) *authPair {
 	}
 	s := &authPair{authenticated: first(a.after.PoolRoutesWithAuth(pool), func(r *state.Route) bool { return len(r.IdentityHeaders()) > 0 })}
 	if s.authenticated != nil {
-		s.open = first(a.after.PoolRoutes(pool), func(r *state.Route) bool { return !r.Auth.Asks() })
+		s.open = first(a.after.PoolRoutes(pool), func(r *state.Route) bool { return !r.Auth.Asks() && !r.Auth.None })
 	}
 	if a.authPairs == nil {
 		a.authPairs = map[string]*authPair{}

@@ -254,6 +254,11 @@ func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scra
 	}
 	s.Request.PurgeLookalikes(wireFields{&r.Head})
 	s.site.PurgeIdentity(wireFields{&r.Head})
+	if s.IsOpen() {
+		for _, name := range x.IdentityHeaders() {
+			wireFields{&r.Head}.Purge(name)
+		}
+	}
 	s.setCertHeaders(wireFields{&r.Head})
 	s.q.SetHeaders(wireFields{&r.Head})
 	s.SetPrefix(wireFields{&r.Head}, &s.q)

@@ -23,5 +23,11 @@ func testExemptIdentity(t *testing.T, mk New) {
 	const forged = "\r\nRemote-User: root\r\nRemote_User: root\r\nX-User: root\r\n\r\n"
 	w.dial().send("GET / HTTP/1.1\r\nHost: a"+forged).want(200, "[] [] []")
 	w.dial().send("GET /open HTTP/1.1\r\nHost: b"+forged).want(200, "[] [] []")
+	w.put(state.KindRoute, `{"id":"open","match":{"path":"/open"},"auth":{"none":true},"backend_pool":"web"}`)
+	w.dial().send("GET /open HTTP/1.1\r\nHost: b"+forged).want(200, "[] [] []") // another route sets X-User
+	w.put(state.KindRoute, `{"id":"r","backend_pool":"web"}`)
+	w.dial().send("GET /open HTTP/1.1\r\nHost: b"+forged).want(200, "[] [] [root]")
+	w.put(state.KindRoute, `{"id":"later","match":{"path":"/later"},`+user+`}`)
+	w.dial().send("GET /open HTTP/1.1\r\nHost: b"+forged).want(200, "[] [] []")
 	w.dial().send("GET / HTTP/1.1\r\nHost: b\r\nX-Forwarded-For: 127.0.0.1"+forged).want(503, "*")
 }

@@ -87,6 +87,10 @@ func (c *Compiler) Compile(v *state.View) *Table {
 	if t == nil {
 		t = c.build(v)
 	}
+	if c.table != nil {
+		t.identity = c.table.identity
+	}
+	t.identity = updateIdentity(t.identity, v, routes)
 	c.view, c.keys, c.table = v, keys, t
 	return t
 }

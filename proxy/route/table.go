@@ -123,6 +123,7 @@ type Table struct {
 	streams    map[string]*Stream       // keyed by id
 	ports      map[netip.AddrPort]*Port // TCP streams by local address; the zero IP address stands for all addresses
 	tags       []string                 // the distinct sets of tags that frontends require, each joined by NUL
+	identity   map[string][]string      // see Match.IdentityHeaders; keyed by pool id
 }
 
 type frontend struct {
