@@ -53,6 +53,10 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 	}
 	s.prepareHooks()
 	if f := s.CORS.Preflight(&s.q); f != nil {
+		if step, denied := s.site.CheckAccess(s.Plan, &s.q); denied != nil {
+			s.responder = step
+			return denied
+		}
 		s.responder = "cors"
 		return f
 	}

@@ -75,8 +75,8 @@ func (*CORS) Do(*Request) *reply.Refusal { return nil }
 // Preflight returns the response to a preflight request, or nil if q is another kind of request or c is nil. The
 // response hook adds the CORS headers.
 //
-// Preflight must run before all other actions. A browser hides the status of a failed preflight from the script, so a
-// login, a rate limit or maintenance mode must reject the actual request instead.
+// Only the access list may take precedence over a preflight response. A browser hides the status of a failed preflight
+// from the script, so a login, a rate limit or maintenance mode must reject the actual request instead.
 func (c *CORS) Preflight(q *Request) *reply.Refusal {
 	switch {
 	case c == nil || !isPreflight(q):
@@ -121,8 +121,7 @@ func (c *CORS) allowsHeaders(list string) bool {
 // Prepare implements [ResponseAction].
 func (c *CORS) Prepare(q *Request) ResponseHook {
 	origin := strings.Clone(c.allowedOrigin(q))
-	f := c.Preflight(q)
-	if f == nil {
+	if !isPreflight(q) {
 		return func(r *Response) {
 			if c.replaceHeaders(r.Header, origin); origin != "" {
 				addUnlessEmpty(r.Header, exposeHeaders, c.expose)
@@ -131,10 +130,11 @@ func (c *CORS) Prepare(q *Request) ResponseHook {
 	}
 	method := strings.Clone(q.Parts.Values(requestMethod)[0])
 	headers := strings.Clone(strings.Join(q.Parts.Values(requestHeaders), ","))
-	if f != preflightAllowed {
-		origin = ""
-	}
 	return func(r *Response) {
+		origin := origin
+		if r.Status != preflightAllowed.Status { // the policy or the access list rejected the preflight
+			origin = ""
+		}
 		c.replaceHeaders(r.Header, origin)
 		r.Header.Add("Vary", requestMethod+", "+requestHeaders)
 		if origin != "" {

@@ -21,6 +21,9 @@ func testCORS(t *testing.T, mk New) {
 	w.put(state.KindRoute, `{"id":"small","match":{"path":"/small"},"backend_pool":"web","max_body":1,`+policy+`}`)
 	w.put(state.KindRoute, `{"id":"open","match":{"path":"/open"},"backend_pool":"web","cors":{"origins":["*"]}}`)
 	w.put(state.KindFrontend, `{"id":"limited","hosts":["limited"],"rate_limit":{"requests_per_second":0.001,"burst":1}}`)
+	w.put(state.KindFrontend, `{"id":"office","hosts":["office"],"access":{"allow":["192.0.2.1"]}}`)
+	w.put(state.KindRoute, `{"id":"denied","match":{"path":"/denied"},"backend_pool":"web","access":{"allow":["192.0.2.1"]},`+policy+`}`)
+	w.put(state.KindRoute, `{"id":"public","match":{"path":"/public"},"backend_pool":"web","access":{"deny":["192.0.2.1"]},`+policy+`}`)
 	for _, tc := range []struct {
 		request, headers string
 		status           int
@@ -30,6 +33,9 @@ func testCORS(t *testing.T, mk New) {
 		{"GET /", "", 200, "Vary: Origin"},
 		{"GET /", "Origin: https://a.app.example.evil\r\n", 200, "Vary: Origin"},
 		{"OPTIONS /", origin, 200, exposed},
+		{"OPTIONS /denied", origin + "Access-Control-Request-Method: GET\r\n", 403, preflight},
+		{"OPTIONS http://office/", origin + "Access-Control-Request-Method: GET\r\n", 403, preflight},
+		{"OPTIONS http://office/public", origin + "Access-Control-Request-Method: GET\r\n", 204, allowed + "Access-Control-Allow-Methods: GET|Access-Control-Max-Age: 600|" + preflight},
 		{"GET /login", origin, 401, exposed},
 		{"POST /small", origin + "Content-Length: 2\r\n\r\nab", 413, exposed},
 		{"GET http://limited/", origin, 200, exposed},
@@ -46,8 +52,9 @@ func testCORS(t *testing.T, mk New) {
 	} {
 		method, target, _ := strings.Cut(tc.request, " ")
 		host := "a"
-		if path, ok := strings.CutPrefix(target, "http://limited"); ok {
-			host, target = "limited", path
+		if rest, ok := strings.CutPrefix(target, "http://"); ok {
+			slash := strings.IndexByte(rest, '/')
+			host, target = rest[:slash], rest[slash:]
 		}
 		if !strings.Contains(tc.headers, "\r\n\r\n") {
 			tc.headers += "\r\n"
