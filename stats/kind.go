@@ -22,7 +22,7 @@ const (
 	RateLimited                // the route's rate limit rejected the request
 	Denied                     // the route does not allow the client's IP address
 	Unauthorized               // the request had no valid credentials for the route
-	Maintenance                // the route, its frontend or the whole cluster is in maintenance mode
+	Maintenance                // the route, its frontend or the whole cluster is in maintenance mode, or the route has a fixed 5xx response
 	Internal                   // the proxy itself failed
 	Retry                      // event: the request was retried; counted by Handle.Count
 	RetryRefused               // event: a retry was skipped because the retry budget was exhausted

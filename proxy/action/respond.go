@@ -16,6 +16,9 @@ func compileRespond(r state.Respond) *reply.Refusal {
 		return nil
 	}
 	f := &reply.Refusal{Status: r.Status, Code: "respond", Detail: "the route sends its fixed response", Kind: stats.OK, Own: append([]byte{}, r.Body...), Deliberate: true}
+	if r.Status >= http.StatusInternalServerError { // like a maintenance page, the response is not a failure
+		f.Kind = stats.Maintenance
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
 		f.Header = append(f.Header, reply.Field{Name: http.CanonicalHeaderKey(name), Value: r.Headers[name]})
 	}

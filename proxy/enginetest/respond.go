@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
 )
 
 // testRespond checks the framing of a route's fixed responses, and that the route's other actions run first.
@@ -42,6 +43,9 @@ func testRespond(t *testing.T, mk New) {
 	if h := request("GET", "/large").want(503, large).Header; h.Get("Retry-After") != "" {
 		t.Errorf("the fixed 503 has the headers %v, want no Retry-After", h)
 	}
+	eventually(t, "the fixed 503 is counted like a maintenance page, not as a failure", func() bool {
+		return w.p.Stats().Route("rlarge").Snapshot().Errors[stats.Maintenance.String()] == 1
+	})
 	request("GET", "/denied").want(403, "*")
 	request("GET", "/login").want(401, "*")
 	request("GET", "/limited").want(200, "")
