@@ -67,7 +67,11 @@ func (p *Proxy) Mirror(x *Exchange, c *Client, r *http1.Request, body []byte) {
 	x.StripCookie(r, x.Forward(c, r, a, nil))
 	out := mirrorRequest(r, a.Endpoint, body)
 	out.Header[HeaderMirror] = []string{x.Target.RouteID}
-	if !p.runInBackground(func(ctx context.Context) { sendMirror(ctx, a, out) }) {
+	name := ""
+	if a.Endpoint.Scheme == "https" && a.Endpoint.TLS.SNIFromHost {
+		name = x.ServerName(out.Host, a.Endpoint)
+	}
+	if !p.runInBackground(func(ctx context.Context) { sendMirror(ctx, a, out, name) }) {
 		a.End(upstream.Outcome{Kind: upstream.ClientGone})
 		x.SkipMirror()
 		return
@@ -105,17 +109,20 @@ func mirrorRequest(r *http1.Request, ep *upstream.Endpoint, body []byte) *http.R
 	return out
 }
 
-// sendMirror sends a mirrored request and discards the response.
-func sendMirror(ctx context.Context, a upstream.Attempt, out *http.Request) {
+// sendMirror sends a mirrored request and discards the response. serverName overrides the pool's TLS server name unless
+// it is empty.
+func sendMirror(ctx context.Context, a upstream.Attempt, out *http.Request, serverName string) {
 	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
 	defer cancel()
 	o := upstream.Outcome{BytesIn: uint64(out.ContentLength)}
 	defer func() { a.End(o) }()
-	resp, err := a.Endpoint.RoundTrip(out.WithContext(ctx))
+	resp, err := a.Endpoint.RoundTripNamed(out.WithContext(ctx), serverName)
 	if err != nil {
 		o.Kind, o.Err = upstream.Reset, err
 		if ctx.Err() != nil {
 			o.Kind = upstream.TotalTimeout
+		} else if upstream.DialKind(err) == upstream.NameRejected {
+			o.Kind = upstream.NameRejected
 		}
 		return
 	}

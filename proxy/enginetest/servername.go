@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -24,7 +25,13 @@ func testServerNameFromHost(t *testing.T, mk New) {
 	for _, protocol := range []string{"http1", "h2", "auto"} {
 		t.Run(protocol, func(t *testing.T) {
 			var opened, closed atomic.Int64
-			s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.TLS.ServerName) }))
+			var mirrored sync.Map // the server name of each mirrored request, by host
+			s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get(proxy.HeaderMirror) != "" {
+					mirrored.Store(r.Host, r.TLS.ServerName)
+				}
+				fmt.Fprint(w, r.TLS.ServerName)
+			}))
 			s.EnableHTTP2, s.Config.ErrorLog = protocol != "http1", log.New(io.Discard, "", 0)
 			s.TLS = &tls.Config{Certificates: []tls.Certificate{ca.Leaf("*.example").TLS(t)}}
 			s.Config.ConnState = func(_ net.Conn, to http.ConnState) {
@@ -57,6 +64,11 @@ func testServerNameFromHost(t *testing.T, mk New) {
 				t.Errorf("the backend got %d connections for 3 names", n)
 			}
 			c.send("GET / HTTP/1.1\r\nHost: unknown.test\r\n\r\n").want(502, "*")
+			w.put(state.KindRoute, `{"id":"copy","match":{"path":"/copy"},"backend_pool":"web","mirror":{"pool":"web"}}`)
+			for _, host := range []string{"a.example", "b.example"} {
+				c.send("GET /copy HTTP/1.1\r\nHost: "+host+"\r\n\r\n").want(200, host)
+				eventually(t, "the mirrored request has the server name "+host, func() bool { name, _ := mirrored.Load(host); return name == host })
+			}
 			if protocol != "h2" || !w.direct() || testing.Short() {
 				return
 			}

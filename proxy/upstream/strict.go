@@ -91,9 +91,18 @@ func secure(dial dialer, cfg *tls.Config, next []string, g guard) dialer {
 		}
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
+		cfg := cfg
+		name, named := ctx.Value(serverNameKey{}).(string)
+		if named {
+			cfg = cfg.Clone()
+			cfg.ServerName = name
+		}
 		c, err := handshake(ctx, raw, cfg, next, host)
 		if err != nil {
 			raw.Close()
+			if named && mayDependOnName(err) {
+				err = fmt.Errorf("%w %q: %w", errServerName, name, err)
+			}
 			return nil, err
 		}
 		if c.ConnectionState().NegotiatedProtocol == alpnH2 {
