@@ -21,7 +21,8 @@ contents:
   - {src: packaging/systemd/lbnode.socket, dst: /usr/lib/systemd/system/lbnode.socket, file_info: {mode: 0644}}
   # On Debian, postinst creates /etc/lbnode/config.yaml. dpkg would replace an unedited conffile in an upgrade, and so open new ports.
   - {src: packaging/lbnode/config.yaml, dst: /usr/share/lbnode/config.yaml, file_info: {mode: 0644}}
-  - {src: packaging/lbnode/config.yaml, dst: /etc/lbnode/config.yaml, type: config|noreplace, file_info: {mode: 0644}, packager: rpm}
+  # rpm also replaces an unedited file, so its copy lacks the HTTPS port. postinst adds the port in a new installation.
+  - {src: "${SHARE}/config.rpm.yaml", dst: /etc/lbnode/config.yaml, expand: true, type: config|noreplace, file_info: {mode: 0644}, packager: rpm}
   - {src: packaging/systemd/lbnode-vip.conf, dst: /usr/share/lbnode/vip.conf, file_info: {mode: 0644}}
   - {src: packaging/prometheus/lbnode.rules.yml, dst: /usr/share/lbnode/lbnode.rules.yml, file_info: {mode: 0644}}
   - {src: packaging/grafana/lbnode.json, dst: /usr/share/lbnode/grafana.json, file_info: {mode: 0644}}

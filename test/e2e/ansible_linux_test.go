@@ -161,6 +161,25 @@ func TestAnsible_upgradesByNodeID(t *testing.T) {
 	}
 }
 
+func TestPostinst_opensHTTPSOnlyInNewRPM(t *testing.T) {
+	t.Parallel()
+	const plain, both = "proxy-addr: a\n", "proxy-addr: a\nproxy-tls-addr: b\n"
+	for _, tt := range []struct{ arg, before, want string }{{"1", plain, both}, {"2", plain, plain}, {"1", "name: mine\n", "name: mine\n"}, {"configure", plain, plain}} {
+		root, succeed := t.TempDir(), "#!/bin/sh\n"
+		plantFiles(t, root, map[string]string{
+			hostKeyFile: "", "getent": succeed, "chgrp": succeed, "usr/share/lbnode/config.yaml": both, "etc/lbnode/config.yaml": tt.before,
+		})
+		cmd := exec.Command("sh", "-c", relocated(t, "../../packaging/lbnode/postinst"), "postinst", tt.arg)
+		cmd.Env = []string{"ROOT=" + root, "PATH=" + root + ":" + os.Getenv("PATH")}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		if got, err := os.ReadFile(filepath.Join(root, "etc/lbnode/config.yaml")); string(got) != tt.want {
+			t.Errorf("postinst %s changed %q to %q (%v), want %q", tt.arg, tt.before, got, err, tt.want)
+		}
+	}
+}
+
 func TestPostinst_namesNodeID(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1).nodes[0]
