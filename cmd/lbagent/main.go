@@ -46,7 +46,11 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		fmt.Fprintln(stderr, "lbagent:", err)
 		return exitUsage
 	}
-	a, err := agent.New(cfg, buildinfo.Version(), telemetry.NewLogger(stderr, cfg.LogFormat, cfg.LogLevel))
+	log := telemetry.NewLogger(stderr, cfg.LogFormat, cfg.LogLevel)
+	for _, text := range cfg.Warnings {
+		log.Warn(text)
+	}
+	a, err := agent.New(cfg, buildinfo.Version(), log)
 	if err != nil {
 		fmt.Fprintln(stderr, "lbagent:", err)
 		return exitUsage

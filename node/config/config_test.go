@@ -138,6 +138,7 @@ func TestLoad_warns(t *testing.T) {
 			holds: func(c Config) bool { return c.Name == "b" && len(c.Join) == 1 },
 		},
 		{name: "empty", yaml: "\n", want: "is empty"},
+		{name: "two files", args: []string{"--config", "first.yaml"}, yaml: "name: a\n", want: "first.yaml is ignored"},
 		{name: "comments", yaml: "# nothing set\n"},
 		{name: "variable", env: []string{"LBNODE_PEERS=x"}, want: "LBNODE_PEERS is not a setting and is ignored; see lbnode --help"},
 		{name: "secret in a variable", env: []string{"LBNODE_CLUSTER_KEY=x"}, want: "did you mean LBNODE_CLUSTER_KEY_FILE?"},

@@ -268,7 +268,14 @@ func Load(args, environ []string, out io.Writer) (Config, error) {
 		given[o.name] = &flagValue{isBool: o.arg == ""}
 		fs.Var(given[o.name], o.name, o.usage)
 	}
-	file := fs.String("config", "", "read settings from this YAML file")
+	file := new("")
+	fs.Func("config", "read settings from this YAML file", func(path string) error {
+		if *file != "" && *file != path {
+			c.warnf("--config accepts one file, so %s is ignored", *file)
+		}
+		*file = path
+		return nil
+	})
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			usage(out, opts)

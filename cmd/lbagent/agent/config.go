@@ -41,6 +41,8 @@ type Config struct {
 
 	LogLevel  slog.Level
 	LogFormat string
+
+	Warnings []string // problems with the command line that do not prevent a start
 }
 
 // Switch is a setting with the value "auto", "on" or "off".

@@ -33,6 +33,14 @@ func TestLoad_flagBeatsEnvironment(t *testing.T) {
 	}
 }
 
+func TestLoad_repeatedFlags(t *testing.T) {
+	t.Parallel()
+	c, err := Load([]string{"--tag", "a", "--register", "--tag=b", "--pool", "p", "--pool", "p"}, nil, &strings.Builder{})
+	if err != nil || len(c.Warnings) != 1 || !strings.HasPrefix(c.Warnings[0], "--tag is repeated") {
+		t.Errorf("got the warnings %q and the error %v, want one warning about --tag", c.Warnings, err)
+	}
+}
+
 func TestLoad_refuses(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

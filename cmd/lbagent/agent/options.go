@@ -84,7 +84,39 @@ func Load(args, environ []string, out io.Writer) (Config, error) {
 	if fs.NArg() > 0 {
 		return c, fmt.Errorf("unexpected argument %q; see lbagent --help", fs.Arg(0))
 	}
+	c.Warnings = repeatedFlags(fs, args)
 	return c, c.complete(env)
+}
+
+// givenValues is a flag.Value that collects the distinct values of a flag.
+type givenValues struct {
+	values map[string]bool
+	isBool bool
+}
+
+func (g givenValues) String() string     { return "" }
+func (g givenValues) Set(s string) error { g.values[s] = true; return nil }
+func (g givenValues) IsBoolFlag() bool   { return g.isBool }
+
+// repeatedFlags returns a warning for each flag that has several different values in args. fs must have accepted args.
+func repeatedFlags(fs *flag.FlagSet, args []string) (warnings []string) {
+	counting := flag.NewFlagSet("", flag.ContinueOnError)
+	fs.VisitAll(func(f *flag.Flag) {
+		b, ok := f.Value.(interface{ IsBoolFlag() bool })
+		counting.Var(givenValues{map[string]bool{}, ok && b.IsBoolFlag()}, f.Name, "")
+	})
+	_ = counting.Parse(args) // cannot fail, because fs has the same flags
+	counting.Visit(func(f *flag.Flag) {
+		if len(f.Value.(givenValues).values) == 1 {
+			return
+		}
+		text := "--" + f.Name + " is repeated, and only its last value is used"
+		if _, isList := fs.Lookup(f.Name).Value.(lister); isList {
+			text += "; separate the values with commas"
+		}
+		warnings = append(warnings, text)
+	})
+	return warnings
 }
 
 // complete fills in derived settings, reads the token and validates the result.
