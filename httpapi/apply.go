@@ -107,7 +107,10 @@ func (d *planner) execute(out api.ApplyResult) (_ response, err error) {
 	c.adviseMasks(d.ops)
 	planned := out.DryRun || len(d.ops) <= maxPlanned || d.confirmWithin > 0 || slices.ContainsFunc(d.ops, setsFallback)
 	if planned {
-		if changes, err = d.plan(); err != nil || out.DryRun {
+		if changes, err = d.plan(); err == nil && out.DryRun && len(changes) > 0 {
+			err = c.checkProtocol(d.ops)
+		}
+		if err != nil || out.DryRun {
 			return response{body: withChanges(out, changes), view: v}, err
 		}
 	}

@@ -93,3 +93,13 @@ func TestExpose_dryRunWithOldMember(t *testing.T) {
 	h.do(http.MethodPost, "/expose?dry_run=true", site).want(http.StatusOK) // an unchanged site needs no command
 	h.do(http.MethodPost, "/expose?dry_run=true", `{"hosts":["b.test"],"backends":["h:1"]}`).problem(http.StatusConflict, api.CodeOldMember)
 }
+
+func TestApply_dryRunWithOldMember(t *testing.T) {
+	t.Parallel()
+	const applied = `{"listeners":[{"id":"a","port":8001}]}`
+	h := newHarness(t)
+	h.do(http.MethodPost, "/apply", applied).want(http.StatusOK)
+	h.fake.ProtocolErr = fmt.Errorf("%w: upgrade n3", state.ErrOldMember)
+	h.do(http.MethodPost, "/apply?dry_run=true", applied).want(http.StatusOK) // an unchanged configuration needs no command
+	h.do(http.MethodPost, "/apply?dry_run=true", `{"listeners":[{"id":"b","port":8002}]}`).problem(http.StatusConflict, api.CodeOldMember)
+}
