@@ -233,28 +233,33 @@ func literalPath(m state.Match) string {
 	return ""
 }
 
+// quoteBackend returns a backend's quoted ID for a warning, followed by its address if the ID is generated.
+func quoteBackend(b *state.Backend) string {
+	return fmt.Sprintf("%q%s", b.ID, strings.TrimPrefix(state.BackendLabel(b.ID, b.Address), b.ID))
+}
+
 func (a *adviser) backend(b *state.Backend) {
 	if p, ok := a.after.Pool(b.Pool); b.AdminState != state.AdminStopped && b.AdminState != state.AdminDecommissioned && looksLikeBBB(b) && (!ok || !p.IsBBB()) {
-		a.add("backend %q looks like a BigBlueButton server, but pool %q is not of type bbb, so it gets no meetings; run `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", b.ID, b.Pool, b.ID)
+		a.add("backend %s looks like a BigBlueButton server, but pool %q is not of type bbb, so it gets no meetings; run `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", quoteBackend(b), b.Pool, b.ID)
 	}
 	addr, err := state.ParseAddress(b.Address)
 	if err != nil {
 		return
 	}
 	if state.LooksLikeUnixSocket(b.Address) {
-		a.add("backend %q: lbnode does not support unix sockets and resolves \"unix\" as a host name; make the backend listen on a TCP port", b.ID)
+		a.add("backend %s: lbnode does not support unix sockets and resolves \"unix\" as a host name; make the backend listen on a TCP port", quoteBackend(b))
 	}
 	if _, err := netip.ParseAddr(addr.Host); err != nil && strings.Trim(addr.Host, "0123456789.") == "" {
-		a.add("backend %q: %s is not a valid IP address and is resolved as a host name", b.ID, addr.Host)
+		a.add("backend %s: %s is not a valid IP address and is resolved as a host name", quoteBackend(b), addr.Host)
 	}
 	if pool, ok := a.after.Pool(b.Pool); ok && b.Backup && pool.IsBBB() {
-		a.add("backend %q: backup has no effect on BigBlueButton servers, which get meetings according to their load; set weight to 0 to stop new meetings", b.ID)
+		a.add("backend %s: backup has no effect on BigBlueButton servers, which get meetings according to their load; set weight to 0 to stop new meetings", quoteBackend(b))
 	}
 	if old, ok := a.before.Backend(b.ID); ok && old != b && old.Address == b.Address {
 		return // the address is unchanged, so do not delay the write with a DNS lookup
 	}
 	if node := a.proxyAt(addr); node != "" {
-		a.add("backend %q is the proxy address of node %s, so requests loop and fail with 508", b.ID, node)
+		a.add("backend %s is the proxy address of node %s, so requests loop and fail with 508", quoteBackend(b), node)
 	}
 }
 
@@ -295,7 +300,7 @@ func unusableReason(v *state.View, pool string) string {
 func (a *adviser) checkRediscovered(b *state.Backend) {
 	now, still := a.after.Backend(b.ID)
 	if isDiscovered(a.after, b) && b.Source.Missing.IsZero() && b.AdminState != state.AdminDecommissioned && (!still || now.AdminState == state.AdminDecommissioned) {
-		a.add("backend %q will be added again because it is still in the DNS records of %s; disable it instead to stop its traffic", b.ID, b.Source.Name)
+		a.add("backend %s will be added again because it is still in the DNS records of %s; disable it instead to stop its traffic", quoteBackend(b), b.Source.Name)
 	}
 }
 

@@ -249,7 +249,7 @@ func (f Facts) pools() (out []api.Finding) {
 		case p.Backends == 0:
 			o.Level, o.Code, o.Text, o.Fix = api.LevelCritical, "pool_empty", fmt.Sprintf("pool %s has no backends, but %s", p.ID, serves), "run `lbctl add backend ADDRESS --pool "+p.ID+"`"
 			if p.StrayBackend != "" {
-				o.Fix = fmt.Sprintf("backend %s is in pool default; move it with `lbctl set backend %[1]s --pool %s`, or %s", p.StrayBackend, p.ID, o.Fix)
+				o.Fix = fmt.Sprintf("backend %s is in pool default; move it with `lbctl set backend %s --pool %s`, or %s", f.label(p.StrayBackend), p.StrayBackend, p.ID, o.Fix)
 			}
 			if p.Discovers {
 				o.Fix = "run `lbctl show pool " + p.ID + "` for details"
