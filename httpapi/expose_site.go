@@ -132,7 +132,7 @@ type sitePort struct {
 }
 
 // sitePorts returns the ports that serve all hosts of a site with the given protocol. The protocol's default port comes
-// first.
+// first, followed by the ports in the node's own settings.
 func sitePorts(v *state.View, id string, hosts []string, protocol state.ListenerProtocol, own api.Served) []sitePort {
 	var out []sitePort
 	replicated := map[int]bool{}
@@ -147,11 +147,13 @@ func sitePorts(v *state.View, id string, hosts []string, protocol state.Listener
 	if protocol == state.ListenHTTPS {
 		addresses = own.HTTPS
 	}
+	var fixed []sitePort
 	for _, address := range addresses {
 		if port := portNumber(address); port != 0 && !replicated[port] {
-			out, replicated[port] = append(out, sitePort{port: port}), true
+			fixed, replicated[port] = append(fixed, sitePort{port: port}), true
 		}
 	}
+	out = append(fixed, out...)
 	if i := slices.IndexFunc(out, func(p sitePort) bool { return p.port == defaultPort(protocol) }); i > 0 {
 		out[0], out[i] = out[i], out[0]
 	}

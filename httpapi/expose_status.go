@@ -38,9 +38,9 @@ func getSiteStatus(c *call) (response, error) {
 			validated = own && !issuer.IsLocal() && issuer.Challenge != state.ChallengeDNS && certificateCheck(v, cert, c.now()).State == api.CheckOK
 		}
 	}
-	out.Checks = append(backendChecks(v, f.ID), c.listenerChecks(v, f, state.ListenHTTP)...)
+	out.Checks = append(backendChecks(v, f.ID), c.listenerCheck(v, f, state.ListenHTTP))
 	if usesHTTPS(v, f) {
-		out.Checks = append(out.Checks, c.listenerChecks(v, f, state.ListenHTTPS)...)
+		out.Checks = append(out.Checks, c.listenerCheck(v, f, state.ListenHTTPS))
 		certificates = certificateChecks(v, f, c.now())
 	}
 	if !validated {
@@ -89,37 +89,46 @@ func backendFix(reason string) string {
 	return "Check the address, and any firewall between the nodes and the server."
 }
 
-// listenerChecks reports whether the nodes accept the site's clients with a protocol.
-func (c *call) listenerChecks(v *state.View, f *state.Frontend, protocol state.ListenerProtocol) []api.SiteCheck {
-	var out []api.SiteCheck
-	for _, p := range sitePorts(v, f.ID, f.Hosts, protocol, c.ownPorts()) {
-		k := api.SiteCheck{Kind: "listener", Subject: fmt.Sprintf("%s port %d", protocol, p.port), State: api.CheckOK, Message: "listening"}
-		if l := p.listener; l != nil {
-			for _, n := range c.s.cfg.Ports.Nodes("listener/"+l.ID, l.ModifyIndex) {
-				if n.State == api.PortFailed {
-					k.State = api.CheckFailed
-					k.Message = fmt.Sprintf("%s cannot open the port: %s. To change the port, run `lbctl set listener %s --port PORT`.", n.Node, strings.TrimSuffix(n.Why, "."), l.ID)
-					break
-				}
-				if n.State == api.PortPending {
-					k.State, k.Message = api.CheckPending, "waiting for "+n.Node
-				}
-			}
-		}
-		out = append(out, k)
+// listenerCheck reports whether the nodes accept the site's clients with a protocol, on the site's preferred port.
+func (c *call) listenerCheck(v *state.View, f *state.Frontend, protocol state.ListenerProtocol) api.SiteCheck {
+	ports := sitePorts(v, f.ID, f.Hosts, protocol, c.ownPorts())
+	k := api.SiteCheck{
+		Kind: "listener", Subject: string(protocol), State: api.CheckFailed,
+		Message: fmt.Sprintf("no port serves the site. Open one with `lbctl add listener --port %d`.", defaultPort(protocol)),
 	}
-	if len(out) == 0 {
-		out = append(out, api.SiteCheck{
-			Kind: "listener", Subject: string(protocol), State: api.CheckFailed,
-			Message: fmt.Sprintf("no port serves the site. Open one with `lbctl add listener --port %d`.", defaultPort(protocol)),
-		})
-	}
-	for i := range out { // only a failure of the port in the site's URL is fatal; the others are warnings
-		if out[i].State == api.CheckFailed && (i > 0 || protocol == state.ListenHTTP && usesHTTPS(v, f)) {
-			out[i].State = api.CheckWarning
+	if len(ports) > 0 {
+		k = api.SiteCheck{Kind: "listener", Subject: fmt.Sprintf("%s port %d", protocol, ports[0].port), State: api.CheckOK, Message: "listening"}
+		if l := ports[0].listener; l != nil {
+			k.State, k.Message = portCheck(l.ID, c.s.cfg.Ports.Nodes("listener/"+l.ID, l.ModifyIndex))
 		}
 	}
-	return out
+	if k.State == api.CheckFailed && protocol == state.ListenHTTP && usesHTTPS(v, f) { // the port only redirects to HTTPS
+		k.State = api.CheckWarning
+	}
+	return k
+}
+
+// portCheck returns the state and the message of a listener's check. A failure is only a warning if another node has
+// opened the port.
+func portCheck(listener string, nodes []api.PortState) (result, message string) {
+	find := func(want string) int {
+		return slices.IndexFunc(nodes, func(n api.PortState) bool { return n.State == want })
+	}
+	if i := find(api.PortPending); i >= 0 {
+		return api.CheckPending, "waiting for " + nodes[i].Node
+	}
+	i := find(api.PortFailed)
+	if i < 0 {
+		return api.CheckOK, "listening"
+	}
+	message = fmt.Sprintf("%s cannot open the port: %s", nodes[i].Node, strings.TrimSuffix(nodes[i].Why, "."))
+	if strings.Contains(message, "choose a") { // the node's advice ends with the choice of another port
+		message += fmt.Sprintf(" with `lbctl set listener %s --port PORT`", listener)
+	}
+	if find(api.PortListening) >= 0 {
+		return api.CheckWarning, message + "."
+	}
+	return api.CheckFailed, message + "."
 }
 
 // certificateChecks reports on the certificates that cover the site's hosts.

@@ -279,3 +279,31 @@ func TestSiteStatus(t *testing.T) {
 		t.Errorf("status = %+v", got)
 	}
 }
+
+// mixedPorts is a fake httpapi.Ports in which only one of two nodes can open the ports of listeners.
+type mixedPorts struct{ httpOnly }
+
+func (mixedPorts) Nodes(string, uint64) []api.PortState {
+	return []api.PortState{{Node: "n1", State: api.PortFailed, Why: "the port is busy; choose another port"}, {Node: "n2", State: api.PortListening}}
+}
+
+func TestSiteStatus_portFailsOnOneNode(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *httpapi.Config) { c.Ports = mixedPorts{} })
+	h.do(http.MethodPut, "/listeners/busy", `{"port":9002}`).want(http.StatusCreated)
+	h.expose(`{"hosts":["a.localhost"],"backends":["10.0.0.1:80"]}`)
+	var got api.SiteStatus
+	h.do(http.MethodGet, "/expose/a.localhost", "").want(http.StatusOK).into(&got)
+	const want = "https port 443 warning n1 cannot open the port: the port is busy; choose another port with `lbctl set listener https-443 --port PORT`."
+	if text := fmt.Sprint(got.Checks); !strings.Contains(text, want) || strings.Contains(text, "9002") {
+		t.Errorf("the checks are %s, want %q and no unrelated port", text, want)
+	}
+}
+
+func TestWarnings_generatedBackendID(t *testing.T) {
+	t.Parallel()
+	got := newHarness(t).do(http.MethodPost, "/backends", `{"address":"10.0.0.999:80"}`)
+	if text := strings.Join(api.Warnings(got.header), "\n"); !strings.Contains(text, `" (10.0.0.999:80): `) {
+		t.Errorf("the warnings are %q, want the backend's address after its ID", text)
+	}
+}
