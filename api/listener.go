@@ -66,6 +66,8 @@ const (
 type Served struct {
 	HTTP  []string `json:"http"`
 	HTTPS []string `json:"https"`
+	// The ports whose sockets accept on all of the node's addresses.
+	WildcardPorts []int `json:"wildcard_ports"`
 }
 
 // HostPort returns the listener's address and port as host:port. The host is empty if the listener uses all addresses.

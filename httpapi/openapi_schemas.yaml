@@ -1717,11 +1717,12 @@ RoutePatch:
 Served:
   type: object
   description: Lists the addresses on which a node accepts clients, as host:port. It covers both listeners and the node's own settings. A socket that accepts on all addresses is shown with the node's advertised host.
-  required: [http, https]
+  required: [http, https, wildcard_ports]
   additionalProperties: false
   properties:
     http: {type: array, items: {type: string}}
     https: {type: array, items: {type: string}}
+    wildcard_ports: {type: array, items: {type: integer}, description: The ports whose sockets accept on all of the node's addresses.}
 ServiceHealth:
   type: object
   description: Reports whether clients are served properly, and what needs attention.

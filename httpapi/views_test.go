@@ -233,7 +233,7 @@ func TestNodes(t *testing.T) {
 		{ID: "n3", Address: "10.0.0.3:7946", Status: "dead"},
 	}
 	for i := range want {
-		want[i].Serves = &api.Served{HTTP: []string{"192.0.2.1:80"}, HTTPS: []string{"192.0.2.1:443"}}
+		want[i].Serves = &api.Served{HTTP: []string{"192.0.2.1:80"}, HTTPS: []string{"192.0.2.1:443"}, WildcardPorts: []int{443}}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("GET /nodes (-want +got)\n%s", diff)

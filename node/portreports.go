@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -117,12 +118,17 @@ func (p *portReports) Served(node string) *api.Served {
 		if !known {
 			return nil
 		}
-		out := &api.Served{HTTP: []string{}, HTTPS: []string{}}
+		out := &api.Served{HTTP: []string{}, HTTPS: []string{}, WildcardPorts: []int{}}
 		for _, addr := range r.HTTP {
 			out.HTTP = append(out.HTTP, reachableAt(m, addr))
 		}
 		for _, addr := range r.HTTPS {
 			out.HTTPS = append(out.HTTPS, reachableAt(m, addr))
+		}
+		for _, addr := range slices.Concat(r.HTTP, r.HTTPS) {
+			if addr.Addr().IsUnspecified() {
+				out.WildcardPorts = append(out.WildcardPorts, int(addr.Port()))
+			}
 		}
 		return out
 	}

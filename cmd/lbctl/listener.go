@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -40,8 +41,21 @@ func listenerColumns(*app) []column[api.Listener] {
 	}
 }
 
-// served returns the addresses that a node serves. The lists are empty if the addresses are unknown.
-func served(n api.Node) api.Served { return *cmp.Or(n.Serves, &api.Served{}) }
+// served returns the addresses that a node serves. The lists are empty if the addresses are unknown. A socket that
+// accepts on all addresses is shown as *:PORT.
+func served(n api.Node) api.Served {
+	s := *cmp.Or(n.Serves, &api.Served{})
+	s.HTTP, s.HTTPS = slices.Clone(s.HTTP), slices.Clone(s.HTTPS)
+	for _, port := range s.WildcardPorts {
+		suffix := ":" + strconv.Itoa(port)
+		for _, list := range [][]string{s.HTTP, s.HTTPS} {
+			if i := slices.IndexFunc(list, func(address string) bool { return strings.HasSuffix(address, suffix) }); i >= 0 {
+				list[i] = "*" + suffix
+			}
+		}
+	}
+	return s
+}
 
 func listOrAll(list []string) string { return cmp.Or(strings.Join(list, " "), "all") }
 

@@ -15,5 +15,5 @@ func (p ports) Nodes(string, uint64) (out []api.PortState) {
 
 // Served implements httpapi.Ports.
 func (ports) Served(string) *api.Served {
-	return &api.Served{HTTP: []string{"192.0.2.1:80"}, HTTPS: []string{"192.0.2.1:443"}}
+	return &api.Served{HTTP: []string{"192.0.2.1:80"}, HTTPS: []string{"192.0.2.1:443"}, WildcardPorts: []int{443}}
 }
