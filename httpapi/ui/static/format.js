@@ -46,9 +46,12 @@ export function bytes(n) {
   return `${rate(n / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
 
-export const capital = (text) => text.replace(/^./, (c) => c.toUpperCase());
+const upper = (text) => text.replace(/^./, (c) => c.toUpperCase());
+
+// capital capitalizes a sentence, unless its first word looks like a name, such as lb2 or shop.example.com.
+export const capital = (text) => (/^\S*(\d|\.\w)/.test(text) ? text : upper(text));
 
 const spelled = { bbb: 'BigBlueButton', eab: 'external account', kid: 'key id' };
 
 // label turns a JSON field name into a display label.
-export const label = (name) => capital(name.split('_').map((w) => (/^(tls|ca|dns|ttl|url|jwt|jwks|srv|https|hmac|hsts|cors|ip|sni)$/.test(w) ? w.toUpperCase() : spelled[w] ?? w)).join(' '));
+export const label = (name) => upper(name.split('_').map((w) => (/^(tls|ca|dns|ttl|url|jwt|jwks|srv|https|hmac|hsts|cors|ip|sni|alpn)$/.test(w) ? w.toUpperCase() : spelled[w] ?? w)).join(' '));

@@ -7,7 +7,7 @@ import { shortGrid, stateOfGrid } from './grid.js';
 import { guide } from './guide.js';
 import { kinds, remark, stateOf } from './kinds.js';
 import { tolerance } from './nodes.js';
-import { aside, button, card, empty, link, toneOf, waiting } from './parts.js';
+import { aside, button, card, empty, link, toneOf, waiting, withCode } from './parts.js';
 import { siteTiles } from './sites.js';
 import { data, redraw, use } from './store.js';
 
@@ -41,7 +41,7 @@ function findings() {
     total > 3 && aside(`${list.length} of ${count(total)}`, button(allFindings ? 'Fewer' : 'More', () => ((allFindings = !allFindings), redraw()), { class: 'quiet' })),
     h('ul', { class: 'list' }, list.map((f) => h('li', {},
       h('span', { class: `dot ${toneOf[f.level]}`, role: 'img', 'aria-label': f.level }),
-      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, f.fix.split('`').map((part, i) => (i % 2 ? h('code', {}, part) : part)))),
+      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, withCode(f.fix))),
       f.since && aside(ago(f.since))))));
 }
 

@@ -55,7 +55,10 @@ export function card(title, extra, ...children) {
 
 export const aside = (...text) => h('span', { class: 'aside' }, text);
 export const empty = (...text) => h('p', { class: 'empty' }, text);
-export const alert = (tone, text) => h('p', { class: `alert ${tone}`, role: 'alert' }, capital(text));
+export const alert = (tone, text) => h('p', { class: `alert ${tone}`, role: 'alert' }, withCode(capital(text)));
+
+// withCode formats the parts of a message that are between backticks as code.
+export const withCode = (text) => text.split('`').map((part, i) => (i % 2 ? h('code', {}, part) : part));
 
 // waiting is the placeholder for a response that is still loading or has failed.
 export const waiting = (slot) => empty(slot.failure ? `${capital(slot.failure.message)}.` : 'Loading…');
