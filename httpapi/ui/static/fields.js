@@ -8,7 +8,10 @@ import { at, isBlank, put, text } from './values.js';
 
 const pem = ['certificate', 'private_key', 'ca', 'account_key'];
 const pools = ['pool', 'backend_pool', 'fallback'];
-const hashed = { password_hash: ['Password', /^(\$\w+\$|\{SHA\})/], hash: ['Key', /^sha256:/] }; // label, and the pattern of an already hashed value
+const hashed = { password_hash: ['Password', /^(\$(2[a-z]?|argon2\w*|apr1|[156])\$|\{SHA\})/], hash: ['Key', /^sha256:/] }; // label, and the pattern of an already hashed value
+
+// isVerbatim reports whether a field holds text whose line breaks and spaces are significant.
+const isVerbatim = (f) => f.pointer === '/respond/body';
 
 // field returns a control with its label and its hint or validation errors.
 export function field(form, f, title, errors) {
@@ -20,7 +23,7 @@ export function field(form, f, title, errors) {
     form.changed(f.pointer);
   };
   const common = { id, name: f.pointer, 'aria-describedby': `${id}-hint`, 'aria-invalid': errors.length > 0 && 'true', autocomplete: 'off', spellcheck: 'false' };
-  return h('div', { class: `field ${many || pem.includes(f.name) ? 'whole' : ''}`, 'data-key': f.pointer },
+  return h('div', { class: `field ${many || pem.includes(f.name) || isVerbatim(f) ? 'whole' : ''}`, 'data-key': f.pointer },
     h(many ? 'span' : 'label', { class: 'label', for: !many && id }, title),
     many ? entries(form, f, title, set) : control(form, f, common, set),
     f.secret && form.editing && h('label', { class: 'tick sub' }, h('input', { type: 'checkbox', checked: at(form.draft, f.pointer) === null, onchange: (e) => set(e.target.checked ? null : undefined) }), 'remove the stored value'),
@@ -41,7 +44,7 @@ function control(form, f, common, set) {
   const value = at(form.draft, f.pointer) ?? undefined;
   const usual = form.usual(f.pointer);
   const oninput = (e) => set(parse(f, e.target.value));
-  const placeholder = f.secret ? form.editing && 'unchanged' : isBlank(usual) || (usual === '0s' && f.example) ? f.example && `e.g. ${text(f.example)}` : text(usual);
+  const placeholder = f.secret ? form.editing && 'unchanged' : isBlank(usual) || (f.pointer === '/port' && usual === 0) || (usual === '0s' && f.example) ? f.example && `e.g. ${text(f.example)}` : text(usual);
   if (f.enum || f.type === 'boolean') {
     const word = (v) => ({ true: 'yes', false: 'no' }[v] ?? v);
     return h('select', { ...common, oninput, class: value === undefined && 'unset' }, h('option', { value: '' }, isBlank(usual) ? form.unset ?? 'default' : `${word(usual)} (default)`),
@@ -51,6 +54,7 @@ function control(form, f, common, set) {
     const read = async ({ target }) => target.files[0] && set((target.previousSibling.value = await target.files[0].text()));
     return [h('textarea', { ...common, oninput, rows: 3, placeholder: placeholder || '-----BEGIN …' }, value), h('input', { type: 'file', 'aria-label': `${label(f.name)} from a file`, onchange: read })];
   }
+  if (isVerbatim(f)) return h('textarea', { ...common, oninput: (e) => set(e.target.value || undefined), rows: 3 }, value);
   if (f.type === 'array') return h('textarea', { ...common, oninput, placeholder, rows: 1 }, value?.join('\n'));
   if (f.format === 'date-time') {
     const local = value && new Date(new Date(value) - new Date(value).getTimezoneOffset() * 60_000).toJSON()?.slice(0, 16);
@@ -75,10 +79,15 @@ function entries(form, f, title, set) {
   const cell = (e, name, i) => {
     const about = hashed[name]?.[0] ?? label(name);
     const common = { 'aria-label': `${title} ${i + 1}: ${about}`, placeholder: about, spellcheck: 'false', oninput: ({ target }) => ((e.cells[name] = hashed[name] ? target.value || undefined : parse(columns[name], target.value)), store()) };
+    if (columns[name].type === 'boolean') {
+      const onchange = ({ target }) => ((e.cells[name] = target.checked || undefined), store());
+      return h('label', { class: 'tick' }, h('input', { type: 'checkbox', 'aria-label': common['aria-label'], checked: e.cells[name] === true, onchange }), about);
+    }
     if (name === 'value') return h('textarea', { ...common, rows: 1 }, e.cells[name]);
     return h('input', { ...common, value: e.cells[name], type: hashed[name] && 'password', autocomplete: hashed[name] ? 'new-password' : 'off', list: pools.includes(name) && 'pools' });
   };
-  const names = Object.keys(columns).sort((a, b) => (b === 'name') - (a === 'name'));
+  const rank = (name) => (name === 'name' ? 0 : columns[name].type === 'boolean' ? 2 : 1);
+  const names = Object.keys(columns).filter((name) => name !== 'respond' || form.kind === 'route').sort((a, b) => rank(a) - rank(b));
   return h('div', { class: 'entries' },
     list.map((e, i) => h('div', { 'data-key': e.key }, names.map((name) => cell(e, name, i)), button('Remove', () => (list.splice(i, 1), store()), { class: 'quiet', about: `${title} ${i + 1}` }))),
     button('Add', () => (list.push({ key: serial++, cells: {} }), store()), { about: `to ${title}`, 'data-key': 'add' }));
