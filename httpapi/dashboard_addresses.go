@@ -153,6 +153,9 @@ func (m *siteMaker) entrance(s *siteGroup) (link, command string) {
 	if p.scheme == "https" && m.localIssuerOf(s) != "" {
 		options += " --cacert lbnode-root.pem"
 	}
+	if f := s.frontend; f != nil && f.Auth.Basic != nil && len(f.Auth.Basic.Users) > 0 {
+		options += " --user " + shellQuoted(f.Auth.Basic.Users[0].Name)
+	}
 	return u.String(), "curl" + options + " " + shellQuoted(u.String())
 }
 
@@ -192,7 +195,7 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 	}
 	ports := m.portsOf(s)
 	if len(certificates) > 0 && (len(ports) == 0 || ports[0].scheme != "https") {
-		closed := row{State: "closed", Tone: toneWarn, Why: "no node accepts HTTPS; add a listener on port 443"}
+		closed := row{State: "closed", Tone: toneWarn, Why: noHTTPSPort}
 		hops = append(hops, &hop{row: closed, Kind: "listener", Title: "HTTPS", Next: certificates, Ends: true})
 	}
 	for _, p := range ports[:min(len(ports), maxPorts)] {
@@ -201,6 +204,7 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 			h = m.hopOf(p.listener)
 		}
 		h.Title, h.Note = fmt.Sprintf("%s port %d", strings.ToUpper(p.scheme), p.port), describeAddresses(p.addresses)
+		h.Ends = h.Tone == toneBad
 		switch {
 		case s.redirects(p):
 			h.Next, h.Ends = []*hop{{row: row{ID: s.frontend.ID}, Kind: "frontend", Title: "Redirects to HTTPS"}}, true
@@ -208,6 +212,7 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 			h.Next = []*hop{{Title: "Not encrypted"}}
 		case len(certificates) == 0:
 			h.Next = []*hop{{Kind: "certificate", Title: "No certificate", Note: "HTTPS fails unless the node has a default certificate"}}
+			h.Ends = h.Ends || ports[len(ports)-1].scheme == "http"
 		default:
 			h.Next = certificates
 		}

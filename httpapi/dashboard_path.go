@@ -29,7 +29,7 @@ type hop struct {
 	More  int    `json:"more,omitempty"` // the number of boxes omitted from Next
 }
 
-// sitePath is the response of GET /dashboard/path. For a route, only Routes and Missing are set.
+// sitePath is the response of GET /dashboard/path. For a route or stream, only Routes and Missing are set.
 type sitePath struct {
 	Row         *row     `json:"row,omitempty"`
 	Command     string   `json:"command,omitempty"`      // a curl command that requests the site
@@ -42,7 +42,8 @@ type sitePath struct {
 	Missing     []string `json:"missing"`
 }
 
-// dashboardPath returns the objects through which the requests of a site or a route pass, with their traffic.
+// dashboardPath returns the objects through which the requests of a site, route or stream pass, with their
+// traffic.
 func dashboardPath(c *call) (response, error) {
 	v, id := c.s.cfg.Store.View(), c.params.get(paramID)
 	m, drawn := newSiteMaker(newRowMaker(c, v)), map[string]bool{}
@@ -54,6 +55,15 @@ func dashboardPath(c *call) (response, error) {
 			return response{}, resourceOf(state.KindRoute).notFound(id)
 		}
 		out.Routes = append(out.Routes, m.routeHop(r, drawn))
+	case "stream":
+		s, ok := v.Get(state.KindStream, id).(*state.Stream)
+		if !ok {
+			return response{}, resourceOf(state.KindStream).notFound(id)
+		}
+		h := m.hopOf(s)
+		h.Title, h.Note = h.Text, h.Detail
+		m.addPools(h, destinations{pool: s.BackendPool, split: s.Split}, drawn)
+		out.Routes = append(out.Routes, h)
 	case "site":
 		s, err := m.findSite(id)
 		if err != nil {
@@ -74,10 +84,13 @@ func dashboardPath(c *call) (response, error) {
 			if len(siteHostsOf(r)) > 1 && slices.ContainsFunc(siteHostsOf(r), func(host string) bool { return m.byHost[host] != s }) || !slices.Contains(s.routes, r) {
 				h.Note = joinNotes(h.Note, "shared with other sites")
 			}
+			if own := slices.DeleteFunc(slices.Clone(s.hosts), func(host string) bool { return !slices.Contains(siteHostsOf(r), host) }); len(own) > 0 && len(own) < len(s.hosts) {
+				h.Note = joinNotes(h.Note, "only for "+abbreviate(own))
+			}
 			out.Routes = append(out.Routes, h)
 		}
 	default:
-		return response{}, badParam(paramKind, "must be site or route")
+		return response{}, badParam(paramKind, "must be site, route or stream")
 	}
 	out.Missing = orEmptyList(m.missing)
 	return response{body: out, view: v}, nil
@@ -105,9 +118,9 @@ func (m *siteMaker) hopOf(o state.Object) *hop {
 // diagram.
 func (m *siteMaker) routeHop(r *state.Route, drawn map[string]bool) *hop {
 	h := m.hopOf(r)
-	h.Title, h.Note = strings.Replace(h.Text, strings.Join(r.Match.AllHosts(), ","), "", 1), h.Detail
-	if r.Match.Scheme != "" {
-		h.Title = r.Match.Scheme + " " + strings.Replace(strings.Replace(h.Title, r.Match.Scheme+"://*", "", 1), r.Match.Scheme+"://", "", 1)
+	h.Title, h.Note = truncated(strings.TrimSpace(r.Match.Scheme+" "+describeMatch(routeResponse(r, m.c.now()).Match, ""))), h.Detail
+	if len(r.Listeners) > 0 {
+		h.Note = joinNotes(h.Note, "only on listener "+abbreviate(r.Listeners))
 	}
 	if h.Title == "/" && r.Match.PathType == state.PathPrefix {
 		h.Title = "Any path"
@@ -115,33 +128,52 @@ func (m *siteMaker) routeHop(r *state.Route, drawn map[string]bool) *hop {
 	if r.IsBuiltIn() {
 		h.Kind, h.Note = "", "built in"
 	}
+	m.addPools(h, destinations{r.BackendPool, r.Split, r.Respond.Status, r.Mirror.Pool}, drawn)
+	return h
+}
+
+// destinations describes where a route or stream sends its traffic.
+type destinations struct {
+	pool   string
+	split  []state.Share
+	status int    // the status code of the fixed response, if the split includes one
+	mirror string // the ID of the pool that gets copies of the requests
+}
+
+// addPools appends the diagram boxes for the destinations to h.Next.
+func (m *siteMaker) addPools(h *hop, d destinations, drawn map[string]bool) {
 	add := func(id, label string) {
 		p, ok := m.v.Pool(id)
 		if !ok {
 			return
 		}
-		if len(h.Next) == maxPathPools {
+		if len(h.Next) >= maxPathPools {
 			h.More++
 			return
 		}
 		next := m.poolHop(p, drawn)
 		next.Label, h.Next = label, append(h.Next, next)
 	}
-	add(r.BackendPool, "")
-	total := 0
-	for _, share := range r.Split {
+	add(d.pool, "")
+	total, fallbacks := 0, []string{m.poolFacts(d.pool).Fallback}
+	for _, share := range d.split {
 		total += share.Weight
 	}
-	for _, share := range r.Split {
-		add(share.Pool, fmt.Sprintf("%.3g %%", 100*float64(share.Weight)/float64(max(total, 1))))
-	}
-	for _, id := range r.Destinations() {
-		if fallback := m.poolFacts(id).Fallback; fallback != "" {
-			add(fallback, "fallback")
+	for _, share := range d.split {
+		label := fmt.Sprintf("%.3g %%", 100*float64(share.Weight)/float64(max(total, 1)))
+		if share.Respond {
+			h.Next = append(h.Next, &hop{Title: fmt.Sprintf("Fixed response %d", d.status), Label: label})
+			continue
+		}
+		add(share.Pool, label)
+		if share.Weight > 0 {
+			fallbacks = append(fallbacks, m.poolFacts(share.Pool).Fallback)
 		}
 	}
-	add(r.Mirror.Pool, "mirror")
-	return h
+	for _, id := range fallbacks {
+		add(id, "fallback")
+	}
+	add(d.mirror, "mirror")
 }
 
 func (m *siteMaker) poolHop(p *state.Pool, drawn map[string]bool) *hop {
@@ -161,12 +193,16 @@ func (m *siteMaker) poolHop(p *state.Pool, drawn map[string]bool) *hop {
 	}
 	m.trafficIn(stats.Backend).addTo("backend", backends)
 	slices.SortStableFunc(backends, rowsBy(func(r *row) string { return r.Text }))
+	weighted := slices.ContainsFunc(backends, func(r *row) bool { return r.Number != backends[0].Number })
 	backends, h.More = mostImportant(backends, maxPathBackends, func(r *row) *row { return r })
 	for _, r := range backends {
 		r.complete()
 		b := &hop{row: *r, Kind: "backend", Title: strings.TrimPrefix(r.Text, "http://")}
 		if r.Name == "" {
 			b.Note = r.ID
+		}
+		if weighted {
+			b.Note = joinNotes(b.Note, fmt.Sprint("weight ", r.Number))
 		}
 		h.Next = append(h.Next, b)
 	}

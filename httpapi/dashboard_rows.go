@@ -41,7 +41,7 @@ type row struct {
 	Backend string   `json:"backend,omitempty"` // meetings only
 	URL     string   `json:"url,omitempty"`     // the URL of a callback or site, or the TLS address of a node
 	Off     bool     `json:"off,omitempty"`     // backends only: true unless admin_state is "ready"
-	Pools   []string `json:"pools,omitempty"`   // routes and sites only
+	Pools   []string `json:"pools,omitempty"`   // routes, streams and sites only
 	Usable  int      `json:"usable,omitempty"`  // pools and sites only: the number of usable backends
 	Failing int      `json:"failing,omitempty"` // pools and sites only: the number of failing backends
 	Head    bool     `json:"head,omitempty"`    // the row is a pool heading in the backend table
@@ -53,15 +53,21 @@ type row struct {
 
 // complete fills in the row's expensive fields and truncates long texts.
 func (r *row) complete() {
-	const maxText = 200
 	if r.fillDetails != nil {
 		r.fillDetails()
 	}
 	for _, text := range []*string{&r.Why, &r.Text, &r.Detail, &r.URL} {
-		if len(*text) > maxText {
-			*text = strings.ToValidUTF8((*text)[:maxText], "") + "…"
-		}
+		*text = truncated(*text)
 	}
+}
+
+// truncated limits the length of a text in a row or diagram box.
+func truncated(text string) string {
+	const maxText = 200
+	if len(text) <= maxText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxText], "") + "…"
 }
 
 func (r *row) setState(tone, state string) { r.Tone, r.State = tone, state }
@@ -104,6 +110,9 @@ func (m *rowMaker) all(kind string) (rows []*row, _ error) {
 	}
 	for o := range objects {
 		rows = append(rows, m.object(o))
+	}
+	if pool := m.c.params.get(paramPool); pool != "" && res.kind == state.KindStream {
+		rows = slices.DeleteFunc(rows, func(r *row) bool { return !slices.Contains(r.Pools, pool) })
 	}
 	if res.kind == state.KindRoute {
 		place := map[string]int{}
@@ -232,36 +241,56 @@ func (m *rowMaker) pool(r *row, p *state.Pool) {
 func (m *rowMaker) route(r *row, o *state.Route) {
 	a := routeResponse(o, m.c.now())
 	r.Pools = o.Pools()
-	host := strings.Join(o.Match.AllHosts(), ",")
+	host := abbreviate(o.Match.AllHosts())
 	if a.Match.Scheme != "" {
 		host = a.Match.Scheme + "://" + cmp.Or(host, "*")
 	}
-	r.Text = strings.TrimSpace(a.Match.Method + " " + host + a.Match.Path)
-	if o.Match.PathType != state.PathPrefix {
-		r.Text += " (" + a.Match.PathType + ")"
-	}
-	for _, name := range slices.Sorted(maps.Keys(a.Match.Query)) {
-		r.Text += " ?" + name + "=" + a.Match.Query[name]
-	}
-	for _, name := range slices.Sorted(maps.Keys(a.Match.Headers)) {
-		r.Text += " " + name + ": " + a.Match.Headers[name]
-	}
-	if len(a.Match.Clients) > 0 {
-		r.Text += " from " + strings.Join(a.Match.Clients, ",")
-	}
+	r.Text, r.keywords = describeMatch(a.Match, host), strings.Join(o.Match.AllHosts(), " ")
 	var does []string
 	for _, action := range a.Actions {
 		does = append(does, strings.ReplaceAll(action.Name, "_", " "))
 	}
 	r.Detail = strings.Join(does, ", ")
 	r.setState(toneOK, "ready")
+	m.markEmptyPools(r)
+	m.maintenance(r, a.Maintenance)
+}
+
+// abbreviate joins the first two items with commas, and counts the rest.
+func abbreviate(items []string) string {
+	if len(items) <= 2 {
+		return strings.Join(items, ",")
+	}
+	return fmt.Sprintf("%s,%s,+%d", items[0], items[1], len(items)-2)
+}
+
+// describeMatch returns a route's conditions as one line. It puts origin before the path, in place of the scheme and
+// hosts.
+func describeMatch(m api.Match, origin string) string {
+	text := strings.TrimSpace(m.Method + " " + origin + m.Path)
+	if m.PathType != string(state.PathPrefix) {
+		text += " (" + m.PathType + ")"
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Query)) {
+		text += " ?" + name + "=" + m.Query[name]
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
+		text += " " + name + ": " + m.Headers[name]
+	}
+	if len(m.Clients) > 0 {
+		text += " from " + strings.Join(m.Clients, ",")
+	}
+	return text
+}
+
+// markEmptyPools marks the row of a route or stream as failing if one of its pools has no usable backend.
+func (m *rowMaker) markEmptyPools(r *row) {
 	for _, id := range r.Pools {
 		if f := m.poolFacts(id); f.Usable == 0 && f.Fallback == "" {
 			r.setState(toneBad, "no backend")
 			r.Why = "pool " + id + " has no usable backend"
 		}
 	}
-	m.maintenance(r, a.Maintenance)
 }
 
 func (c *call) inMaintenance(is api.Maintenance) bool {

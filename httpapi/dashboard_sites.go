@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/net/idna"
 
@@ -156,10 +157,13 @@ type siteMaker struct {
 	rows         map[state.Object]*row
 	certificates map[string]*state.Certificate // by name; computed on first use
 	ports        []clusterPort                 // computed on first use
+	portsHealthy func() bool                   // caches the result of portsAreHealthy
 }
 
 func newSiteMaker(m *rowMaker) *siteMaker {
-	return &siteMaker{rowMaker: m, siteIndex: indexSites(m.v, m.c.s.cfg.Dashboard.RouteOrder()), traffic: map[stats.Scope]recentTraffic{}, rows: map[state.Object]*row{}}
+	out := &siteMaker{rowMaker: m, siteIndex: indexSites(m.v, m.c.s.cfg.Dashboard.RouteOrder()), traffic: map[stats.Scope]recentTraffic{}, rows: map[state.Object]*row{}}
+	out.portsHealthy = sync.OnceValue(out.portsAreHealthy)
+	return out
 }
 
 func (m *siteMaker) trafficIn(scope stats.Scope) recentTraffic {
@@ -222,6 +226,9 @@ func (m *siteMaker) site(s *siteGroup) *row {
 	for _, c := range m.certificatesOf(s) {
 		r.adopt(m.rowOf(c), "certificate")
 	}
+	if !m.portsHealthy() {
+		m.adoptPorts(r, s)
+	}
 	m.maintenance(r, settingsResponse(m.v.Settings(), m.c.now()).Maintenance)
 	var sum timeline.Sample
 	for _, route := range s.routes {
@@ -242,7 +249,7 @@ func (r *row) adopt(part *row, kind string) {
 
 // findSite returns the site that has the given host.
 func (x *siteIndex) findSite(host string) (*siteGroup, error) {
-	if ascii, err := idna.ToASCII(strings.ToLower(host)); err == nil && x.byHost[ascii] != nil {
+	if ascii, err := idna.ToASCII(strings.ToLower(strings.TrimSuffix(host, "."))); err == nil && x.byHost[ascii] != nil {
 		return x.byHost[ascii], nil
 	}
 	return nil, resource{kind: "site"}.notFound(host)

@@ -31,13 +31,16 @@ func (servedPorts) Served(string) *api.Served {
 }
 
 // newSites returns a harness with several sites. The canary pool of shop.test fails every request.
-func newSites(t *testing.T) *harness {
+func newSites(t *testing.T, options ...func(*httpapi.Config)) *harness {
 	t.Helper()
 	reg, _ := stats.New(stats.DefaultConfig())
 	rec := timeline.New(timeline.Source{Stats: reg, PoolOf: func(id string) string { return id[:1] }, Queued: func() map[string]uint64 { return nil }}, 0)
 	h := newHarness(t, func(c *httpapi.Config) {
 		c.Dashboard = orderedRoutes{twoNodes{c.Dashboard, rec}, []string{"admin", "shop", "docs", "rest"}}
 		c.Ports = servedPorts{c.Ports}
+		for _, option := range options {
+			option(c)
+		}
 	})
 	leaf := certtest.New(t, "ca").Leaf("shop.test", "www.shop.test")
 	for _, o := range [][2]string{
@@ -58,6 +61,7 @@ func newSites(t *testing.T) *harness {
 	for range 10 {
 		reg.Route("admin").Add(stats.Outcome{Status: 200})
 		reg.Route("shop").Add(stats.Outcome{Status: 200})
+		reg.Slot(stats.Stream, "db").Handle().Add(stats.Outcome{Status: 101})
 		reg.Backend("b1").Add(stats.Outcome{Status: 500})
 	}
 	rec.Record(1)

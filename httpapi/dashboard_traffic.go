@@ -32,7 +32,7 @@ func hundredths(f float64) float64 { return math.Round(f*100) / 100 }
 
 // timelineScope returns the stats scope that counts a kind's traffic, or "" if the kind has no traffic.
 func timelineScope(kind string) stats.Scope {
-	return map[string]stats.Scope{"node": stats.Total, "pool": timeline.Pool, "route": stats.Route, "backend": stats.Backend}[kind]
+	return map[string]stats.Scope{"node": stats.Total, "pool": timeline.Pool, "route": stats.Route, "stream": stats.Stream, "backend": stats.Backend}[kind]
 }
 
 // addTraffic adds the traffic of all nodes to rows. It returns the nodes that did not respond.
@@ -148,7 +148,7 @@ func dashboardChart(c *call) (response, error) {
 			}
 		}
 	case q.Scope == "":
-		return response{}, badParam(paramKind, "must be one of node, site, pool, route, backend")
+		return response{}, badParam(paramKind, "must be one of node, site, pool, route, stream, backend")
 	case q.Scope == stats.Total:
 		only, q.ID = q.ID, ""
 	}

@@ -44,22 +44,6 @@ func listenerResponse(l *state.Listener, nodes []api.PortState) api.Listener {
 // listenerID derives an ID such as https-443 from a listener's protocol and port.
 func listenerID(s *state.ListenerSpec) string { return fmt.Sprintf("%s-%d", s.Protocol, s.Port) }
 
-// fillListenerRow fills in a listener's row of the dashboard.
-func fillListenerRow(r *row, l api.Listener) {
-	r.Text, r.Detail = fmt.Sprintf("%s://%s", l.Protocol, l.HostPort()), strings.Join(l.Hosts, ", ")
-	r.setState(toneOK, api.PortListening)
-	for _, n := range l.NodeStates {
-		switch n.State {
-		case api.PortFailed:
-			r.setState(toneBad, n.State)
-			r.Why = n.Node + ": " + n.Why
-			return
-		case api.PortPending:
-			r.setState(toneWarn, n.State)
-		}
-	}
-}
-
 // addListenerFacts adds the listeners to f, along with the client certificates that pools present to backends.
 func (s *Server) addListenerFacts(v *state.View, f *diagnose.Facts) {
 	for l := range v.Listeners() {

@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"slices"
-	"strings"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
@@ -40,26 +38,4 @@ func streamResponse(s *state.Stream, nodes []api.PortState) api.Stream {
 		out.Split[i] = api.Share(share)
 	}
 	return out
-}
-
-// stream fills in a stream's row of the dashboard.
-func (m *rowMaker) stream(r *row, o *state.Stream) {
-	s := m.c.s.streamWithStates(o)
-	r.Text, r.Detail, r.Pools = s.Protocol+"://"+s.HostPort(), strings.Join(slices.Concat(s.SNI, s.ALPN), ", "), o.Pools()
-	r.setState(toneOK, api.PortListening)
-	for _, id := range r.Pools {
-		if f := m.poolFacts(id); f.Usable == 0 && f.Fallback == "" {
-			r.setState(toneBad, "no backend")
-			r.Why = "pool " + id + " has no usable backend"
-		}
-	}
-	for _, n := range s.NodeStates {
-		if n.State == api.PortFailed {
-			r.setState(toneBad, n.State)
-			r.Why = n.Node + ": " + n.Why
-			return
-		} else if n.State == api.PortPending && r.Why == "" {
-			r.setState(toneWarn, n.State)
-		}
-	}
 }

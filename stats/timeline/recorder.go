@@ -19,8 +19,8 @@ const (
 	longSteps   = int(time.Hour / LongStep)
 )
 
-// MaxCharted limits how many objects in each scope (pools, routes or backends) keep a full hour of history. The others
-// keep only the last minute. A slot for a full history is freed when its object has been idle for an hour.
+// MaxCharted limits how many objects in each scope (pools, routes, streams or backends) keep a full hour of history. The
+// others keep only the last minute. A slot for a full history is freed when its object has been idle for an hour.
 const MaxCharted = 2000
 
 // Pool is the scope for the combined counters of a pool's backends.
@@ -90,7 +90,7 @@ func (r *Recorder) Record(step int64) {
 	for id, n := range r.src.Queued() {
 		pools[id] = (&Sample{Queued: n}).pack(nil)
 	}
-	for _, scope := range []stats.Scope{stats.Total, stats.Route, stats.Backend} {
+	for _, scope := range []stats.Scope{stats.Total, stats.Route, stats.Stream, stats.Backend} {
 		for id, h := range r.src.Stats.Handles(scope) {
 			if p := r.read(stats.Key{Scope: scope, ID: id}, h); len(p) > 0 && scope == stats.Backend {
 				pool := r.src.PoolOf(id)

@@ -10,7 +10,14 @@ let range = ranges[0];
 let cursor = null; // cursor position in steps before the end, or null
 
 // Each line is [name in the response, label, color]. The first line is the chart's main series.
-const chartsOf = (kind) => [
+const streamCharts = [
+  { title: 'Open connections', format: rate, lines: [['running', 'open', 'accent']] },
+  { title: 'Connections per second', format: rate, lines: [['requests', 'ended', 'accent']] },
+  { title: 'Failures per second', format: rate, lines: [['failed', 'failed', 'bad'], ['4xx', 'refused', 'warn']] },
+  { title: 'Bytes sent per second', format: bytes, lines: [['out', 'to clients', 'accent']] },
+  { title: 'Bytes received per second', format: bytes, lines: [['in', 'from clients', 'accent']] },
+];
+const requestCharts = (kind) => [
   { title: 'Requests per second', format: rate, lines: [['requests', 'all', 'accent'], ['4xx', '4xx', 'warn']] },
   { title: 'Failures per second', format: rate, lines: [['failed', '5xx or no response', 'bad']] },
   { title: 'Latency', format: ms, gaps: true, lines: [['p95', 'p95', 'accent'], ['p50', 'p50', 'ok'], ['p99', 'p99', 'idle']] },
@@ -32,7 +39,7 @@ export function charts(kind, id = '') {
   return card('Traffic', [
     without(past?.missing, 'Current traffic'), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
     h('div', { class: 'chips aside' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
-  ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, chartsOf(kind).map((c) => chart(c, past, changes)), answers(past)) : empty(`No traffic in the ${covered(past)}.`));
+  ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, (kind === 'stream' ? streamCharts : requestCharts(kind)).map((c) => chart(c, past, changes)), answers(past, kind)) : empty(`No traffic in the ${covered(past)}.`));
 }
 
 // scale returns a round upper bound for the values, whose half is also round.
@@ -87,24 +94,26 @@ function chart({ title, format, gaps, lines }, past, changes) {
 }
 
 // answers shows the counts by status code and kind of error.
-function answers(past) {
+function answers(past, kind) {
   const all = past.statuses.reduce((a, b) => a + b);
   const line = (text, tone, n) => n > 0 && h('li', { 'data-key': text }, h('span', { class: 'cut', title: text }, text), meter([tone, Math.min(1, n / all)]), h('span', { class: 'number' }, count(n)), h('span', { class: 'number sub' }, all > 0 && percent(n / all)));
   const tones = ['bad', 'idle', 'ok', 'accent', 'warn', 'bad'];
   const ofClass = (c) => {
+    if (kind === 'stream') return line({ 1: 'Connected', 4: 'Refused', 5: 'Failed' }[c] ?? 'Closed early', c === 1 ? 'ok' : tones[c], past.statuses[c]);
+    const streams = c === 1 && ['node', 'pool', 'backend'].includes(kind) && data.status.counts.stream > 0; // a stream's connections count as 1xx
     const codes = Object.entries(past.codes).filter(([text]) => text.startsWith(c));
     const other = codes.reduce((left, [, n]) => left - n, past.statuses[c]);
-    return [...codes, [c === 0 ? 'No response' : `${codes.length > 0 ? 'Other ' : ''}${c}xx`, other]].map(([text, n]) => line(text, tones[c], n));
+    return [...codes, [c === 0 ? 'No response' : streams ? 'Streams and 1xx' : `${codes.length > 0 ? 'Other ' : ''}${c}xx`, other]].map(([text, n]) => line(text, tones[c], n));
   };
   const errors = Object.entries(past.errors).sort((a, b) => b[1] - a[1]);
   return h('div', { class: 'tally' }, h('h3', {}, `Statuses and errors, ${covered(past)}`),
-    all === 0 ? empty('No requests.') : h('ul', {}, [1, 2, 3, 4, 5, 0].map(ofClass)),
-    errors.length > 0 && h('ul', {}, errors.map(([kind, n]) => line(label(kind), 'idle', n))));
+    all === 0 ? empty(kind === 'stream' ? 'No connection has ended.' : 'No requests.') : h('ul', {}, [1, 2, 3, 4, 5, 0].map(ofClass)),
+    errors.length > 0 && h('ul', {}, errors.map(([error, n]) => line(label(error), 'idle', n))));
 }
 
 // byNode shows an object's traffic per node, to reveal a node that performs worse than the others.
 export function byNode(kind, id) {
   const past = usePast(kind, id).answer;
-  return past && card('Traffic by node', aside(covered(past)), simpleTable('Traffic by node', ['Node', '#Requests', '#p95', '#Failed'],
+  return past && card('Traffic by node', aside(covered(past)), simpleTable('Traffic by node', ['Node', kind === 'stream' ? '#Connections' : '#Requests', '#p95', '#Failed'],
     Object.entries(past.nodes).map(([node, t]) => [link('node', node), count(t.requests ?? 0), ms(t.p95), t.failed ? h('span', { class: 'bad' }, percent(t.failed / t.requests)) : '–'])));
 }

@@ -80,7 +80,8 @@ function footer(g, part) {
       bulkActions(g.kind, [...g.ticked], clear), button('Clear', clear, { class: 'quiet' }));
   }
   return h('div', { class: 'foot' }, `${count(part.matches)} of ${count(part.total)}`, without(part.missing),
-    kinds[g.kind].traffic && h('span', { class: 'aside wide' }, g.kind === 'route' && 'The first matching route is used. ', 'Req/s covers the last 10 seconds; p95 and failures cover the last minute.'));
+    kinds[g.kind].traffic && h('span', { class: 'aside wide' }, g.kind === 'route' && 'The first matching route is used. ',
+      g.kind === 'stream' ? 'Conn/s counts the connections that ended in the last 10 seconds; failures cover the last minute.' : 'Req/s covers the last 10 seconds; p95 and failures cover the last minute.'));
 }
 
 function columnsOf(g) {

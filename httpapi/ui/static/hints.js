@@ -8,6 +8,7 @@ import { data } from './store.js';
 // A section is [title, description, the top-level JSON keys of its fields if they differ from the title].
 const sections = [
   ['Match', 'scheme, method, headers, query, priority', 'match priority listeners'],
+  ['TLS routing', 'select connections by name, or decrypt them', 'sni alpn starttls terminate_tls'],
   ['Health checks', 'how backends are checked', 'health initial'],
   ['Balancing', 'which backend gets a request', 'algorithm hash split split_by slow_start load_factor backup required_tags'],
   ['Sticky sessions', 'keep a client on its backend', 'sticky'],
@@ -40,7 +41,7 @@ const sections = [
 ].map(([title, purpose, names = title.toLowerCase().replace(' ', '_')]) => ({ title, purpose, names: names.split(' ') }));
 
 // The sections that a form always lists. The others are behind "More settings", unless the object already uses them.
-const everyday = ['Match', 'Health checks', 'Balancing', 'Sticky sessions', 'Rewrite', 'Redirect', 'HTTPS', 'Login', 'Rate limit', 'Drain', 'DNS'];
+const everyday = ['Match', 'TLS routing', 'Health checks', 'Balancing', 'Sticky sessions', 'Rewrite', 'Redirect', 'HTTPS', 'Login', 'Rate limit', 'Drain', 'DNS'];
 export const isEveryday = (section) => everyday.includes(section.title);
 
 // Labels for the fields whose JSON names do not explain them.
@@ -49,7 +50,7 @@ const titles = {
   '/health/type': 'Health check', '/health/path': 'Health check path', '/health/rise': 'Passes until healthy', '/health/fall': 'Failures until down',
   '/on_empty': 'If no backend is healthy', '/fallback': 'Fallback pool', '/admin_state': 'State',
   '/auth/basic/users': 'Users', '/auth/keys/keys': 'API keys', '/auth/keys/header': 'API key header', '/auth/none': 'No login, even if the frontend has one',
-  '/https/redirect': 'Redirect HTTP to HTTPS', '/fence_after': 'Stop serving without a leader after', '/old_secrets_for': 'Accept replaced secrets for',
+  '/starttls': 'STARTTLS', '/https/redirect': 'Redirect HTTP to HTTPS', '/fence_after': 'Stop serving without a leader after', '/old_secrets_for': 'Accept replaced secrets for',
 };
 
 // titleOf returns the label of the field at a JSON pointer. The label omits the first name if it equals section.

@@ -69,13 +69,14 @@ export const kinds = {
     columns: [name('issuer', 'Issuer'), text('text', 'Directory', null, ''), text('detail', 'Challenge', '15%')],
   },
   listener: {
-    title: 'Listeners', first: ['port', 'protocol', 'id'], none: 'A listener opens an HTTP or HTTPS port on every node, in addition to the ports in the node’s own settings.',
-    columns: [name('listener', 'Listener'), text('text', 'Address', '25%', 'wide mono'), state, text('detail', 'Hosts', '25%')],
+    title: 'Listeners', first: ['port', 'protocol', 'address', 'hosts', 'id'], none: 'A listener opens an HTTP or HTTPS port on every node, in addition to the ports in the node’s own settings.',
+    columns: [name('listener', 'Listener', '14%'), text('text', 'Address', '18%', 'wide mono'), state, text('detail', 'Hosts', '18%')],
   },
   stream: {
-    title: 'Streams', first: ['id', 'port', 'protocol', 'backend_pool'], none: 'A stream forwards the TCP connections or UDP datagrams of a port to a pool.',
-    columns: [name('stream', 'Stream'), text('text', 'Address', '20%', 'wide mono'), text('detail', 'TLS names', '18%', 'wider'),
-      column(null, 'Goes to', '14%', 'wide', (r) => r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)])), state],
+    title: 'Streams', traffic: true, first: ['id', 'port', 'protocol', 'backend_pool'], none: 'A stream forwards the TCP connections or UDP datagrams of a port to a pool.',
+    columns: [name('stream', 'Stream', '12%'), text('text', 'Address', '14%', 'wide mono'), text('detail', 'TLS names', '13%', 'wider'),
+      column(null, 'Goes to', '11%', 'wide', (r) => r.pools?.map((p, i) => [i > 0 && ', ', link('pool', p)])), state,
+      { ...traffic[0], head: 'Open' }, { ...traffic[1], head: 'Conn/s' }, traffic[3]],
   },
   network: {
     title: 'Networks', first: ['id', 'description', 'addresses'], none: 'A network is a named list of addresses that routes and frontends allow or deny.',

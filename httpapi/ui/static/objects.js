@@ -32,21 +32,22 @@ export function page(kind, id) {
   const standing = use(`standing ${kind} ${id}`, 'standing', { kind, id });
   if (!slot.answer || !standing.answer) return [bar(crumbs(kind, id)), h('div', { class: 'card' }, waiting(slot.answer ? standing : slot))];
   const [o, r] = [slot.answer, standing.answer.row];
-  const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may([id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
+  const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may(of === 'stream' ? undefined : [id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
-    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], mayChange(kind, r) && objectActions(kind, o, r.name)),
+    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'stream', 'listener', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], mayChange(kind, r) && objectActions(kind, o, r.name)),
     (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
-    kind === 'route' && r.pools && routePath(id),
+    ['route', 'stream'].includes(kind) && r.pools && pathOf(kind, id),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
     members('backend', { pool: id }),
     kinds[kind].traffic && charts(kind, id),
     members('route', { backend_pool: id }),
+    data.status.counts.stream > 0 && members('stream', { backend_pool: id }),
     h('div', { class: 'columns', 'data-key': 'configuration' }, configuration(kind, o), kinds[kind].traffic && byNode(kind, id)),
   ];
 }
 
-function routePath(id) {
-  const slot = use(`path route ${id}`, 'path', { kind: 'route', id });
+function pathOf(kind, id) {
+  const slot = use(`path ${kind} ${id}`, 'path', { kind, id });
   return card('Pools and backends', null, slot.answer ? picture(slot.answer) : waiting(slot));
 }
 
@@ -95,6 +96,7 @@ const about = {
   },
   listener: (l) => card('Nodes', null, simpleTable('Nodes', ['Node', 'State', 'Details'], l.node_states.map((n) => [
     link('node', n.node), h('span', { class: `state ${{ listening: 'ok', failed: 'bad' }[n.state] ?? 'idle'}` }, n.state), n.why || n.address]))),
+  stream: (s) => about.listener(s),
   pool: (p) => p.discovery && card('Discovery', null, fieldList([['Name', p.discover.srv || p.discover.name], ['State', `${p.discovery.status} ${p.discovery.text}`]])),
   route: (r) => r.actions.length > 0 && card('Actions', null, fieldList(r.actions.map((a) => [label(a.name), a.text]))),
   frontend: (f) => about.route(f),
