@@ -73,6 +73,77 @@ func dashboardSites(t *testing.T) {
 	n.shows("/frontends/site-shop.localhost", "404")
 }
 
+// dashboardSiteEdits changes an existing site, and edits the route fields that need special controls.
+func dashboardSiteEdits(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, 1, "--proxy-tls-addr", freeAddr(t)).nodes[0]
+	first, second := newBackend(t, "first"), newBackend(t, "second")
+	n.must(2, http.MethodPost, "/expose", cdp{"hosts": []string{"shop.localhost"}, "backends": []string{first.addr}, "https": false})
+	p := newTab(t, n.api)
+	p.visit("sites")
+	p.click("Add a site")
+	p.fill("Names", "https://Shop.localhost./", "Servers", "80")
+	p.see("dialog", "Server 1 has no port")
+	p.fill("Servers", first.addr)
+	p.see("dialog", "already exists", "certificate site-shop.localhost")
+	p.click("Require a login")
+	p.fill("User name", "a")
+	p.see("dialog", "Enter a password")
+	p.fill("Password", "$uper$ecret")
+	p.submit("Added site https://shop.localhost")
+	p.see("main", "Redirects to HTTPS", "--user a")
+
+	p.click("Edit")
+	p.holds(fmt.Sprintf("document.querySelector('#site-backends')?.value === %q", first.addr))
+	p.click("Add a user")
+	p.fill("Servers", first.addr+", "+second.addr, "User name", "b", "Password", "c")
+	p.submit("Saved site https://shop.localhost")
+	p.see(".path", first.addr, second.addr)
+	n.shows("/frontends/site-shop.localhost", `"name":"a"`, `"name":"b"`)
+
+	// The form does not overwrite a name that someone else has added.
+	p.click("Edit")
+	p.see("dialog", "Edit site shop.localhost")
+	n.must(2, http.MethodPost, "/expose", cdp{"hosts": []string{"shop.localhost", "www.shop.localhost"}})
+	p.fill("Servers", first.addr)
+	p.see("dialog", "Someone else has changed")
+	p.click("Cancel")
+
+	p.click("Edit")
+	p.fill("Names", "other.localhost")
+	p.see("dialog", "Keep one of the current names")
+	p.fill("Names", "www.shop.localhost", "Servers", ",")
+	p.see("dialog", "Enter at least one server")
+	p.fill("Servers", first.addr)
+	p.see("dialog", "or choose “Continue anyway” to remove shop.localhost")
+	p.click("Continue anyway")
+	p.see("dialog", "shop.localhost, www.shop.localhost → www.shop.localhost")
+	p.submit("Saved site https://www.shop.localhost")
+	p.click("Edit")
+	p.submit("Nothing was changed")
+
+	n.must(2, http.MethodPut, "/routes/busy", cdp{
+		"respond": cdp{"status": 503, "body": "try\nlater\n"},
+		"split":   []cdp{{"pool": "site-shop.localhost", "weight": 3}, {"respond": true, "weight": 1}},
+	})
+	p.visit("routes/busy")
+	p.see(".path", "Fixed response 503 25 %")
+	p.click("Edit")
+	p.holds(`[...document.querySelectorAll('dialog .entries [type=checkbox]')].map((box) => box.checked).join() === 'false,true'`)
+	p.fill("/respond/body", "try\nagain\n")
+	p.submit("Saved route busy")
+	n.shows("/routes/busy", `"body":"try\nagain\n"`)
+
+	address := freeAddr(t)
+	host, port, _ := net.SplitHostPort(address)
+	n.must(2, http.MethodPut, "/streams/db", cdp{"address": host, "port": json.Number(port), "backend_pool": "site-shop.localhost"})
+	p.visit("pools/site-shop.localhost")
+	p.see("#grid-stream-site-shop\\.localhost", "db", "listening")
+	p.visit("streams/db")
+	p.see("main", "Pools and backends", first.addr, "no connections", "Traffic by node", n.name)
+	p.audit()
+}
+
 // After a node dies, the traffic charts on the surviving nodes still include the requests that it served.
 func TestDashboard_pastOfDeadNode(t *testing.T) {
 	t.Parallel()

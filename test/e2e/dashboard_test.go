@@ -23,6 +23,7 @@ func TestDashboard(t *testing.T) {
 	needChromium(t)
 	t.Run("traffic", dashboardTraffic)
 	t.Run("sites", dashboardSites)
+	t.Run("siteEdits", dashboardSiteEdits)
 	t.Run("objects", dashboardObjects)
 	t.Run("large", dashboardLarge)
 	t.Run("cluster", dashboardCluster)

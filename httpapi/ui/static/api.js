@@ -22,7 +22,7 @@ const endpoints = {
   patch: 'PATCH /{kinds}/{id}',
   remove: 'DELETE /{kinds}/{id}?force',
   txn: 'POST /txn?confirm_within',
-  expose: 'POST /expose?dry_run',
+  expose: 'POST /expose?dry_run&force',
   unexpose: 'DELETE /expose/{host}?dry_run',
   siteStatus: 'GET /expose/{host}',
   root: 'GET /issuers/{id}/root',

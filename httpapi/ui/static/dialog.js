@@ -36,10 +36,11 @@ export function reveal(title, text, secret) {
 //   choices                      extra controls: a select with [text, values] options, or a named input
 //   unrecorded                   the action is not recorded in the history, so there is no note field
 //   editor                       draws the caller's own controls
-//   names                        labels for the fields that error messages name
-//   insist                       overrides by error code: {action, and extra values to send or a function to run}
+//   names                        labels for the fields that error messages name; the key list/* labels a list's entries
+//   insist                       overrides by error code: {action, and extra values to send or a function to run}; if replaces
+//                                is set, the override applies only to messages with that advice, and is named instead of it
 //   send, besides                send replaces call if several requests are needed; besides previews the extra ones
-//   done, undo, after            the success message, whether it offers Undo, and a callback for the response
+//   done, undo, after            the success message, whether it offers Undo (either may be a function of the response), and a callback for the response
 export function propose(p) {
   const d = { p, element: modal(p.editor && 'editor'), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', key: newKey(), round: 0, max: p.editor ? 10 : 3, warnings: [] };
   d.draw = () => show(d.element, view(d));
@@ -98,7 +99,7 @@ async function submit(d) {
     const { answer, warnings } = await (p.send ?? call)(sent);
     d.element.close();
     d.element.remove();
-    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings, request: p.undo && sent.key, drains: p.drains, index: answer?.index });
+    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings, request: (typeof p.undo === 'function' ? p.undo(answer) : p.undo) && sent.key, drains: p.drains, index: answer?.index });
     p.after?.(answer);
   } catch (e) {
     if (!(e instanceof Failure)) throw e;
@@ -117,9 +118,23 @@ async function submit(d) {
 // On a phone the preview is below all fields, so scroll to it.
 const showPlan = (d) => d.element.querySelector('.plan').scrollIntoView({ block: 'nearest' });
 
+// overrideOf returns the entry of the insist option that applies to the dialog's error, if any.
+function overrideOf({ failure, p }) {
+  const way = p.insist?.[failure?.code];
+  return way && failure.message.includes(way.replaces ?? '') ? way : null;
+}
+
+// fieldName returns the label of the field at a JSON pointer. List entries that have a label are numbered from 1.
+function fieldName(names = {}, pointer) {
+  const [, list, index] = /^(.*)\/(\d+)$/.exec(pointer) ?? [];
+  return names[pointer] ?? (names[`${list}/*`] ? `${names[`${list}/*`]} ${Number(index) + 1}` : pointer.replaceAll('/', ' › '));
+}
+
 function failureText({ failure, sent, p }) {
-  const why = failure.message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
-    .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + (p.names?.[pointer] ?? pointer.replaceAll('/', ' › ')));
+  const way = overrideOf({ failure, p });
+  const message = way?.replaces ? failure.message.replace(way.replaces, `choose “${way.action}”`) : failure.message;
+  const why = message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
+    .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + fieldName(p.names, pointer));
   if (!sent) return why.replace(/[^?]$/, '$&.');
   return sent.unknown ? `The outcome is unknown: ${why}. It is safe to try again, because the change is applied only once.` : `Nothing was changed: ${why}.`;
 }
@@ -150,7 +165,7 @@ function outcome(d) {
   const { p, failure } = d;
   const objects = p.objects ?? (!failure && d.plan?.objects);
   const besides = objects && p.besides?.();
-  const way = p.insist?.[failure?.code];
+  const way = overrideOf(d);
   const insist = async () => {
     Object.assign(d.forced, way.values);
     await way.run?.().catch(() => {}); // the next preview reports any error

@@ -25,11 +25,14 @@ const nameOf = (o) => (o.kind === 'backend' && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0
 
 // For a created or deleted object, only non-default fields are shown.
 function difference(o) {
-  const shown = (field) => (o.fields?.some((f) => f.startsWith(`${field}/`)) ? h('ins', {}, 'changed') : values(at(o.before, field), at(o.after, field)));
+  const shown = (field) => (o.fields?.some((f) => f.startsWith(`${field}/`)) ? h('ins', {}, 'changed') : values(valueAt(o.before, field), valueAt(o.after, field)));
   return h('div', { class: 'difference', 'data-key': `${o.kind}/${o.id}` },
     h('p', {}, `${o.kind} `, h('strong', {}, nameOf(o)), badge(tones[effectOf(o)], effectOf(o) === o.effect ? o.effect : 'drains, then deleted')),
     h('dl', {}, (o.effect === 'updated' ? o.fields : o.set).map((field) => h('div', {}, h('dt', {}, field.slice(1).replaceAll('/', ' › ')), h('dd', {}, shown(field))))));
 }
+
+// valueAt returns the value of a field. A route with a single host has an empty match.hosts, which must not look like "any host".
+const valueAt = (object, field) => (field === '/match/hosts' && object?.match.host && !object.match.hosts?.length ? [object.match.host] : at(object, field));
 
 function values(before, after) {
   if (before === undefined && after === undefined) return h('ins', {}, 'changed (hidden)');

@@ -1,6 +1,6 @@
 // The first-run guide on the overview. It leads from an empty cluster to a site with HTTPS, a token and a second node.
 
-import { addSite } from './addsite.js';
+import { addSite, editSite } from './addsite.js';
 import { h } from './dom.js';
 import { add } from './form.js';
 import { capital } from './format.js';
@@ -18,6 +18,12 @@ let chosen = null; // the step that the user selected, and the progress at that 
 const slot = (name) => `lbnode-guide-${name}-${data.status.cluster.id}`;
 const remembered = (name) => localStorage.getItem(slot(name)) !== null;
 const remember = (name) => localStorage.setItem(slot(name), '');
+
+// secureButton opens the form of the given site, or an empty form if the site was not created with the form or lbctl expose.
+function secureButton(site) {
+  const path = site && usePath('site', site.id).answer;
+  return path?.exposed ? button(`Edit ${site.id}`, () => editSite(path.frontend.id), primary) : button('Add a site', addSite, primary);
+}
 
 function stepsOf(sites) {
   const { counts, nodes, health: { join } } = data.status;
@@ -38,8 +44,8 @@ function stepsOf(sites) {
     },
     {
       title: 'Turn on HTTPS', done: counts.certificate > 0 && nodes.some((n) => n.serves?.https.length > 0),
-      show: () => body(h('p', {}, 'HTTPS needs a certificate and an HTTPS port. “Add a site” sets up both. For routes that you created yourself, add them separately.'),
-        buttons(button('Add a site', addSite, primary), button('Add certificate', () => add('certificate')), button('Add listener', () => add('listener', { port: 443 })), outside(manual('guides/https'), 'HTTPS guide'))),
+      show: () => body(h('p', {}, 'HTTPS needs a certificate and an HTTPS port. “Serve HTTPS” in a site’s form sets up both. For routes that you created yourself, add them separately.'),
+        buttons(secureButton(first), button('Add certificate', () => add('certificate')), button('Add listener', () => add('listener', { port: 443 })), outside(manual('guides/https'), 'HTTPS guide'))),
     },
     {
       title: 'Create a token', done: !data.who.open,

@@ -1,6 +1,6 @@
 // The list of sites and a site's page. A site is not an object: the node derives sites from frontends and the hosts of routes.
 
-import { addSite } from './addsite.js';
+import { addSite, editSite } from './addsite.js';
 import { ask } from './api.js';
 import { charts } from './chart.js';
 import { propose } from './dialog.js';
@@ -11,7 +11,7 @@ import { grid } from './grid.js';
 import { stateOf, usable } from './kinds.js';
 import { attempt } from './notices.js';
 import { crumbs } from './objects.js';
-import { address, alert, aside, bar, button, card, command, download, link, may, outside, waiting, without } from './parts.js';
+import { address, alert, aside, bar, button, card, command, download, link, may, outside, waiting, withCode, without } from './parts.js';
 import { figures, picture } from './path.js';
 import { data, use } from './store.js';
 
@@ -45,7 +45,8 @@ function site(host) {
   return [
     bar(crumbs('site', r.name ?? r.id), [stateOf(r), r.text && h('span', { class: 'sub' }, `also ${r.text}`)],
       may([]) && button('Add route', () => add('route', r.id === '*' ? {} : { match: { host: r.id } })),
-      exposed && may() && button('Remove', () => removeSite(r.id, frontend.id), { class: 'danger' })),
+      exposed && may() && button('Remove', () => removeSite(r.id, frontend.id), { class: 'danger' }),
+      exposed && may() && button('Edit', () => editSite(frontend.id), { class: 'primary' })),
     r.why && alert(r.tone, r.why),
     !status?.ready && setup(status),
     card('Path of a request', [without(path.missing), frontend && aside(h('span', { class: 'wrap' }, link('frontend', frontend.id, `Frontend ${frontend.id}`), frontend.note && `: ${frontend.note}`))], picture(path)),
@@ -80,7 +81,7 @@ function setup(status) {
   const left = status?.checks?.filter((c) => c.state !== 'ok') ?? [];
   return left.length > 0 && card(status.ready ? 'Still to do' : 'Setting up', aside(`${status.checks.length - left.length} of ${plural(status.checks.length, 'check')} passed`),
     h('ul', { class: 'list', 'aria-live': 'polite' }, left.slice(0, 8).map((c) => h('li', {}, h('span', { class: `state ${checkTones[c.state]}` }, c.state),
-      h('span', { class: 'grow' }, `${checkNames[c.kind] ?? capital(c.kind)} ${c.subject}`, h('span', { class: 'sub' }, capital(c.message)))))));
+      h('span', { class: 'grow' }, `${checkNames[c.kind] ?? capital(c.kind)} ${c.subject}`, h('span', { class: 'sub' }, withCode(capital(c.message))))))));
 }
 
 function removeSite(host, id) {
