@@ -49,4 +49,6 @@ type Finding struct {
 	Fix string `json:"fix"`
 	// When the problem began. Null if unknown.
 	Since *time.Time `json:"since"`
+	// The query string of GET /requests that lists the affected requests. Empty if the finding does not concern requests.
+	Requests string `json:"requests" example:"route=shop&outcome=failed"`
 }

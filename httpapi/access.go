@@ -128,6 +128,9 @@ func accessTable() map[string]access {
 		"GET /history/{index}":           viewer,
 		"POST /history/{index}/rollback": bound, // the handler requires the admin role if the change involves tokens
 
+		"GET /requests":      viewer, // the handler hides clients and paths from viewers
+		"GET /requests/tail": viewer,
+
 		"GET /stats":                    viewer,
 		"GET /explain":                  viewer,
 		"GET /health":                   viewer,

@@ -34,6 +34,8 @@ type Config struct {
 	Reads   Reads
 	Backups Backups
 	Explain Explainer
+	// Requests provides the recent and live requests of all nodes.
+	Requests Requests
 	// Listeners returns this node's proxy addresses. They are used to warn about backends that point back at the node.
 	Listeners func() []netip.AddrPort
 	Loads     Loads
@@ -100,6 +102,7 @@ func (c Config) Validate() error {
 	need(c.Reads != nil, "Reads")
 	need(c.Backups != nil, "Backups")
 	need(c.Explain != nil, "Explain")
+	need(c.Requests != nil, "Requests")
 	need(c.Listeners != nil, "Listeners")
 	need(c.Loads != nil, "Loads")
 	need(c.Callbacks != nil, "Callbacks")

@@ -33,6 +33,9 @@ func openAPIJSON(version string, endpoints []endpoint) ([]byte, error) {
 	if err := documentExpose(doc); err != nil {
 		return nil, err
 	}
+	if err := documentRequests(doc); err != nil {
+		return nil, err
+	}
 	documentReads(doc, endpoints)
 	documentAccess(doc, endpoints)
 	documentNotes(doc, endpoints)

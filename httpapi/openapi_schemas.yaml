@@ -587,7 +587,7 @@ FieldError:
 Finding:
   type: object
   description: 'One item in the service health report: a problem that needs attention, or an informational note.'
-  required: [code, fix, id, kind, level, since, text]
+  required: [code, fix, id, kind, level, requests, since, text]
   additionalProperties: false
   properties:
     code: {type: string, description: 'A machine-readable code, such as pool_empty.'}
@@ -595,6 +595,7 @@ Finding:
     id: {type: string}
     kind: {type: string, description: The kind of the affected object or node. Empty if the finding concerns the whole cluster.}
     level: {type: string, enum: [critical, warning, note], description: 'The severity: critical if clients get errors or the cluster cannot accept changes, warning if one more failure may cause an outage, and otherwise note.'}
+    requests: {type: string, example: route=shop&outcome=failed, description: The query string of GET /requests that lists the affected requests. Empty if the finding does not concern requests.}
     since: {type: string, format: date-time, nullable: true, description: When the problem began. Null if unknown.}
     text: {type: string}
 Forecast:
@@ -1091,6 +1092,14 @@ MirrorInput:
   properties:
     percent: {type: number, minimum: 0, maximum: 100, nullable: true, description: The percentage of requests to copy. The default is 100.}
     pool: {type: string, nullable: true, description: The pool that receives the copies. Empty disables mirroring.}
+MissingNode:
+  type: object
+  description: A node that did not report its requests.
+  required: [node, reason]
+  additionalProperties: false
+  properties:
+    node: {type: string}
+    reason: {type: string, example: the node is down}
 MoveInput:
   type: object
   description: Specifies where to move a virtual address.
@@ -1516,6 +1525,43 @@ RedirectInput:
     scheme: {type: string, nullable: true, description: The scheme to redirect to. Empty keeps the request's scheme.}
     status: {type: integer, enum: [0, 301, 302, 303, 307, 308], nullable: true, description: The redirect's status code. 0 disables the redirect.}
     strip_query: {type: boolean, nullable: true, description: Whether to omit the query from the new URL.}
+Request:
+  type: object
+  description: A finished HTTP request, or a finished connection of a stream. It has the fields of the access log.
+  required: [attempts, backend, backend_address, bytes_in, bytes_out, client, duration_ms, error, first_byte_ms, frontend, host, method, node, outcome, path, pool, protocol, reason, request_id, result, retried_backend, retried_error, retries, route, status, stream, time, trace_id, upstream_ms, user, wait_ms]
+  additionalProperties: false
+  properties:
+    attempts: {type: integer, description: The number of backends that were tried.}
+    backend: {type: string, description: The last backend that was tried.}
+    backend_address: {type: string}
+    bytes_in: {type: integer, format: int64, minimum: 0}
+    bytes_out: {type: integer, format: int64, minimum: 0}
+    client: {type: string, description: The client's IP address. It is empty for the viewer role.}
+    duration_ms: {type: number, description: The time until the response ended.}
+    error: {type: string, description: The cause of the failure. The viewer role sees only the errors of backends.}
+    first_byte_ms: {type: number, description: The time from the start of the last attempt to the response header.}
+    frontend: {type: string}
+    host: {type: string}
+    method: {type: string}
+    node: {type: string, description: The node that served the request.}
+    outcome: {type: string, enum: [failed, rejected, client_error, aborted, retried, slow, ok], description: How the request ended. `failed` is a 5xx status or a backend that failed during the response. `rejected` is a request that lbnode refused. `client_error` is any other 4xx status. `aborted` is a client that disconnected or timed out. `retried` succeeded after another backend had failed. `slow` is a response header that took a second or more.}
+    path: {type: string, description: The path without the query string. It is empty for the viewer role.}
+    pool: {type: string}
+    protocol: {type: string}
+    reason: {type: string, description: The error code of a response that lbnode generated.}
+    request_id: {type: string}
+    result: {type: string, description: '`ok`, or the kind of error under which GET /stats counts the request.'}
+    retried_backend: {type: string, description: 'The first backend that failed, if the request was retried.'}
+    retried_error: {type: string, description: The cause of the first retry.}
+    retries: {type: integer}
+    route: {type: string}
+    status: {type: integer, description: 'The HTTP status, or 0 for a stream and if no response was sent.'}
+    stream: {type: string}
+    time: {type: string, format: date-time, description: When the request began.}
+    trace_id: {type: string}
+    upstream_ms: {type: number, description: The duration of the last attempt.}
+    user: {type: string, description: The authenticated user. It is empty for the viewer role.}
+    wait_ms: {type: number, description: 'The time until the response began, including queueing and retries.'}
 RequestBuffer:
   type: object
   description: Specifies how much of a request's body a node reads before it chooses a backend.
@@ -1529,6 +1575,16 @@ RequestBufferInput:
   additionalProperties: false
   properties:
     size: {type: integer, minimum: 0, maximum: 128, nullable: true, description: 'The buffer size, in KiB. The default, 0, disables buffering.'}
+Requests:
+  type: object
+  description: The response to GET /requests.
+  required: [missing, more, redacted, requests]
+  additionalProperties: false
+  properties:
+    missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: The nodes whose requests are not included.}
+    more: {type: boolean, description: Whether more requests match than the limit allows.}
+    redacted: {type: boolean, description: 'Whether client, path and user are empty because the caller has the viewer role.'}
+    requests: {type: array, items: {$ref: '#/components/schemas/Request'}, description: The matching requests. The request that ended last comes first.}
 Respond:
   type: object
   description: Makes the node send a fixed response instead of forwarding the request. Access lists, logins and rate limits still apply.
@@ -1990,6 +2046,30 @@ Summary:
     requests: {type: integer, format: int64, minimum: 0}
     responses: {type: object, description: 'Response counts by status class: "1xx" to "5xx", or "none".', additionalProperties: {type: integer, format: int64, minimum: 0}}
     rps: {type: number, description: Requests per second over the last 10 seconds.}
+TailDropped:
+  type: object
+  description: Reports matching requests that a tail has omitted.
+  required: [count, node]
+  additionalProperties: false
+  properties:
+    count: {type: integer, format: int64, minimum: 0}
+    node: {type: string, description: The node that served the requests.}
+TailMissing:
+  type: object
+  description: Lists the nodes that currently do not report their requests to a tail.
+  required: [missing]
+  additionalProperties: false
+  properties:
+    missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: The list is empty once all nodes report again.}
+TailStart:
+  type: object
+  description: The first event of a tail. The tail reports the requests that end after this event.
+  required: [node, nodes, redacted]
+  additionalProperties: false
+  properties:
+    node: {type: string, description: The responding node.}
+    nodes: {type: array, items: {type: string}, description: The nodes that report their requests.}
+    redacted: {type: boolean, description: 'Whether client, path and user are empty because the caller has the viewer role.'}
 Timeouts:
   type: object
   description: Limit the phases of a request. Each timeout can be up to 24h.

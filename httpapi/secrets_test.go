@@ -92,7 +92,7 @@ func TestSecrets_areNeverShown(t *testing.T) {
 	write(http.MethodPost, "/certificates", certificateBody(t, "site", leaf.Cert, leaf.Key), http.StatusCreated)
 
 	for _, op := range h.srv.Operations() {
-		if op.Method != http.MethodGet || op.Path == "/watch" { // /watch never ends, so it is checked separately below
+		if op.Method != http.MethodGet || op.Path == "/watch" || op.Path == "/requests/tail" { // streams never end; /watch is checked below
 			continue
 		}
 		id := "root"

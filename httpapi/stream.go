@@ -118,9 +118,10 @@ func (c *call) streamEvents(f watchFilter, from uint64) {
 
 // eventWriter writes server-sent events.
 type eventWriter struct {
-	w   http.ResponseWriter
-	ctl *http.ResponseController
-	buf bytes.Buffer
+	w     http.ResponseWriter
+	ctl   *http.ResponseController
+	buf   bytes.Buffer
+	noIDs bool // omit event IDs, because the stream cannot be resumed
 }
 
 // send writes and flushes events. If several events have the same index, only the last one gets an ID, so a client that
@@ -129,7 +130,7 @@ func (o *eventWriter) send(events ...event) error {
 	for i, e := range events {
 		o.buf.Reset()
 		last := i+1 == len(events) || events[i+1].index != e.index
-		if err := e.encode(&o.buf, last && e.name != api.EventEnd && e.name != api.EventCompacted); err != nil {
+		if err := e.encode(&o.buf, last && !o.noIDs && e.name != api.EventEnd && e.name != api.EventCompacted); err != nil {
 			return err
 		}
 		if i%eventsPerDeadline == 0 {

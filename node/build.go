@@ -53,6 +53,7 @@ func (n *Node) buildProxy() (err error) {
 	if pcfg.AccessLog, err = n.buildAccessLog(); err != nil {
 		return err
 	}
+	pcfg.Requests = n.buildRecent()
 	pcfg.BodyTimeout, pcfg.BodyRate = n.cfg.Limits.Body, n.cfg.Limits.BodyRate
 	pcfg.Upstream.StickyKeys, pcfg.Upstream.Files = n.stickySecrets(), fdlimit.Current()
 	if err := n.buildCertificates(); err != nil {
@@ -220,7 +221,7 @@ func (n *Node) buildAPI() (err error) {
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}
-	cfg.Dashboard, cfg.Ports = apiDashboard{n}, n.portReports
+	cfg.Dashboard, cfg.Ports, cfg.Requests = apiDashboard{n}, n.portReports, apiRequests{n}
 	if cfg.Metrics, cfg.Access.Refused, err = n.buildMetrics(); err != nil {
 		return err
 	}

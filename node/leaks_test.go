@@ -257,7 +257,7 @@ func (s *leakSearch) callEveryEndpoint() {
 		s.t.Fatal(err)
 	}
 	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
-		if operations := document.Paths[path]; operations["get"] != nil && path != "/watch" {
+		if operations := document.Paths[path]; operations["get"] != nil && path != "/watch" && path != "/requests/tail" {
 			s.read(path)
 		}
 	}

@@ -33,6 +33,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/accesslog"
 	"github.com/lbnode/lbnode/proxy/engine"
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/proxy/udp"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state/backup"
@@ -85,6 +86,7 @@ type Node struct {
 	gatePorts   gatePorts
 
 	accessLog *accesslog.Log // nil if the access log is off
+	recent    *recent.Log
 
 	files   []*reload.Files
 	reloads chan struct{}

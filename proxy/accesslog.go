@@ -18,13 +18,14 @@ type AccessLog interface {
 	Log(e Entry)
 }
 
-// Entry is one line of an access log.
+// Entry describes a finished request, or a finished connection of a stream. It is a line of the access log, a recent or
+// live request in the admin API, and the content of a span.
 type Entry struct {
 	Start              time.Time
 	Duration           time.Duration
 	Client             netip.Addr // client address; behind trusted proxies, the address that they report
 	Proto              string
-	Method, Host, Path string // as received, truncated by Clip; empty if the request could not be parsed
+	Method, Host, Path string // as received, except for Clip and LoggedPath; empty if the request could not be parsed
 	Status             int    // 0 if no response was sent
 	Result             stats.Kind
 	Reason             string // error code of a response that lbnode generated; empty for a backend's response
@@ -37,8 +38,17 @@ type Entry struct {
 	Attempts           int           // number of backends tried, including retries
 	Upstream           time.Duration // duration of the last attempt
 	FirstByte          time.Duration // time from the start of the last attempt to the response header; 0 if none arrived
+	Wait               time.Duration // time from Start to the response header, or Duration if none arrived; for TCP, the connect time
 	BytesIn, BytesOut  uint64        // sizes of the request and response bodies
 	RequestID, TraceID string        // empty if the request has none
+	Retried            Retried       // the first failed attempt; empty unless another backend was tried afterwards
+	Span               *Span         // nil unless the request is sampled for tracing
+}
+
+// Retried describes the attempt that caused a request to be retried.
+type Retried struct {
+	Backend, Address string // id and address of the backend
+	Error            string
 }
 
 // maxLogged limits the length of a client-supplied string in a log entry, and thereby the memory of the log's queue.

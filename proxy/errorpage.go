@@ -9,17 +9,13 @@ import (
 )
 
 // Reader returns the response format and the custom error page to use when sending the refusal f to the client. r is
-// the request as received.
+// the request as received. The result points into r and t.
 func (x *Exchange) Reader(f *Refusal, r *http1.Request, t *TraceContext) reply.Reader {
 	var plan *action.Plan
 	if x.Target != nil {
 		plan = x.Target.Actions
 	}
-	to := reply.Reader{Form: reply.FormOf(acceptOf(r)), Page: x.Site.Page(plan, f)}
-	if to.Wants() != reply.JSON {
-		to.RequestID, _ = t.RequestOf(r)
-	}
-	return to
+	return reply.Reader{Form: reply.FormOf(acceptOf(r)), Page: x.Site.Page(plan, f), RequestID: t.borrowID(r)}
 }
 
 // acceptOf returns the request's Accept headers, joined by commas. The result may point into the read buffer.

@@ -71,7 +71,11 @@ type Config struct {
 	// BodyRate is the minimum average upload rate in bytes per second, enforced after the first 10 seconds of waiting
 	// for the client. Zero means no minimum.
 	BodyRate  int
-	AccessLog AccessLog // may be nil
+	AccessLog AccessLog  // may be nil
+	Requests  RequestLog // may be nil
+	// Sampler selects the requests whose spans are passed to Spans. Both are nil if tracing is off.
+	Sampler *Sampler
+	Spans   SpanLog
 	// RedirectPlain redirects plaintext requests on an HTTPS port to HTTPS instead of rejecting them.
 	RedirectPlain bool
 	// IssuerKeysDir is the directory that keeps the keys of JWT issuers across restarts. If it is empty, they are not saved.
@@ -96,6 +100,8 @@ func (c Config) Validate() error {
 		return errors.New("proxy: config: Stats is nil")
 	case c.BodyTimeout < 0:
 		return errors.New("proxy: config: BodyTimeout is negative")
+	case (c.Sampler == nil) != (c.Spans == nil):
+		return errors.New("proxy: config: Sampler and Spans must be set together")
 	case c.BodyRate < 0:
 		return errors.New("proxy: config: BodyRate is negative")
 	}

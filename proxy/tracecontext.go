@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"encoding/binary"
+	"encoding/hex"
 	"math/rand/v2"
 	"strings"
 
@@ -17,11 +18,12 @@ const maxRequestID = 128
 // TraceContext handles the request id and the W3C Trace Context headers of one request. The zero value is ready to use.
 //
 // A valid X-Request-Id is forwarded unchanged. Otherwise the request gets a new id of 32 hex digits. A valid
-// traceparent is forwarded unchanged with its tracestate. Otherwise both are dropped, as the standard requires. lbnode
-// creates no spans or traces of its own.
+// traceparent is forwarded unchanged with its tracestate. Otherwise both are dropped, as the standard requires. If Sample has
+// started a span, the backend receives a traceparent with the id of that span.
 type TraceContext struct {
 	id   [32]byte
 	made bool
+	span *Span // nil unless the request is sampled
 }
 
 // ID returns the generated request id. It is created on the first call.
@@ -49,16 +51,27 @@ func hexDigits(n uint32) uint64 {
 }
 
 // RequestOf returns the request id and trace id of a request that has not been modified yet. trace is empty if the
-// request has no valid traceparent.
+// request has no valid traceparent and is not sampled.
 func (t *TraceContext) RequestOf(r *http1.Request) (id, trace string) {
 	rid, parent, _ := traceHeaders(r)
 	if rid == nil {
 		rid = t.ID()
 	}
-	if len(parent) > 0 {
+	switch {
+	case len(parent) > 0:
 		trace = string(traceID(parent))
+	case t.span != nil:
+		trace = hex.EncodeToString(t.span.Trace[:])
 	}
 	return string(rid), trace
+}
+
+// borrowID returns the request id without allocating. The result points into r or t.
+func (t *TraceContext) borrowID(r *http1.Request) string {
+	if id, _, _ := traceHeaders(r); id != nil {
+		return text(id)
+	}
+	return text(t.ID())
 }
 
 // traceHeaders returns the values of X-Request-Id and traceparent. Each is nil unless it is valid, unique and
@@ -93,7 +106,10 @@ func traceHeaders(r *http1.Request) (id, parent []byte, any bool) {
 	return id, parent, any
 }
 
-var nameRequestID = http1.NewName(HeaderRequestID)
+var (
+	nameRequestID   = http1.NewName(HeaderRequestID)
+	nameTraceparent = http1.NewName("Traceparent")
+)
 
 // Mark ensures that a request has a valid X-Request-Id before it is forwarded, and removes an invalid trace context.
 func (t *TraceContext) Mark(r *http1.Request) {
@@ -106,6 +122,10 @@ func (t *TraceContext) Mark(r *http1.Request) {
 	}
 	if parent == nil && any {
 		r.DropFunc(func(f *http1.Field) bool { return f.ID() == http1.Traceparent || f.ID() == http1.Tracestate })
+	}
+	if t.span != nil {
+		r.Drop(http1.Traceparent)
+		r.AddNamed(nameTraceparent, t.span.header[:])
 	}
 }
 

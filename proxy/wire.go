@@ -26,8 +26,11 @@ func (p *Proxy) BodyTimeout(t *route.Target) time.Duration {
 // BodyRate returns Config.BodyRate.
 func (p *Proxy) BodyRate() int { return p.cfg.BodyRate }
 
-// AccessLog returns the access log, or nil if there is none.
-func (p *Proxy) AccessLog() AccessLog { return p.cfg.AccessLog }
+// Recorder returns the Recorder for finished requests.
+func (p *Proxy) Recorder() Recorder { return Recorder{p.cfg.AccessLog, p.cfg.Requests, p.cfg.Spans} }
+
+// Sampler returns the trace sampler, or nil if tracing is off.
+func (p *Proxy) Sampler() *Sampler { return p.cfg.Sampler }
 
 // Upstream returns the configuration of backend connections.
 func (p *Proxy) Upstream() upstream.Config { return p.cfg.Upstream }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -27,6 +28,8 @@ type Fake struct {
 	ProtocolErr   error // returned by CheckProtocol
 	Removed       []string
 	Transferred   []string
+
+	Requests *recent.Log // the recent and live requests of node n1
 
 	Counters stats.Snapshot
 	Missing  []string // nodes whose counters are reported as missing
@@ -63,6 +66,7 @@ func NewFake() *Fake {
 			ID: "n1", Addr: "127.0.0.1:7946", API: "127.0.0.1:9080", Proxy: "127.0.0.1:8080", Version: "test",
 			Voter: true, Leader: true, Self: true, Status: "alive", AppliedIndex: 1,
 		}},
+		Requests: recent.New("n1"),
 		Counters: stats.Snapshot{Nodes: []string{"n1"}},
 		KeyRing:  api.ClusterKeys{Keys: []api.ClusterKey{{ID: "1badcafe", InUse: true, Nodes: []string{"n1"}, UsedBy: []string{"n1"}}}},
 		Runtimes: map[string]httpapi.BackendRuntime{}, Seen: map[string][]httpapi.Observation{},
@@ -245,7 +249,7 @@ func NewConfig(s *Store, f *Fake) httpapi.Config {
 	cfg := httpapi.DefaultConfig()
 	cfg.NodeID, cfg.Version = "n1", "test"
 	cfg.Store, cfg.Cluster, cfg.Stats, cfg.Runtime, cfg.Ready = s, f, f, f, f.Ready
-	cfg.Explain = explainer{f}
+	cfg.Explain, cfg.Requests = explainer{f}, requests{f}
 	cfg.Listeners = func() []netip.AddrPort { return nil }
 	cfg.Loads, cfg.Callbacks, cfg.Meetings = f, f, meetings{s, f}
 	cfg.Drain, cfg.Reads, cfg.Keys = drain{s, f}, f, keys{f}

@@ -44,6 +44,10 @@ func appendEntry(dst []byte, node string, e *proxy.Entry) []byte {
 	if e.Stream != "" {
 		dst = appendString(dst, "stream", e.Stream)
 	}
+	if e.Retried.Backend != "" {
+		dst = appendString(dst, "retried_backend", e.Retried.Backend)
+		dst = appendString(dst, "retried_error", e.Retried.Error)
+	}
 	return append(dst, "}\n"...)
 }
 

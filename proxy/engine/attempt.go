@@ -298,8 +298,9 @@ func (e *exchange) endAttempt(k upstream.Kind, err error) {
 	if e.tunnel.active {
 		o.Duration = -1
 	}
-	if l.engine.log != nil {
-		e.attemptTime, e.err = e.attempt.ElapsedAt(o.At), err
+	e.attemptTime, e.err = e.attempt.ElapsedAt(o.At), err
+	if k != upstream.OK {
+		e.noteFailure(attemptFailure{kind: k, err: err})
 	}
 	if e.relay != nil && e.relay.clientChosePort(k) {
 		e.attempt.Abandon()

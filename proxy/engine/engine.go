@@ -57,7 +57,8 @@ type Engine struct {
 	draining       atomic.Bool
 	lastAcceptLog  atomic.Int64 // Unix time at which an accept error was last logged
 	total          *stats.Handle
-	log            proxy.AccessLog // nil if there is no access log
+	recorder       proxy.Recorder
+	sampler        *proxy.Sampler // nil if tracing is off
 	ctx            context.Context
 	cancel         context.CancelFunc
 	wg             sync.WaitGroup // goroutines that accept, dial and run TLS handshakes
@@ -91,7 +92,8 @@ func New(cfg Config) (*Engine, error) {
 	e := &Engine{
 		cfg: cfg, connLimit: connlimit.New(cfg.Limits.Conns, cfg.Limits.ClientConns), handlers: newHandlerServer(cfg),
 		responseLimits: http1.ResponseLimits(min(int(up.MaxHeaderBytes), readSize/2)),
-		total:          cfg.Proxy.Stats().Total(), log: cfg.Proxy.AccessLog(), maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
+		total:          cfg.Proxy.Stats().Total(), recorder: cfg.Proxy.Recorder(), sampler: cfg.Proxy.Sampler(),
+		maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
 		connect: up.Names.Dialer(&net.Dialer{}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
 	}
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }

@@ -39,10 +39,11 @@ type requestState struct {
 	resent      bool          // the request has been sent to the same backend a second time
 	lastFailure upstream.Kind // how the previous attempt failed
 
-	kind        stats.Kind
-	reason      string        // error code of a response that the proxy generated
-	attemptTime time.Duration // duration of the last attempt; set only if there is an access log
-	err         error         // error of the last attempt; set only if there is an access log
+	kind         stats.Kind
+	reason       string        // error code of a response that the proxy generated
+	attemptTime  time.Duration // duration of the last attempt
+	err          error         // error of the last attempt
+	firstFailure attemptFailure
 
 	req       request
 	resp      response
@@ -101,6 +102,9 @@ func (l *loop) newExchange(c *client, head []byte) *exchange {
 	}
 	e.req.raw = append(l.bufs.get(len(head)), head...)
 	e.kind = stats.Internal
+	if s := l.engine.sampler; s != nil {
+		e.trace.Sample(r, s)
+	}
 	return e
 }
 
@@ -197,9 +201,7 @@ func (e *exchange) complete() {
 		e.core.Finish(o)
 	}
 	l.total.Record(o)
-	if log := l.engine.log; log != nil && log.Wants(e.resp.status) {
-		log.Log(e.logEntry(d))
-	}
+	e.record(d)
 	if e.login.pin != nil {
 		e.login.leavePin()
 	}

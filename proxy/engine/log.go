@@ -2,29 +2,35 @@ package engine
 
 import (
 	"cmp"
+	"strconv"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
-// logEntry returns the access log entry for a finished exchange. It parses the request head again, so that requests
-// that are not logged need not keep the parsed fields.
-func (e *exchange) logEntry(d time.Duration) proxy.Entry {
-	r := &e.loop.tmp.req
-	if e.req.reparse() != http1.OK {
-		r.Reset() // unreachable: the head was accepted before
+// record passes a finished exchange to the proxy's Recorder. d is the duration of the exchange.
+func (e *exchange) record(d time.Duration) {
+	wait := d
+	if e.resp.headAt != 0 {
+		wait = time.Duration(e.resp.headAt - e.start)
 	}
+	if e.trace.Span() != nil || e.core.Attempts() > 1 || !e.loop.engine.recorder.Ignores(e.resp.status, e.kind, wait) {
+		e.recordEntry(d, wait)
+	}
+}
+
+// recordEntry builds the entry in two steps, so that it allocates only if a consumer wants the entry.
+func (e *exchange) recordEntry(d, wait time.Duration) {
 	out := proxy.Entry{
-		Start: time.Now().Add(-d), Duration: d, Client: e.origin.Addr, Proto: "HTTP/1.1",
-		Method: string(r.Method), Host: proxy.Clip(r.Host), Path: proxy.Clip(r.Path),
-		Status: e.resp.status, Result: e.kind, Reason: e.reason, Attempts: e.core.Attempts(), Upstream: e.attemptTime, FirstByte: e.resp.firstByte, Error: proxy.ErrorText(cmp.Or(e.err, e.core.ActionError())),
-		BytesIn: e.req.bytes, BytesOut: e.resp.bytes, Frontend: e.core.Frontend, User: e.core.User(),
+		Start: e.loop.wallTime.Add(-d), Duration: d, Wait: wait, Client: e.origin.Addr, Proto: "HTTP/1.1",
+		Status: e.resp.status, Result: e.kind, Reason: e.reason, Attempts: e.core.Attempts(), Upstream: e.attemptTime, FirstByte: e.resp.firstByte,
+		BytesIn: e.req.bytes, BytesOut: e.resp.bytes, Frontend: e.core.Frontend, Span: e.trace.Span(),
 	}
 	if !out.Client.IsValid() {
 		out.Client = e.client.peer
 	}
-	out.RequestID, out.TraceID = e.trace.RequestOf(r)
 	switch {
 	case e.client.stream != nil:
 		out.Proto = protoHTTP2
@@ -40,5 +46,94 @@ func (e *exchange) logEntry(d time.Duration) proxy.Entry {
 			out.Address = e.attempt.Endpoint.HostPort
 		}
 	}
-	return out
+	e.firstFailure.addBackend(&out)
+	recorder := &e.loop.engine.recorder
+	if to := recorder.Wants(&out); to.Any() {
+		e.addRequestText(&out)
+		recorder.Log(&out, to)
+	}
+}
+
+// addRequestText sets the fields of an entry that need an allocation. It parses the request head again, so that
+// requests that are not logged need not keep the parsed fields.
+func (e *exchange) addRequestText(out *proxy.Entry) {
+	r := &e.loop.tmp.req
+	if e.req.reparse() != http1.OK {
+		r.Reset() // unreachable: the head was accepted before
+	}
+	out.Method, out.Host, out.Path = string(r.Method), proxy.Clip(r.Host), proxy.LoggedPath(r.Path)
+	out.User, out.Error = e.core.User(), proxy.ErrorText(cmp.Or(e.err, e.core.ActionError()))
+	out.RequestID, out.TraceID = e.trace.RequestOf(r)
+	e.firstFailure.addError(out)
+	if out.Span != nil {
+		out.Span.HTTPS = e.origin.TLS
+	}
+}
+
+// attemptFailure describes a failed attempt, so that the entry of a retried request can report the cause of the retry.
+type attemptFailure struct {
+	upstream *upstream.Upstream // nil if no attempt has failed
+	endpoint *upstream.Endpoint
+	err      error
+	kind     upstream.Kind
+	status   int // the status that caused the retry, or 0
+}
+
+// noteFailure remembers the failure of the current attempt, unless an earlier attempt has failed.
+func (e *exchange) noteFailure(f attemptFailure) {
+	if e.firstFailure.upstream == nil {
+		f.upstream, f.endpoint = e.attempt.Upstream, e.attempt.Endpoint
+		e.firstFailure = f
+	}
+}
+
+// addBackend adds the failed backend to the entry of a retried request.
+func (f *attemptFailure) addBackend(out *proxy.Entry) {
+	if out.Attempts < 2 || f.upstream == nil {
+		return
+	}
+	out.Retried.Backend = f.upstream.ID()
+	if f.endpoint != nil {
+		out.Retried.Address = f.endpoint.HostPort
+	}
+}
+
+// addError adds the cause of the failure to an entry for which addBackend has set a backend.
+func (f *attemptFailure) addError(out *proxy.Entry) {
+	switch {
+	case out.Retried.Backend == "":
+	case f.status != 0:
+		out.Retried.Error = "the backend responded with status " + strconv.Itoa(f.status)
+	default:
+		out.Retried.Error = cmp.Or(proxy.ErrorText(f.err), f.kind.String())
+	}
+}
+
+// record passes a finished connection to the proxy's Recorder.
+func (r *relay) record() {
+	e := r.ex
+	recorder := &e.loop.engine.recorder
+	if e.core.Attempts() <= 1 && recorder.Ignores(0, e.kind, e.resp.firstByte) {
+		return
+	}
+	d := time.Duration(e.loop.lastRead - e.start)
+	out := r.entry(r.conn.Client)
+	out.Start, out.Duration, out.Wait, out.Result, out.Reason = out.Start.Add(-d), d, e.resp.firstByte, e.kind, e.reason
+	out.Stream, out.Pool, out.Frontend, out.BytesIn, out.BytesOut = r.conn.Stream.Spec.ID, e.core.Group.Pool, e.core.Frontend, e.req.bytes, e.resp.bytes
+	out.Attempts, out.Upstream, out.FirstByte = e.core.Attempts(), e.attemptTime, e.resp.firstByte
+	if a := e.attempt; a.Upstream != nil {
+		out.Backend, out.Address = a.Upstream.ID(), r.address(a.Endpoint)
+	}
+	e.firstFailure.addBackend(&out)
+	if to := recorder.Wants(&out); to.Any() {
+		out.Error = proxy.ErrorText(e.err)
+		e.firstFailure.addError(&out)
+		recorder.Log(&out, to)
+	}
+}
+
+// newRequestID returns an id for a request that is rejected before it has an exchange.
+func newRequestID() string {
+	var t proxy.TraceContext
+	return string(t.ID())
 }

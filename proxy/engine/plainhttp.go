@@ -65,13 +65,15 @@ func (e *Engine) rejectPlainHTTP(o *sniffConn, peer netip.Addr) bool {
 		}
 	}
 	f, p := e.cfg.Proxy.RefusePlain(&r), e.cfg.Proxy
-	out := f.Append(nil, p.NodeID(), r.Verb, http1.Close)
-	body := uint64(len(f.AppendBody(nil, p.NodeID())))
+	id := newRequestID()
+	out := f.AppendTo(nil, p.NodeID(), r.Verb, http1.Close, &proxy.Reader{RequestID: id})
+	body := bodyLength(out)
 	e.total.Begin(0)
 	e.total.Record(proxy.Outcome(f.Status, f.Kind, time.Since(start), 0, body, 0))
-	if log := p.AccessLog(); log != nil && log.Wants(f.Status) {
-		log.Log(proxy.Entry{Start: start, Client: peer, Proto: "HTTP/1.1", Status: f.Status, Result: f.Kind, Reason: f.Code, BytesOut: body})
-	}
+	e.recorder.Record(&proxy.Entry{
+		Start: start, Client: peer, Proto: "HTTP/1.1", Method: string(r.Method), Host: proxy.Clip(r.Host), Path: proxy.LoggedPath(r.Path),
+		Status: f.Status, Result: f.Kind, Reason: f.Code, BytesOut: body, RequestID: id,
+	}, nil)
 	if _, err := o.Write(out); err != nil {
 		return true
 	}

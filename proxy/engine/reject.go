@@ -111,13 +111,14 @@ func (st *clientStream) rejectHead(f *proxy.Refusal) {
 // recordRejection counts and logs a request that was rejected before it had an exchange, and puts the response in scratch.out.
 func (c *client) recordRejection(f *proxy.Refusal, proto string, conn http1.Conn) {
 	l := c.loop
-	l.tmp.out = f.Append(l.tmp.out[:0], l.proxy.NodeID(), http1.OtherVerb, conn)
+	id := newRequestID()
+	l.tmp.out = f.AppendTo(l.tmp.out[:0], l.proxy.NodeID(), http1.OtherVerb, conn, &proxy.Reader{RequestID: id})
 	l.insertDate()
 	l.total.Begin(l.shard)
 	l.total.Record(proxy.Outcome(f.Status, f.Kind, 0, 0, bodyLength(l.tmp.out), l.shard))
-	if log := l.engine.log; log != nil && log.Wants(f.Status) {
-		log.Log(proxy.Entry{Start: time.Now(), Client: c.peer, Proto: proto, Status: f.Status, Result: f.Kind, Reason: f.Code, BytesOut: bodyLength(l.tmp.out)})
-	}
+	l.engine.recorder.Record(&proxy.Entry{
+		Start: time.Now(), Client: c.peer, Proto: proto, Status: f.Status, Result: f.Kind, Reason: f.Code, BytesOut: bodyLength(l.tmp.out), RequestID: id,
+	}, nil)
 }
 
 // recordMalformed counts and logs a malformed HTTP/2 request, which gets RST_STREAM instead of a response.
@@ -125,9 +126,7 @@ func (c *client) recordMalformed() {
 	l := c.loop
 	l.total.Begin(l.shard)
 	l.total.Record(proxy.Outcome(0, stats.BadRequest, 0, 0, 0, l.shard))
-	if log := l.engine.log; log != nil && log.Wants(0) {
-		log.Log(proxy.Entry{Start: time.Now(), Client: c.peer, Proto: protoHTTP2, Result: stats.BadRequest, Reason: "malformed"})
-	}
+	l.engine.recorder.Record(&proxy.Entry{Start: time.Now(), Client: c.peer, Proto: protoHTTP2, Result: stats.BadRequest, Reason: "malformed"}, nil)
 }
 
 // bodyLength returns the body size of a complete HTTP/1.1 message.

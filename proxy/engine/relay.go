@@ -285,26 +285,11 @@ func (r *relay) finish() {
 	r.conn.Finish(&e.core, o) // omit the byte counts, which were added to the stream's counters while data was copied
 	o.BytesIn, o.BytesOut = e.req.bytes, e.resp.bytes
 	l.total.Record(o)
-	if log := l.engine.log; log != nil && log.Wants(e.resp.status) {
-		log.Log(r.logEntry())
-	}
+	r.record()
 	l.timers.drop(&r.keepAliveTimer)
 	c.ex = nil
 	e.recycle()
 	c.close()
-}
-
-func (r *relay) logEntry() proxy.Entry {
-	e := r.ex
-	d := time.Duration(e.loop.lastRead - e.start)
-	out := r.entry(r.conn.Client)
-	out.Start, out.Duration, out.Result, out.Reason, out.Error = out.Start.Add(-d), d, e.kind, e.reason, proxy.ErrorText(e.err)
-	out.Stream, out.Pool, out.Frontend, out.BytesIn, out.BytesOut = r.conn.Stream.Spec.ID, e.core.Group.Pool, e.core.Frontend, e.req.bytes, e.resp.bytes
-	out.Attempts, out.Upstream, out.FirstByte = e.core.Attempts(), e.attemptTime, e.resp.firstByte
-	if a := e.attempt; a.Upstream != nil {
-		out.Backend, out.Address = a.Upstream.ID(), r.address(a.Endpoint)
-	}
-	return out
 }
 
 // entry returns an access log entry with the fields that are known before the connection is routed.

@@ -236,11 +236,9 @@ func (e *Engine) rejectUnmatched(s *streamClient) {
 	f := proxy.RefuseNoStream
 	e.total.Begin(0)
 	e.total.Record(stats.Outcome{Status: f.Status, Kind: f.Kind, Duration: -1, End: time.Now()})
-	if e.log != nil && e.log.Wants(f.Status) {
-		entry := s.entry(s.client())
-		entry.Result, entry.Reason = f.Kind, f.Code
-		e.log.Log(entry)
-	}
+	entry := s.entry(s.client())
+	entry.Result, entry.Reason = f.Kind, f.Code
+	e.recorder.Record(&entry, nil)
 	e.dropStreamClient(s)
 }
 

@@ -22,6 +22,7 @@ type response struct {
 	started   bool // the final head has been written to the client
 	interim   int  // number of 1xx responses so far
 	firstByte time.Duration
+	headAt    int64        // loop time at which the final head arrived; 0 before
 	fault     http1.Reason // the parse error in a response head that was repaired
 
 	body    http1.Body
@@ -139,7 +140,7 @@ func (resp *response) parseHead(b []byte) (int, bool) {
 func (resp *response) recordHead(r *http1.Response) {
 	e := resp.ex
 	bc := e.backend
-	resp.firstByte = e.attempt.ElapsedAt(e.loop.wallTime)
+	resp.firstByte, resp.headAt = e.attempt.ElapsedAt(e.loop.wallTime), e.loop.lastRead
 	resp.reusable = r.KeepAlive() && resp.fault == http1.OK && e.req.done && len(bc.unsent) == 0 // do not reuse the connection after an early response; the backend may close it
 	if d, ok := r.KeepAliveTimeout(); ok {
 		bc.endpoint.RecordKeepAlive(d)

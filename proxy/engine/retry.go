@@ -26,6 +26,7 @@ func (e *exchange) retryAfterStatus(status int) bool {
 		return false
 	}
 	e.inAttempt = false
+	e.noteFailure(attemptFailure{status: status})
 	e.attempt.End(upstream.Outcome{Status: status, FirstByte: e.attempt.Elapsed(), BytesIn: e.req.bytes})
 	e.closeBackend() // discards the rest of the response
 	e.lastFailure = upstream.Reset

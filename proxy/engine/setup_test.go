@@ -9,6 +9,7 @@ import (
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
+	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -37,6 +38,7 @@ func proxyOf(t testing.TB, v *viewtest.Builder, change ...func(*proxy.Config)) *
 	}
 	cfg := proxy.DefaultConfig()
 	cfg.NodeID, cfg.Logger, cfg.Stats = "n", slog.New(slog.DiscardHandler), reg
+	cfg.Requests = recent.New(cfg.NodeID) // a node always has this log, so the allocation tests and benchmarks include it
 	for _, f := range change {
 		f(&cfg)
 	}

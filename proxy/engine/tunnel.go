@@ -30,7 +30,7 @@ func (t *tunnel) start(b []byte, n int) {
 		e.fail(upstream.BadResponse, errEarlySwitch)
 		return
 	}
-	e.resp.firstByte = e.attempt.Elapsed()
+	e.resp.firstByte, e.resp.headAt = e.attempt.Elapsed(), e.loop.lastRead
 	e.resp.status, e.resp.started, t.active = 101, true, true
 	e.kind = upstream.OK.Stats()
 	e.totalTimer.deadline, e.idleTimer.deadline = 0, 0 // the request timeouts do not apply to an upgraded connection

@@ -35,7 +35,7 @@ func (l entries) next(t *testing.T) proxy.Entry {
 		if (e.Attempts > 0) != (e.Upstream > 0) {
 			t.Errorf("entry = %+v: time is spent on backends exactly if there are attempts", e)
 		}
-		e.Start, e.Duration, e.Upstream, e.FirstByte = time.Time{}, 0, 0, 0
+		e.Start, e.Duration, e.Upstream, e.FirstByte, e.Wait = time.Time{}, 0, 0, 0, 0
 		return e
 	case <-time.After(testTimeout):
 		t.Fatal("no entry came")
@@ -83,7 +83,7 @@ func testAccessLog(t *testing.T, mk New) {
 		t.Errorf("entry of a refused method = %+v", e)
 	}
 	w.dial().send("GET / HTTP/1.1\r\n\r\n").want(400, "*")
-	if e := log.next(t); e.Status != 400 || e.Reason != "missing_host" || e.Result != stats.BadRequest || e.Client != addr || e.Method+e.Host+e.Path+e.RequestID != "" {
+	if e := log.next(t); e.Status != 400 || e.Reason != "missing_host" || e.Result != stats.BadRequest || e.Client != addr || e.Method+e.Host+e.Path != "" || len(e.RequestID) != madeSize {
 		t.Errorf("entry of a refused head = %+v", e)
 	}
 }

@@ -213,6 +213,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"backend_tls", testBackendTLS},
 		{"access_log", testAccessLog},
 		{"trail", testTrail},
+		{"spans", testSpans},
 		{"accounting", testAccounting},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -71,7 +71,7 @@ func (f *Refusal) appendBody(dst []byte, node string, r *Reader) []byte {
 	case f.bare():
 		return append(dst, f.Own...)
 	case form == JSON:
-		return f.AppendBody(dst, node)
+		return f.appendProblem(dst, node, r.RequestID)
 	case form == Text:
 		dst = strconv.AppendInt(dst, int64(f.Status), 10)
 		dst = append(append(append(dst, ' '), reason(f.Status)...), '\n')

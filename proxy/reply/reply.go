@@ -69,6 +69,11 @@ func (f *Refusal) AppendBody(dst []byte, node string) []byte {
 	if f.bare() {
 		return append(dst, f.Own...)
 	}
+	return f.appendProblem(dst, node, "")
+}
+
+// appendProblem appends the JSON problem document for f. requestID must be visible ASCII, and is omitted if it is empty.
+func (f *Refusal) appendProblem(dst []byte, node, requestID string) []byte {
 	dst = append(dst, `{"type":"about:blank","title":`...)
 	dst = strconv.AppendQuote(dst, http.StatusText(f.Status))
 	dst = append(dst, `,"status":`...)
@@ -79,6 +84,9 @@ func (f *Refusal) AppendBody(dst []byte, node string) []byte {
 	dst = strconv.AppendQuote(dst, f.Detail)
 	dst = append(dst, `,"node":`...)
 	dst = strconv.AppendQuote(dst, node)
+	if requestID != "" {
+		dst = strconv.AppendQuote(append(dst, `,"request_id":`...), requestID)
+	}
 	return append(dst, "}\n"...)
 }
 

@@ -200,16 +200,16 @@ func (s *session) finish(r result) {
 	s.conn.Finish(&s.exchange, o) // omit the byte counts, which were added to the stream's counters for each datagram
 	o.BytesIn, o.BytesOut = s.bytesIn, s.bytesOut.Load()
 	s.proxy.Stats().Total().Record(o)
-	log := s.proxy.AccessLog()
-	if log == nil || !log.Wants(r.status) {
+	recorder := s.proxy.Recorder()
+	if recorder.Ignores(0, r.kind, 0) {
 		return
 	}
 	e := proxy.Entry{
 		Start: s.start, Duration: time.Since(s.start), Client: s.conn.Client, Proto: "UDP", Stream: s.spec.ID, Pool: s.exchange.Group.Pool,
-		Result: r.kind, Reason: r.reason, Error: proxy.ErrorText(s.err), Attempts: s.exchange.Attempts(), BytesIn: o.BytesIn, BytesOut: o.BytesOut,
+		Result: r.kind, Reason: r.reason, Attempts: s.exchange.Attempts(), BytesIn: o.BytesIn, BytesOut: o.BytesOut,
 	}
 	if s.attempt.Upstream != nil && s.spec.Responses != 0 {
 		e.Backend, e.Address = s.attempt.Upstream.ID(), s.backendAddress()
 	}
-	log.Log(e)
+	recorder.Record(&e, s.err)
 }

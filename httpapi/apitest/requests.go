@@ -1,0 +1,24 @@
+package apitest
+
+import (
+	"context"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/proxy/recent"
+)
+
+// requests is a fake httpapi.Requests that queries Fake.Requests. It reports dead members as missing.
+type requests struct{ f *Fake }
+
+func (r requests) Query(ctx context.Context, q recent.Query) ([]recent.Result, []api.MissingNode) {
+	var missing []api.MissingNode
+	_, dead := explainer(r).Explain(ctx, api.ExplainedRequest{}, true)
+	for _, id := range dead {
+		missing = append(missing, api.MissingNode{Node: id, Reason: "the node is down"})
+	}
+	result, err := r.f.Requests.Query(q)
+	if err != nil {
+		return nil, append([]api.MissingNode{{Node: result.Node, Reason: err.Error()}}, missing...)
+	}
+	return []recent.Result{result}, missing
+}

@@ -1,0 +1,61 @@
+/requests:
+  get:
+    operationId: listRequests
+    tags: [observability]
+    summary: List recent failed and slow requests of all nodes
+    description: |
+      Each node retains its recent requests in memory, except those with the outcome `ok`. A request must match every filter.
+      The viewer role does not see clients, paths or users. A token that is restricted to pools sees only their requests.
+    parameters:
+      - &node {name: node, in: query, schema: {type: string}, description: "The id of the node that served the request."}
+      - &route {name: route, in: query, schema: {type: string}, description: "The id of a route."}
+      - &stream {name: stream, in: query, schema: {type: string}, description: "The id of a stream."}
+      - &frontend {name: frontend, in: query, schema: {type: string}, description: "The id of a frontend."}
+      - &pool {name: pool, in: query, schema: {type: string}, description: "The id of a pool."}
+      - &backend {name: backend, in: query, schema: {type: string}, description: "The id or address of the last backend that was tried, or of the backend that caused a retry."}
+      - &host {name: host, in: query, schema: {type: string}, description: "A host name. Without a port, it matches every port."}
+      - &path {name: path, in: query, schema: {type: string}, description: "A path prefix. It requires the operator role."}
+      - &client {name: client, in: query, schema: {type: string}, description: "An IP address or CIDR prefix. It requires the operator role."}
+      - &status {name: status, in: query, schema: {type: string}, description: "Comma-separated status codes and classes, such as 429,5xx. The status 0 means that no response was sent."}
+      - &outcome {name: outcome, in: query, schema: {type: string}, description: "A comma-separated list of failed, rejected, client_error, aborted, retried, slow and ok."}
+      - &result {name: result, in: query, schema: {type: string}, description: "A comma-separated list of the error kinds in GET /stats, such as connect_failed."}
+      - &min_duration {name: min_duration, in: query, schema: {type: string}, description: "The minimum duration of the whole request, such as 500ms."}
+      - &request_id {name: request_id, in: query, schema: {type: string}, description: "The id from an error response or the X-Request-Id header. Clients can choose ids, so several requests may match."}
+      - &trace_id {name: trace_id, in: query, schema: {type: string}, description: "The trace id from the traceparent header."}
+      - {name: since, in: query, schema: {type: string}, description: "The maximum time since the request ended, such as 10m."}
+      - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}, description: The maximum number of requests.}
+    responses:
+      "200":
+        description: The matching requests, and the nodes that did not respond
+        headers: &headers
+          X-Request-Id: {$ref: "#/components/headers/RequestId"}
+          X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+          X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+          X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+          X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Requests"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "500": {$ref: "#/components/responses/Internal"}
+/requests/tail:
+  get:
+    operationId: tailRequests
+    tags: [observability]
+    summary: Stream the requests of all nodes as server-sent events
+    description: |
+      The stream begins with `start` (TailStart) and sends `request` (Request) for each matching request that ends, including
+      successful ones. It sends `dropped` (TailDropped) if a node has more requests than the stream can deliver, and `missing`
+      (TailMissing) when a node stops or resumes reporting. It ends with `end` (WatchEnd) if the node stops or the token is revoked.
+
+      A keep-alive comment is sent every 15 seconds. Events have no IDs, and a tail cannot be resumed. Roles apply as in GET /requests.
+    parameters: [*node, *route, *stream, *frontend, *pool, *backend, *host, *path, *client, *status, *outcome, *result, *min_duration, *request_id, *trace_id]
+    responses:
+      "200":
+        description: The event stream, which stays open until the client disconnects
+        headers: *headers
+        content:
+          text/event-stream:
+            schema: {type: string}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "500": {$ref: "#/components/responses/Internal"}

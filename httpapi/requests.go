@@ -1,0 +1,71 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/proxy/recent"
+	"github.com/lbnode/lbnode/state"
+)
+
+// Requests provides the recent and live requests of the cluster's nodes.
+type Requests interface {
+	// Query sends q to every node and blocks until the nodes respond or time out. It returns the results and the nodes
+	// that gave no result, both sorted by node ID.
+	Query(ctx context.Context, q recent.Query) ([]recent.Result, []api.MissingNode)
+}
+
+func requestEndpoints() []endpoint {
+	return []endpoint{
+		{method: http.MethodGet, path: "/requests", allowUnjoined: true, params: append(requestFilterParams(), paramSince, paramLimit), handle: listRequests},
+		{method: http.MethodGet, path: "/requests/tail", allowUnjoined: true, params: requestFilterParams(), handle: tailRequests},
+	}
+}
+
+// listRequests handles GET /requests.
+func listRequests(c *call) (response, error) {
+	f, err := c.requestFilter()
+	if err != nil {
+		return response{}, err
+	}
+	n, given, err := c.params.number(paramLimit, 1, api.MaxRequestLimit)
+	if err != nil {
+		return response{}, err
+	}
+	limit := api.DefaultRequestLimit
+	if given {
+		limit = int(n)
+	}
+	results, missing := c.s.cfg.Requests.Query(c.r.Context(), recent.Query{Filter: f, Limit: limit + 1}) // the extra request shows whether there are more
+	all := c.caller.mergeRequests(results)
+	slices.Reverse(all)
+	return response{body: api.Requests{
+		Requests: all[:min(limit, len(all))], More: len(all) > limit, Redacted: !c.caller.seesClients(), Missing: append([]api.MissingNode{}, missing...),
+	}}, nil
+}
+
+// seesClients reports whether the principal may see the client addresses, paths and user names of requests.
+func (p principal) seesClients() bool { return p.has(state.RoleOperator) }
+
+// mergeRequests returns the requests of all nodes in the order in which they ended, without the fields that the
+// principal may not see.
+func (p principal) mergeRequests(results []recent.Result) []api.Request {
+	all := []api.Request{}
+	for _, r := range results {
+		all = append(all, r.Requests...)
+	}
+	slices.SortStableFunc(all, func(a, b api.Request) int { return a.End().Compare(b.End()) })
+	if p.seesClients() {
+		return all
+	}
+	for i := range all {
+		r := &all[i]
+		r.Client, r.Path, r.User = "", "", ""
+		if r.Outcome != api.RequestFailed || r.Attempts == 0 { // errors from clients and logins can contain addresses and user names
+			r.Error = ""
+		}
+	}
+	return all
+}

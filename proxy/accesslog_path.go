@@ -1,0 +1,39 @@
+package proxy
+
+import "strings"
+
+// redacted replaces a credential in a logged path.
+const redacted = "REDACTED"
+
+// LoggedPath returns a copy of a request's path for an Entry. It truncates the path like Clip, and replaces the
+// credentials that it recognizes: JSON Web Tokens, path parameters such as ";jsessionid=", a query string whose question
+// mark was escaped, and the tokens in lbnode's BigBlueButton callback URLs and recording links.
+func LoggedPath(raw []byte) string {
+	path := Clip(raw)
+	for _, before := range [...]string{"%3F", "%3f", "/-/callbacks/", "/-/recordings/link/"} {
+		if i := strings.Index(path, before); i >= 0 {
+			path = path[:i+len(before)] + redacted
+		}
+	}
+	if !strings.Contains(path, ";") && !strings.Contains(path, jsonInBase64) {
+		return path
+	}
+	segments := strings.Split(path, "/")
+	for i, s := range segments {
+		if name, params, ok := strings.Cut(s, ";"); ok && strings.Contains(params, "=") {
+			s = name + ";" + redacted
+		}
+		if at := strings.Index(s, jsonInBase64); at >= 0 && strings.LastIndexByte(s, '.')-at >= minTokenHeader {
+			s = s[:at] + redacted
+		}
+		segments[i] = s
+	}
+	return Clip(strings.Join(segments, "/"))
+}
+
+const (
+	// jsonInBase64 is how a base64-encoded JSON object begins, and therefore every JSON Web Token.
+	jsonInBase64 = "eyJ"
+	// minTokenHeader is the length of the shortest encoded token header, {"alg":"none"}.
+	minTokenHeader = 19
+)

@@ -1,0 +1,136 @@
+package recent
+
+import (
+	"container/heap"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/proxy"
+)
+
+const (
+	maxEntries      = 4096 // the number of requests that a node retains
+	maxGroupEntries = 256  // the number of requests that a group retains
+	maxAge          = 24 * time.Hour
+	expireInterval  = time.Minute
+)
+
+// groupKey identifies the requests that share one part of the store.
+type groupKey struct {
+	route, stream, pool string
+	class               proxy.Class
+}
+
+func keyOf(e *proxy.Entry) groupKey { return groupKey{e.Route, e.Stream, e.Pool, e.Class()} }
+
+// group holds the retained requests that have the same key.
+type group struct {
+	key     groupKey
+	entries []*proxy.Entry // oldest first; never empty
+	index   int            // the position in store.largest
+}
+
+// store holds the retained requests. Entries are immutable, so a query holds the lock only to copy pointers.
+type store struct {
+	mu      sync.Mutex
+	groups  map[groupKey]*group
+	largest groupHeap
+	size    int
+	expired time.Time // when expire last scanned the groups
+}
+
+// add stores e, and evicts a request if e's group or the store is full.
+func (s *store) add(e *proxy.Entry) {
+	key := keyOf(e)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.expire(endOf(e))
+	s.size++
+	g := s.groups[key]
+	if g == nil {
+		g = &group{key: key, entries: []*proxy.Entry{e}}
+		s.groups[key] = g
+		heap.Push(&s.largest, g)
+	} else {
+		g.entries = append(g.entries, e)
+		heap.Fix(&s.largest, g.index)
+	}
+	if s.size > maxEntries || len(g.entries) > maxGroupEntries {
+		s.evictOldest(s.largest[0])
+	}
+}
+
+// evictOldest removes the oldest request of g, and removes g if it becomes empty.
+func (s *store) evictOldest(g *group) {
+	s.size--
+	if len(g.entries) == 1 {
+		heap.Remove(&s.largest, g.index)
+		delete(s.groups, g.key)
+		return
+	}
+	g.entries[0], g.entries = nil, g.entries[1:]
+	heap.Fix(&s.largest, g.index)
+}
+
+// expire removes the requests that are older than maxAge. It scans the groups at most once per expireInterval.
+func (s *store) expire(now time.Time) {
+	if now.Sub(s.expired) < expireInterval {
+		return
+	}
+	s.expired = now
+	for key, g := range s.groups {
+		for s.groups[key] != nil && now.Sub(endOf(g.entries[0])) > maxAge {
+			s.evictOldest(g)
+		}
+	}
+}
+
+// find returns up to limit requests that match f. The request that ended last comes first.
+func (s *store) find(f *Filter, limit int, now time.Time) []*proxy.Entry {
+	all := make([]*proxy.Entry, 0, maxEntries)
+	s.mu.Lock()
+	s.expire(now)
+	for _, g := range s.largest {
+		all = append(all, g.entries...)
+	}
+	s.mu.Unlock()
+	all = slices.DeleteFunc(all, func(e *proxy.Entry) bool {
+		return !f.matches(e) || f.MaxAge > 0 && now.Sub(endOf(e)) > f.MaxAge
+	})
+	slices.SortFunc(all, func(a, b *proxy.Entry) int { return endOf(b).Compare(endOf(a)) })
+	return all[:min(len(all), max(limit, 0))]
+}
+
+// groupHeap implements heap.Interface. Its first group is the largest. Among groups of equal size, it is the group with
+// the oldest request.
+type groupHeap []*group
+
+func (h groupHeap) Len() int { return len(h) }
+
+func (h groupHeap) Less(i, j int) bool {
+	a, b := h[i].entries, h[j].entries
+	if len(a) != len(b) {
+		return len(a) > len(b)
+	}
+	return endOf(a[0]).Before(endOf(b[0]))
+}
+
+func (h groupHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *groupHeap) Push(x any) {
+	if g, ok := x.(*group); ok {
+		g.index = len(*h)
+		*h = append(*h, g)
+	}
+}
+
+func (h *groupHeap) Pop() any {
+	last := len(*h) - 1
+	g := (*h)[last]
+	(*h)[last], *h = nil, (*h)[:last]
+	return g
+}
