@@ -41,14 +41,14 @@ func proxyImports() []proxyImport {
 func (a *app) importProxyCmd(p proxyImport) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: p.name + " FILE...", Short: "Import the configuration of " + p.title, Args: cobra.ArbitraryArgs,
-		Long: fmt.Sprintf(`Import the backends, pools, routes and certificates of a %[1]s configuration as one change.
+		Long: fmt.Sprintf(`Import the backends, pools, routes, streams and certificates from the configuration of %[1]s as one change.
 
   lbctl import %[2]s --dry %[3]s                  # show what would change
   lbctl import %[2]s --out lb.yaml %[3]s          # write a file to edit and apply
   lbctl import %[2]s --confirm-within 5m %[3]s
 
 The report lists the lines that were skipped or behave differently, what to do about them, and the settings for each node.
-If a line that could affect access cannot be translated, the affected routes are locked and the report shows how to unlock them.
+If a line that could affect access cannot be translated, the affected routes or streams are locked and the report shows how to unlock them.
 You can repeat the import, since objects that already match are left unchanged. See docs/guides/import.md.`, p.title, p.name, p.files),
 	}
 	out := cmd.Flags().String("out", "", "write the configuration to this file for lbctl apply, instead of applying it; - means standard output")
@@ -125,7 +125,11 @@ func (a *app) writePlan(plan *importer.Plan, path string) error {
 	if err := os.WriteFile(path, text.Bytes(), 0o600); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stdout, "wrote %s with %s, %s and %s; the cluster was not changed\n", sanitize(path), count(len(plan.Pools), "pool"), count(len(plan.Backends), "backend"), count(len(plan.Routes), "route"))
+	rest := " and " + count(len(plan.Routes), "route")
+	if len(plan.Streams) > 0 {
+		rest = ", " + count(len(plan.Routes), "route") + " and " + count(len(plan.Streams), "stream")
+	}
+	fmt.Fprintf(a.stdout, "wrote %s with %s, %s%s; the cluster was not changed\n", sanitize(path), count(len(plan.Pools), "pool"), count(len(plan.Backends), "backend"), rest)
 	_, err = a.stdout.Write(notes.Bytes())
 	return err
 }
@@ -149,7 +153,7 @@ func (a *app) applyPlan(cmd *cobra.Command, plan *importer.Plan, within time.Dur
 			return err
 		}
 	}
-	if len(plan.Routes) > 0 {
+	if len(plan.Routes)+len(plan.Streams) > 0 {
 		err = a.applyDocument(cmd.Context(), body, q)
 	} else {
 		a.notef("these files contain nothing that can be imported")

@@ -41,7 +41,7 @@ type builder struct {
 	files Files
 	plan  Plan
 
-	pools, backends, certificates, networks, listeners ids
+	pools, backends, certificates, networks, listeners, streams ids
 
 	places       map[string]Place      // where each backend and pool is defined, for the report
 	prefixes     map[string]Place      // the first configuration line that uses each path prefix
@@ -52,12 +52,19 @@ type builder struct {
 	addressLocks map[*lock]bool // 403 blocks on internal-only sites, which binding the site to a listener can lift
 	lockOf       map[lock]*lock
 	lists        map[listKey][]string // network object IDs that replace each long address list
+
+	streamPorts []streamPort
+	streamLocks [][]*lock               // the locks of each stream in the plan
+	keptPools   map[string]bool         // pools that stay in the plan although nothing uses them
+	ownHTTPS    map[string]bool         // the original proxy's HTTPS ports, by [localAddress]
+	outerPorts  map[string][]*outerPort // the TCP ports that forward to each entry of ownHTTPS
 }
 
 func newBuilder(ctx context.Context, files Files) *builder {
 	return &builder{
 		algebra: algebra{budget: budget{canceled: ctx.Err}, regexps: map[string]*regexp.Regexp{}, sizes: map[string]int{}, compared: map[string]regions{}},
 		files:   files, pools: newIDs(), backends: newIDs(), certificates: newIDs(), networks: newIDs(), listeners: newIDs(),
+		streams: newIDs(), keptPools: map[string]bool{}, ownHTTPS: map[string]bool{}, outerPorts: map[string][]*outerPort{},
 		hostsOf: map[listener][]string{}, boundTo: map[int][]string{}, addressLocks: map[*lock]bool{},
 		places: map[string]Place{}, prefixes: map[string]Place{}, lockOf: map[lock]*lock{}, lists: map[listKey][]string{},
 	}
@@ -117,14 +124,20 @@ func (b *builder) anyPool(at Place) string {
 	return b.plan.Pools[0].ID
 }
 
-// dropUnused removes the pools that no route uses, with their backends.
+// dropUnused removes the pools that no route or stream uses, with their backends.
 func (b *builder) dropUnused() {
-	used := map[string]bool{}
+	used := maps.Clone(b.keptPools)
+	for _, s := range b.plan.Streams {
+		used[s.BackendPool] = true
+	}
 	for _, r := range b.plan.Routes {
 		used[r.BackendPool] = true
 		if r.Mirror != nil {
 			used[r.Mirror.Pool] = true
 		}
+	}
+	for _, p := range b.plan.Pools { // a fallback pool follows the pool that uses it
+		used[p.Fallback] = used[p.Fallback] || used[p.ID]
 	}
 	b.plan.Pools = slices.DeleteFunc(b.plan.Pools, func(p api.PoolInput) bool {
 		if !used[p.ID] {
@@ -214,7 +227,7 @@ func (b *builder) expressionSize(r *api.RouteInput) (size int) {
 }
 
 // validate returns the errors that a node would find in an object.
-func validate[T api.RouteInput | api.PoolInput | api.BackendInput](b *builder, kind state.Kind, o T) []state.FieldError {
+func validate[T api.RouteInput | api.StreamInput | api.PoolInput | api.BackendInput](b *builder, kind state.Kind, o T) []state.FieldError {
 	raw, err := json.Marshal(o)
 	if err != nil {
 		return []state.FieldError{{Message: err.Error()}}

@@ -12,12 +12,13 @@ import (
 // haproxy holds the state of an HAProxy import.
 type haproxy struct {
 	*builder
-	global    []rule // rules that block the routes of every frontend and backend section
-	proxies   []*proxy
-	backend   map[string]*proxy // backend and listen sections by name
-	crtBase   string
-	resolvers map[string]string // the first name server of each resolvers section
-	assigned  map[string]int    // how many lines set each variable
+	global      []rule // rules that block the routes of every frontend and backend section
+	proxies     []*proxy
+	backend     map[string]*proxy // backend and listen sections by name
+	crtBase     string
+	skipsVerify bool              // whether backend certificates are accepted without verification by default
+	resolvers   map[string]string // the first name server of each resolvers section
+	assigned    map[string]int    // how many lines set each variable
 }
 
 // line is a directive with its arguments.
@@ -254,6 +255,8 @@ func (h *haproxy) globalLine(l line) {
 		h.add(OnNodes, l.at, "to keep this limit, start each node with --max-connections %s (default 100000)", l.word(1))
 	case "log":
 		h.add(OnNodes, l.at, accessLogAdvice)
+	case "ssl-server-verify":
+		h.skipsVerify = l.word(1) == "none"
 	case "crt-base":
 		h.crtBase = l.word(1)
 	default:

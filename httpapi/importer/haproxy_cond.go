@@ -141,7 +141,8 @@ func (h *haproxy) mergeAlternatives(either []literal) (out []literal) {
 var predefined = map[string]string{
 	"TRUE": "always_true", "FALSE": "always_false", "HTTP": "always_true", "HTTP_URL_ABS": "always_false", "HTTP_URL_SLASH": "always_true",
 	"METH_GET": "method GET HEAD", "METH_HEAD": "method HEAD", "METH_POST": "method POST", "METH_PUT": "method PUT", "METH_DELETE": "method DELETE",
-	"METH_OPTIONS": "method OPTIONS", "METH_CONNECT": "method CONNECT", "METH_TRACE": "method TRACE", "LOCALHOST": "src 127.0.0.0/8 ::1",
+	"METH_OPTIONS": "method OPTIONS", "METH_CONNECT": "method CONNECT", "METH_TRACE": "method TRACE", "WAIT_END": "wait_end",
+	"LOCALHOST": "src 127.0.0.0/8 ::1",
 }
 
 // acl returns the conditions of a named ACL. The ACL matches if any of them is true.
@@ -154,7 +155,7 @@ func (h *haproxy) acl(p *proxy, at Place, name string) (either []literal) {
 	}
 	switch {
 	case p.acls[name] != nil:
-	case predefined[name] != "":
+	case predefined[name] != "" && (p.tcp == nil || !strings.HasPrefix(name, "HTTP")): // streams cannot detect HTTP
 		either = h.parseTest(p, at, strings.Fields(predefined[name]))
 	default:
 		either = []literal{{unknown: fmt.Sprintf("the importer does not recognize the ACL %.60s", name)}}

@@ -63,6 +63,9 @@ func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 	if len(words) == 0 {
 		reject(at, "the condition is empty")
 	}
+	if p.tcp != nil {
+		return p.tcp.parseTest(p, at, words)
+	}
 	h.spend(costRoute + line{words: words}.cost())
 	unknown := func(format string, args ...any) []literal { return []literal{{unknown: fmt.Sprintf(format, args...)}} }
 	if slices.ContainsFunc(words, unsetVariable.MatchString) {

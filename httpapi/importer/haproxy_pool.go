@@ -76,7 +76,7 @@ func (h *haproxy) balance(b *proxy, p *api.PoolInput) {
 
 // sticky translates session persistence.
 func (h *haproxy) sticky(b *proxy, p *api.PoolInput) {
-	if l := b.set["stick"]; l.word(0) == "stick" && l.word(1) == "on" && l.word(2) == "src" {
+	if l := b.set["stick"]; l.word(0) == "stick" && l.word(2) == "src" {
 		h.add(Differs, l.at, "the pool hashes the client's address instead of using a stick table")
 		p.Algorithm = "ip_hash"
 	} else if l.words != nil {
@@ -115,28 +115,40 @@ func (s *server) option(name string) string {
 	return ""
 }
 
-func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
-	name, address, options := l.word(1), l.word(2), l.rest(3)
+// serverAddress returns the host and the port of a server line. The port is empty if the line has none.
+func serverAddress(l line) (host, port string) {
+	address := trimFamily(l.word(2))
 	if l.words[0] == "server-template" {
-		address, options = l.word(3), l.rest(4)
+		address = trimFamily(l.word(3))
+	}
+	if k := strings.LastIndexByte(address, ':'); k >= 0 && (strings.Count(address, ":") == 1 || strings.Contains(address, "]:")) {
+		return address[:k], address[k+1:]
+	}
+	return address, ""
+}
+
+// unsupportedServerOptions lists the server options that change how a server is checked or used, and that have no
+// equivalent in lbnode.
+var unsupportedServerOptions = strings.Fields(`track agent-check observe addr on-marked-up source socks4 redir namespace`)
+
+func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
+	name, options := l.word(1), l.rest(3)
+	if l.words[0] == "server-template" {
+		options = l.rest(4)
 	}
 	h.spendAt(l.at, costRoute+costVisit*len(b.defaultServer))
 	s := server{at: l.at, words: slices.Concat(b.defaultServer, options)}
 	s.tls = slices.Contains(s.words, "ssl") && !slices.Contains(options, "no-ssl")
 	s.check = slices.Contains(s.words, "check") && !slices.Contains(options, "no-check")
-	address = strings.TrimPrefix(strings.TrimPrefix(address, "ipv4@"), "ipv6@")
-	k := strings.LastIndexByte(address, ':')
-	host, port := address, ""
-	if k >= 0 && (strings.Count(address, ":") == 1 || strings.Contains(address, "]")) {
-		host, port = address[:k], address[k+1:]
-	}
+	host, port := serverAddress(l)
+	address := strings.TrimSuffix(host+":"+port, ":")
 	if port == "" && len(front.binds) == 1 {
 		port = strconv.Itoa(front.binds[0].port) // for a server without a port, HAProxy uses the frontend's port
 	}
 	if strings.HasPrefix(host, "_") && port == "" { // an SRV name; the records supply the real port
 		port = "1"
 	}
-	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 || !isHost(host) {
+	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 || port[0] == '+' || !isHost(host) {
 		h.add(LeftOut, l.at, "%q is not a valid HOST:PORT. Correct the address, or run lbctl add backend HOST:PORT --pool %s", address, b.pool)
 		return s, false
 	} else if s.in.Address = hostPort(host, n); s.tls {
@@ -158,6 +170,11 @@ func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
 	s.in.Backup = slices.Contains(s.words, "backup")
 	if slices.Contains(s.words, "disabled") && !slices.Contains(options, "enabled") {
 		s.in.AdminState = "stopped"
+	}
+	for _, name := range unsupportedServerOptions {
+		if slices.Contains(s.words, name) {
+			h.add(LeftOut, l.at, "the server option %s is not supported", name)
+		}
 	}
 	if s.option("crt") != "" {
 		h.add(LeftOut, l.at, "the client certificate for backends is not imported. Run lbctl add certificate ID --cert-file %s, then lbctl set pool %s --tls-client-certificate ID", s.option("crt"), b.pool)
@@ -207,11 +224,18 @@ func present(name string) func(server) string {
 
 // connectionSettings translates the server options that configure connections to the backends.
 func (h *haproxy) connectionSettings(b *proxy, p *api.PoolInput, servers []server) {
+	p.CloseOnDown = h.commonValue(servers, "on-marked-down", option("on-marked-down")) == "shutdown-sessions"
 	switch {
+	case h.commonValue(servers, "the PROXY header", present("send-proxy-v2-ssl"))+h.commonValue(servers, "the PROXY header", present("send-proxy-v2-ssl-cn")) != "":
+		p.ProxyProtocol = "v2"
+		h.add(Differs, servers[0].at, "the PROXY header does not describe the client's TLS session")
 	case h.commonValue(servers, "the PROXY header", present("send-proxy-v2")) != "":
 		p.ProxyProtocol = "v2"
 	case h.commonValue(servers, "the PROXY header", present("send-proxy")) != "":
 		p.ProxyProtocol = "v1"
+	}
+	if p.ProxyProtocol != "" && p.Health.Port != 0 && !slices.Contains(servers[0].words, "check-send-proxy") {
+		h.add(Differs, servers[0].at, "health checks send the PROXY header too, even to another port")
 	}
 	if d, ok := parseDuration(h.commonValue(servers, "slowstart", option("slowstart")), time.Millisecond); ok && d > 0 {
 		p.SlowStart = formatTimeout(d)
@@ -226,16 +250,20 @@ func (h *haproxy) connectionSettings(b *proxy, p *api.PoolInput, servers []serve
 	if queue := h.timeout(b, "queue"); slices.ContainsFunc(servers, func(s server) bool { return s.in.MaxConnections > 0 }) {
 		p.Queue = &api.QueueInput{Size: 1000, Timeout: formatTimeout(cmp.Or(queue, h.timeout(b, "connect"), 5*time.Second))}
 	}
-	if !tls {
+	if !tls && !p.Health.TLS {
 		return
 	}
-	t := api.BackendTLS{SkipVerify: h.commonValue(servers, "verify", option("verify")) == "none"}
+	if !tls && b.checkOption().word(1) == "ssl-hello-chk" { // this check does not verify the certificate
+		p.TLS = &api.BackendTLS{SkipVerify: true}
+		return
+	}
+	t := api.BackendTLS{SkipVerify: h.commonValue(servers, "verify", option("verify")) == "none" || h.skipsVerify && servers[0].option("verify") == ""}
 	sni := h.commonValue(servers, "sni", option("sni"))
 	if name, ok := strings.CutPrefix(sni, "str("); ok {
 		t.ServerName = strings.TrimSuffix(name, ")")
 	}
 	t.SNIFromHost = strings.HasPrefix(strings.TrimPrefix(strings.ToLower(sni), "req."), "hdr(host)")
-	t.ServerName = cmp.Or(h.commonValue(servers, "verifyhost", option("verifyhost")), t.ServerName)
+	t.ServerName = cmp.Or(h.commonValue(servers, "verifyhost", option("verifyhost")), t.ServerName, h.commonValue(servers, "check-sni", option("check-sni")))
 	if file := h.commonValue(servers, "ca-file", option("ca-file")); file != "" && file[0] != '@' && !strings.HasSuffix(file, "/ca-certificates.crt") && !t.SkipVerify {
 		text, err := h.read(file)
 		if err != nil {
@@ -264,19 +292,11 @@ func (h *haproxy) health(b *proxy, p *api.PoolInput, servers []server) {
 	if d := h.timeout(b, "check"); d > 0 {
 		c.Timeout = formatTimeout(d)
 	}
-	check := b.options["httpchk"]
-	if check.words == nil {
-		c.Type = "tcp"
-		for _, name := range slices.Sorted(maps.Keys(b.options)) {
-			if strings.HasSuffix(name, "-check") && name != "tcp-check" || name == "smtpchk" || name == "ssl-hello-chk" {
-				h.add(Differs, b.options[name].at, "the health check only opens a TCP connection")
-			}
-		}
-		for _, l := range b.checks {
-			if l.words[0] == "tcp-check" && l.word(1) != "connect" {
-				h.add(Differs, l.at, "the health check only opens a TCP connection")
-			}
-		}
+	c.TLS = h.commonValue(servers, "check-ssl", present("check-ssl")) != "" && !servers[0].tls
+	h.spend(costVisit * (len(b.inherited) + len(b.lines)))
+	check := b.checkOption()
+	if check.word(1) != "httpchk" {
+		h.serviceCheck(b, c, check)
 		return
 	}
 	c.Statuses = "200-399"
@@ -337,7 +357,9 @@ func (h *haproxy) httpCheckLine(c *api.HealthCheckInput, l line) {
 	switch l.word(1) {
 	case "disable-on-404":
 		c.DrainStatuses = "404"
-	case "send-state", "connect":
+	case "send-state":
+	case "connect":
+		connectOptions(c, l)
 	case "send":
 		for i := 2; i < len(l.words); i++ {
 			switch l.words[i] {

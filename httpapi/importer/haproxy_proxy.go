@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ type proxy struct {
 
 	mode          line
 	binds         []bind
+	bindCache     []line // the result of [proxy.bindLines]
 	acls          map[string][]line
 	parsed        map[string][]literal // ACLs that have been translated
 	vars          map[string]string    // maps each HAProxy variable to the sample fetch that it holds, such as "path"
@@ -25,6 +27,7 @@ type proxy struct {
 	options       map[string]line
 	requests      []line // request rules, in file order
 	useBackends   []line // use_backend lines
+	useServers    []line // use-server lines
 	responses     []line // response rules
 	checks        []line
 	servers       []line
@@ -36,12 +39,16 @@ type proxy struct {
 	hosts         []string          // listen addresses
 
 	pool string // the pool's ID, or empty if the pool has not been created yet
+
+	tcp     *tcpFrontend      // if set, conditions test a connection of this frontend instead of a request
+	subsets map[string]*proxy // the results of [proxy.subset], by name
 }
 
 type bind struct {
 	listener
-	at    Place
-	hosts []string
+	at     Place
+	hosts  []string
+	guards []rule // the access rules of a TCP frontend that forwards to this section
 }
 
 // sites translates all proxy sections and returns the routes of each listener.
@@ -53,12 +60,32 @@ func (h *haproxy) sites() []site {
 			h.spendAt(l.at, l.cost())
 			h.directive(p, l)
 		}
+	}
+	var web, tcp []*proxy
+	for _, p := range h.proxies {
 		switch {
-		case p.words[0] == "backend" || !h.isHTTP(p):
+		case p.words[0] == "backend":
+		case h.isHTTP(p):
+			web = append(web, p)
+			h.noteHTTPS(p)
+		case p.mode.word(1) == "" || p.mode.word(1) == "tcp":
+			tcp = append(tcp, p)
+		default:
+			h.add(LeftOut, p.mode.at, "lbnode supports only the modes http and tcp. Keep this section in HAProxy")
+		}
+	}
+	for _, p := range tcp {
+		h.streamPortsOf(p)
+	}
+	h.addStreams() // must come first: a TCP frontend can move an HTTPS frontend to another port
+	for _, p := range web {
+		switch {
 		case p.stats != nil && len(p.servers)+len(p.useBackends) == 0 && p.set["default_backend"].words == nil:
 			h.add(Differs, p.stats.at, noStats)
 		default:
-			h.listeners(p)
+			for _, l := range p.bindLines() {
+				h.bind(p, l)
+			}
 			fronts = append(fronts, p)
 		}
 	}
@@ -74,7 +101,7 @@ func (h *haproxy) sites() []site {
 		rules := h.frontRules(p)
 		for _, b := range p.binds {
 			h.spend(costVisit * len(rules))
-			entries := h.compile(slices.Concat(h.lockInternalSite(b.at, b.hosts), rules), b.listener)
+			entries := h.compile(slices.Concat(h.lockInternalSite(b.at, b.hosts), b.guards, rules), b.listener)
 			if i, ok := at[b.listener]; ok {
 				h.add(LeftOut, p.at, "another frontend uses the same port on a different address. Routes apply to all addresses of a node, so that frontend's routes match first. Give the two frontends different hosts")
 				h.spend(costVisit * len(out[i].entries))
@@ -94,21 +121,49 @@ func withoutUnrouted(list []entry) []entry {
 	return slices.DeleteFunc(list, func(e entry) bool { return e.end == unrouted })
 }
 
-// isHTTP reports whether a proxy carries HTTP. HAProxy defaults to TCP mode, which also works for HTTP, so without a
-// mode line isHTTP decides by the proxy's other settings.
+// isHTTP reports whether a frontend is imported as routes instead of streams. HAProxy defaults to TCP mode, which also
+// works for HTTP, so without a mode line isHTTP decides by the other settings.
 func (h *haproxy) isHTTP(p *proxy) bool {
-	options := slices.ContainsFunc([]string{"httpchk", "httplog", "forwardfor", "httpclose", "http-server-close"}, func(o string) bool { return p.options[o].words != nil })
-	port80 := slices.ContainsFunc(p.lines, func(l line) bool { return l.words[0] == "bind" && strings.HasSuffix(l.word(1), ":80") })
-	rules := len(p.useBackends) > 0 || slices.ContainsFunc(p.requests, func(l line) bool { return l.words[0] != "tcp-request" })
-	switch mode := p.mode.word(1); {
-	case mode == "http", p.stats != nil, mode == "" && (options || port80 || rules || p.set["cookie"].words != nil):
-		return true
-	case mode == "":
-		h.add(LeftOut, p.at, "without a mode, HAProxy forwards TCP, and lbnode supports only HTTP. If this traffic is HTTP, add `mode http` and import again")
-	default:
-		h.add(LeftOut, p.at, "lbnode does not support TCP mode. Keep this section in HAProxy")
+	var modes []string // the modes of the frontend's backends
+	for _, l := range append(slices.Clip(p.useBackends), p.set["default_backend"]) {
+		if b := h.backend[l.word(1)]; b != nil {
+			modes = append(modes, b.mode.word(1))
+		}
 	}
-	return false
+	mode := p.mode.word(1)
+	switch {
+	case mode == "http", p.stats != nil && len(p.servers)+len(modes) == 0:
+		return true
+	case slices.ContainsFunc(p.lines, func(l line) bool { return slices.ContainsFunc(l.words, helloFetch.MatchString) }):
+		return false
+	case len(p.servers) == 0 && slices.Equal(slices.Compact(modes), []string{"http"}): // HAProxy switches to HTTP for such backends
+		return true
+	case mode != "" || slices.Contains(modes, "tcp"):
+		return false
+	}
+	return slices.ContainsFunc([]string{"httplog", "forwardfor", "httpclose", "http-server-close"}, func(o string) bool { return p.options[o].words != nil }) ||
+		slices.ContainsFunc(p.bindLines(), func(l line) bool { return strings.HasSuffix(l.word(1), ":80") }) ||
+		slices.ContainsFunc(p.requests, func(l line) bool { return l.words[0] != "tcp-request" }) ||
+		slices.ContainsFunc(p.lines, func(l line) bool {
+			return slices.ContainsFunc(l.rest(2), requestFetch.MatchString) && l.words[0] != "server"
+		}) ||
+		p.set["cookie"].words != nil
+}
+
+var (
+	helloFetch   = regexp.MustCompile(`\breq[._]ssl_`)
+	requestFetch = regexp.MustCompile(`^(req\.)?(path|url|hdr)($|[_(,])`)
+)
+
+// noteHTTPS records the addresses at which other sections can reach an HTTPS frontend.
+func (h *haproxy) noteHTTPS(p *proxy) {
+	for _, l := range p.bindLines() {
+		for address := range strings.SplitSeq(l.word(1), ",") {
+			if local := localAddress(address); local != "" && slices.Contains(l.words, "ssl") {
+				h.ownHTTPS[local] = true
+			}
+		}
+	}
 }
 
 // ignored lists the settings that concern only HAProxy itself, or that describe lbnode's default behavior.
@@ -146,6 +201,8 @@ func (h *haproxy) directive(p *proxy, l line) {
 		p.requests = append(p.requests, l)
 	case "use_backend":
 		p.useBackends = append(p.useBackends, l)
+	case "use-server":
+		p.useServers = append(p.useServers, l)
 	case "http-response", "http-after-response":
 		p.responses = append(p.responses, l)
 	case "http-check", "tcp-check":
@@ -207,21 +264,51 @@ func (h *haproxy) directive(p *proxy, l line) {
 	}
 }
 
-// listeners parses the bind lines of a proxy.
-func (h *haproxy) listeners(p *proxy) {
-	if strings.Contains(p.word(2), ":") { // before HAProxy 1.6, the section header could contain the address
-		h.bind(p, line{p.at, append([]string{"bind"}, p.rest(2)...)})
-	}
-	for _, l := range slices.Concat(p.inherited, p.lines) {
-		if l.words[0] == "bind" {
-			h.bind(p, l)
+// bindLines returns the bind lines of a proxy.
+func (p *proxy) bindLines() []line {
+	if p.bindCache == nil {
+		p.bindCache = []line{}
+		if strings.Contains(p.word(2), ":") { // before HAProxy 1.6, the section header could contain the address
+			p.bindCache = append(p.bindCache, line{p.at, append([]string{"bind"}, p.rest(2)...)})
+		}
+		for _, l := range slices.Concat(p.inherited, p.lines) {
+			if l.words[0] == "bind" {
+				p.bindCache = append(p.bindCache, l)
+			}
 		}
 	}
+	return p.bindCache
 }
 
+func (p *proxy) terminatesTLS() bool {
+	return slices.ContainsFunc(p.bindLines(), func(l line) bool { return slices.Contains(l.words, "ssl") })
+}
+
+// addBind records that a proxy listens on an address and port.
+func (h *haproxy) addBind(p *proxy, at Place, host string, on listener, guards []rule) {
+	h.addListener(at, host, on)
+	h.spend(len(p.binds))
+	i := slices.IndexFunc(p.binds, func(o bind) bool { return o.listener == on })
+	if i < 0 {
+		i, p.binds = len(p.binds), append(p.binds, bind{listener: on, at: at})
+	}
+	p.binds[i].hosts, p.binds[i].guards = append(p.binds[i].hosts, host), append(p.binds[i].guards, guards...)
+	p.hosts = append(p.hosts, host)
+}
+
+// bind parses a bind line of an HTTP frontend.
 func (h *haproxy) bind(p *proxy, l line) {
-	tls := slices.Contains(l.words, "ssl")
+	tls, direct := slices.Contains(l.words, "ssl"), false
 	for address := range strings.SplitSeq(l.word(1), ",") {
+		if outer := h.outerPorts[localAddress(address)]; tls && outer != nil {
+			for _, o := range outer {
+				h.addBind(p, l.at, o.host, o.listener, o.guards)
+			}
+			if isInternal(address) || slices.Contains(l.words, "accept-proxy") {
+				continue
+			}
+		}
+		address, direct = trimFamily(address), true
 		k := strings.LastIndexByte(address, ':')
 		host, ports := address[:max(k, 0)], address[k+1:]
 		first, last, _ := strings.Cut(ports, "-")
@@ -238,20 +325,12 @@ func (h *haproxy) bind(p *proxy, l line) {
 			host = "[::]"
 		}
 		for port := from; port <= to; port++ {
-			on := listener{tls, port}
-			h.addListener(l.at, host, on)
-			h.spend(len(p.binds))
-			i := slices.IndexFunc(p.binds, func(o bind) bool { return o.listener == on })
-			if i < 0 {
-				i, p.binds = len(p.binds), append(p.binds, bind{listener: on, at: l.at})
-			}
-			p.binds[i].hosts = append(p.binds[i].hosts, host)
+			h.addBind(p, l.at, host, listener{tls, port}, nil)
 		}
-		p.hosts = append(p.hosts, host)
 	}
-	h.bindOptions(p, l)
-	if slices.Contains(l.words, "accept-proxy") {
-		h.add(OnNodes, l.at, "start each node with --proxy-protocol-from ADDRESS, listing the load balancers that send PROXY headers")
+	h.bindOptions(p, l, clientCertificates)
+	if direct && slices.Contains(l.words, "accept-proxy") {
+		h.add(OnNodes, l.at, proxyProtocolAdvice)
 	}
 }
 
@@ -264,8 +343,8 @@ var (
 )
 
 // bindOptions reads the certificates of a bind line. If an option restricts who can connect, it locks the frontend's
-// routes so that they return 403.
-func (h *haproxy) bindOptions(p *proxy, l line) {
+// routes or streams. verifyAdvice is the report's text for client certificates.
+func (h *haproxy) bindOptions(p *proxy, l line, verifyAdvice string) {
 	for i := 2; i < len(l.words); i++ {
 		option, arg := l.words[i], l.word(i+1)
 		switch {
@@ -274,9 +353,9 @@ func (h *haproxy) bindOptions(p *proxy, l line) {
 		case option == "crt":
 			h.addCertificates(l, arg)
 		case option == "crt-list":
-			h.certificateList(p, l, arg)
+			h.certificateList(p, l, arg, verifyAdvice)
 		case option == "verify" && arg != "none":
-			p.locks = append(p.locks, h.lockRule(l.at, clientCertificates, cmp.Or(l.after("ca-file"), "FILE")))
+			p.locks = append(p.locks, h.lockRule(l.at, verifyAdvice, cmp.Or(l.after("ca-file"), "FILE")))
 		case option != "verify" && !slices.Contains(bindSettings, option):
 			p.locks = append(p.locks, h.lockUnknown(l.at, option))
 			return
@@ -289,7 +368,7 @@ const clientCertificates = "client certificates are configured on a frontend. Ru
 
 // certificateList imports the certificates in a crt-list file. If an entry requires client certificates, it locks the
 // frontend's routes so that they return 403.
-func (h *haproxy) certificateList(p *proxy, l line, file string) {
+func (h *haproxy) certificateList(p *proxy, l line, file, verifyAdvice string) {
 	text, err := h.read(file)
 	if err != nil {
 		p.locks = append(p.locks, h.lockRule(l.at, "cannot read %s, which lists certificates and may require client certificates. Run the import on the host that has the file", file))
@@ -302,7 +381,7 @@ func (h *haproxy) certificateList(p *proxy, l line, file string) {
 		}
 		h.addCertificates(l, words[0])
 		if verify := (line{words: words}).after("verify"); verify != "" && verify != "none" {
-			p.locks = append(p.locks, h.lockRule(l.at, clientCertificates, "FILE"))
+			p.locks = append(p.locks, h.lockRule(l.at, verifyAdvice, "FILE"))
 		}
 	}
 }

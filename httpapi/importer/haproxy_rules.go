@@ -60,7 +60,7 @@ func (h *haproxy) backendRule(p *proxy, l line, name string) rule {
 	case b == nil:
 		return h.lockRule(l.at, "the backend %.60s is not in these files. Import its file too", name)
 	case b.mode.word(1) == "tcp":
-		h.isHTTP(b) // the result is unused; the call adds a remark if the backend's mode is unsupported
+		h.add(LeftOut, l.at, "an HTTP frontend cannot use a backend in TCP mode. Set the same mode in both sections")
 		return rule{at: l.at, end: unrouted}
 	}
 	if p.targets[b] == nil {
@@ -80,18 +80,9 @@ var mapForm = regexp.MustCompile(`^%\[([^\]]*?),map(?:_(str|beg|end|dom|dir|reg|
 // regular expression.
 func (h *haproxy) mapRules(p *proxy, l line, f []string) []rule {
 	fetch, how, file, fallback := f[1], cmp.Or(f[2], "str"), f[3], f[4]
-	text, err := h.read(file)
+	lines, err := h.readMap(file)
 	if err != nil {
-		return []rule{h.lockRule(l.at, "cannot read the map %s, which selects the backend. Run the import on the host that has the file", file)}
-	}
-	var lines []line
-	n := 0
-	for raw := range strings.Lines(text) {
-		n++
-		if words := strings.Fields(raw); len(words) > 1 && !strings.HasPrefix(words[0], "#") {
-			h.spend(costItem)
-			lines = append(lines, line{newPlace(file, n, raw), words})
-		}
+		return []rule{h.lockRule(l.at, unreadableMap, file)}
 	}
 	if how == "beg" { // HAProxy picks the longest prefix
 		slices.SortStableFunc(lines, func(a, b line) int { return len(b.words[0]) - len(a.words[0]) })
@@ -108,11 +99,31 @@ func (h *haproxy) mapRules(p *proxy, l line, f []string) []rule {
 	return out
 }
 
+const unreadableMap = "cannot read the map %s, which selects the backend. Run the import on the host that has the file"
+
+// readMap returns the entries of a map file.
+func (h *haproxy) readMap(file string) (lines []line, err error) {
+	text, err := h.read(file)
+	n := 0
+	for raw := range strings.Lines(text) {
+		n++
+		if words := strings.Fields(raw); len(words) > 1 && !strings.HasPrefix(words[0], "#") {
+			h.spend(costItem)
+			lines = append(lines, line{newPlace(file, n, raw), words})
+		}
+	}
+	return lines, err
+}
+
 // forward returns the rules that apply when a frontend proxies a request to a backend, including the response rules of
 // both.
 func (h *haproxy) forward(front, b *proxy) (out []rule) {
+	for _, l := range b.useServers {
+		out = append(out, h.lockUnknown(l.at, "use-server"))
+	}
+	forwardsFor := len(out)
 	for _, l := range []line{b.options["forwardfor"], front.options["forwardfor"]} {
-		if l.words != nil && out == nil { // use the backend's forwardfor option if it is set, and otherwise the frontend's
+		if l.words != nil && len(out) == forwardsFor { // use the backend's forwardfor option if it is set, and otherwise the frontend's
 			name := http.CanonicalHeaderKey(cmp.Or(l.after("header"), "X-Forwarded-For"))
 			out = append(out, rule{at: l.at, change: h.changeRequest(headerChange{l.at, "set-header", name, "{client_ip}", true})})
 		}

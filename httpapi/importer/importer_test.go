@@ -121,7 +121,7 @@ func TestRead_invalidInput(t *testing.T) {
 		{"quote", "global\n log \"x\n", "haproxy.cfg:2: the quote \" is not closed"},
 		{"template", "frontend a\n bind :80\n{% for s in servers %}\n server a {{ s }}\n", "haproxy.cfg:3 is a template"},
 		{"long", "global\n" + strings.Repeat("# x\n", 1<<20+1), "haproxy.cfg is larger than 4 MiB"},
-		{"no block", "a b;\n", "nginx.conf has no http or server"},
+		{"no block", "a b;\n", "nginx.conf has no http, stream or server"},
 		{"open block", "http {\n server { listen 80;\n", "nginx.conf:2: the block that begins here is not closed"},
 		{"closed twice", "http { server { listen 80; } } }", "nginx.conf:1: unexpected closing brace"},
 		{"no semicolon", "http { server { listen 80 } }; ", "nginx.conf:1: \"listen 80\" does not end in a semicolon"},
@@ -165,6 +165,8 @@ func TestHAProxy_largeMap(t *testing.T) {
 
 func FuzzHAProxy(f *testing.F) {
 	seeds(f, "testdata/haproxy/*.cfg")
+	f.Add(ownHTTPS + tcpHead + " tcp-request content reject if { src 10.0.0.0/8 } !{ req.ssl_alpn h2 }\n use_backend a if { req.ssl_sni -m end .a.test }\n default_backend loop")
+	f.Add(tcpCheck + " backup\n option tcp-check\n tcp-check send PING\n tcp-check expect string +PONG\n use-server s if { dst_port 1 }")
 	f.Fuzz(func(t *testing.T, text string) {
 		plan, err := HAProxy(t.Context(), memory{"f": text}, []string{"f"})
 		checkPlan(t, plan, err)
@@ -173,6 +175,8 @@ func FuzzHAProxy(f *testing.F) {
 
 func FuzzNginx(f *testing.F) {
 	seeds(f, "testdata/nginx/*.conf")
+	f.Add(`stream { map $ssl_preread_server_name $to { hostnames; .a.test u; ~^b\.test$ h:1; default 127.0.0.1:8443; } upstream u { server h:2; }
+		server { listen 443; listen 53 udp; ssl_preread on; deny 10.0.0.1; proxy_pass $to; } } http { server { listen 127.0.0.1:8443 ssl; return 204; } }`)
 	f.Fuzz(func(t *testing.T, text string) {
 		plan, err := Nginx(t.Context(), memory{"f": text}, []string{"f"}, "")
 		checkPlan(t, plan, err)
@@ -232,7 +236,19 @@ func checkPlan(t *testing.T, plan *Plan, err error) {
 		}
 		seen[r.ID] = true
 	}
+	for _, s := range plan.Streams {
+		if seen["stream "+s.ID] || !pools[s.BackendPool] {
+			t.Errorf("stream %s is a duplicate, or its pool %q is missing", s.ID, s.BackendPool)
+		}
+		seen["stream "+s.ID] = true
+	}
 	for _, r := range plan.Remarks {
+		for _, id := range r.Streams {
+			i := slices.IndexFunc(plan.Streams, func(o api.StreamInput) bool { return o.ID == id })
+			if i < 0 || !slices.Contains(plan.Streams[i].Access.Deny, "@"+r.Network) {
+				t.Errorf("stream %s is reported as locked by %s, but is not", id, r.Network)
+			}
+		}
 		for _, id := range r.Routes {
 			i := slices.IndexFunc(plan.Routes, func(o api.RouteInput) bool { return o.ID == id })
 			k := slices.IndexFunc(plan.Networks, func(o api.NetworkInput) bool { return o.ID == r.Network })

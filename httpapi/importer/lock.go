@@ -41,7 +41,7 @@ func (b *builder) lockRule(at Place, format string, args ...any) rule {
 
 // lockUnknown returns a rule that blocks requests because of an unrecognized directive or action.
 func (b *builder) lockUnknown(at Place, name string) rule {
-	return b.lockRule(at, "the importer does not recognize %.60q, which may restrict access. If it does, set access or auth on the routes", name)
+	return b.lockRule(at, "the importer does not recognize %.60q, which may restrict access. If it does, add equivalent protection before you unlock", name)
 }
 
 func (d *draft) addLock(l *lock) {
@@ -50,39 +50,50 @@ func (d *draft) addLock(l *lock) {
 	}
 }
 
-// applyLocks blocks routes by adding networks that contain every address to their deny lists. It must be the last step
-// that modifies routes. locks[i] belongs to route i of the plan.
+// applyLocks blocks routes and streams by adding networks that contain every address to their deny lists. It must be
+// the last step that modifies them. locks[i] belongs to route i of the plan.
 func (b *builder) applyLocks(locks [][]*lock) {
-	routes := map[*lock][]*api.RouteInput{}
+	remarks, lists := map[*lock]Remark{}, map[*lock][]*api.AccessInput{}
+	block := func(l *lock, access **api.AccessInput) Remark {
+		b.spendAt(l.at, costItem)
+		if *access == nil {
+			*access = &api.AccessInput{}
+		}
+		lists[l] = append(lists[l], *access)
+		return remarks[l]
+	}
 	for i, own := range locks {
 		for _, l := range own {
-			b.spendAt(l.at, costItem)
-			routes[l] = append(routes[l], &b.plan.Routes[i])
+			r := block(l, &b.plan.Routes[i].Access)
+			r.Routes = append(r.Routes, b.plan.Routes[i].ID)
+			remarks[l] = r
+		}
+	}
+	for i, own := range b.streamLocks {
+		for _, l := range own {
+			r := block(l, &b.plan.Streams[i].Access)
+			r.Streams = append(r.Streams, b.plan.Streams[i].ID)
+			remarks[l] = r
 		}
 	}
 	for _, l := range b.locks {
-		if routes[l] == nil {
+		if lists[l] == nil {
 			if !b.addressLocks[l] {
 				b.add(LeftOut, l.at, "%s", l.why)
 			}
 			continue
 		}
-		remark := Remark{Kind: Locked, Text: l.why, Places: []Place{l.at}}
-		for _, r := range routes[l] {
-			remark.Routes = append(remark.Routes, r.ID)
-		}
+		remark := remarks[l]
+		remark.Kind, remark.Text, remark.Places = Locked, l.why, []Place{l.at}
 		// Include a hash in the network ID, so that imports of different files with the same name do not collide.
-		sum := sha256.Sum256(fmt.Append(nil, l.at.Words, l.why, remark.Routes))
+		sum := sha256.Sum256(fmt.Append(nil, l.at.Words, l.why, slices.Concat(remark.Routes, remark.Streams)))
 		remark.Network = b.networks.allocate(fmt.Sprintf("lock-%.30s-%d-%x", path.Base(l.at.File), l.at.Line, sum[:3]))
 		b.plan.Networks = append(b.plan.Networks, api.NetworkInput{
 			ID: remark.Network, Addresses: allAddresses(), Description: shorten("Import lock for "+printable(l.at.String()), 200),
 		})
-		for _, r := range routes[l] {
-			if r.Access == nil {
-				r.Access = &api.AccessInput{}
-			}
-			if r.Access.Deny = append(r.Access.Deny, "@"+remark.Network); len(r.Access.Deny) > maxInline+maxLocks {
-				reject(l.at, "more than %d lines would lock route %s. Remove the lines that do not restrict access", maxLocks, r.ID)
+		for _, access := range lists[l] {
+			if access.Deny = append(access.Deny, "@"+remark.Network); len(access.Deny) > maxInline+maxLocks {
+				reject(l.at, "more than %d lines would lock the same route or stream. Remove the lines that do not restrict access", maxLocks)
 			}
 		}
 		b.list = append(b.list, remark)

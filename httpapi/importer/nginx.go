@@ -25,6 +25,11 @@ type nginx struct {
 	users     map[string][]api.UserInput // by htpasswd file
 	rest      string                     // address of an nginx instance for requests that lbnode cannot serve, or ""
 	restPool  string
+
+	stream          directive // the stream block, merged from all files
+	streamUpstreams map[string]*directive
+	streamPools     map[string]map[string]string // like pools, for each combination of stream settings
+	behindStream    map[*directive]bool          // the servers that get PROXY headers only from a stream of the same nginx
 }
 
 // Nginx imports nginx configuration files and the files that they include. rest is the HOST:PORT of an nginx instance
@@ -33,6 +38,7 @@ func Nginx(ctx context.Context, files Files, paths []string, rest string) (_ *Pl
 	defer catch(&err)
 	n := &nginx{
 		builder: newBuilder(ctx, files), rest: rest, upstreams: map[string]*directive{}, pools: map[string]string{},
+		streamUpstreams: map[string]*directive{}, streamPools: map[string]map[string]string{}, behindStream: map[*directive]bool{},
 		assigned: map[string]bool{}, guards: map[*directive][]rule{}, users: map[string][]api.UserInput{},
 	}
 	for _, name := range paths {
@@ -44,27 +50,34 @@ func Nginx(ctx context.Context, files Files, paths []string, rest string) (_ *Pl
 		}
 		n.collect(all)
 	}
-	if !n.hasHTTP && len(n.http.all("server"))+len(n.http.all("upstream")) == 0 {
-		return nil, fmt.Errorf("%s has no http or server block: is it an nginx configuration?", strings.Join(paths, ", "))
+	if !n.hasHTTP && len(n.http.all("server"))+len(n.http.all("upstream"))+len(n.stream.block) == 0 {
+		return nil, fmt.Errorf("%s has no http, stream or server block: is it an nginx configuration?", strings.Join(paths, ", "))
 	}
 	for _, d := range n.http.all("upstream") {
 		n.upstreams[d.word(1)] = d
 	}
+	n.streamServers() // must come first: a stream can move an HTTPS server to another port
 	n.noteVariables(&n.http)
 	n.checkBlock(&n.http)
 	return n.finish(n.sites(&scope{d: &n.http}, n.http.all("server"))), nil
 }
 
-// collect adds the directives of a file to the http block. A file without an http block is treated as if it were
-// included in one.
+// collect adds the directives of a file to the http and stream blocks. A file without these blocks is treated as if it
+// were included in one of them.
 func (n *nginx) collect(file []*directive) {
-	isMain := slices.ContainsFunc(file, func(d *directive) bool { return d.words[0] == "http" })
+	isMain := slices.ContainsFunc(file, func(d *directive) bool { return d.words[0] == "http" || d.words[0] == "stream" })
+	if !isMain && isStreamFile(file) {
+		n.stream.block = append(n.stream.block, file...)
+		return
+	}
 	for _, d := range file {
 		switch name := d.words[0]; {
 		case name == "http":
 			n.http.block, n.hasHTTP = append(n.http.block, d.block...), true
-		case name == "stream" || name == "mail":
-			n.add(LeftOut, d.at, "lbnode supports only HTTP. Keep this block in nginx")
+		case name == "stream":
+			n.stream.block = append(n.stream.block, d.block...)
+		case name == "mail":
+			n.add(LeftOut, d.at, "lbnode has no mail proxy. Keep this block in nginx")
 		case isListed(mainContext, name), isMain && name == "include":
 			n.add(Needless, d.at, notNeeded)
 		default:
@@ -142,6 +155,7 @@ type listen struct {
 	isDefault bool // whether the line has default_server
 	at        Place
 	hosts     []string
+	guards    []rule // the access rules of a stream server that forwards to this server
 }
 
 // sites translates the server blocks and returns the routes of each listener.
@@ -171,7 +185,7 @@ func (n *nginx) sites(top *scope, servers []*directive) []site {
 				content[l.server] = n.server(l.server)
 			}
 			n.spendAt(l.at, costItem*len(content[l.server]))
-			r := rule{at: l.server.d.at, then: slices.Concat(n.lockInternalSite(l.at, l.hosts), n.clientCertificates(l), content[l.server])}
+			r := rule{at: l.server.d.at, then: slices.Concat(n.lockInternalSite(l.at, l.hosts), l.guards, n.clientCertificates(l), content[l.server])}
 			if i == standard {
 				others = r
 			}
@@ -253,9 +267,28 @@ func (n *nginx) listens(s *scope) []listen {
 		directives = []*directive{{line: line{s.d.at, []string{"listen", "80"}}}}
 	}
 	ssl := s.value("ssl") == "on"
-	tls := false
+	tls, direct := false, false
+	add := func(d *directive, host string, on listener, guards []rule) {
+		isDefault := slices.Contains(d.words, "default_server") || slices.Contains(d.words, "default")
+		n.addListener(d.at, host, on)
+		n.spend(len(out))
+		k := slices.IndexFunc(out, func(o listen) bool { return o.listener == on })
+		if tls = tls || on.tls; k < 0 {
+			k, out = len(out), append(out, listen{listener: on, server: s, at: d.at})
+		}
+		out[k].isDefault, out[k].hosts, out[k].guards = out[k].isDefault || isDefault, append(out[k].hosts, host), append(out[k].guards, guards...)
+	}
 	for _, d := range directives {
 		address := d.word(1)
+		if outer := n.outerPorts[localAddress(address)]; outer != nil {
+			for _, o := range outer {
+				add(d, o.host, o.listener, o.guards)
+			}
+			if isInternal(address) || slices.Contains(d.words, "proxy_protocol") {
+				n.behindStream[s.d] = true
+				continue
+			}
+		}
 		host, port := "", address
 		if k := strings.LastIndexByte(address, ':'); k >= 0 && !strings.HasSuffix(address, "]") {
 			host, port = address[:k], address[k+1:]
@@ -274,37 +307,42 @@ func (n *nginx) listens(s *scope) []listen {
 		if host == "" || host == "*" {
 			host = "0.0.0.0"
 		}
-		l := listen{listener: listener{ssl || slices.Contains(d.words, "ssl"), p}, server: s, at: d.at, hosts: []string{host}}
-		l.isDefault = slices.Contains(d.words, "default_server") || slices.Contains(d.words, "default")
-		n.builder.addListener(d.at, host, l.listener)
-		n.spend(len(out))
+		add(d, host, listener{ssl || slices.Contains(d.words, "ssl"), p}, nil)
 		if slices.Contains(d.words, "proxy_protocol") {
-			n.add(OnNodes, d.at, "start each node with --proxy-protocol-from ADDRESS, listing the load balancers that send PROXY headers")
+			direct = true
+			n.add(OnNodes, d.at, proxyProtocolAdvice)
 		}
-		tls = tls || l.tls
-		if k := slices.IndexFunc(out, func(o listen) bool { return o.listener == l.listener }); k >= 0 {
-			out[k].isDefault, out[k].hosts = out[k].isDefault || l.isDefault, append(out[k].hosts, host)
-			continue
-		}
-		out = append(out, l)
 	}
-	if keys := s.find("ssl_certificate_key"); tls {
-		for i, d := range s.find("ssl_certificate") {
-			if i < len(keys) {
-				n.spend(costItem)
-				n.addCertificate(d.at, n.resolvePath(d.word(1)), n.resolvePath(keys[i].word(1)))
-			}
-		}
+	if direct {
+		delete(n.behindStream, s.d)
+	}
+	if tls {
+		n.addServerCertificates(s)
 	}
 	return out
 }
 
+// addServerCertificates adds the certificates of a server block to the plan.
+func (n *nginx) addServerCertificates(s *scope) {
+	keys := s.find("ssl_certificate_key")
+	for i, d := range s.find("ssl_certificate") {
+		if i < len(keys) {
+			n.spend(costItem)
+			n.addCertificate(d.at, n.resolvePath(d.word(1)), n.resolvePath(keys[i].word(1)))
+		}
+	}
+}
+
 // resolvePath resolves a file name relative to the directory of the configuration, as nginx does.
 func (n *nginx) resolvePath(name string) string {
-	if path.IsAbs(name) || len(n.http.block) == 0 {
+	block := n.http.block
+	if len(block) == 0 {
+		block = n.stream.block
+	}
+	if path.IsAbs(name) || len(block) == 0 {
 		return name
 	}
-	return path.Join(path.Dir(cmp.Or(n.http.block[0].at.File, ".")), name)
+	return path.Join(path.Dir(cmp.Or(block[0].at.File, ".")), name)
 }
 
 // sendToRest returns a rule that forwards requests that lbnode cannot handle to the nginx instance given by --rest.

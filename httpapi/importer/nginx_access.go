@@ -110,7 +110,7 @@ list:
 			out = append(out, rejectRule(d.at, literal{not: true, from: allow}))
 			break list
 		case !ok || len(who) != 1:
-			out = append(out, n.lockRule(d.at, "this is not an IP address or a network. Set access on the routes"))
+			out = append(out, n.lockRule(d.at, "this is not an IP address or a network. Set access on the routes or streams"))
 		case allows:
 			allow = append(allow, who...)
 		default:
@@ -127,7 +127,7 @@ list:
 // instead of from the connection.
 func (n *nginx) realIP(s *scope) []rule {
 	found := s.find("set_real_ip_from")
-	if len(found) == 0 {
+	if len(found) == 0 || n.behindStream[s.server().d] && s.value("real_ip_header") == "proxy_protocol" {
 		return nil
 	}
 	return []rule{{at: found[0].at, change: func(d *draft) { d.proxied = &found[0].at }}}

@@ -38,7 +38,7 @@ type Kind int
 
 // The kinds of remarks, most severe first.
 const (
-	Locked   Kind = iota // the line was not imported and could affect access, so its routes reject all clients
+	Locked   Kind = iota // the line was not imported and could affect access, so its routes or streams reject all clients
 	LeftOut              // the line was not imported
 	Differs              // the line was imported but behaves differently
 	OnNodes              // the line corresponds to an lbnode flag that must be set on each node
@@ -51,9 +51,10 @@ type Remark struct {
 	Text   string
 	Places []Place
 
-	// Routes and Network are set only for [Locked] remarks. Routes lists the IDs of the blocked routes, and Network is
-	// the ID of the deny-list network that blocks them.
+	// Routes, Streams and Network are set only for [Locked] remarks. Routes and Streams list the IDs of the blocked
+	// objects, and Network is the ID of the deny-list network that blocks them.
 	Routes  []string
+	Streams []string
 	Network string
 }
 
@@ -70,6 +71,7 @@ type Plan struct {
 	Backends     []api.BackendInput
 	Pools        []api.PoolInput
 	Routes       []api.RouteInput
+	Streams      []api.StreamInput
 	Networks     []api.NetworkInput
 	Listeners    []api.ListenerInput
 	Certificates []Certificate
@@ -82,9 +84,10 @@ func (p *Plan) Document() ([]byte, error) {
 		Pools     []api.PoolInput     `json:"pools,omitempty"`
 		Backends  []api.BackendInput  `json:"backends,omitempty"`
 		Routes    []api.RouteInput    `json:"routes,omitempty"`
+		Streams   []api.StreamInput   `json:"streams,omitempty"`
 		Networks  []api.NetworkInput  `json:"networks,omitempty"`
 		Listeners []api.ListenerInput `json:"listeners,omitempty"`
-	}{p.Pools, p.Backends, p.Routes, p.Networks, p.Listeners})
+	}{p.Pools, p.Backends, p.Routes, p.Streams, p.Networks, p.Listeners})
 }
 
 // remarks collects the remarks of an import. Each text appears once, with all the lines that it applies to.

@@ -12,10 +12,14 @@ import (
 // Report writes the remarks as text, grouped by kind. Each remark lists its configuration lines and what to do about
 // them.
 func (p *Plan) Report(w io.Writer) {
+	locked := "Locked, so these routes return 403 to every client"
+	if slices.ContainsFunc(p.Remarks, func(r Remark) bool { return len(r.Streams) > 0 }) {
+		locked = "Locked, so these routes and streams reject every client"
+	}
 	for _, part := range []struct {
 		kind Kind
 		head string
-	}{{Locked, "Locked, so these routes return 403 to every client"}, {LeftOut, "Not imported"}, {Differs, "Imported, but behaves differently"}, {OnNodes, "Settings for each node"}} {
+	}{{Locked, locked}, {LeftOut, "Not imported"}, {Differs, "Imported, but behaves differently"}, {OnNodes, "Settings for each node"}} {
 		headed := false
 		for _, r := range p.Remarks {
 			if r.Kind != part.kind {
@@ -33,8 +37,14 @@ func (p *Plan) Report(w io.Writer) {
 				fmt.Fprintf(w, "  and %s\n", formatPlaces(more))
 			}
 			fmt.Fprintf(w, "      %s\n", r.Text)
+			if len(r.Routes) > 0 {
+				fmt.Fprintf(w, "      routes: %s\n", strings.Join(r.Routes, ", "))
+			}
+			if len(r.Streams) > 0 {
+				fmt.Fprintf(w, "      streams: %s\n", strings.Join(r.Streams, ", "))
+			}
 			if r.Kind == Locked {
-				fmt.Fprintf(w, "      routes: %s\n      to unlock them: %s\n", strings.Join(r.Routes, ", "), r.unlockCommand())
+				fmt.Fprintf(w, "      to unlock them: %s\n", r.unlockCommand())
 			}
 		}
 	}

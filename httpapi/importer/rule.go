@@ -70,11 +70,12 @@ func respondRule(at Place, with api.RespondInput) rule {
 type term []literal
 
 // literal is a single condition on a request. The not field negates it. The condition is defined by one of these
-// fields: on, from, rate, node, skip, unknown or any.
+// fields: on, hello, from, rate, node, skip, unknown or any.
 type literal struct {
 	not bool
 
 	on    func(listener) bool // the condition depends only on the listener
+	hello func(hello) bool    // the condition depends only on the ClientHello; used for streams
 	from  clients             // matches if the client's address is in this set
 	rate  float64             // matches if the client exceeds this many requests per second
 	burst int                 // the burst size for rate
@@ -85,6 +86,9 @@ type literal struct {
 	// matching requests, or nil for all requests.
 	unknown string
 	any     []match // matches if the request is in at least one of these sets
+
+	partial        bool // the hello field matches only some of the server names that the original condition matches
+	maxConnections int  // if set, the condition holds for a client that already has this many connections
 
 	guess    *guess // an approximation of the condition; may be nil
 	tls      bool   // the condition is false on connections without TLS
