@@ -61,9 +61,12 @@ func TestRead_actions(t *testing.T) {
 func TestRead_translatedOrReported(t *testing.T) {
 	t.Parallel()
 	const (
-		site  = "server { location / { proxy_pass http://app; "
-		zones = "limit_req_zone $remote_addr zone=a:1m rate=1r/s; limit_req_zone $host zone=b:1m rate=9r/s; "
-		table = " stick-table type ip size 1m store http_req_rate(1s)\n"
+		site     = "server { location / { proxy_pass http://app; "
+		zones    = "limit_req_zone $remote_addr zone=a:1m rate=1r/s; limit_req_zone $host zone=b:1m rate=9r/s; "
+		cors     = " http-after-response set-header X-Cors *\n http-response set-header X-Only 1\n"
+		relocate = "\nbackend c\n server c c:80\n" + ` http-request replace-path /app/(.*) /\1` + "\n" + ` http-response replace-header Location ^/(.*) /app/\1`
+		users    = "\nuserlist u\n group g users bo\n user ann password $2y$04$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\n user bo insecure-password secret\n user cy password $6$Salt$secret"
+		table    = " stick-table type ip size 1m store http_req_rate(1s)\n"
 	)
 	for _, tt := range []struct {
 		name, text string
@@ -107,6 +110,25 @@ func TestRead_translatedOrReported(t *testing.T) {
 		{name: "HAProxy: accept, then reject", text: haproxyHead + " tcp-request connection accept if { src 10.0.0.1 }\n tcp-request connection reject", want: `"access":{"allow":["10.0.0.1"]}`},
 		{name: "HAProxy: conditional track-sc0", text: haproxyHead + table + " http-request track-sc0 src if { path /login }\n http-request deny if { sc_http_req_rate(0) gt 5 }", want: `"path":"/login"`},
 		{name: "HAProxy: a test of the response", text: haproxyHead + " http-response set-header A 1 if { hdr(B) 1 }", want: "cannot test the response", not: "response_headers"},
+		{name: "proxy_redirect for relative URLs", text: "server { location /a/ { proxy_pass http://app/; proxy_redirect / /a/; } }", want: `"strip_prefix":"/a","host":"backend","location":"all"`},
+		{name: "add_header without always", text: site + "add_header Vary a; } }", want: "including lbnode's own errors"},
+		{name: "HAProxy: after-response on return", text: haproxyHead + cors + " http-request return status 204", want: `"response_headers":{"set":{"X-Cors":"*"}}`, not: "X-Only"},
+		{name: "HAProxy: after-response on a redirect", text: haproxyHead + cors + " use_backend c\nbackend c\n redirect location /x", want: `"response_headers":{"set":{"X-Cors":"*"}}`, not: "X-Only"},
+		{name: "HAProxy: after-response comes last", text: haproxyHead + cors + " http-response set-header X-Cors no", want: `"X-Cors":"*"`},
+		{name: "HAProxy: Content-Length", text: haproxyHead + " http-request deny deny_status 413 if { req.hdr_val(content-length) gt 2048 }", want: `"max_body":2048`, not: "@lock-"},
+		{name: "HAProxy: body size", text: haproxyHead + " http-request deny if { req.body_size ge 100 } { path /up } || { path /x }", want: `"max_body":99`, not: "@lock-"},
+		{name: "HAProxy: any body", text: haproxyHead + " http-request deny if { req.body_size gt 0 }", want: "@lock-"},
+		{name: "HAProxy: a small body", text: haproxyHead + " http-request deny unless { req.body_size gt 9 }", want: "@lock-", not: "max_body"},
+		{name: "HAProxy: deny_status", text: haproxyHead + " http-request deny deny_status 410 if { path /gone }", want: `"respond":{"status":410`, not: `"access"`},
+		{name: "HAProxy: monitor-uri", text: haproxyHead + " monitor-uri /up\n http-request deny", want: `"respond":{"status":200`},
+		{name: "HAProxy: monitor fail", text: haproxyHead + " monitor-uri /up\n monitor fail if { nbsrv(a) lt 1 }", want: "Not imported"},
+		{name: "HAProxy: Location", text: haproxyHead + " use_backend c if { path_beg /app/ }" + relocate, want: `"rewrite":{"strip_prefix":"/app","location":"all"}`},
+		{name: "HAProxy: Location on other paths", text: haproxyHead + " use_backend c" + relocate, want: "remove it from every request", not: `"location"`},
+		{name: "HAProxy: a bcrypt hash", text: haproxyHead + " http-request auth realm R unless { http_auth(u) }" + users, want: `"realm":"R","users":[{"name":"ann","password_hash":"$2y$04$AAAA`, not: "is not set"},
+		{name: "HAProxy: a SHA-512 hash", text: haproxyHead + " http-request auth unless { http_auth(u) }" + users, want: "the user cy has no bcrypt hash", not: "secret"},
+		{name: "HAProxy: a group", text: haproxyHead + " http-request auth unless { http_auth_group(u) g }" + users, want: `"users":[{"name":"bo","password_hash":"{SHA}`, not: `"ann"`},
+		{name: "HAProxy: a login that depends on a pool", text: haproxyHead + " http-request auth unless { http_auth(u) } || { nbsrv(a) lt 1 }" + users, want: "@lock-"},
+		{name: "HAProxy: two user lists", text: haproxyHead + " http-request auth unless { http_auth(u) } { http_auth(v) }" + users, want: "@lock-"},
 		{name: "HAProxy: an obsolete directive", text: haproxyHead + " reqidel ^X-Role:.*admin", want: "@lock-"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

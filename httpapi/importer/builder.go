@@ -88,6 +88,7 @@ func (b *builder) glob(pattern string) ([]string, error) {
 func (b *builder) finish(sites []site) *Plan {
 	list := b.resolveUnrouted(b.merge(sites))
 	b.simplifyPaths(list)
+	b.restorePrefixes(list)
 	if len(list) > 0 {
 		b.add(Differs, sites[0].at, "routes match the decoded path, the host (ignoring case and port), and any value of a repeated header or parameter. "+
 			"Nodes always set X-Forwarded-For, -Proto, -Host and X-Real-IP, and accept them only from --trusted-proxies")

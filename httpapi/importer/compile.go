@@ -80,6 +80,10 @@ func (c *compiler) apply(rules []rule, d draft) ([]rule, draft) {
 		d.addLock(r.lock)
 	}
 	d.in.Auth = cmp.Or(r.auth, d.in.Auth)
+	if len(r.finally) > 0 {
+		c.spend(costItem * len(r.finally))
+		return append(slices.Clip(r.finally), rule{at: r.at, end: r.end}), d
+	}
 	if d.end = r.end; r.end != pending {
 		d.at = r.at
 	}
@@ -210,7 +214,7 @@ func (c *compiler) evaluate(rules []rule, i int, m match, d *draft) (out conditi
 			return condition{}
 		case l.node != "":
 			unknown = cmp.Or(unknown, "routes cannot test the number of connections")
-		case l.skip != "" && r.then != nil && c.restricts(r.then):
+		case l.skip != "" && (r.auth != nil || r.then != nil && c.restricts(r.then)):
 			unknown = cmp.Or(unknown, l.skip)
 		case l.skip != "":
 			c.add(LeftOut, r.at, "%s", l.skip)

@@ -18,7 +18,8 @@ type haproxy struct {
 	crtBase     string
 	skipsVerify bool              // whether backend certificates are accepted without verification by default
 	resolvers   map[string]string // the first name server of each resolvers section
-	assigned    map[string]int    // how many lines set each variable
+	userlists   map[string]section
+	assigned    map[string]int // how many lines set each variable
 }
 
 // line is a directive with its arguments.
@@ -64,6 +65,7 @@ type section struct {
 func HAProxy(ctx context.Context, files Files, paths []string) (_ *Plan, err error) {
 	defer catch(&err)
 	h := &haproxy{builder: newBuilder(ctx, files), backend: map[string]*proxy{}, resolvers: map[string]string{}, assigned: map[string]int{}}
+	h.userlists = map[string]section{}
 	var sections []section
 	for _, path := range paths {
 		h.at = Place{File: path, Line: 1}
@@ -106,6 +108,9 @@ func (h *haproxy) sections(file, text string) ([]section, error) {
 		}
 		h.spendAt(l.at, costVisit*3*len(l.words))
 		for i, w := range l.words {
+			if l.words[0] == "user" && i > 2 && (cryptHash.MatchString(w) || !strings.Contains(raw, `"`)) {
+				continue // a dollar sign in a password is not a variable
+			}
 			l.words[i] = h.expandEnv(l.at, w)
 			if f := assignment.FindStringSubmatch(w); f != nil {
 				h.assigned[f[1]]++
@@ -135,6 +140,7 @@ func (h *haproxy) sections(file, text string) ([]section, error) {
 var (
 	envVariable   = regexp.MustCompile(`\$\{?([A-Z_][A-Z0-9_]*)(?:-([^}]*))?\}?`)
 	unsetVariable = regexp.MustCompile(`\$\{?[A-Za-z_.]`)
+	cryptHash     = regexp.MustCompile(`^\$[0-9a-z]+\$`)
 	assignment    = regexp.MustCompile(`^(?:un)?set-var(?:-fmt)?\(([^,)]*)`)
 )
 
@@ -231,7 +237,11 @@ func (h *haproxy) indexSections(sections []section) {
 					h.resolvers[s.word(1)] = server
 				}
 			}
-		case "userlist", "peers", "cache": // no remark is needed here; the import report lists the lines that use these sections
+		case "userlist":
+			if _, ok := h.userlists[s.word(1)]; !ok { // HAProxy ignores a second list with the same name
+				h.userlists[s.word(1)] = s
+			}
+		case "peers", "cache": // no remark is needed here; the import report lists the lines that use these sections
 		default:
 			h.add(LeftOut, s.at, "%s sections are not supported", s.words[0])
 		}

@@ -96,9 +96,10 @@ func (h *haproxy) rewrite(l line) rule {
 	if !strings.HasSuffix(l.words[0], "-path") {
 		h.add(Differs, l.at, "the route rewrites only the path and keeps the query")
 	}
+	prefix := strippedPrefix(l)
 	return rule{conflict: rewritesOnce, change: func(d *draft) {
 		w := d.rewrite()
-		w.Regex, w.Replacement, d.rewritten = re, to, true
+		w.Regex, w.Replacement, d.rewritten, d.strips = re, to, true, prefix
 	}}
 }
 

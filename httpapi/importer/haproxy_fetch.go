@@ -147,6 +147,12 @@ func (h *haproxy) fetch(p *proxy, s sample, t comparison) literal {
 	if l, ok := h.connectionFetch(p, s, t); ok && !s.converted {
 		return l
 	}
+	switch {
+	case s.fetch == "http_auth" || s.fetch == "http_auth_group":
+		return loginTest(s, t)
+	case s.fetch == "body_size" || s.fetch == "hdr_val" && strings.EqualFold(s.arg, "Content-Length"):
+		return bodySizeTest(s, t)
+	}
 	t.operator = cmp.Or(t.operator, "str")
 	switch s.fetch {
 	case "path":
@@ -176,6 +182,22 @@ func (h *haproxy) fetch(p *proxy, s sample, t comparison) literal {
 		}
 	}
 	return literal{unknown: fmt.Sprintf("routes cannot test %.60s", s.text)}
+}
+
+// bodySizeTest translates a comparison with the size of the request body. Only a rule that rejects requests can use the
+// condition.
+func bodySizeTest(s sample, t comparison) literal {
+	l := literal{unknown: "routes can test the size of the body only to reject larger requests. Run lbctl set route ID --max-body SIZE"}
+	if len(t.values) != 2 || s.converted || t.operator != "" && t.operator != "int" {
+		return l
+	}
+	switch n, err := strconv.ParseInt(t.values[1], 10, 51); {
+	case err == nil && t.values[0] == "gt":
+		l.maxBody = n
+	case err == nil && t.values[0] == "ge":
+		l.maxBody = n - 1
+	}
+	return l
 }
 
 // connectionFetch translates the fetches that return a boolean, a number or an address.

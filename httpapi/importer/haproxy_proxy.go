@@ -82,6 +82,9 @@ func (h *haproxy) sites() []site {
 		switch {
 		case p.stats != nil && len(p.servers)+len(p.useBackends) == 0 && p.set["default_backend"].words == nil:
 			h.add(Differs, p.stats.at, noStats)
+			if l := p.set["monitor-uri"]; l.words != nil {
+				h.add(LeftOut, l.at, noMonitor)
+			}
 		default:
 			for _, l := range p.bindLines() {
 				h.bind(p, l)
@@ -169,7 +172,7 @@ func (h *haproxy) noteHTTPS(p *proxy) {
 // ignored lists the settings that concern only HAProxy itself, or that describe lbnode's default behavior.
 var ignored = strings.Fields(`log description id capture log-format log-format-sd log-tag unique-id-format unique-id-header hash-balance-factor
 	http-reuse fullconn max-keep-alive-queue load-server-state-from-file server-state-file-name grace persist email-alert error-log-format declare
-	guid nbproc bind-process backlog rate-limit clitcpka-cnt clitcpka-idle clitcpka-intvl srvtcpka-cnt srvtcpka-idle srvtcpka-intvl tcpka monitor
+	guid nbproc bind-process backlog rate-limit clitcpka-cnt clitcpka-idle clitcpka-intvl srvtcpka-cnt srvtcpka-idle srvtcpka-intvl tcpka
 	default-dh-param enabled redispatch log-steps hash-preserve-affinity`)
 
 // unsupported lists the settings that lbnode does not support and that cannot affect access.
@@ -228,7 +231,7 @@ func (h *haproxy) directive(p *proxy, l line) {
 	case "contimeout", "clitimeout", "srvtimeout":
 		to := map[string]string{"contimeout": "connect", "clitimeout": "client", "srvtimeout": "server"}[name]
 		p.set["timeout "+to] = line{l.at, []string{"timeout", to, l.word(1)}}
-	case "balance", "cookie", "retries", "retry-on", "default_backend", "hash-type", "maxconn", "stick-table":
+	case "balance", "cookie", "retries", "retry-on", "default_backend", "hash-type", "maxconn", "stick-table", "monitor-uri":
 		p.set[name] = l
 	case "stick", "appsession":
 		if l.word(1) != "none" {
@@ -248,8 +251,8 @@ func (h *haproxy) directive(p *proxy, l line) {
 		default:
 			p.locks = append(p.locks, h.lockUnknown(l.at, "filter "+l.word(1)))
 		}
-	case "monitor-uri":
-		h.add(LeftOut, l.at, "this path is forwarded to the backends. To check a node's readiness, use GET /readyz on its admin API")
+	case "monitor":
+		h.add(LeftOut, l.at, noMonitor)
 	case "errorloc", "errorloc302", "errorloc303", "http-error", "errorfiles":
 		h.add(LeftOut, l.at, "error pages must be files. Run lbctl set route ID --error-page %s=FILE", cmp.Or(l.word(1), "5xx"))
 	default:

@@ -26,9 +26,12 @@ func (p *requestPhases) then(next []rule) []rule {
 	return next
 }
 
-// requestRules translates the rules of a proxy that act on requests.
-func (h *haproxy) requestRules(p *proxy) *requestPhases {
+// requestRules translates the rules of a proxy that act on requests. p is the frontend front or one of its backends.
+func (h *haproxy) requestRules(front, p *proxy) *requestPhases {
 	out := &requestPhases{phaseRedirect: h.statsRule(p)}
+	if p == front {
+		out[phaseHTTP] = h.monitorRule(p)
+	}
 	lines := slices.Clone(p.requests)
 	slices.SortStableFunc(lines, func(a, b line) int { return phaseOf(a) - phaseOf(b) })
 	var changes []string // the earlier actions that modify the request
@@ -50,6 +53,17 @@ func (h *haproxy) requestRules(p *proxy) *requestPhases {
 		if strings.HasPrefix(words[0], "track-sc") {
 			tracked = append(tracked, h.both(when, nil)...)
 		}
+		if words[0] == "auth" {
+			out[phaseOf(l)] = append(out[phaseOf(l)], h.authRule(line{l.at, words}, when))
+			continue
+		}
+		if slices.Contains(rejectingActions, words[0]) && anyLiteral(when, func(l literal) bool { return l.maxBody > 0 }) {
+			var limits []rule
+			limits, when = h.bodyLimits(l.at, when)
+			if out[phaseOf(l)] = append(out[phaseOf(l)], limits...); len(when) == 0 {
+				continue
+			}
+		}
 		r := h.action(line{l.at, words})
 		if r.at, r.when = l.at, when; tracked != nil && r.rejects && anyLiteral(when, func(l literal) bool { return l.rate > 0 && !l.not }) {
 			r.when = h.both(when, tracked)
@@ -61,11 +75,56 @@ func (h *haproxy) requestRules(p *proxy) *requestPhases {
 			out[phaseOf(l)] = append(out[phaseOf(l)], r)
 		}
 	}
+	finally := h.responseRules("http-after-response", front, p)
 	for phase, rules := range out {
+		for i, r := range rules {
+			if r.end == responded || r.end == redirected {
+				rules[i].finally = finally
+			}
+		}
 		out[phase] = h.resolveAllows(rules)
 	}
 	return out
 }
+
+// rejectingActions lists the actions that end a request with an error.
+var rejectingActions = []string{"deny", "tarpit", "reject", "silent-drop"}
+
+// bodyLimits returns a rule that sets max_body for each alternative of a rejecting rule's condition that tests the size
+// of the body. It also returns the remaining alternatives.
+func (h *haproxy) bodyLimits(at Place, when []term) (limits []rule, rest []term) {
+	for _, t := range when {
+		i := slices.IndexFunc(t, func(l literal) bool { return l.maxBody > 0 && !l.not })
+		if i < 0 {
+			rest = append(rest, t)
+			continue
+		}
+		h.add(Differs, at, "requests with a larger body get 413, even if they have no Content-Length header")
+		size := t[i].maxBody
+		limits = append(limits, rule{at: at, when: []term{slices.Delete(slices.Clone(t), i, i+1)}, change: func(d *draft) {
+			d.in.MaxBody = min(cmp.Or(d.in.MaxBody, size), size)
+		}})
+	}
+	return limits, rest
+}
+
+// monitorRule returns a rule that responds to the requests for a frontend's monitor-uri.
+func (h *haproxy) monitorRule(p *proxy) []rule {
+	l := p.set["monitor-uri"]
+	if l.words == nil {
+		return nil
+	}
+	if !isPlain(l.word(1)) {
+		h.add(LeftOut, l.at, noMonitor)
+		return nil
+	}
+	h.add(Differs, l.at, "the route responds with 200 whatever the query, even while the node drains. To check a node's readiness, use GET /readyz on its admin API")
+	r := respondRule(l.at, api.RespondInput{Status: 200, Body: "OK\n"})
+	r.when = []term{{comparison{builder: h.builder, at: l.at, operator: "str", values: l.words[1:2]}.rawPath()}}
+	return []rule{r}
+}
+
+const noMonitor = "this line has no equivalent. To check a node's readiness, use GET /readyz on its admin API"
 
 func (r rule) changesRequest() bool { return r.change != nil && r.end == pending }
 
@@ -146,6 +205,9 @@ func (h *haproxy) action(l line) rule {
 	switch action := l.words[0]; action {
 	case "deny", "tarpit", "reject", "silent-drop", "return":
 		if with, ok := h.fixedResponse(l); ok {
+			if action == "deny" && with.Body == "" {
+				h.add(Differs, l.at, "the response has this status, but not HAProxy's error page")
+			}
 			return respondRule(l.at, with)
 		}
 		if action == "return" && number(l.after("status")) < 400 {
@@ -155,8 +217,6 @@ func (h *haproxy) action(l line) rule {
 			h.add(Differs, l.at, otherStatus)
 		}
 		return rejectRule(l.at)
-	case "auth":
-		return h.lockRule(l.at, "the importer does not read userlist sections. Add the users with lbctl set route ID --users-file FILE")
 	case "allow", "accept":
 		return rule{then: []rule{}}
 	case "redirect":
@@ -193,14 +253,18 @@ func (h *haproxy) action(l line) rule {
 	return h.lockUnknown(l.at, l.words[0])
 }
 
-// fixedResponse parses a return action. It reports false for any other action, and for a response that depends on the
-// request or comes from an errorfile.
+// fixedResponse parses a return action, or a deny action with its own status or body. It reports false for any other
+// action, and for a response that depends on the request or comes from an errorfile.
 func (h *haproxy) fixedResponse(l line) (api.RespondInput, bool) {
 	with := api.RespondInput{Status: 200, Headers: map[string]string{}}
-	ok := l.words[0] == "return"
+	denies := l.words[0] == "deny"
+	if denies {
+		with.Status = 403
+	}
+	ok := denies || l.words[0] == "return"
 	for i := 1; ok && i < len(l.words); i += 2 {
 		switch value := l.word(i + 1); l.words[i] {
-		case "status":
+		case "status", "deny_status":
 			with.Status = number(value)
 		case "content-type":
 			with.Headers["Content-Type"] = value
@@ -219,7 +283,7 @@ func (h *haproxy) fixedResponse(l line) (api.RespondInput, bool) {
 			ok = false
 		}
 	}
-	return with, ok
+	return with, ok && (!denies || with.Status != 403 || with.Body != "")
 }
 
 // redirectsUnchanged checks whether a redirect can be added to route d. It returns "" if so, and an explanation if an

@@ -14,7 +14,7 @@ import (
 // request rules, the backend selection, and then the backend's rules.
 func (h *haproxy) frontRules(p *proxy) []rule {
 	h.clientLimits(p)
-	requests := h.requestRules(p) // must come first: request rules set variables that use_backend conditions read
+	requests := h.requestRules(p, p) // must come first: request rules set variables that use_backend conditions read
 	var choice []rule
 	for _, l := range p.useBackends {
 		words, when := h.conditions(p, l)
@@ -66,7 +66,7 @@ func (h *haproxy) backendRule(p *proxy, l line, name string) rule {
 	if p.targets[b] == nil {
 		forward := h.forward(p, b)
 		if b != p { // in a listen section, the rules have already been applied as frontend rules
-			forward = slices.Concat(b.locks, h.requestRules(b).then(forward))
+			forward = slices.Concat(b.locks, h.requestRules(p, b).then(forward))
 		}
 		h.spend(costItem * len(forward))
 		p.targets[b] = forward
@@ -128,8 +128,8 @@ func (h *haproxy) forward(front, b *proxy) (out []rule) {
 			out = append(out, rule{at: l.at, change: h.changeRequest(headerChange{l.at, "set-header", name, "{client_ip}", true})})
 		}
 	}
+	out = slices.Concat(out, h.responseRules("http-response", front, b), h.responseRules("http-after-response", front, b))
 	for _, p := range slices.Compact([]*proxy{b, front}) {
-		out = append(out, h.responseRules(p)...)
 		for _, l := range p.set {
 			h.spendAt(b.at, l.cost())
 		}
@@ -148,19 +148,23 @@ func (h *haproxy) forward(front, b *proxy) (out []rule) {
 // harmlessResponseActions lists the response actions that cannot block a response.
 var harmlessResponseActions = strings.Fields(`allow cache-store capture replace-value set-log-level set-mark set-nice set-tos strict-mode wait-for-body`)
 
-// responseRules translates the rules for responses.
-func (h *haproxy) responseRules(p *proxy) []rule {
-	var out []rule
-	for _, l := range p.responses {
-		h.spendAt(l.at, l.cost())
-		switch action, _, _ := strings.Cut(l.word(1), "("); {
-		case len(l.words) > 2 && slices.Contains([]string{"set-header", "add-header", "del-header"}, action):
-			out = append(out, h.responseHeader(p, l))
-		case isBookkeeping(action):
-		case action == "replace-header" || slices.Contains(harmlessResponseActions, action):
-			h.add(LeftOut, l.at, "routes can only set, add and remove response headers")
-		default:
-			out = append(out, h.lockUnknown(l.at, l.words[0]+" "+action))
+// responseRules translates the lines of a backend and then of its frontend that begin with keyword, which is
+// http-response or http-after-response.
+func (h *haproxy) responseRules(keyword string, front, b *proxy) (out []rule) {
+	for _, p := range slices.Compact([]*proxy{b, front}) {
+		for _, l := range p.responses {
+			h.spendAt(l.at, l.cost())
+			switch action, _, _ := strings.Cut(l.word(1), "("); {
+			case l.words[0] != keyword, isBookkeeping(action):
+			case len(l.words) > 2 && slices.Contains([]string{"set-header", "add-header", "del-header"}, action):
+				out = append(out, h.responseHeader(p, l))
+			case action == "replace-header":
+				out = append(out, h.locationRule(l))
+			case slices.Contains(harmlessResponseActions, action):
+				h.add(LeftOut, l.at, otherResponseActions)
+			default:
+				out = append(out, h.lockUnknown(l.at, l.words[0]+" "+action))
+			}
 		}
 	}
 	return out
@@ -177,7 +181,7 @@ func (h *haproxy) responseHeader(p *proxy, l line) rule {
 		}
 	}
 	if l.words[0] == "http-after-response" {
-		h.add(Differs, l.at, "this line is imported as an http-response rule, so it does not apply to redirects and errors")
+		h.add(Differs, l.at, "this line does not apply to requests that match no route, or to routes that reject every client")
 	}
 	return rule{at: l.at, when: when, fallback: ignore, change: h.changeResponse(parseHeaderChange(line{l.at, words}))}
 }

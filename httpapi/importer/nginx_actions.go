@@ -74,13 +74,16 @@ func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 	fixed := pass.words[0] == "proxy_pass" && !strings.Contains(pass.word(1), "$")
 	strips := fixed && uri == "/" && (kind == "" || kind == "^~") && strings.HasSuffix(own, "/")
 	location, cookies := fixed && s.find("proxy_redirect") == nil, false
+	var all *directive // the line that adds the prefix to relative URLs
 	for _, d := range s.find("proxy_redirect") {
 		switch {
+		case strips && d.word(1) == "/" && d.word(2) == own:
+			all = d
 		case d.word(1) == "off":
 		case fixed && (d.word(1) == "default" || strips && d.word(1) == pass.word(1) && d.word(2) == own):
 			location = true
 		default:
-			n.add(LeftOut, d.at, "only the default proxy_redirect is imported. To add the prefix to all URLs, run lbctl set route ID --rewrite-location all")
+			n.add(LeftOut, d.at, "proxy_redirect is imported only if it adds the prefix that proxy_pass removes. See rewrite.location in docs/guides/routing.md")
 		}
 	}
 	if location && (uri != "" && !strips || sentHost(s) != "$proxy_host" && !keepsHost(s)) {
@@ -99,6 +102,13 @@ func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 	return rule{at: pass.at, change: func(d *draft) {
 		if location {
 			d.rewrite().Location = "backend"
+		}
+		switch {
+		case all != nil && d.rewritten:
+			n.add(LeftOut, all.at, otherLocation)
+		case all != nil:
+			d.rewrite().Location = "all"
+			n.add(Differs, all.at, allLocations)
 		}
 		if cookies && !d.rewritten {
 			d.rewrite().CookiePath = true

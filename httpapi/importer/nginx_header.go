@@ -35,7 +35,7 @@ func (n *nginx) headers(s *scope, target string) []rule {
 	}
 	for _, d := range s.find("add_header") {
 		if d.word(3) != "always" {
-			n.add(Differs, d.at, "routes add this header to all backend responses, whatever their status")
+			n.add(Differs, d.at, "routes add this header to all responses, whatever their status, including lbnode's own errors")
 		}
 	}
 	return append(out, host, rule{at: s.d.at, change: n.addHeaders(s)})

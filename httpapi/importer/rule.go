@@ -32,7 +32,8 @@ type rule struct {
 	lock     *lock               // if set, the affected routes are blocked and return 403
 	then     []rule              // if not nil, evaluation continues with these rules instead of the following ones
 	end      outcome
-	rejects  bool // the rule rejects requests, so its client IP conditions can become a deny list
+	finally  []rule // rules that modify the response before end takes effect
+	rejects  bool   // the rule rejects requests, so its client IP conditions can become a deny list
 
 	// fallback modifies the route if the rule's condition cannot be translated. The change must be safe whether or not
 	// the condition is true. If fallback is nil, the affected routes are locked and return 403.
@@ -87,6 +88,9 @@ type literal struct {
 	unknown string
 	any     []match // matches if the request is in at least one of these sets
 
+	login   *login // the condition holds for a client that sent valid credentials; unknown is set too
+	maxBody int64  // if positive, the condition holds for a larger request body; unknown is set too
+
 	partial        bool // the hello field matches only some of the server names that the original condition matches
 	maxConnections int  // if set, the condition holds for a client that already has this many connections
 
@@ -136,6 +140,9 @@ type draft struct {
 	rewritten bool
 	changed   map[string]headerState // by lower-case name
 	proxied   *Place                 // the configuration line, if any, that reads the client's IP from a header
+
+	strips    string // the prefix that the route's regular expression removes from the path, if that is all it does
+	relocates *Place // the configuration line, if any, that adds that prefix to the Location header
 }
 
 // headerState is a request header after a rule has changed it. The zero value means that the result is unknown.

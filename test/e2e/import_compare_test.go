@@ -170,6 +170,8 @@ func explains(r importer.Remark, x observation, aspect string) (ok, known bool) 
 		return aspect == "Location" && x.original.forwarded() && x.node.forwarded(), true
 	case has("regardless of the original status"):
 		return bothReject && (x.node["status"] == "403" || x.node["status"] == "404"), true
+	case has("not HAProxy's error page"), has("routes that reject every client"): // error pages are not compared
+		return false, true
 	case has("which has no backend yet"):
 		return !x.original.forwarded() && x.node["status"] == "503", true
 	case has("double slash"):
