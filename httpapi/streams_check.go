@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -65,6 +66,9 @@ func (a *adviser) stream(s *state.Stream) {
 		if p, ok := a.after.Pool(id); ok {
 			a.streamPool(s, p)
 		}
+		for b := range a.after.PoolBackends(id) {
+			a.checkStreamLoop(s, b)
+		}
 	}
 	if s.TerminateTLS && a.after.Len(state.KindCertificate) == 0 {
 		a.add("stream %q terminates TLS, but the cluster has no certificate; add one with `lbctl add certificate`", s.ID)
@@ -90,13 +94,59 @@ func (a *adviser) streamPool(s *state.Stream, p *state.Pool) {
 		a.add("stream %q sends PROXY protocol v2 to pool %q, because v1 is not defined for UDP; set the pool's proxy_protocol to v2", s.ID, p.ID)
 	}
 	routed := false
-	for r := range a.after.PoolRoutes(p.ID) {
-		if routed = true; r.Guarded() && s.Protocol == state.StreamTCP && !s.Access.Restricts() {
-			a.add("stream %q lets every client reach pool %q without the access list and authentication of route %q; set the stream's access", s.ID, p.ID, r.ID)
-			break
-		}
+	for range a.after.PoolRoutes(p.ID) {
+		routed = true
+		break
 	}
 	if p.Sticky.Cookie != "" && !routed {
 		a.add("stream %q ignores the sticky cookie of pool %q; use the algorithm ip_hash to keep a client on one backend", s.ID, p.ID)
 	}
+}
+
+// sharesHTTPS returns a function that reports whether a stream's port is also a port of this node's proxy or of an
+// HTTPS listener in v.
+func (c *call) sharesHTTPS(v *state.View) func(*state.Stream) bool {
+	var ports []int
+	for _, at := range c.s.cfg.Listeners() {
+		ports = append(ports, int(at.Port()))
+	}
+	for l := range v.Listeners() {
+		if l.Protocol == state.ListenHTTPS {
+			ports = append(ports, l.Port)
+		}
+	}
+	return func(s *state.Stream) bool { return slices.ContainsFunc(ports, s.HasPort) }
+}
+
+// checkStreamLoops warns if a new or moved backend has the address of a stream that forwards to its pool.
+func (a *adviser) checkStreamLoops(b *state.Backend) {
+	for s := range a.after.PoolStreams(b.Pool) {
+		a.checkStreamLoop(s, b)
+	}
+}
+
+// checkStreamLoop warns if stream s listens on the address of backend b. The stream then forwards to itself, or takes
+// the port from a server that runs on a node's host.
+func (a *adviser) checkStreamLoop(s *state.Stream, b *state.Backend) {
+	addr, err := state.ParseAddress(b.Address)
+	if err != nil || !s.SamePort && !s.HasPort(int(addr.Port)) {
+		return
+	}
+	listens := func(ip netip.Addr) bool { return ip == s.IP() || s.Address == "" && a.isNodeAddr(ip) }
+	if slices.ContainsFunc(a.addressesOf(addr.Host), listens) {
+		a.add("stream %q listens on the address of its backend %q, so it would forward to itself; use another port, or set the stream's address to a virtual IP", s.ID, b.ID)
+	}
+}
+
+// isNodeAddr reports whether ip is a virtual IP or a known address of a node's host.
+func (a *adviser) isNodeAddr(ip netip.Addr) bool {
+	for v := range a.after.VIPs() {
+		if v.Address == ip.String() {
+			return true
+		}
+	}
+	return isLocalAddr(ip) || slices.ContainsFunc(a.members(), func(m Member) bool {
+		host, _, _ := net.SplitHostPort(m.Addr) // a malformed address matches nothing
+		return host == ip.String()
+	})
 }

@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
@@ -34,5 +35,23 @@ func TestStreams_backendsAndCheck(t *testing.T) {
 	var p api.Pool
 	if h.do(http.MethodGet, "/pools/dns", "").want(http.StatusOK).into(&p); p.StreamCheck != "udp" {
 		t.Errorf("stream_check is %q, want udp", p.StreamCheck)
+	}
+}
+
+func TestStreams_warnings(t *testing.T) {
+	t.Parallel()
+	h, _, _ := newIntranet(t)
+	for _, tt := range []struct{ path, body, want string }{
+		{"/streams/leak", `{"port":7000,"backend_pool":"web"}`, `the access list of frontend "intern" rejects them`},
+		{"/routes/admin", `{"match":{"host":"admin.example"},"backend_pool":"web","access":{"allow":["10.0.0.1"]}}`, `the access list of route "admin" rejects them`},
+		{"/backends/self", `{"address":"127.0.0.1:7000","pool":"web"}`, `would forward to itself`},
+		{"/backends/other", `{"address":"192.0.2.1:7000","pool":"web"}`, ``},
+		{"/streams/again", `{"port":7000,"protocol":"udp","backend_pool":"web"}`, `backend "self", so it would forward to itself`},
+		{"/streams/apart", `{"port":7000,"protocol":"udp","address":"127.0.0.2","backend_pool":"web"}`, ``},
+	} {
+		got := strings.Join(api.Warnings(h.do(http.MethodPut, tt.path, tt.body).want(http.StatusCreated).header), "\n")
+		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+			t.Errorf("PUT %s: warnings = %q, want %q", tt.path, got, tt.want)
+		}
 	}
 }

@@ -258,6 +258,7 @@ func (a *adviser) backend(b *state.Backend) {
 	if old, ok := a.before.Backend(b.ID); ok && old != b && old.Address == b.Address {
 		return // the address is unchanged, so do not delay the write with a DNS lookup
 	}
+	a.checkStreamLoops(b)
 	if node := a.proxyAt(addr); node != "" {
 		a.add("backend %s is the proxy address of node %s, so requests loop and fail with 508", quoteBackend(b), node)
 	}

@@ -19,7 +19,7 @@ const (
 )
 
 func affectsGuards(k state.Kind) bool {
-	return k == state.KindRoute || k == state.KindFrontend || k == state.KindNetwork
+	return k == state.KindRoute || k == state.KindFrontend || k == state.KindNetwork || k == state.KindStream || k == state.KindPool
 }
 
 // adviseExposure warns if a change removes authentication or access restrictions from some requests. before and after
@@ -30,6 +30,9 @@ func (c *call) adviseExposure(before, after *state.View) {
 	findings, complete := exposure.Compare(ctx, before, after, maxExposures)
 	for _, f := range findings {
 		c.warnings.addFirst(f.String())
+	}
+	for _, text := range exposure.CompareStreams(before, after, c.sharesHTTPS(after)) {
+		c.warnings.addFirst(text)
 	}
 	if !complete {
 		c.warnings.addFirst("only part of this change was checked for requests that lose their protection; verify the protected URLs with `lbctl explain`")

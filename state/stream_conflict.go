@@ -41,6 +41,11 @@ func (s *StreamSpec) HasPort(port int) bool {
 // CanShareHTTPS reports whether the stream can share a port with the node's own HTTPS.
 func (s *StreamSpec) CanShareHTTPS() bool { return s.MatchesHello() && s.StartTLS == "" }
 
+// CarriesHTTP reports whether an HTTP client, such as a browser, could reach the stream.
+func (s *StreamSpec) CarriesHTTP() bool {
+	return len(s.ALPN) == 0 || slices.ContainsFunc(s.ALPN, func(p string) bool { return p == "h2" || p == "http/1.1" || p == "http/1.0" })
+}
+
 // streamConflict adds an error if s and other would claim the same traffic. A stream with an address takes precedence
 // over a stream on all addresses, so those two do not conflict.
 func (c *checks) streamConflict(s, other *Stream) {

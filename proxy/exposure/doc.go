@@ -16,5 +16,7 @@
 // An edit of a guard in place, such as one more user or allowed address, is not a loss unless it opens the guard to everyone.
 // A guard that takes the place of another object's guard must admit no additional clients.
 //
-// The cost depends on the number of overlapping routes, not on the size of the configuration.
+// [CompareStreams] reports the TCP streams that reach a protected pool or take a route's HTTPS traffic.
+//
+// The cost of Compare depends on the number of overlapping routes, not on the size of the configuration.
 package exposure

@@ -2,7 +2,6 @@ package route
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/action"
@@ -84,9 +83,4 @@ func (c *Compiler) compileStream(t *edit, v *state.View, spec *state.Stream) *St
 		s.target.split = shares
 	}
 	return s
-}
-
-// carriesHTTP reports whether an HTTP client, such as a browser, could reach the stream.
-func (s *Stream) carriesHTTP() bool {
-	return len(s.Spec.ALPN) == 0 || slices.ContainsFunc(s.Spec.ALPN, func(p string) bool { return p == "h2" || p == "http/1.1" || p == "http/1.0" })
 }

@@ -124,7 +124,7 @@ func (t *Table) matchHello(p *Port, c *Connection) *StreamMatch {
 			if c.HTTPS && !s.Spec.CanShareHTTPS() {
 				continue
 			}
-			if claimed && s.carriesHTTP() || len(s.Spec.ALPN) > 0 && !slices.ContainsFunc(s.Spec.ALPN, c.Hello.Offers) {
+			if claimed && s.Spec.CarriesHTTP() || len(s.Spec.ALPN) > 0 && !slices.ContainsFunc(s.Spec.ALPN, c.Hello.Offers) {
 				continue
 			}
 			m := t.MatchClient(s, c.Client)
