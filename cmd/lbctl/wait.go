@@ -162,7 +162,11 @@ func (a *app) pendingReason(ctx context.Context, n *resource, g goal, t target) 
 // pendingConfirmation waits up to waitRound for all nodes to confirm that the backend has reached goal g. It returns a
 // description of what is still pending, or "" if the goal is reached.
 func (a *app) pendingConfirmation(ctx context.Context, n *resource, g goal, t target) (missing string, err error) {
-	q := url.Values{"wait": {string(g)}, "index": {strconv.FormatUint(t.index, 10)}, "timeout": {waitRound.String()}}
+	round := waitRound
+	if a.timeout > 0 {
+		round = min(round, a.timeout/2) // get a response before the command times out, so that it can report the progress
+	}
+	q := url.Values{"wait": {string(g)}, "index": {strconv.FormatUint(t.index, 10)}, "timeout": {round.String()}}
 	resp, err := a.get(ctx, client.Path(n.path, t.id, "wait"), q)
 	if err != nil {
 		return "", err

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
@@ -226,4 +227,27 @@ func TestIsTerminal(t *testing.T) {
 	if isTerminal(&bytes.Buffer{}) {
 		t.Error("a buffer is a terminal")
 	}
+}
+
+// A node holds a wait request for the timeout in its query, so that timeout must be shorter than the command's.
+func TestWait_shortTimeoutReportsProgress(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *world) {
+		w.must("lbctl add backend a:1 --id b1")
+		w.inFlight("b1", 1)()
+		inner := w.srv.Config.Handler
+		w.srv.Config.Handler = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if d, err := time.ParseDuration(r.URL.Query().Get("timeout")); err == nil && strings.HasSuffix(r.URL.Path, "/wait") {
+				select {
+				case <-time.After(d):
+				case <-r.Context().Done():
+					return
+				}
+			}
+			inner.ServeHTTP(rw, r)
+		})
+		if got := w.line("lbctl disable backend b1 --wait --timeout 900ms"); !strings.Contains(got.stderr, "1 request in flight") {
+			t.Errorf("stderr = %q, want the number of requests in flight", got.stderr)
+		}
+	})
 }
