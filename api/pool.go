@@ -113,6 +113,9 @@ type HealthCheck struct {
 	Expect string `json:"expect"`
 	// For postgres, mysql and redis, the user to log in as.
 	User string `json:"user"`
+	// Whether the check omits the PROXY protocol header although the pool sets proxy_protocol. Set this if the check
+	// uses a port that does not accept the header.
+	SkipProxyHeader bool `json:"skip_proxy_header"`
 }
 
 // BackendTLS specifies how TLS connections to backends are verified.
@@ -211,4 +214,6 @@ type HealthCheckInput struct {
 	Send   string `json:"send,omitempty"`
 	Expect string `json:"expect,omitempty"`
 	User   string `json:"user,omitempty"`
+
+	SkipProxyHeader bool `json:"skip_proxy_header,omitempty"`
 }

@@ -109,6 +109,11 @@ func newCheck(b *state.Backend, p *state.Pool, version string) check {
 	if p.Health.TLS {
 		addr.Scheme = "https"
 	}
+	if p.Health.SkipProxyHeader {
+		plain := *p
+		plain.ProxyProtocol = state.ProxyProtocolNone
+		p = &plain
+	}
 	if c, err := newServiceCheck(addr, &p.PoolSpec); err != nil {
 		return invalidCheck(err.Error())
 	} else if c != nil {

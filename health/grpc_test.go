@@ -87,7 +87,17 @@ func TestCheck_grpc(t *testing.T) {
 
 func TestCheck_proxyProtocol(t *testing.T) {
 	t.Parallel()
-	for v, want := range map[state.ProxyProtocol]string{"": "GET / HTTP/1.1", state.ProxyProtocolV1: proxyUnknown + "GET / HTTP/1.1", state.ProxyProtocolV2: proxyLocal + "GET / HTTP/1.1"} {
+	for _, tt := range []struct {
+		version state.ProxyProtocol
+		skip    bool
+		header  string
+	}{
+		{"", false, ""},
+		{state.ProxyProtocolV1, false, proxyUnknown},
+		{state.ProxyProtocolV2, false, proxyLocal},
+		{state.ProxyProtocolV2, true, ""},
+	} {
+		v, want := tt.version, tt.header+"GET / HTTP/1.1"
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -105,6 +115,7 @@ func TestCheck_proxyProtocol(t *testing.T) {
 			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 		}()
 		p := &state.Pool{PoolSpec: state.PoolSpec{ID: "p", ProxyProtocol: v}}
+		p.Health.SkipProxyHeader = tt.skip
 		p.Normalize()
 		c := newCheck(&state.Backend{BackendSpec: state.BackendSpec{ID: "b", Address: ln.Addr().String()}}, p, "t")
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

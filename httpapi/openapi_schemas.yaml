@@ -771,7 +771,7 @@ HeaderOpsInput:
 HealthCheck:
   type: object
   description: Specifies how the backends of a pool are checked.
-  required: [body, drain_header, drain_statuses, expect, fall, headers, host, interval, method, path, port, rise, send, service, statuses, timeout, tls, type, user]
+  required: [body, drain_header, drain_statuses, expect, fall, headers, host, interval, method, path, port, rise, send, service, skip_proxy_header, statuses, timeout, tls, type, user]
   additionalProperties: false
   properties:
     body: {type: string, description: Text that the response must contain. Empty accepts any body.}
@@ -788,6 +788,7 @@ HealthCheck:
     rise: {type: integer, minimum: 1, maximum: 100, description: The number of consecutive successful checks that mark a backend as healthy. The default is 2.}
     send: {type: string, description: 'For tcp and udp, the data to send. The escape sequences \r, \n, \t, \\ and \xHH are decoded.'}
     service: {type: string, description: 'For grpc, the service to check. Empty checks the whole server.'}
+    skip_proxy_header: {type: boolean, description: Whether the check omits the PROXY protocol header although the pool sets proxy_protocol. Set this if the check uses a port that does not accept the header.}
     statuses: {type: string, example: '200-399,401', description: 'The status codes that pass, such as 200-399,401. Empty accepts any status below 500.'}
     timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'The timeout for one check, from 10ms to 1h. The default is 1s.'}
     tls: {type: boolean, description: Whether the check uses TLS even if the backend's address is not an https URL. The pool's tls settings apply.}
@@ -813,6 +814,7 @@ HealthCheckInput:
     rise: {type: integer, minimum: 1, maximum: 100, nullable: true, description: The number of consecutive successful checks that mark a backend as healthy. The default is 2.}
     send: {type: string, nullable: true, description: 'For tcp and udp, the data to send. The escape sequences \r, \n, \t, \\ and \xHH are decoded.'}
     service: {type: string, nullable: true, description: 'For grpc, the service to check. Empty checks the whole server.'}
+    skip_proxy_header: {type: boolean, nullable: true, description: Whether the check omits the PROXY protocol header although the pool sets proxy_protocol. Set this if the check uses a port that does not accept the header.}
     statuses: {type: string, example: '200-399,401', nullable: true, description: 'The status codes that pass, such as 200-399,401. Empty accepts any status below 500.'}
     timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'The timeout for one check, from 10ms to 1h. The default is 1s.'}
     tls: {type: boolean, nullable: true, description: Whether the check uses TLS even if the backend's address is not an https URL. The pool's tls settings apply.}

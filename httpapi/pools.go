@@ -45,7 +45,7 @@ func poolResponse(p *state.Pool) api.Pool {
 			Type: string(h.Type), Method: h.Method, Path: h.Path, Host: h.Host, Statuses: h.Statuses,
 			Interval: h.Interval.String(), Timeout: h.Timeout.String(), Rise: h.Rise, Fall: h.Fall, Service: h.Service,
 			Port: h.Port, Headers: headersResponse(h.Headers), Body: h.Body, DrainStatuses: h.DrainStatuses, DrainHeader: h.DrainHeader,
-			TLS: h.TLS, Send: h.Send, Expect: h.Expect, User: h.User,
+			TLS: h.TLS, Send: h.Send, Expect: h.Expect, User: h.User, SkipProxyHeader: h.SkipProxyHeader,
 		},
 		OnEmpty: string(p.OnEmpty), Initial: string(p.Initial), TLS: tlsResponse(p.TLS),
 		SlowStart: p.SlowStart.String(), MaxConnections: p.MaxConnections, Queue: queueResponse(p.Queue), Retry: retryResponse(p.Retry),

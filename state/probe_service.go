@@ -29,6 +29,9 @@ type ServiceProbe struct {
 	Send   string `json:"send,omitzero" since:"5"`   // data to send; see [Unescape]
 	Expect string `json:"expect,omitzero" since:"5"` // data that the response must contain; see [Unescape]
 	User   string `json:"user,omitzero" since:"5"`   // database user
+
+	// SkipProxyHeader omits the PROXY protocol header from the probes of a pool that sets proxy_protocol.
+	SkipProxyHeader bool `json:"skip_proxy_header,omitzero" since:"5"`
 }
 
 // Unescape returns the bytes that a health check's send or expect field stands for. It decodes \r, \n, \t, \\ and \xHH.

@@ -39,6 +39,7 @@ func poolResource() *resource {
 			{flag: "health-send", path: "health.send", usage: `data that a tcp or udp check sends, such as 'PING\r\n'; \xHH is any byte`},
 			{flag: "health-expect", path: "health.expect", usage: "data that the response to a tcp or udp check must contain; for redis, text in INFO replication, such as role:master"},
 			{flag: "health-user", path: "health.user", usage: "user for postgres, mysql and redis checks"},
+			{flag: "health-skip-proxy-header", path: "health.skip_proxy_header", typ: toggleField, usage: "omit the PROXY protocol header from health checks, for a --health-port that does not accept it"},
 			{flag: "close-on-down", path: "close_on_down", typ: toggleField, usage: "close a backend's stream connections when the cluster marks the backend as down"},
 			{flag: "interval", path: "health.interval", usage: "time between health checks, such as 2s"},
 			{flag: "health-timeout", path: "health.timeout", usage: "health check timeout, such as 1s"},
@@ -255,6 +256,7 @@ func probeFacts(p api.Pool) []fact {
 		}
 	}
 	add(h.TLS, "Probes use", "TLS")
+	add(h.SkipProxyHeader, "Probes omit", "the PROXY header")
 	add(h.Expect != "", "Response contains", h.Expect)
 	add(h.User != "", "Probed user", h.User)
 	add(h.Type == "dns", "Probed name", firstOf(h.Host, "."))
