@@ -210,6 +210,8 @@ type planner struct {
 	specs  map[string]*state.PoolSpec // the document's pools, by ID
 	kept   []string
 
+	outdatedPools map[string]bool // caches the results of listsOnlyReplaced
+
 	secrets            secretSupply
 	absentCertificates []string // uploaded certificates that are listed, but whose secrets are missing
 
@@ -359,7 +361,7 @@ func (d *planner) prune(s section) {
 		}
 		switch o := o.(type) {
 		case *state.Backend:
-			if o.AdminState == state.AdminDecommissioned || d.isDiscovered(o) {
+			if o.AdminState == state.AdminDecommissioned || d.isDiscovered(o) || d.keepsDeployed(o) {
 				continue
 			}
 		case *state.Pool:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/outcome"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
@@ -78,6 +79,8 @@ type Stats interface {
 	Cluster(ctx context.Context) (merged stats.Snapshot, missing []string)
 	// Node returns one member's counters. It fails if the member does not respond, or with ErrUnknownNode.
 	Node(ctx context.Context, id string) (stats.Snapshot, error)
+	// Rollout returns the leader's measurements of a rollout, or nil if they are unavailable.
+	Rollout(ctx context.Context, id string) *api.RolloutEvidence
 }
 
 // Runtime provides live measurements of backends. Its methods do not block and are safe for concurrent use.

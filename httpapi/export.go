@@ -74,7 +74,7 @@ func (res resource) exported(v *state.View) []state.Object {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Collect(v.All(res.kind)), func(o state.Object) bool {
-		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || isDiscovered(v, b)) { // skip backends that are being removed or that discovery manages
+		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || isDiscovered(v, b) || b.Canary.Added) { // skip backends that are being removed, or that discovery or a rollout manages
 			return true
 		}
 		return res.inConfig != nil && !res.inConfig(o)

@@ -109,7 +109,7 @@ func (h *harness) do(method, target, body string, extra ...header) reply {
 }
 
 // nullable matches the fields that may be null. Lists and maps are never null.
-var nullable = regexp.MustCompile(`"(since|discovery|last_answer|\w+_since|leader|lag|state_check|frontend|confirm_by|expires_at|next_renewal|not_before|not_after|basic|keys|jwt|forward|before|after|mirror|rate_limit|redirect|refusal|route|sent)":null`)
+var nullable = regexp.MustCompile(`"(since|evidence|discovery|last_answer|\w+_since|leader|lag|state_check|frontend|confirm_by|expires_at|next_renewal|not_before|not_after|basic|keys|jwt|forward|before|after|mirror|rate_limit|redirect|refusal|route|sent)":null`)
 
 var nullValue = regexp.MustCompile(`[:\[,] ?null\b`) // matches JSON null, but not the letters "null" in a certificate
 

@@ -26,7 +26,7 @@ const (
 
 // listHistory handles GET /history. It lists the newest changes first.
 func listHistory(c *call) (response, error) {
-	if err := oneOf(c.params, paramKind, state.Kinds()...); err != nil {
+	if err := oneOf(c.params, paramKind, state.AllKinds()...); err != nil {
 		return response{}, err
 	}
 	limit, limited, err := c.params.number(paramLimit, 1, maxHistory)
@@ -201,6 +201,9 @@ func rollback(c *call) (response, error) {
 		ch, err = c.change(v)
 		return err == nil
 	})
+	if err == nil {
+		ch, err = changeToUndo(v, ch)
+	}
 	if err != nil {
 		return response{}, err
 	}

@@ -30,6 +30,7 @@ tags:
   - {name: frontends, description: Sites and tenants}
   - {name: listeners, description: HTTP and HTTPS ports that every node opens}
   - {name: streams, description: TCP and UDP ports that every node forwards to a pool}
+  - {name: rollouts, description: Deployments that replace the backends of a pool}
   - {name: networks, description: "Named lists of addresses"}
   - {name: vips, description: "Virtual IP addresses, which move when a node fails or drains"}
   - {name: zones, description: DNS names that the nodes serve}
@@ -1710,6 +1711,29 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /rollouts:
+    get:
+      parameters:
+      - $ref: "#/components/parameters/MinIndex"
+      - $ref: "#/components/parameters/Limit"
+      - $ref: "#/components/parameters/After"
+      - {name: pool, in: query, schema: {type: string}, description: Return only the rollouts of this pool.}
+    post:
+      summary: Start a rollout
+      description: |
+        The leader waits until the new backends are healthy, gives them the share of each step, and then promotes them. It aborts
+        the rollout if the new version is worse than the old version. The response is 409 if the pool has an unfinished rollout.
+      responses:
+        "200": null
+  /rollouts/{id}:
+    put: null
+    patch: null
+    delete:
+      summary: Delete a finished rollout
+      description: The cluster keeps the last 100 rollouts.
+      parameters:
+      - $ref: "#/components/parameters/IfMatch"
+      - $ref: "#/components/parameters/IdempotencyKey"
   /tokens:
     get:
       tags: [access]

@@ -49,7 +49,7 @@ func documentResources(doc map[string]any) error {
 			paths[path] = merged(whole, own)
 		}
 	}
-	return nil
+	return documentRollouts(doc)
 }
 
 func capital(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
@@ -66,7 +66,7 @@ func documentKinds(schemas map[string]any) {
 			sections[res.path[1:]] = section
 		}
 	}
-	member(schemas, "Kind")["enum"] = state.Kinds()
+	member(schemas, "Kind")["enum"] = state.AllKinds()
 	member(member(member(schemas, "TxnOp"), "properties"), "kind")["enum"] = configKinds()
 }
 

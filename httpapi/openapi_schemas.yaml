@@ -1672,6 +1672,86 @@ RollbackResult:
     index: {type: integer, format: int64, minimum: 0, description: The log index of the new change. 0 if there was nothing to undo.}
     kept: {type: array, items: {type: string}, description: 'Objects that were not deleted because a draining backend still needs them, as kind/id.'}
     ops: {type: array, items: {$ref: '#/components/schemas/OpResult'}}
+Rollout:
+  type: object
+  description: Replaces the backends of a pool with a new version.
+  required: [backends, create_index, current_step, evidence, id, min_requests, modify_index, pool, reason, share, since, started, state, step, steps, tag, timeout]
+  additionalProperties: false
+  properties:
+    backends: {type: array, items: {$ref: '#/components/schemas/RolloutBackend'}, maxItems: 1000, description: The backends of the new version. Addresses that the pool lacks are registered.}
+    create_index: {type: integer, format: int64, minimum: 0}
+    current_step: {type: integer, description: 'The position of the current step in steps, from 1. It is 0 before the first step.'}
+    evidence: {allOf: [{$ref: '#/components/schemas/RolloutEvidence'}], nullable: true, description: 'The leader''s measurements. Only GET /rollouts/{id} includes them. They are null if the leader has none or is unreachable.'}
+    id: {$ref: '#/components/schemas/ObjectID'}
+    min_requests: {type: integer, minimum: 0, description: The number of requests that the new version must serve before a step can end. The default is 20.}
+    modify_index: {type: integer, format: int64, minimum: 0, description: 'For a promoted rollout, the index of the change to roll back.'}
+    pool: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: The pool whose backends are replaced.}
+    reason: {type: string, description: Why the rollout entered its state or its current step.}
+    share: {type: integer, description: The percentage of the pool's traffic that the new version gets.}
+    since: {type: string, format: date-time, description: The time at which the state or the step last changed.}
+    started: {type: string, format: date-time}
+    state: {type: string, enum: [waiting, running, paused, promoted, aborted]}
+    step: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 2m, description: The minimum duration of a step.}
+    steps: {type: array, items: {type: integer}, maxItems: 20, description: 'The new version''s share of the traffic in each step, as rising percentages from 1 to 99. Without steps, all traffic switches at once.'}
+    tag: {type: string, description: 'Selects the pool''s registered backends with this tag as the new version, instead of backends.'}
+    timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 5m, description: 'How long to wait for the new backends to become healthy before aborting, and how long to extend a step before pausing.'}
+RolloutBackend:
+  type: object
+  description: A backend of a rollout's new version.
+  required: [address]
+  additionalProperties: false
+  properties:
+    address: {type: string, example: '10.0.1.17:8080'}
+    tags: {type: array, items: {type: string}, description: Tags to add to the backend.}
+    weight: {type: integer, minimum: 0, description: 'The backend''s weight. By default, a registered backend keeps its weight and a new backend gets 1.'}
+RolloutEvidence:
+  type: object
+  description: Compares the two versions of a rollout across all nodes. A new leader starts counting from zero.
+  required: [missing, new, old, remaining, waiting_for]
+  additionalProperties: false
+  properties:
+    missing: {type: array, items: {type: string}, description: The nodes that did not report their traffic in the last second.}
+    new: {$ref: '#/components/schemas/RolloutVersion'}
+    old: {$ref: '#/components/schemas/RolloutVersion'}
+    remaining: {allOf: [{$ref: '#/components/schemas/Duration'}], description: The time until the current step can end.}
+    waiting_for: {type: string, description: 'What the rollout is waiting for, other than the step''s duration.'}
+RolloutInput:
+  type: object
+  description: Starts a Rollout. Read-only fields are ignored, and unknown fields are rejected.
+  required: [pool]
+  properties:
+    backends: {type: array, items: {$ref: '#/components/schemas/RolloutBackend'}, maxItems: 1000, description: The backends of the new version. Addresses that the pool lacks are registered.}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The name of the rollout. By default, it is derived from the pool''s name.'}
+    min_requests: {type: integer, minimum: 0, description: The number of requests that the new version must serve before a step can end. The default is 20.}
+    pool: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: The pool whose backends are replaced.}
+    step: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 2m, description: The minimum duration of a step.}
+    steps: {type: array, items: {type: integer}, maxItems: 20, description: 'The new version''s share of the traffic in each step, as rising percentages from 1 to 99. Without steps, all traffic switches at once.'}
+    tag: {type: string, description: 'Selects the pool''s registered backends with this tag as the new version, instead of backends.'}
+    timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 5m, description: 'How long to wait for the new backends to become healthy before aborting, and how long to extend a step before pausing.'}
+RolloutPatch:
+  type: object
+  additionalProperties: false
+  properties:
+    backends: {type: array, items: {$ref: '#/components/schemas/RolloutBackend'}, maxItems: 1000, nullable: true, description: The backends of the new version. Addresses that the pool lacks are registered.}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: 'The name of the rollout. By default, it is derived from the pool''s name.'}
+    min_requests: {type: integer, minimum: 0, nullable: true, description: The number of requests that the new version must serve before a step can end. The default is 20.}
+    pool: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: The pool whose backends are replaced.}
+    step: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: The minimum duration of a step.}
+    steps: {type: array, items: {type: integer}, maxItems: 20, nullable: true, description: 'The new version''s share of the traffic in each step, as rising percentages from 1 to 99. Without steps, all traffic switches at once.'}
+    tag: {type: string, nullable: true, description: 'Selects the pool''s registered backends with this tag as the new version, instead of backends.'}
+    timeout: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long to wait for the new backends to become healthy before aborting, and how long to extend a step before pausing.'}
+RolloutVersion:
+  type: object
+  description: Holds the measurements of one version. Each retry counts as a request.
+  required: [backends, failures, healthy, p50_ms, p95_ms, requests]
+  additionalProperties: false
+  properties:
+    backends: {type: integer}
+    failures: {type: integer, format: int64, minimum: 0, description: 'Connection failures, timeouts, invalid responses and responses with a 5xx status.'}
+    healthy: {type: integer}
+    p50_ms: {type: number, description: 'The median time to the response header, in milliseconds.'}
+    p95_ms: {type: number, description: 'The 95th percentile of the time to the response header, in milliseconds.'}
+    requests: {type: integer, format: int64, minimum: 0}
 Route:
   type: object
   description: Sends the requests that it matches to a pool.

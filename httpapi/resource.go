@@ -60,6 +60,8 @@ func resourceOf(k state.Kind) resource {
 		return listeners()
 	case state.KindStream:
 		return streamResource()
+	case state.KindRollout:
+		return rollouts()
 	}
 	return resource{}
 }
@@ -67,7 +69,7 @@ func resourceOf(k state.Kind) resource {
 // resources returns the resources of all kinds.
 func resources() []resource {
 	var out []resource
-	for _, k := range state.Kinds() {
+	for _, k := range state.AllKinds() {
 		res := resourceOf(k)
 		if res.kind != k {
 			panic(fmt.Sprintf("httpapi: resourceOf has no case for the kind %s", k))

@@ -27,6 +27,9 @@ func summaryOf(ch *state.Change, objects []api.ObjectChange) string {
 	if ch.Truncated || len(objects) == 0 {
 		return strings.TrimSpace(strings.ReplaceAll(ch.Summary, state.NoteSeparator, " "))
 	}
+	if s := describeRollouts(ch); s != "" {
+		return s
+	}
 	var did []string
 	for _, o := range objects[:min(len(objects), maxSummaryObjects)] {
 		did = append(did, describeChange(o, len(objects) == 1))

@@ -143,7 +143,7 @@ func (c *call) watchFilter() (watchFilter, error) {
 	f.config = len(types) == 0 || slices.Contains(types, api.WatchConfig)
 	f.state = len(types) == 0 || slices.Contains(types, api.WatchState)
 	var kinds []string
-	for _, k := range state.Kinds() {
+	for _, k := range state.AllKinds() {
 		kinds = append(kinds, string(k))
 	}
 	f.kinds, err = c.listParam(paramKinds, kinds...)

@@ -97,6 +97,7 @@ func (n *Node) buildProxy() (err error) {
 	n.buildPorts()
 	n.buildDrains()
 	n.buildACME()
+	n.buildRollouts()
 	n.discovery = discover.New(discover.Config{NodeID: n.ID(), Store: n.store, Lookup: discover.Resolver{Config: "/etc/resolv.conf"}.Lookup, Log: n.log})
 	return n.proxy.Update(n.fsm.View())
 }

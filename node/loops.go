@@ -133,6 +133,7 @@ func (n *Node) lead(ctx, term context.Context) {
 	work.Go(func() { n.zones.Lead(term) })
 	work.Go(func() { n.acme.Lead(term) })
 	work.Go(func() { n.discovery.Lead(term) })
+	work.Go(func() { n.rollouts.Lead(term) })
 	work.Go(func() { n.reencrypter().Lead(term) })
 	work.Go(func() { n.comparison.Lead(term, comparedMembers{n}) })
 	if err := n.health.Lead(term); err != nil && term.Err() == nil {

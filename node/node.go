@@ -36,6 +36,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/proxy/udp"
 	"github.com/lbnode/lbnode/proxy/upstream"
+	"github.com/lbnode/lbnode/rollout"
 	"github.com/lbnode/lbnode/state/backup"
 	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/stats/timeline"
@@ -121,6 +122,7 @@ type Node struct {
 	dnsServer *dns.Server // nil without --dns-addr
 	acme      *acme.Leader
 	discovery *discover.Leader
+	rollouts  *rollout.Controller
 
 	startedAt    time.Time
 	successor    chan *handover.Successor // receives the new process during an upgrade

@@ -17,7 +17,8 @@ const lostRaces = 16
 // concurrent use.
 type Exchange struct {
 	route.Match
-	Shard       int // selects the counter shard; see stats.Outcome
+	Shard       int             // selects the counter shard; see stats.Outcome
+	Sender      upstream.Client // identifies the client during a rollout; see upstream.Outcome
 	key         uint64
 	retriesLeft int
 	tried       upstream.Tried

@@ -187,6 +187,11 @@ func (out *Explanation) describe(x *Exchange) {
 	if from := x.First(); from != x.Target.Pool {
 		note("no backend in pool %s is accepting new requests, so the request falls back to pool %s", from, x.Target.Pool)
 	}
+	if x.Group.Canary() {
+		note("pool %s has a rollout, and this time the request goes to the new version", x.Target.Pool)
+	} else if x.Group.InRollout() {
+		note("pool %s has a rollout, and this time the request goes to the old version", x.Target.Pool)
+	}
 	if x.Group.Backup() {
 		note("only the backup backends in pool %s are accepting new requests", x.Target.Pool)
 	}

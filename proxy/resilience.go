@@ -47,8 +47,11 @@ func (x *Exchange) inspectRequest(r *route.Request) {
 }
 
 // spillIfEmpty switches to the backup backends or a fallback pool if no regular backend is usable. A sticky session
-// stays on its backend as long as that backend accepts it.
+// stays on its backend as long as that backend accepts it. During a rollout, spillIfEmpty first chooses the version.
 func (x *Exchange) spillIfEmpty(r *route.Request) {
+	if x.Group.InRollout() {
+		x.Sender = x.ChooseVersion(r, x.preferred)
+	}
 	if x.preferred != nil && x.preferred.Allowed(x.preferredMode) {
 		return
 	}
@@ -178,7 +181,7 @@ func (x *Exchange) attempt(ready func(*upstream.Ticket, upstream.Attempt)) (upst
 
 // wait puts the request into the pool's queue.
 func (x *Exchange) wait(only *upstream.Upstream, m upstream.Mode, ready func(*upstream.Ticket, upstream.Attempt)) (upstream.Attempt, *Refusal) {
-	t := &upstream.Ticket{Only: only, Required: x.Group.Required, Tried: x.tried, Mode: m, Backup: x.Group.Backup(), Ready: ready}
+	t := &upstream.Ticket{Only: only, Required: x.Group.Required, Tried: x.tried, Mode: m, Backup: x.Group.Backup(), Canary: x.Group.Canary(), Ready: ready}
 	queue := x.Target.Runtime
 	if ready == nil || !queue.Wait(t) {
 		return upstream.Attempt{}, refuseQueueFull

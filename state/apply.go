@@ -89,6 +89,7 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 	var next *View
 	var change *Change
 	if res.Refusal == nil {
+		a.interruptRollouts(c)
 		change = a.journal.change(a.t, index, c)
 		res.Refusal = a.awaitConfirmation(c, change)
 	}
@@ -142,6 +143,8 @@ type applier struct {
 
 	config, state bool // whether the command changed the configuration and the observed state, respectively
 	journal       journal
+
+	changesRollout bool // the command starts or updates a rollout
 }
 
 func (a *applier) init(c Command) *Refusal {
@@ -195,6 +198,9 @@ func (a *applier) op(op Op) (OpResult, *Refusal) {
 			return res, refusal
 		}
 		return a.delete(op, old)
+	}
+	if op.Kind == KindRollout {
+		return a.rolloutOp(op, old)
 	}
 	revives := a.undelete && Undeletes(op, old)
 	if revives {
@@ -324,8 +330,11 @@ func (a *applier) backendStatus(prev *Backend, s *BackendSpec) BackendStatus {
 		st.Gen, st.Verdict, st.VerdictText = a.index, VerdictUnknown, ""
 		st.StateSince, st.StateIndex = a.at, a.index
 	}
+	if prev.Pool != s.Pool {
+		st.Canary, st.Replaced = Canary{}, false
+	}
 	if prev.AdminState != s.AdminState {
-		st.AdminIndex, st.AdminSince = a.index, a.at
+		st.AdminIndex, st.AdminSince, st.Replaced = a.index, a.at, false
 		if st.Drained {
 			st.Drained, st.StateSince, st.StateIndex = false, a.at, a.index
 		}

@@ -28,7 +28,7 @@ const (
 // IneligibilityOf returns the conditions that keep requests away from b. The pool is nil if it is unknown. The vetoed
 // argument reports whether this node's own health checks exclude b.
 func IneligibilityOf(b *Backend, pool *Pool, vetoed bool) (h Ineligibility) {
-	switch b.AdminState {
+	switch b.EffectiveAdminState() {
 	case AdminReady:
 	case AdminStopped:
 		h |= ineligibleStopped
@@ -187,7 +187,7 @@ func (s *Availability) Reasons() (out []Reason) {
 		return Reason{Source: source, Since: since, Against: true}
 	}
 
-	add(Reason{Source: FromAdmin, Since: b.AdminSince, Against: b.AdminState != AdminReady}, "%s", adminText(b.AdminState))
+	add(Reason{Source: FromAdmin, Since: b.AdminSince, Against: b.EffectiveAdminState() != AdminReady}, "%s", adminText(b))
 	if h&ineligibleReleased != 0 {
 		add(against(FromAdmin, b.AdminSince), "the drain releases sticky sessions: their requests go to other backends")
 	} else if b.AdminState == AdminStopped && s.Pool != nil && s.Pool.Sticky.Cookie != "" {
@@ -256,7 +256,11 @@ func initialText(b *Backend, p *Pool) string {
 	return fmt.Sprintf("pool %q has no health check: backends get traffic without a health verdict", b.Pool)
 }
 
-func adminText(a AdminState) string {
+func adminText(b *Backend) string {
+	a := b.AdminState
+	if c := b.Canary; c.Rollout != "" && a == AdminInit {
+		return fmt.Sprintf("it belongs to the new version in rollout %s, which gets %d%% of the pool's traffic", c.Rollout, c.Share)
+	}
 	switch a {
 	case AdminInit:
 		return "admin_state is init: no traffic until it is enabled"

@@ -72,6 +72,9 @@ type BackendStatus struct {
 	StateSince  time.Time `json:"state_since"`  // time of the last change to Verdict or Drained
 	Drained     bool      `json:"drained"`      // stopped or decommissioned, with no requests in flight on any node
 	StateIndex  uint64    `json:"state_index"`
+
+	Canary   Canary `json:"canary,omitzero"`
+	Replaced bool   `json:"replaced,omitzero"` // a promotion stopped the backend, and the pool's next promotion removes it
 }
 
 // Backend is a stored backend with its observed status.
@@ -151,7 +154,7 @@ func (s *BackendSpec) Validate() []FieldError {
 // every admin state except init, so that operators can see a stopped server go down and come back.
 func (b *Backend) NodeState() NodeState {
 	switch {
-	case b.AdminState == AdminInit:
+	case b.EffectiveAdminState() == AdminInit:
 		return NodeInit
 	case b.AdminState == AdminDecommissioned && b.Drained:
 		return NodeDecommissioned

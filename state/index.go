@@ -28,6 +28,7 @@ const (
 	routesByAllowed      = "n" // index of routes by each named network in access.allow or auth.trusted_clients
 	openRoutesByPool     = "o" // like routesByPool, but only routes with auth.none
 	rewritersByPool      = "w" // like routesByPool, but only routes that strip or replace a prefix
+	activeRolloutsByPool = "d" // index of the unfinished rollouts
 )
 
 // indexKeys returns the index keys of an object, or nil if o is nil.
@@ -57,6 +58,10 @@ func indexKeys(o Object) (keys []string) {
 		}
 		if o.Auth.None {
 			add(openRoutesByPool, o.Pools()...)
+		}
+	case *Rollout:
+		if !o.State.Finished() {
+			add(activeRolloutsByPool, o.Pool)
 		}
 	case *Frontend:
 		add(frontendsByHost, o.Hosts...)

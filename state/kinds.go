@@ -53,6 +53,7 @@ var kinds = []kindRow{
 	{KindIssuer, 7, 4, func() Spec { return &IssuerSpec{} }, func() Object { return &Issuer{} }},
 	{KindListener, 15, 5, func() Spec { return &ListenerSpec{} }, func() Object { return &Listener{} }},
 	{KindStream, 55, 5, newStreamSpec, func() Object { return &Stream{} }},
+	{KindRollout, 90, 5, func() Spec { return &RolloutSpec{MinRequests: unset} }, func() Object { return &Rollout{} }},
 }
 
 // unset marks an omitted number in a field where zero is a meaningful value. Normalize replaces it with the default.
@@ -79,12 +80,17 @@ func listKinds(rows []kindRow) []Kind {
 	return out
 }
 
-// Kinds returns all kinds in a fixed order.
-func Kinds() []Kind { return listKinds(kinds) }
+// AllKinds returns all kinds in a fixed order.
+func AllKinds() []Kind { return listKinds(kinds) }
 
-// KindsByDependency returns all kinds, with each kind listed before the kinds that refer to it.
+// Kinds returns the kinds that make up the configuration, in a fixed order. These are all kinds except [KindRollout].
+func Kinds() []Kind {
+	return slices.DeleteFunc(AllKinds(), func(k Kind) bool { return k == KindRollout })
+}
+
+// KindsByDependency returns the result of [Kinds], with each kind listed before the kinds that refer to it.
 func KindsByDependency() []Kind {
-	return listKinds(slices.SortedFunc(slices.Values(kinds), func(a, b kindRow) int { return a.rank - b.rank }))
+	return slices.SortedFunc(slices.Values(Kinds()), func(a, b Kind) int { return kinds[kindIndex(a)].rank - kinds[kindIndex(b)].rank })
 }
 
 // NewSpec returns an empty spec of a kind, or nil if there is no such kind.

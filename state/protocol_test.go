@@ -42,7 +42,7 @@ func paths(at string, t reflect.Type, out map[string]reflect.Type) {
 func says(t *testing.T) map[string]bool {
 	t.Helper()
 	types := map[string]reflect.Type{"command": reflect.TypeFor[Command]()}
-	for _, k := range Kinds() {
+	for _, k := range AllKinds() {
 		types[string(k)] = reflect.TypeOf(NewSpec(k))
 	}
 	out, enums := map[string]bool{}, constants(t)

@@ -188,7 +188,7 @@ func (s *snapshotWriter) body(v *View) error {
 	if err := s.line(h); err != nil {
 		return err
 	}
-	for _, k := range Kinds() {
+	for _, k := range AllKinds() {
 		for o := range v.All(k) {
 			s.buf.WriteString(`{"kind":"` + string(k) + `","object":`)
 			s.value(o)

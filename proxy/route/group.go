@@ -23,6 +23,9 @@ type Group struct {
 	backup  bool // this is a group of backup backends
 	reserve bool // backup backends or a fallback pool exist; see Match.Spill
 
+	canary   *canary // the new version during a rollout; set only on the old version's group
+	isCanary bool
+
 	pool *pool
 }
 
@@ -85,6 +88,7 @@ type tagged struct {
 	tags    []string // sorted
 	backup  bool
 	limited bool // the backend sets its own max_connections
+	canary  state.Canary
 }
 
 type groupKey struct {
@@ -95,7 +99,7 @@ type groupKey struct {
 func (p *pool) same(spec *state.PoolSpec, members []*tagged) bool {
 	return p.spec.ID == spec.ID && p.spec.OnEmpty == spec.OnEmpty && p.spec.Fallback == spec.Fallback && p.spec.Health.Type == spec.Health.Type && p.spec.Type == spec.Type &&
 		slices.EqualFunc(p.members, members, func(a, b *tagged) bool {
-			return a.Member == b.Member && a.backup == b.backup && a.limited == b.limited && slices.Equal(a.tags, b.tags)
+			return a.Member == b.Member && a.backup == b.backup && a.limited == b.limited && a.canary == b.canary && slices.Equal(a.tags, b.tags)
 		})
 }
 
@@ -112,11 +116,15 @@ func (p *pool) group(key groupKey) *Group {
 	}
 	backups := *g
 	backups.backup = true
+	var canaries []balance.Member
+	var mark state.Canary
 	for _, m := range p.members {
 		switch {
 		case !state.HasTags(m.tags, g.Required):
 		case m.backup:
 			backups.members = append(backups.members, m.Member)
+		case m.canary.Rollout != "":
+			canaries, mark = append(canaries, m.Member), m.canary
 		default:
 			g.members = append(g.members, m.Member)
 		}
@@ -125,6 +133,9 @@ func (p *pool) group(key groupKey) *Group {
 	if len(backups.members) > 0 {
 		backups.picker = balance.New(key.alg, backups.members)
 		g.backups, g.reserve = &backups, true
+	}
+	if len(canaries) > 0 {
+		g.addCanary(key.alg, canaries, mark)
 	}
 	if p.groups == nil {
 		p.groups = map[groupKey]*Group{}

@@ -60,7 +60,7 @@ func (c *Compiler) updatePools(v *state.View, keys uint64) (renewed, changed map
 
 // sameMember reports whether two versions of a backend are equal in everything that matters to its pool.
 func sameMember(a, b *state.Backend) bool {
-	return a.Gen == b.Gen && a.Pool == b.Pool && a.Weight == b.Weight && slices.Equal(a.Tags, b.Tags) && a.Backup == b.Backup &&
+	return a.Gen == b.Gen && a.Pool == b.Pool && a.Weight == b.Weight && slices.Equal(a.Tags, b.Tags) && a.Backup == b.Backup && a.Canary == b.Canary &&
 		(a.MaxConnections > 0) == (b.MaxConnections > 0)
 }
 
@@ -83,7 +83,7 @@ func (c *Compiler) members(v *state.View, id string, changed []string) []*tagged
 		}
 		b, is := v.Backend(backend)
 		if u := c.set.Get(backend); is && b.Pool == id && u != nil {
-			out = append(out, &tagged{balance.Member{Upstream: u, Weight: b.Weight}, b.Tags, b.Backup, b.MaxConnections > 0})
+			out = append(out, &tagged{balance.Member{Upstream: u, Weight: b.Weight}, b.Tags, b.Backup, b.MaxConnections > 0, b.Canary})
 		}
 	}
 	return append(out, rest...)

@@ -12,7 +12,9 @@ const (
 	bitEjected uint64 = 1 << 5 // this node has ejected the backend as an outlier
 	bitSlow    uint64 = 1 << 6 // the backend is in its slow start period
 	bitBackup  uint64 = 1 << 7 // the backend is a backup
-	ownBits           = bitEjected | bitSlow
+	bitCanary  uint64 = 1 << 8 // the backend belongs to the new version of a rollout
+	bitSampled uint64 = 1 << 9 // the backend's pool has a rollout; see updateSamplers
+	ownBits           = bitEjected | bitSlow | bitSampled
 
 	// limitShift is the bit position of the connection limit in the flag word. A limit of 0 means unlimited.
 	limitShift = 32

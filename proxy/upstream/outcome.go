@@ -94,6 +94,7 @@ type Outcome struct {
 	BytesOut  uint64        // body bytes received from the backend
 	At        time.Time     // end time, with a monotonic reading; zero means now
 	Shard     int           // selects the counter shard; see stats.Outcome
+	Client    Client        // set only during a rollout
 }
 
 // Failed reports whether the outcome counts against the backend: it was unreachable, closed the connection, sent

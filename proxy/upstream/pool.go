@@ -19,6 +19,7 @@ type Pool struct {
 	ejected   atomic.Int32
 	budget    budget
 	keepAlive KeepAlive
+	sampler   atomic.Pointer[sampler] // nil unless the pool has a rollout
 
 	counts  queueCounts
 	waiting atomic.Int32
@@ -38,6 +39,7 @@ type Ticket struct {
 	Tried    Tried
 	Mode     Mode
 	Backup   bool // backup backends are acceptable, because no regular backend is usable
+	Canary   bool // the request belongs to the new version of a rollout
 	// Ready is called once, from an arbitrary goroutine, with an attempt that has already begun. It must not block, and
 	// is not called after Leave has returned true. An Attempt without an Upstream means that the pool has no usable
 	// backend left, and the request must pick again.
@@ -53,6 +55,9 @@ type queueCounts struct{ queued, refused, timedOut atomic.Uint64 }
 func (t *Ticket) accepts(u *Upstream) bool {
 	if t.Only != nil {
 		return t.Only == u
+	}
+	if u.flags.Load()&bitSampled != 0 && u.Canary() != t.Canary {
+		return false
 	}
 	return !t.Tried.Has(u) && u.Tagged(t.Required) && (t.Backup || !u.Backup())
 }

@@ -174,6 +174,9 @@ func flagsOf(b *state.Backend, pool *state.Pool, vetoed bool) uint64 {
 	if b.Backup {
 		f |= bitBackup
 	}
+	if b.Canary.Rollout != "" {
+		f |= bitCanary
+	}
 	return f
 }
 

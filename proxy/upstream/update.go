@@ -32,7 +32,13 @@ func (s *Set) update(v *state.View) int {
 			home.inView = false
 		}
 	}
-	for _, id := range v.Changed(s.view, state.KindBackend) {
+	backends := v.Changed(s.view, state.KindBackend)
+	for _, id := range backends { // enable backends before disabling others, so that a swap never leaves a pool empty
+		if b, ok := v.Backend(id); ok && b.AdminState == state.AdminReady {
+			touch(id)
+		}
+	}
+	for _, id := range backends {
 		touch(id)
 	}
 	for _, id := range pools {
@@ -50,6 +56,7 @@ func (s *Set) update(v *state.View) int {
 		}
 	}
 	s.sweep()
+	s.updateSamplers(v)
 	s.dispatchWaiters(seen)
 	s.warm = s.warm || len(s.byID) > 0
 	s.view = v

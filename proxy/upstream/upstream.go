@@ -241,8 +241,12 @@ func (a Attempt) End(o Outcome) {
 			observe(u.id, o)
 		}
 	}
-	if u.flags.Load()&bitWatched != 0 {
+	flags := u.flags.Load()
+	if flags&bitWatched != 0 {
 		u.detectOutlier(o)
+	}
+	if flags&bitSampled != 0 {
+		u.sample(&o)
 	}
 	if o.Kind == NoSocket {
 		u.set.logNoSocket(o.Err)

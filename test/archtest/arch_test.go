@@ -108,6 +108,7 @@ var rules = map[string]rule{
 	"entry/vip":               {ours: []string{"state", "entry/vip/gate", "stats/telemetry"}},
 	"entry/vip/gate":          {others: []string{"github.com/cilium/ebpf", "github.com/vishvananda/netlink", "golang.org/x/sys"}},
 	"entry/dns":               {ours: []string{"state", "stats/telemetry", "internal/seal"}, others: []string{"github.com/miekg/dns"}},
+	"rollout":                 {ours: []string{"api", "state", "proxy/upstream"}},
 	"discover":                {ours: []string{"state", "stats/telemetry"}, others: []string{"github.com/miekg/dns"}},
 	"entry/acme":              {ours: []string{"entry/dns", "internal/seal", "state", "entry/tlsstore", "stats/telemetry"}, others: []string{"github.com/mholt/acmez/v3", "golang.org/x/net"}},
 	"test/acmetest":           {ours: []string{"test/testenv"}, others: []string{"github.com/letsencrypt/pebble/v2", "github.com/miekg/dns"}},

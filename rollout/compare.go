@@ -1,0 +1,178 @@
+package rollout
+
+import (
+	"time"
+
+	"github.com/lbnode/lbnode/proxy/upstream"
+)
+
+const (
+	oldVersion = upstream.OldVersion
+	newVersion = upstream.NewVersion
+)
+
+// traffic is the sum of several samples.
+type traffic struct {
+	requests, failures [2]uint64
+	latency            [2]histogram
+}
+
+func (t *traffic) add(s *upstream.Sample) {
+	for v := range t.requests {
+		t.requests[v] += s.Requests[v]
+		t.failures[v] += s.Failures[v]
+		for i, n := range s.Latency[v] {
+			t.latency[v][i] += float64(n)
+		}
+	}
+}
+
+func (t *traffic) failureRate(version int) float64 {
+	return float64(t.failures[version]) / float64(max(t.requests[version], 1))
+}
+
+// histogram counts latencies in the buckets of [upstream.LatencyBucket].
+type histogram [upstream.LatencyBuckets]float64
+
+// countFrom returns the number of latencies in the given bucket and all slower buckets.
+func (h *histogram) countFrom(bucket int) (n float64) {
+	for _, x := range h[bucket:] {
+		n += x
+	}
+	return n
+}
+
+// quantile returns the upper bound of the bucket that holds the quantile q, or 0 if the histogram is empty.
+func (h *histogram) quantile(q float64) time.Duration {
+	rest := q * h.countFrom(0)
+	for i, n := range h {
+		if rest -= n; n > 0 && rest <= 0 {
+			return upstream.LatencyLimit(i)
+		}
+	}
+	return 0
+}
+
+// maxPinnedClients limits the memory of a failureTest. Further pinned clients count once per interval.
+const maxPinnedClients = 100_000
+
+// failureTest compares the failure rates of the versions.
+//
+// A client's failures are not independent events, so they count as one failure per interval. That failure is divided
+// between the versions in proportion. Counting it once for each version would overstate the smaller version's rate
+// whenever many users share an address. A client that is pinned to a version counts only once in the whole rollout,
+// because a broken client would otherwise look like a broken version.
+type failureTest struct {
+	sequentialTest
+	pinned map[upstream.Client]bool
+}
+
+func (t *failureTest) observe(sum *traffic, samples []upstream.Sample) {
+	byClient := map[upstream.Client][2]uint64{} // a client may have used several nodes
+	for i := range samples {
+		for c, n := range samples[i].Clients {
+			was := byClient[c]
+			byClient[c] = [2]uint64{was[0] + n[0], was[1] + n[1]}
+		}
+	}
+	var repeated [2]float64
+	for c, n := range byClient {
+		weight := 1 / float64(max(n[0]+n[1], 1))
+		if t.pinned[c] {
+			weight = 0
+		} else if c.Pinned() && len(t.pinned) < maxPinnedClients {
+			t.pinned[c] = true
+		}
+		for v := range repeated {
+			repeated[v] += float64(n[v]) * (1 - weight)
+		}
+	}
+	var requests, failures [2]float64
+	for v := range repeated {
+		requests[v], failures[v] = float64(sum.requests[v])-repeated[v], float64(sum.failures[v])-repeated[v]
+	}
+	t.add(requests, failures)
+}
+
+const (
+	// A response is slow if it takes slowFactor times as long as the old version's recent p95, and slowMargin longer.
+	slowFactor = 2
+	slowMargin = 50 * time.Millisecond
+	// minBaseline is the number of recent responses from the old version that a p95 requires.
+	minBaseline = 20
+	// baselineDecay is the weight that the baseline keeps from one interval to the next.
+	baselineDecay = 0.97
+	// minSlowIntervals is the number of intervals with slow responses that an abort requires. It allows for a cold start.
+	minSlowIntervals = 10
+)
+
+// latencyTest compares the shares of slow responses. One stall delays many requests at once, so all slow responses of an
+// interval count as one event.
+type latencyTest struct {
+	sequentialTest
+	baseline      histogram // the old version's recent latencies
+	limit         time.Duration
+	slowIntervals int
+}
+
+func (t *latencyTest) observe(sum *traffic) {
+	decay := baselineDecay
+	if t.baseline.countFrom(0) < 2*minBaseline {
+		decay = 1
+	}
+	for i := range t.baseline {
+		t.baseline[i] = t.baseline[i]*decay + sum.latency[oldVersion][i]
+	}
+	if t.baseline.countFrom(0) < minBaseline {
+		return
+	}
+	p95 := t.baseline.quantile(0.95)
+	bucket := upstream.LatencyBucket(max(slowFactor*p95, p95+slowMargin))
+	t.limit = upstream.LatencyLimit(bucket)
+	var responses, slow [2]float64
+	for v := range slow {
+		responses[v], slow[v] = sum.latency[v].countFrom(0), sum.latency[v].countFrom(bucket+1)
+	}
+	if slow[newVersion] > 0 {
+		t.slowIntervals++
+	}
+	all := max(slow[oldVersion]+slow[newVersion], 1)
+	t.add(responses, [2]float64{slow[0] / all, slow[1] / all})
+}
+
+// slower reports whether the new version is slower, given all traffic of the rollout.
+func (t *latencyTest) slower(total *traffic) bool {
+	return t.slowIntervals >= minSlowIntervals && t.worse() &&
+		total.latency[newVersion].quantile(0.95) > max(t.limit, total.latency[oldVersion].quantile(0.95))
+}
+
+const (
+	// unhealthyIntervals is the number of consecutive intervals with an unhealthy new backend that lead to an abort.
+	unhealthyIntervals = 3
+	// outageRate is the old version's failure rate from which an outage counts as shared.
+	outageRate = 0.2
+)
+
+// healthTest detects new backends that are down or ejected. Such backends get no requests, so the other tests would
+// never learn about them. An outage is excused until it ends if the old version suffered during any part of it.
+type healthTest struct {
+	started   bool
+	oldFailed int // the lowest number of unhealthy old backends so far
+	intervals int // length of the new version's current outage
+	shared    bool
+}
+
+func (t *healthTest) observe(sum *traffic, health [2]Health) {
+	old := len(health[oldVersion].Problems)
+	if !t.started || old < t.oldFailed {
+		t.started, t.oldFailed = true, old
+	}
+	if len(health[newVersion].Problems) == 0 {
+		t.intervals, t.shared = 0, false
+		return
+	}
+	t.intervals++
+	t.shared = t.shared || old > t.oldFailed || sum.failureRate(oldVersion) >= outageRate
+}
+
+func (t *healthTest) worse() bool { return t.intervals >= unhealthyIntervals && !t.shared }

@@ -1,0 +1,45 @@
+package rollout
+
+import "math"
+
+const (
+	// toleratedRatio is the factor by which the new version's rate of bad events may exceed the old version's rate.
+	toleratedRatio = 1.5
+	// requiredOdds is the likelihood ratio at which the test concludes. Its inverse bounds the rate of false alarms.
+	requiredOdds = 100
+	// minLogOdds limits the credit that a version can build up, so that a good start does not hide a later regression.
+	minLogOdds = -5
+)
+
+// ratios lists the alternatives to toleratedRatio that the test considers.
+func ratios() [5]float64 { return [...]float64{3, 6, 12, 50, 300} }
+
+// sequentialTest decides whether bad events are more frequent in the new version than in the old version. Unlike a test
+// with a fixed sample size, it may be checked after every interval. See Lindon, Sanden and Shirikian, "Rapid Regression
+// Detection in Software Deployments through Sequential Testing" (KDD 2022).
+type sequentialTest struct{ logOdds [5]float64 }
+
+// add records the requests of one interval, and the bad events among them, for each version.
+func (t *sequentialTest) add(requests, bad [2]float64) {
+	if requests[oldVersion] <= 0 || requests[newVersion] <= 0 {
+		return
+	}
+	onNew := func(ratio float64) float64 {
+		return ratio * requests[newVersion] / (ratio*requests[newVersion] + requests[oldVersion])
+	}
+	tolerated := onNew(toleratedRatio)
+	for i, ratio := range ratios() {
+		p := onNew(ratio)
+		sum := t.logOdds[i] + bad[newVersion]*math.Log(p/tolerated) + bad[oldVersion]*math.Log((1-p)/(1-tolerated))
+		t.logOdds[i] = max(sum, minLogOdds)
+	}
+}
+
+// worse reports whether the new version is worse beyond reasonable doubt.
+func (t *sequentialTest) worse() bool {
+	sum := 0.0
+	for _, x := range t.logOdds {
+		sum += math.Exp(x)
+	}
+	return sum/float64(len(t.logOdds)) >= requiredOdds
+}
