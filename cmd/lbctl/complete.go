@@ -20,7 +20,7 @@ const completionTimeout = 2 * time.Second
 
 // flagChoices returns the allowed values of enumerated flags, keyed by flag name or by "command flag".
 func flagChoices() map[string]string {
-	kinds, hmac := strings.Join(kindList(), " "), "hmac-sha256 hmac-sha384 hmac-sha512"
+	kinds, hmac := strings.Join(changedKinds(), " "), "hmac-sha256 hmac-sha384 hmac-sha512"
 	return map[string]string{
 		"output": "table wide json yaml name", "consistency": "stale leader linearizable", "color": "auto always never",
 		"kind": kinds, "kinds": kinds, "types": "config state", "keep": "token certificate", "scope": "cluster node",

@@ -29,7 +29,7 @@ type section struct{ title, names string }
 // commandSections groups the top-level commands by task. Every command must be listed.
 func commandSections() []section {
 	return []section{
-		{"Publish sites", "expose unexpose deploy"},
+		{"Publish sites", "expose unexpose deploy rollout"},
 		{"Inspect", "status show top tail explain watch history"},
 		{"Change", "add set delete enable disable maintenance rollback move renew"},
 		{"Configuration files", "example export plan apply confirm import"},

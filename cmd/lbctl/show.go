@@ -16,7 +16,7 @@ import (
 
 func (a *app) showCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "show", Aliases: []string{"s", "get", "list", "ls", "describe"}, Short: "Show objects, health, statistics and nodes", Args: cobra.ArbitraryArgs, RunE: requireSubcommand}
-	for _, n := range append(a.resources(), tokenResource()) {
+	for _, n := range append(a.resources(), tokenResource(), rolloutResource()) {
 		sub := n.command("Show all "+n.path+", or the named ones", "["+refArg(n)+"...]")
 		sub.ValidArgsFunction = a.completeIDs(n)
 		for _, f := range n.filters {

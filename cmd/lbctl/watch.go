@@ -28,7 +28,7 @@ resumes on the next address in --api without missing an event. With -o json, eac
 	f := cmd.Flags()
 	from := f.Uint64("from", 0, "start after this index from lbctl history (default: now)")
 	types := f.StringSlice("types", nil, "event types to show: config (configuration changes) or state (backend states and virtual address moves)")
-	kinds := f.StringSlice("kinds", nil, "filter by kind of object: "+strings.Join(kindList(), ", "))
+	kinds := f.StringSlice("kinds", nil, "filter by kind of object: "+strings.Join(changedKinds(), ", "))
 	limit := f.Int("count", 0, "exit after this many events; 0 means no limit")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch a.output {

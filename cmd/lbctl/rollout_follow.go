@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+)
+
+// rolloutPollFactor stretches the pause between polls, because a rollout's measurements change only once per second.
+const rolloutPollFactor = 2
+
+// followRollout prints a rollout's progress until the rollout has finished. It returns an error unless the new version
+// was promoted. It stops early if the rollout stays paused, or no node responds, for longer than the rollout's timeout.
+func (a *app) followRollout(ctx context.Context, r api.Rollout) error {
+	patience, err := time.ParseDuration(r.Timeout)
+	if err != nil {
+		return fmt.Errorf("decode the response: %w", err)
+	}
+	patience = max(patience, a.timeout)
+	printed, activeAt := uint64(0), a.now()
+	for {
+		resp, err := a.doWithin(ctx, client.Request{Method: http.MethodGet, Path: client.Path("rollouts", r.ID), Query: minIndex(r.ModifyIndex)})
+		if err == nil {
+			if r, err = client.Decode[api.Rollout](resp); err != nil {
+				return err
+			}
+			a.printRolloutProgress(r, r.ModifyIndex != printed)
+			if printed = r.ModifyIndex; r.Finished() {
+				return a.finishRollout(ctx, r, resp.Body)
+			}
+			if r.State != api.RolloutPaused {
+				activeAt = a.now()
+			}
+		} else if errors.Is(err, client.ErrNotFound) || errors.Is(err, client.ErrUnauthorized) {
+			return err
+		}
+		if a.now().Sub(activeAt) > patience || !a.pauseBetweenPolls(ctx) {
+			a.progress(nil, nil, 0)
+			if ctx.Err() == nil {
+				a.report(err)
+			}
+			a.notef("rollout %s is still %s; `lbctl rollout follow %[1]s` shows its progress, and `lbctl rollout abort %[1]s` ends it", sanitize(r.ID), sanitize(r.State))
+			return errIncomplete
+		}
+	}
+}
+
+func minIndex(index uint64) url.Values {
+	return url.Values{"min_index": {strconv.FormatUint(index, 10)}}
+}
+
+// doWithin is like do, but limits the request to the default timeout. It is for commands that run indefinitely.
+func (a *app) doWithin(ctx context.Context, r client.Request) (*client.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	return a.do(ctx, r)
+}
+
+// pauseBetweenPolls waits for the next poll. It returns false if ctx ends first.
+func (a *app) pauseBetweenPolls(ctx context.Context) bool {
+	select {
+	case <-time.After(rolloutPollFactor * a.pollPause):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// printRolloutProgress prints a rollout's state if it has changed, and updates the progress line on a terminal.
+func (a *app) printRolloutProgress(r api.Rollout, changed bool) {
+	a.progress(nil, nil, 0)
+	if changed && a.output == "" {
+		if r.CurrentStep > 1 || r.CurrentStep > 0 && r.Finished() {
+			a.printVersions(r.Evidence)
+		}
+		fmt.Fprintln(a.stdout, sanitize(rolloutHeadline(r)))
+	}
+	if e := r.Evidence; e != nil && !r.Finished() {
+		text := fmt.Sprintf("failures: old %d/%d, new %d/%d; p95: old %s, new %s; %s left",
+			e.Old.Failures, e.Old.Requests, e.New.Failures, e.New.Requests, milli(e.Old.P95), milli(e.New.P95), e.Remaining)
+		share := strconv.Itoa(r.Share) + "%"
+		a.progress([]target{{id: share}}, map[string]string{share: firstOf(e.WaitingFor, text)}, 0)
+	}
+}
+
+func rolloutHeadline(r api.Rollout) string {
+	switch r.State {
+	case api.RolloutWaiting:
+		return "waiting for the new backends to become healthy"
+	case api.RolloutRunning:
+		return fmt.Sprintf("step %d of %d: %d%% of the traffic goes to the new version for %s", r.CurrentStep, len(r.Steps), r.Share, r.Step)
+	case api.RolloutPaused:
+		return fmt.Sprintf("paused at %d%%: %s; continue with `lbctl rollout resume|promote|abort %s`", r.Share, r.Reason, r.ID)
+	case api.RolloutAborted:
+		return "rolled back: " + r.Reason
+	}
+	return r.State + ": " + r.Reason
+}
+
+// finishRollout waits for the backends that a finished rollout took out of service, and reports the outcome.
+func (a *app) finishRollout(ctx context.Context, r api.Rollout, body []byte) error {
+	draining, err := a.awaitDrains(ctx, r)
+	a.progress(nil, nil, 0)
+	if err != nil {
+		a.notef("cannot confirm that the replaced backends have drained: %s", sanitize(err.Error()))
+	}
+	for _, b := range draining {
+		a.notef("%s still has requests in flight; wait for them with `lbctl disable backend %s --wait`", sanitize(b.Address), sanitize(b.ID))
+	}
+	switch {
+	case a.output != "":
+		if err := a.emit(rolloutResource(), body); err != nil {
+			return err
+		}
+	case r.State == api.RolloutPromoted && err == nil && len(draining) == 0:
+		fmt.Fprintf(a.stdout, "the old backends have drained and can be shut down; `lbctl rollback %d` switches back\n", r.ModifyIndex)
+	}
+	switch {
+	case r.State == api.RolloutAborted:
+		return fmt.Errorf("rollout %s was aborted, and pool %s still uses the old version", r.ID, r.Pool)
+	case err != nil || len(draining) > 0:
+		return errIncomplete
+	}
+	return nil
+}
+
+// awaitDrains waits until the backends that a rollout took out of service are idle on every node. It returns the
+// backends that are still draining when the rollout's timeout or ctx ends.
+func (a *app) awaitDrains(ctx context.Context, r api.Rollout) (draining []api.Backend, err error) {
+	limit, err := time.ParseDuration(r.Timeout)
+	if err != nil {
+		return nil, fmt.Errorf("decode the response: %w", err)
+	}
+	if r.State == api.RolloutAborted { // the outcome matters more than the drain of a broken version
+		limit = min(limit, 5*time.Second)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	query := minIndex(r.ModifyIndex)
+	query.Set("pool", r.Pool)
+	for {
+		backends, fetchErr := fetchAll[api.Backend](ctx, a, "/backends", query)
+		if fetchErr == nil {
+			draining = slices.DeleteFunc(backends, func(b api.Backend) bool { return !b.Draining || b.ModifyIndex != r.ModifyIndex })
+			if len(draining) == 0 {
+				return nil, nil
+			}
+			a.progress([]target{{id: "drain"}}, map[string]string{"drain": count(len(draining), "backend") + " with requests in flight"}, 0)
+		}
+		if !a.pauseBetweenPolls(ctx) {
+			if len(draining) > 0 {
+				return draining, nil
+			}
+			return nil, fetchErr
+		}
+	}
+}
