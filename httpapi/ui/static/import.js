@@ -40,12 +40,14 @@ export function importFrom(format) {
   });
 }
 
-// lockWarnings names the routes that the importer has locked. Their access lists deny a network named lock-….
+// lockWarnings names the routes and streams that the importer has locked. Their access lists deny a network named lock-….
 function lockWarnings(plan) {
-  const ids = (plan?.document?.routes ?? []).filter((r) => r.access?.deny?.some((entry) => entry.startsWith('@lock-'))).map((r) => r.id);
-  if (ids.length === 0) return [];
-  const names = ids.slice(0, 5).join(', ') + (ids.length > 5 ? ` and ${ids.length - 5} more` : '');
-  return [`locked routes return 403 to every client: ${names}. To unlock one, protect it and then empty the lock network in its access list.`];
+  return [['routes', 'return 403 to every client'], ['streams', 'reject every client']].flatMap(([kind, effect]) => {
+    const ids = (plan?.document?.[kind] ?? []).filter((o) => o.access?.deny?.some((entry) => entry.startsWith('@lock-'))).map((o) => o.id);
+    if (ids.length === 0) return [];
+    const names = ids.slice(0, 5).join(', ') + (ids.length > 5 ? ` and ${ids.length - 5} more` : '');
+    return [`locked ${kind} ${effect}: ${names}. To unlock one, protect it and then empty the lock network in its access list.`];
+  });
 }
 
 // send applies the document, and then the certificates and recordings, which a document cannot hold. If one of them fails, repeating
@@ -74,7 +76,7 @@ const lacking = (job) => job.plan?.named?.filter((path) => !job.files[path]?.len
 
 const besides = (job) => lacking(job).length + job.extras.length + lockWarnings(job.plan).length > 0 && [
   ...lockWarnings(job.plan).map((text) => alert('warn', text)),
-  lacking(job).length > 0 && alert('warn', `this plan does not include ${lacking(job).join(', ')}. Routes that those files could protect are locked.`),
+  lacking(job).length > 0 && alert('warn', `this plan does not include ${lacking(job).join(', ')}. Routes and streams that those files could protect are locked.`),
   job.extras.length > 0 && alert('idle', `also stored, and not removed by an undo: ${job.extras.map((e) => e.name).join(', ')}.`),
 ];
 
