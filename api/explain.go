@@ -12,7 +12,7 @@ const (
 type Explanation struct {
 	Request ExplainedRequest `json:"request" inline:"true"`
 	// Whether all responding nodes would handle the request the same way, ignoring which of the eligible backends each
-	// node picks.
+	// node picks, and which share of a random split.
 	Agree bool `json:"agree"`
 	// Each node's explanation, sorted by node ID.
 	Nodes []NodeExplanation `json:"nodes"`

@@ -50,7 +50,7 @@ func getExplain(c *call) (response, error) {
 			}
 		}
 	}
-	return response{body: api.Explanation{Request: q, Agree: agree(nodes), Nodes: nodes, Missing: orEmptyList(missing)}}, nil
+	return response{body: api.Explanation{Request: q, Agree: agree(c.s.cfg.Store.View(), nodes), Nodes: nodes, Missing: orEmptyList(missing)}}, nil
 }
 
 // withoutCredentials removes the headers that carry passwords and API keys, and returns a note for each. GET /explain
@@ -130,14 +130,41 @@ func (c *call) explainedRequest() (q api.ExplainedRequest, err error) {
 }
 
 // agree reports whether all nodes have the same outcome, route, pool and eligible backends. The picked backend may
-// differ, because each node balances independently.
-func agree(nodes []api.NodeExplanation) bool {
-	for i := 1; i < len(nodes); i++ {
-		if !sameOutcome(&nodes[0], &nodes[i]) {
-			return false
+// differ, because each node balances independently, and so may the share of a random split.
+func agree(v *state.View, nodes []api.NodeExplanation) bool {
+	for i := range nodes {
+		for j := range i {
+			if a, b := &nodes[i], &nodes[j]; !sameOutcome(a, b) && !differByChance(v, a, b) {
+				return false
+			}
 		}
 	}
 	return true
+}
+
+// differByChance reports whether two nodes chose different shares of the same random split.
+func differByChance(v *state.View, a, b *api.NodeExplanation) bool {
+	var split []state.Share
+	switch {
+	case a.Route != nil && b.Route != nil && a.Route.ID == b.Route.ID:
+		if r, ok := v.Route(a.Route.ID); ok && r.SplitBy == "" {
+			split = r.Split
+		}
+	case a.Stream != nil && b.Stream != nil && a.Stream.ID == b.Stream.ID:
+		if s, ok := v.Get(state.KindStream, a.Stream.ID).(*state.Stream); ok && s.SplitBy == "" {
+			split = s.Split
+		}
+	}
+	shareOf := func(n *api.NodeExplanation) int {
+		return slices.IndexFunc(split, func(s state.Share) bool {
+			if s.Respond {
+				return n.Refusal != nil && n.Refusal.Code == "respond"
+			}
+			return n.Pool != nil && n.Pool.ID == s.Pool
+		})
+	}
+	i, j := shareOf(a), shareOf(b)
+	return i >= 0 && j >= 0 && i != j
 }
 
 func sameOutcome(a, b *api.NodeExplanation) bool {

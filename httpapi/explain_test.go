@@ -72,6 +72,40 @@ func TestExplain(t *testing.T) {
 	}
 }
 
+// Nodes that choose different shares of a random split still agree.
+func TestExplain_randomSplit(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for _, id := range []string{"p", "q"} {
+		h.do(http.MethodPut, "/pools/"+id, `{}`).want(http.StatusCreated)
+	}
+	const split = `"respond":{"status":503},"split":[{"pool":"p","weight":1},{"pool":"q","weight":1},{"respond":true,"weight":1}]`
+	h.do(http.MethodPut, "/routes/r", "{"+split+"}").want(http.StatusCreated)
+	inPool := func(id string, eligible bool) api.NodeExplanation {
+		n := explained("n2", eligible)
+		n.Pool.ID = id
+		return n
+	}
+	refused := func(code string) api.NodeExplanation {
+		n := explained("n2", true)
+		n.Outcome, n.Pool.ID, n.Refusal = api.OutcomeRefused, "", &api.ExplainedRefusal{Status: 503, Code: code}
+		return n
+	}
+	check := func(name string, want bool, others ...api.NodeExplanation) {
+		t.Helper()
+		h.fake.SetExplanations(append([]api.NodeExplanation{explained("n1", true)}, others...)...)
+		if got := explanation(h.do(http.MethodGet, "/explain?url=/&node=all", "")).Agree; got != want {
+			t.Errorf("%s: agree = %t, want %t", name, got, want)
+		}
+	}
+	check("other shares", true, inPool("q", false), refused("respond"))
+	check("different backends in one share", false, inPool("q", false), inPool("q", true))
+	check("a pool outside the split", false, inPool("fallback", false))
+	check("another refusal", false, refused("rate_limited"))
+	h.do(http.MethodPut, "/routes/r", `{"split_by":"client_ip",`+split+"}").want(http.StatusOK)
+	check("a split by client", false, inPool("q", false))
+}
+
 func TestExplain_invalidParameters(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

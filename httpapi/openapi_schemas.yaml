@@ -544,7 +544,7 @@ Explanation:
   required: [agree, missing, nodes, request]
   additionalProperties: false
   properties:
-    agree: {type: boolean, description: 'Whether all responding nodes would handle the request the same way, ignoring which of the eligible backends each node picks.'}
+    agree: {type: boolean, description: 'Whether all responding nodes would handle the request the same way, ignoring which of the eligible backends each node picks, and which share of a random split.'}
     missing: {type: array, items: {type: string}, description: Nodes that did not respond.}
     nodes: {type: array, items: {$ref: '#/components/schemas/NodeExplanation'}, description: 'Each node''s explanation, sorted by node ID.'}
     request: {type: object, description: Describes the HTTP request whose routing is explained., required: [client_ip, headers, method, url], additionalProperties: false, properties: {client_ip: {type: string}, headers: {type: array, items: {type: string}, description: 'Each entry is "Name: value".'}, method: {type: string}, url: {type: string}}}
