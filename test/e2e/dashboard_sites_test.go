@@ -142,6 +142,13 @@ func dashboardSiteEdits(t *testing.T) {
 	p.visit("streams/db")
 	p.see("main", "Pools and backends", first.addr, "no connections", "Traffic by node", n.name)
 	p.audit()
+	p.visit("explain")
+	p.fill("URL", "tcp://"+address)
+	p.until("() => tab.find('button', 'Explain').click()")
+	p.see(".answers", "Stream db")
+	p.fill("URL", "udp://"+address)
+	p.until("() => tab.find('button', 'Explain').click()")
+	p.see(".answers", "closed no stream matches")
 }
 
 // After a node dies, the traffic charts on the surviving nodes still include the requests that it served.

@@ -114,6 +114,6 @@ function answers(past, kind) {
 // byNode shows an object's traffic per node, to reveal a node that performs worse than the others.
 export function byNode(kind, id) {
   const past = usePast(kind, id).answer;
-  return past && card('Traffic by node', aside(covered(past)), simpleTable('Traffic by node', ['Node', kind === 'stream' ? '#Connections' : '#Requests', '#p95', '#Failed'],
-    Object.entries(past.nodes).map(([node, t]) => [link('node', node), count(t.requests ?? 0), ms(t.p95), t.failed ? h('span', { class: 'bad' }, percent(t.failed / t.requests)) : '–'])));
+  return past && card('Traffic by node', aside(covered(past)), simpleTable('Traffic by node', ['Node', ...(kind === 'stream' ? ['#Connections'] : ['#Requests', '#p95']), '#Failed'],
+    Object.entries(past.nodes).map(([node, t]) => [link('node', node), count(t.requests ?? 0), ...(kind === 'stream' ? [] : [ms(t.p95)]), t.failed ? h('span', { class: 'bad' }, percent(t.failed / t.requests)) : '–'])));
 }

@@ -4,7 +4,7 @@ import { Failure, ask } from './api.js';
 import { h } from './dom.js';
 import { count, ms, plural } from './format.js';
 import { badge, card, empty, fieldList, row, table } from './parts.js';
-import { redraw } from './store.js';
+import { data, redraw } from './store.js';
 
 const asked = { answer: null, failure: null, busy: false };
 
@@ -37,7 +37,7 @@ export function explain() {
       h('details', {}, h('summary', {}, 'Headers and client'),
         h('label', {}, h('span', {}, 'Headers, one per line'), h('textarea', { name: 'headers', rows: 3, placeholder: 'Cookie: session=…', spellcheck: 'false' })),
         h('label', {}, h('span', {}, 'Client address'), h('input', { name: 'client', placeholder: 'this browser’s address', autocomplete: 'off' })))),
-    h('p', { class: 'hint' }, 'This is a dry run. No request is sent.')),
+    h('p', { class: 'hint' }, 'This is a dry run. No request is sent.', data.status.counts.stream > 0 && ' For a stream, enter tcp://HOST:PORT or udp://HOST:PORT.')),
     h('div', { class: 'answers', 'aria-live': 'polite' },
       asked.failure && h('p', { class: 'alert' }, asked.failure.message),
       asked.answer && result(asked.answer)),
@@ -54,6 +54,7 @@ function result({ agree, nodes, missing }) {
 }
 
 function outcome(x) {
+  if (x.refusal && !x.refusal.status) return [badge('bad', 'closed'), ` ${x.refusal.detail || x.refusal.code}`]; // a stream has no status code
   if (x.refusal) return [badge(x.refusal.status < 400 ? 'ok' : 'bad', String(x.refusal.status)), ` ${x.node} responds directly: ${x.refusal.detail || x.refusal.code}`];
   if (x.redirect) return [badge('accent', String(x.redirect.status)), ' redirected to ', h('code', {}, x.redirect.location)];
   if (x.outcome === 'queued') return [badge('warn', 'waits'), ` in the queue of pool ${x.pool.id}`];
@@ -80,6 +81,7 @@ function one(x) {
     h('header', {}, h('h2', {}, outcome(x)), h('span', { class: 'aside' }, `on ${x.node}`)),
     fieldList([
       x.route && ['Route', [h('a', { href: `#routes/${encodeURIComponent(x.route.id)}` }, x.route.id), x.route.clauses.length > 0 && `, since ${x.route.clauses.map(clause).join(' and ')}`]],
+      x.stream && ['Stream', [h('a', { href: `#streams/${encodeURIComponent(x.stream.id)}` }, x.stream.id), x.stream.terminate_tls ? ', terminates TLS' : x.stream.server_name && ', passes TLS through']],
       x.frontend && ['Frontend', [x.frontend.id, x.frontend.required_tags.length > 0 && `, which requires ${x.frontend.required_tags.join(', ')}`]],
       x.sent && (x.sent.host !== x.read.host || x.sent.path !== x.read.path) && ['Sent as', h('code', {}, x.sent.host + x.sent.path)],
       x.sent && changes(x.sent.headers) && ['Request headers', changes(x.sent.headers)],

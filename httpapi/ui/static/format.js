@@ -42,7 +42,7 @@ export function when(time) {
 export const percent = (share) => (share > 0 && share < 0.001 ? '< 0.1 %' : `${tenth.format(share * 100)} %`);
 
 export function bytes(n) {
-  const power = Math.min(4, Math.floor(Math.log10(Math.max(n, 1)) / 3));
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(Math.round(n), 1)) / 3));
   return `${rate(n / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
 
