@@ -2,15 +2,13 @@ package httpapi
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
-	"golang.org/x/net/publicsuffix"
-
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -20,20 +18,6 @@ const (
 	letsEncryptStaging = "letsencrypt-staging"
 	letsEncryptTerms   = "https://letsencrypt.org/repository/"
 )
-
-// isPrivateName reports whether public CAs cannot issue a certificate for a host, because it is not under a public
-// top-level domain or is not a public IP address.
-func isPrivateName(host string) bool {
-	if ip, ok := hostIP(host); ok {
-		return !ip.IsGlobalUnicast() || ip.IsPrivate() || netip.MustParsePrefix("100.64.0.0/10").Contains(ip) // RFC 6598
-	}
-	dot := strings.LastIndexByte(host, '.')
-	if dot < 0 || host[dot:] == ".arpa" || host[dot:] == ".onion" {
-		return true
-	}
-	suffix, listed := publicsuffix.PublicSuffix(host)
-	return !listed && !strings.Contains(suffix, ".") // a multi-label suffix that is not an ICANN suffix is a hosting provider's domain
-}
 
 func issuerError(format string, args ...any) error {
 	return strictjson.Errors{{Pointer: "/issuer", Message: fmt.Sprintf(format, args...)}}
@@ -64,7 +48,7 @@ func (p *sitePlan) planCertificate(now time.Time) (needsPort80 bool, _ error) {
 		return false, nil
 	case exists && (p.in.Issuer == "" || p.in.Issuer == old.Issuers[0]):
 		if issuer, ok := p.v.Issuer(old.Issuers[0]); ok && !issuer.IsLocal() && p.in.Issuer == "" {
-			if i := slices.IndexFunc(p.added, isPrivateName); i >= 0 {
+			if i := slices.IndexFunc(p.added, hostname.IsPrivate); i >= 0 {
 				return false, issuerError("must be chosen explicitly, because public CAs cannot issue a certificate for %s; expose that name as a separate site", p.added[i])
 			}
 		}
@@ -139,9 +123,9 @@ func (p *sitePlan) planIssuer() (*state.IssuerSpec, error) {
 func cannotIssue(s *state.IssuerSpec, hosts []string) string {
 	for _, host := range hosts {
 		_, isIP := hostIP(host)
-		switch wellKnown := state.Directories()[s.Directory] != ""; {
+		switch {
 		case s.IsLocal():
-		case wellKnown && isPrivateName(host):
+		case s.IsPublic() && hostname.IsPrivate(host):
 			return fmt.Sprintf("%s is a public CA and cannot issue a certificate for the private name %s; use the issuer \"local\"", s.ID, host)
 		case strings.HasPrefix(host, "*.") && s.Challenge != state.ChallengeDNS:
 			return fmt.Sprintf("%s cannot issue a certificate for %s, because wildcards need dns-01; add an issuer with --dns-server or --dns-webhook, or use the issuer \"local\"", s.ID, host)
@@ -154,8 +138,8 @@ func cannotIssue(s *state.IssuerSpec, hosts []string) string {
 
 // defaultIssuer returns the ID of the issuer for a site that specifies none. The issuer may not exist yet.
 func defaultIssuer(v *state.View, hosts []string) (string, error) {
-	private := isPrivateName(hosts[0])
-	if i := slices.IndexFunc(hosts, func(h string) bool { return isPrivateName(h) != private }); i >= 0 {
+	private := hostname.IsPrivate(hosts[0])
+	if i := slices.IndexFunc(hosts, func(h string) bool { return hostname.IsPrivate(h) != private }); i >= 0 {
 		return "", issuerError("is required, because %s and %s are a mix of public and private names; expose them as separate sites, or use the issuer \"local\"", hosts[0], hosts[i])
 	}
 	usual := letsEncrypt

@@ -30,3 +30,14 @@ func (i *Issuer) protectRoot(op Op) *Refusal {
 	return &Refusal{Code: CodeInUse, Message: fmt.Sprintf(
 		"issuer %q is a local CA, and clients that trust its root would not trust a new one; to delete it anyway, run `lbctl delete issuer %s --force`", i.ID, i.ID)}
 }
+
+// IsPublic reports whether the issuer is one of the public CAs in [Directories], given by name or by URL. Any other
+// directory may belong to a private ACME server.
+func (s *IssuerSpec) IsPublic() bool {
+	for _, url := range Directories() {
+		if s.DirectoryURL() == url {
+			return true
+		}
+	}
+	return false
+}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -115,7 +116,7 @@ func uncovered(v *state.View, now time.Time) (out []string, recheck time.Time) {
 func (l *Leader) coverHostsLoop(ctx context.Context) {
 	views, seen := l.cfg.Store.Watch(ctx), state.NewView()
 	made, refused := []time.Time{}, map[string]bool{}
-	quotas, delayed := domainQuotas{}, map[string]bool{}
+	quotas, delayed, skipped := domainQuotas{}, map[string]bool{}, map[string]bool{}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -135,14 +136,8 @@ func (l *Leader) coverHostsLoop(ctx context.Context) {
 		if seen = v; !news {
 			continue
 		}
-		issuer, limited := "", false
-		for i := range v.Issuers() {
-			if i.Hosts {
-				issuer, limited = i.ID, i.Directory == "letsencrypt"
-				break
-			}
-		}
-		if issuer == "" {
+		issuers := slices.DeleteFunc(slices.Collect(v.Issuers()), func(i *state.Issuer) bool { return !i.Hosts })
+		if len(issuers) == 0 {
 			continue
 		}
 		hosts, recheck := uncovered(v, time.Now())
@@ -155,6 +150,15 @@ func (l *Leader) coverHostsLoop(ctx context.Context) {
 			if refused[host] {
 				continue
 			}
+			issuer := issuerForHost(issuers, host)
+			if issuer == nil {
+				if !skipped[host] {
+					l.cfg.Log.Warn("not ordering a certificate for a private name from a public CA; add an issuer with --directory local --hosts", "host", host)
+				}
+				skipped[host] = true
+				continue
+			}
+			limited := issuer.Directory == "letsencrypt"
 			if wait := quotas.wait(host, time.Now()); limited && wait > 0 {
 				if !delayed[host] {
 					l.cfg.Log.Warn("delaying a certificate because of Let's Encrypt's limit of 50 per week and domain; consider a wildcard certificate", "host", host)
@@ -162,7 +166,7 @@ func (l *Leader) coverHostsLoop(ctx context.Context) {
 				delayed[host], recheck = true, earliest(recheck, time.Now().Add(wait))
 				continue
 			}
-			err := l.createForHost(ctx, v, host, issuer)
+			err := l.createForHost(ctx, v, host, issuer.ID)
 			var refusal *state.Refusal
 			switch {
 			case err == nil:
@@ -172,13 +176,37 @@ func (l *Leader) coverHostsLoop(ctx context.Context) {
 				}
 			case errors.As(err, &refusal):
 				refused[host] = true
-				l.cfg.Log.Warn("failed to create a certificate for a host", "host", host, "issuer", issuer, "error", err)
+				l.cfg.Log.Warn("failed to create a certificate for a host", "host", host, "issuer", issuer.ID, "error", err)
 			default:
 				recheck = earliest(recheck, time.Now().Add(storePause))
 			}
 		}
 		timer.Reset(time.Until(recheck))
 	}
+}
+
+// issuerForHost returns the first of the issuers that suits host, or nil. A private name is never sent to a public CA, and
+// a public name gets a certificate from a local CA only if there is no other issuer.
+func issuerForHost(issuers []*state.Issuer, host string) *state.Issuer {
+	private := hostname.IsPrivate(host)
+	for _, i := range issuers {
+		if private && !i.IsPublic() || !private && !i.IsLocal() {
+			return i
+		}
+	}
+	if private || len(issuers) == 0 {
+		return nil
+	}
+	return issuers[0]
+}
+
+// sendsPrivateName reports whether an automatic certificate would be ordered for a private name from public CAs alone.
+// Version 0.2.0 created such certificates.
+func sendsPrivateName(v *state.View, c *state.Certificate) bool {
+	return hostname.IsPrivate(c.Names[0]) && leafOf(c) == nil && !slices.ContainsFunc(c.Issuers, func(id string) bool {
+		i, ok := v.Issuer(id)
+		return !ok || !i.IsPublic()
+	})
 }
 
 // createForHost creates a certificate object for a host, to be ordered from issuer.
@@ -195,11 +223,12 @@ func (l *Leader) createForHost(ctx context.Context, v *state.View, host, issuer 
 	return l.write(ctx, state.Op{Verb: state.VerbCreate, Kind: state.KindCertificate, ID: id, Value: value}, "for a host without one")
 }
 
-// deleteAutomatic deletes an automatically created certificate whose host is no longer configured.
-func (l *Leader) deleteAutomatic(ctx context.Context, c *state.Certificate) {
+// deleteAutomatic deletes an automatically created certificate that is not needed or cannot be issued. why is the note for
+// the history.
+func (l *Leader) deleteAutomatic(ctx context.Context, c *state.Certificate, why string) {
 	op := state.Op{Verb: state.VerbDelete, Kind: state.KindCertificate, ID: c.ID, IfMatch: c.ModifyIndex}
-	if err := l.write(ctx, op, "its host is gone"); err != nil {
-		l.cfg.Log.Debug("failed to delete the certificate of a removed host", "certificate", c.ID, "error", err)
+	if err := l.write(ctx, op, why); err != nil {
+		l.cfg.Log.Debug("failed to delete an automatic certificate", "certificate", c.ID, "error", err)
 	}
 }
 

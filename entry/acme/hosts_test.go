@@ -137,3 +137,32 @@ func TestCoverHosts_domainQuota(t *testing.T) {
 		})
 	}
 }
+
+func TestIssuerForHost(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		directories     []string
+		public, private string // the directory that each kind of name is ordered from
+	}{
+		{[]string{"letsencrypt"}, "letsencrypt", ""},
+		{[]string{"https://acme.zerossl.com/v2/DV90"}, "https://acme.zerossl.com/v2/DV90", ""},
+		{[]string{"https://ca.internal/acme"}, "https://ca.internal/acme", "https://ca.internal/acme"},
+		{[]string{"local"}, "local", "local"},
+		{[]string{"local", "letsencrypt"}, "letsencrypt", "local"},
+		{[]string{"letsencrypt", "local"}, "letsencrypt", "local"},
+	} {
+		var issuers []*state.Issuer
+		for _, d := range tt.directories {
+			issuers = append(issuers, &state.Issuer{IssuerSpec: state.IssuerSpec{Directory: d}})
+		}
+		for host, want := range map[string]string{"example.com": tt.public, "wiki.internal": tt.private, "a.test": tt.private} {
+			got := ""
+			if i := issuerForHost(issuers, host); i != nil {
+				got = i.Directory
+			}
+			if got != want {
+				t.Errorf("with the issuers %q, %s is ordered from %q, want %q", tt.directories, host, got, want)
+			}
+		}
+	}
+}

@@ -80,7 +80,11 @@ func (l *Leader) do(ctx context.Context, c state.Command) (uint64, error) {
 // renewal window.
 func (l *Leader) order(ctx context.Context, c *state.Certificate) time.Time {
 	if c.Automatic && !hostsOf(l.cfg.Store.View())[c.Names[0]] {
-		l.deleteAutomatic(ctx, c)
+		l.deleteAutomatic(ctx, c, "its host is gone")
+		return time.Time{}
+	}
+	if c.Automatic && sendsPrivateName(l.cfg.Store.View(), c) {
+		l.deleteAutomatic(ctx, c, "public CAs do not issue certificates for private names")
 		return time.Time{}
 	}
 	f, now := l.newRun(c), time.Now()
