@@ -103,3 +103,13 @@ func TestApply_dryRunWithOldMember(t *testing.T) {
 	h.do(http.MethodPost, "/apply?dry_run=true", applied).want(http.StatusOK) // an unchanged configuration needs no command
 	h.do(http.MethodPost, "/apply?dry_run=true", `{"listeners":[{"id":"b","port":8002}]}`).problem(http.StatusConflict, api.CodeOldMember)
 }
+
+// A site includes a frontend and a certificate, so a token that is bound to the site's pool cannot change the site.
+func TestExpose_rejectsBoundTokens(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(`{"hosts":["a.test"],"backends":["h:1"]}`)
+	token := bearer(h.token("ci", state.RoleOperator, `,"pools":["site-a.test"]`))
+	h.do(http.MethodPost, "/expose", `{"hosts":["a.test"],"backends":["h:2"]}`, token).problem(http.StatusForbidden, api.CodeForbidden)
+	h.do(http.MethodDelete, "/expose/a.test", "", token).problem(http.StatusForbidden, api.CodeForbidden)
+}

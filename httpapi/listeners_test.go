@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi"
 )
 
 func TestListeners(t *testing.T) {
@@ -54,5 +55,19 @@ func TestListeners_warnings(t *testing.T) {
 		if got := h.do(http.MethodPut, tt.path, tt.body).body; strings.Contains(got, tt.warning) != tt.want {
 			t.Errorf("PUT %s %s = %s; want the warning %q: %v", tt.path, tt.body, got, tt.warning, tt.want)
 		}
+	}
+}
+
+func TestCertificates_warnWithoutHTTPSPort(t *testing.T) {
+	t.Parallel()
+	const warning, certificate = "no node has an HTTPS port", `{"issuers":["local"],"names":["a.test"]}`
+	h := newHarness(t, func(c *httpapi.Config) { c.Ports = httpOnly{} })
+	h.do(http.MethodPut, "/issuers/local", `{"directory":"local"}`).want(http.StatusCreated)
+	if got := h.do(http.MethodPut, "/certificates/a", certificate).want(http.StatusCreated).body; !strings.Contains(got, warning) {
+		t.Errorf("the response is %s, want the warning %q", got, warning)
+	}
+	h.do(http.MethodPut, "/listeners/https", `{"port":443}`).want(http.StatusCreated)
+	if got := h.do(http.MethodPut, "/certificates/b", certificate).want(http.StatusCreated).body; strings.Contains(got, warning) {
+		t.Errorf("with an HTTPS listener, the response is %s", got)
 	}
 }
