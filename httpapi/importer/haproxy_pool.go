@@ -234,8 +234,9 @@ func (h *haproxy) connectionSettings(b *proxy, p *api.PoolInput, servers []serve
 	case h.commonValue(servers, "the PROXY header", present("send-proxy")) != "":
 		p.ProxyProtocol = "v1"
 	}
-	if p.ProxyProtocol != "" && p.Health.Port != 0 && !slices.Contains(servers[0].words, "check-send-proxy") {
-		h.add(Differs, servers[0].at, "health checks send the PROXY header too, even to another port")
+	if p.ProxyProtocol != "" && p.Health.Port != 0 { // HAProxy sends no PROXY header to a separate check port by default
+		p.Health.SkipProxyHeader = !slices.Contains(servers[0].words, "check-send-proxy") &&
+			!slices.ContainsFunc(b.checks, func(l line) bool { return l.word(1) == "connect" && slices.Contains(l.words, "send-proxy") })
 	}
 	if d, ok := parseDuration(h.commonValue(servers, "slowstart", option("slowstart")), time.Millisecond); ok && d > 0 {
 		p.SlowStart = formatTimeout(d)

@@ -69,7 +69,7 @@ func (b *builder) shareWithHTTPS(p *streamPort, classes []streamClass) []streamC
 				outer.guards = append(outer.guards, rule{at: l.at, lock: l})
 			}
 			if !c.isDefault() && slices.ContainsFunc(classes, func(o streamClass) bool { return !loops(o) && o.catches(c) }) {
-				b.add(Differs, c.to.at, "a stream with a wildcard also matches this name. To serve the name as HTTPS, give it a route with that host")
+				b.add(LeftOut, c.to.at, "a stream with a wildcard also matches this name. To serve the name as HTTPS, give it a route with that host")
 			}
 		case c.isDefault() && c.to != nil:
 			b.add(LeftOut, c.to.at, "on a port with HTTPS, a stream gets only the names that it lists. Run lbctl add stream ID --port %d --sni NAME --pool %s", p.in.Port, c.to.in.BackendPool)
@@ -90,6 +90,19 @@ func (b *builder) shareWithHTTPS(p *streamPort, classes []streamClass) []streamC
 		b.outerPorts[address] = append(b.outerPorts[address], outer)
 	}
 	return slices.DeleteFunc(classes, func(c streamClass) bool { return loops(c) || c.isDefault() && c.to != nil })
+}
+
+// closeUnreachedHTTPS handles the HTTPS ports to which p would forward if its rules admitted any client. Their routes
+// must reject all clients, because routes also apply to the public ports of a node.
+func (b *builder) closeUnreachedHTTPS(p *streamPort) {
+	for _, rules := range p.phases {
+		for _, r := range rules {
+			b.spendAt(r.at, costVisit)
+			if r.to != nil && r.to.https != "" && b.outerPorts[r.to.https] == nil {
+				b.outerPorts[r.to.https] = []*outerPort{{cmp.Or(p.in.Address, "0.0.0.0"), listener{true, p.in.Port}, []rule{rejectRule(p.at)}}}
+			}
+		}
+	}
 }
 
 // catches reports whether a wildcard of c matches a server name of other.

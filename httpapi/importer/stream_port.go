@@ -114,6 +114,9 @@ func (b *builder) addStreams() {
 			b.emitStreams(&p, b.shareWithHTTPS(&p, b.classify(&p)))
 		}
 	}
+	for i := range b.streamPorts {
+		b.closeUnreachedHTTPS(&b.streamPorts[i])
+	}
 }
 
 // limitFamily returns the clients that a stream should admit. A stream on all addresses listens on both IP versions, so

@@ -56,9 +56,12 @@ func TestRead_streams(t *testing.T) {
 		{"lock: the sender of a PROXY header", "listen l\n bind :1 accept-proxy\n tcp-request connection reject unless { src 10.0.0.7 }\n server s 10.0.0.1:1", []string{`"deny":["@lock-`}, "proxy in front"},
 		{"lock: a backend's rule", tcpHead + " default_backend c\nbackend c\n tcp-response content reject\n server s 10.0.0.1:1", []string{`"deny":["@lock-`}, "tcp-response"},
 		{"lock: HTTPS behind the port", ownHTTPS + tcpHead + " tcp-request content lua.check\n default_backend loop", []string{`"backend_pool":"app"`, `"deny":["@lock-`, `!"streams"`}, "lua.check"},
+		{"HTTPS behind a closed port", ownHTTPS + tcpHead + " tcp-request connection reject\n default_backend loop", []string{`"deny":["0.0.0.0/0","::/0"]`}, ""},
 		{"HTTPS for some names", ownHTTPS + tcpHead + " use_backend loop if { req.ssl_sni w.test }\n default_backend a", []string{`{"id":"a",`, `!"streams"`}, "--sni NAME --pool a"},
 
 		{"Patroni", "listen db\n bind :5000\n option httpchk OPTIONS /primary\n http-check expect status 200\n default-server on-marked-down shutdown-sessions\n server s 10.0.0.1:5432 check port 8008", []string{`"path":"/primary","statuses":"200","port":8008`, `"close_on_down":true`, `"streams"`}, ""},
+		{"a check port without PROXY", tcpCheck + " port 8008 send-proxy", []string{`"skip_proxy_header":true`}, ""},
+		{"check-send-proxy", tcpCheck + " port 8008 send-proxy check-send-proxy", []string{`!"skip_proxy_header"`}, ""},
 		{"Kubernetes", tcpCheck + " check-ssl verify none\n option httpchk GET /healthz", []string{`"statuses":"200-399","tls":true`, `"skip_verify":true`, `"address":"10.0.0.1:5432"`}, ""},
 		{"ssl-hello-chk", tcpCheck + "\n option ssl-hello-chk", []string{`{"type":"tcp","tls":true}`, `"skip_verify":true`}, ""},
 		{"pgsql-check", "defaults\n option httpchk\n" + tcpCheck + "\n option pgsql-check user ann", []string{`{"type":"postgres","user":"ann"}`}, ""},

@@ -297,15 +297,22 @@ func (d *streamDiffer) startStreams(t *testing.T, config string) (stop func()) {
 
 // applyStreams replaces the node's configuration with an imported one, and waits until its ports are open.
 func (d *streamDiffer) applyStreams(t *testing.T, text string) *importer.Plan {
-	d.clear()
+	d.clear(t)
 	plan := d.apply(t, text)
 	d.awaitStreams(t, len(plan.Streams))
 	return plan
 }
 
 // clear deletes the previous import. A backend would otherwise keep its admin state when the next import reuses its ID.
-func (d *streamDiffer) clear() {
+func (d *streamDiffer) clear(t *testing.T) {
 	d.node.must(2, http.MethodPost, "/apply?prune=true", map[string][]string{"streams": {}, "routes": {}, "backends": {}, "pools": {}})
+	eventually(t, formTime, "the deleted backends have drained", func() error {
+		a, err := d.node.call(http.MethodGet, "/backends", nil)
+		if err == nil && strings.Contains(string(a.body), `"address"`) {
+			return fmt.Errorf("backends remain: %s", a.body)
+		}
+		return err
+	})
 }
 
 func (d *streamDiffer) awaitStreams(t *testing.T, want int) {
@@ -346,7 +353,7 @@ func (d *streamDiffer) importWithLbctl(t *testing.T) {
 	config = d.fill.Replace(config)
 	file := filepath.Join(t.TempDir(), "config")
 	writeFile(t, file, strings.ReplaceAll(config, "PORT", d.nodePorts.inner))
-	d.clear()
+	d.clear(t)
 	ctl{t: t, env: []string{"LBCTL_API=" + d.node.api}}.run(0, "import", d.program, file)
 	d.awaitStreams(t, streams)
 	d.startStreams(t, config)
