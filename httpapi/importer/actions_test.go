@@ -111,6 +111,7 @@ func TestRead_translatedOrReported(t *testing.T) {
 		{name: "HAProxy: conditional track-sc0", text: haproxyHead + table + " http-request track-sc0 src if { path /login }\n http-request deny if { sc_http_req_rate(0) gt 5 }", want: `"path":"/login"`},
 		{name: "HAProxy: a test of the response", text: haproxyHead + " http-response set-header A 1 if { hdr(B) 1 }", want: "cannot test the response", not: "response_headers"},
 		{name: "proxy_redirect for relative URLs", text: "server { location /a/ { proxy_pass http://app/; proxy_redirect / /a/; } }", want: `"strip_prefix":"/a","host":"backend","location":"all"`},
+		{name: "inherited proxy_redirect", text: site + "location /a/ { proxy_pass http://app/b$request_uri; } } }", want: "does not rewrite the Location header"},
 		{name: "add_header without always", text: site + "add_header Vary a; } }", want: "including lbnode's own errors"},
 		{name: "HAProxy: after-response on return", text: haproxyHead + cors + " http-request return status 204", want: `"response_headers":{"set":{"X-Cors":"*"}}`, not: "X-Only"},
 		{name: "HAProxy: after-response on a redirect", text: haproxyHead + cors + " use_backend c\nbackend c\n redirect location /x", want: `"response_headers":{"set":{"X-Cors":"*"}}`, not: "X-Only"},

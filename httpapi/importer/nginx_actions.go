@@ -86,7 +86,11 @@ func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 			n.add(LeftOut, d.at, "proxy_redirect is imported only if it adds the prefix that proxy_pass removes. See rewrite.location in docs/guides/routing.md")
 		}
 	}
-	if location && (uri != "" && !strips || sentHost(s) != "$proxy_host" && !keepsHost(s)) {
+	inherited := false // a nested location with a computed proxy_pass inherits the default of an outer location
+	for outer := s.parent; outer != nil && !fixed && s.find("proxy_redirect") == nil; outer = outer.parent {
+		inherited = inherited || len(outer.d.all("proxy_pass")) > 0
+	}
+	if inherited || location && (uri != "" && !strips || sentHost(s) != "$proxy_host" && !keepsHost(s)) {
 		n.add(Differs, pass.at, "lbnode does not rewrite the Location header of backend responses here, whereas nginx does by default (proxy_redirect). See rewrite.location in docs/guides/routing.md")
 		location = false
 	}
