@@ -159,8 +159,8 @@ func (t *tokens) noteFetchError(q *Request) {
 	}
 }
 
-// do verifies a JWT, on a worker goroutine unless the result is cached. If the token is invalid, do calls otherwise
-// with the reason.
+// do verifies a JWT. It uses a worker goroutine unless the result is cached or the token passes a quick check at once.
+// If the token is invalid, do calls otherwise with the reason.
 func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why error) *reply.Refusal) *reply.Refusal {
 	mark := t.logins.key(t.id, token)
 	if e, ok := t.logins.lookup(mark); ok && e.gen == t.keys.Gen() {
@@ -181,13 +181,22 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 		t.logins.store(mark, login{right: true, until: cacheExpiry(claims.Expiry()), who: who, gen: gen})
 		return func(q *Request) *reply.Refusal { who.admit(q); return nil }, nil
 	}
+	if len(token) <= maxInlineToken && t.keys.Quick() {
+		var result Result
+		if t.logins.inline.try(func() bool {
+			var err error
+			result, err = check()
+			return err == nil
+		}) {
+			t.refreshIfStale()
+			return result(q)
+		}
+	}
 	return q.Later(func(context.Context) Result {
 		gen := t.keys.Gen()
 		result, err := check()
 		if gen != 0 && !errors.Is(err, jwks.ErrUnknownKey) && !errors.Is(err, jwks.ErrSignature) {
-			if t.keys.Stale() {
-				t.background(t.keys.Refresh) // the old keys stay in use until the fetch succeeds
-			}
+			t.refreshIfStale()
 			return result
 		}
 		return func(q *Request) *reply.Refusal {
@@ -212,6 +221,14 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 			})
 		}
 	})
+}
+
+// refreshIfStale fetches the issuer's keys in the background if they are due for a refresh. The old keys stay in use
+// until the fetch succeeds.
+func (t *tokens) refreshIfStale() {
+	if t.keys.Stale() {
+		t.background(t.keys.Refresh)
+	}
 }
 
 // cacheExpiry returns when to drop the cached result for a token that expires at end.

@@ -25,6 +25,7 @@ type Logins struct {
 	macs   sync.Pool // holds keyed hash.Hash values
 	seed   maphash.Seed
 	shards [loginShards]loginShard
+	inline inlineGate // shared by all routes, so that more routes do not admit more forged tokens
 }
 
 type loginShard struct {

@@ -10,8 +10,10 @@ import (
 	"crypto/rsa"
 	"encoding/json"
 	"errors"
+	"math/big"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -216,4 +218,27 @@ func TestFetch(t *testing.T) {
 			t.Errorf("after a change: %v, gen %d", err, k.Gen())
 		}
 	})
+}
+
+func TestKeys_quick(t *testing.T) {
+	t.Parallel()
+	rsaKey := func(bits uint) jose.JSONWebKey {
+		return jose.JSONWebKey{Key: &rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), bits-1), E: 65537}}
+	}
+	ecKey := func(c elliptic.Curve) jose.JSONWebKey { return jose.JSONWebKey{Key: &ecdsa.PublicKey{Curve: c}} }
+	for _, tc := range []struct {
+		name string
+		keys []jose.JSONWebKey
+		want bool
+	}{
+		{"no keys", nil, false},
+		{"common keys", []jose.JSONWebKey{rsaKey(2048), rsaKey(4096), ecKey(elliptic.P256())}, true},
+		{"RSA-8192", []jose.JSONWebKey{rsaKey(2048), rsaKey(8192)}, false},
+		{"P-384", []jose.JSONWebKey{ecKey(elliptic.P384())}, false},
+		{"many keys", slices.Repeat([]jose.JSONWebKey{rsaKey(2048)}, 9), false},
+	} {
+		if got := (&Keys{keys: tc.keys}).Quick(); got != tc.want {
+			t.Errorf("%s: Quick() = %t, want %t", tc.name, got, tc.want)
+		}
+	}
 }

@@ -1,6 +1,8 @@
 package jwks
 
 import (
+	"crypto/ecdsa"
+	"crypto/rsa"
 	"errors"
 	"fmt"
 	"maps"
@@ -72,6 +74,27 @@ func (k *Keys) Verify(token string, want *Want, now time.Time) (Claims, error) {
 		return nil, err
 	}
 	return claims, nil
+}
+
+// Quick reports whether keys have been loaded and Verify takes at most about a millisecond, even for a token that must
+// be tried with every key.
+func (k *Keys) Quick() bool {
+	const maxKeys = 8
+	k.mu.Lock()
+	keys := k.keys
+	k.mu.Unlock()
+	return len(keys) > 0 && len(keys) <= maxKeys && !slices.ContainsFunc(keys, isSlow)
+}
+
+// isSlow reports whether verifying a signature with key takes more than about 0.2 ms.
+func isSlow(key jose.JSONWebKey) bool {
+	switch pub := key.Key.(type) {
+	case *rsa.PublicKey:
+		return pub.N.BitLen() > 4096 || pub.E > 65537
+	case *ecdsa.PublicKey:
+		return pub.Curve.Params().BitSize > 256
+	}
+	return false
 }
 
 // checkClaims checks the required claims. It returns a ScopeError only if the token meets all other requirements.
