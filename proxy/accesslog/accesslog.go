@@ -22,6 +22,9 @@ import (
 const (
 	// queueSize is the capacity of the entry queue.
 	queueSize = 4096
+	// flushPause is how long the writer lets entries accumulate after a write, so that requests share one wake-up and
+	// one system call. The queue holds the entries of a pause at up to two million requests per second.
+	flushPause = 2 * time.Millisecond
 	// closeWait is how long Close waits for a blocked writer, such as a pipe without a reader.
 	closeWait = 2 * time.Second
 )
@@ -191,6 +194,7 @@ func (l *Log) run() {
 		}
 		if len(l.queue) == 0 {
 			l.flush()
+			time.Sleep(flushPause)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -125,7 +124,7 @@ func TestClose_abandonsBlockedWriter(t *testing.T) {
 			t.Error("Close() = nil while the writer stands still, want an error")
 		}
 		close(w.release)
-		synctest.Wait()
+		<-l.done
 	})
 }
 
