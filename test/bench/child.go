@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -86,27 +87,29 @@ func (c *child) logTail() string {
 	return s
 }
 
+// The benchmark listens below the ephemeral ports, which the kernel may give to an outgoing connection at any time, and
+// below the ports of package testenv.
+const firstPort, portCount = 11000, 4000
+
+// portsTried counts the ports that freePorts has tried, so that it does not return a port twice in quick succession.
+var portsTried atomic.Int64
+
 // freePorts returns n distinct ports on 127.0.0.1 that are free for both TCP and UDP.
 func freePorts(n int) ([]int, error) {
 	var ports []int
-	var held []net.Listener
-	defer func() {
-		for _, l := range held {
-			l.Close()
-		}
-	}()
-	for range 10 * n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+	for range portCount {
+		port := firstPort + (os.Getpid()*97+int(portsTried.Add(1)))%portCount // spread concurrent runs over the range
+		l, err := net.Listen("tcp", local(port))
 		if err != nil {
-			return nil, err
+			continue
 		}
-		held = append(held, l) // keep it open so that no port is returned twice
-		u, err := net.ListenPacket("udp", l.Addr().String())
+		l.Close()
+		u, err := net.ListenPacket("udp", local(port))
 		if err != nil {
 			continue
 		}
 		u.Close()
-		if ports = append(ports, l.Addr().(*net.TCPAddr).Port); len(ports) == n {
+		if ports = append(ports, port); len(ports) == n {
 			return ports, nil
 		}
 	}
