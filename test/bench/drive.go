@@ -13,8 +13,10 @@ import (
 	"time"
 )
 
-// This file generates the load for operations that cost a proxy hundreds of microseconds. For those, a client written
-// in Go is fast enough.
+// This file generates load with clients written in Go. They are fast enough for operations that cost a proxy hundreds
+// of microseconds.
+
+const unbatchedID = "get-unbatched"
 
 // client returns the operation that one simulated user repeats against a proxy. The user's connections are closed when
 // ctx is done.
@@ -132,6 +134,21 @@ func handshakes(curve tls.CurveID, resume bool) client {
 			return n, err
 		}, nil
 	}
+}
+
+// unbatched is a client that sends keep-alive requests with one system call each. Unlike the load generator, it rarely
+// gives a proxy many requests at once.
+func unbatched(ctx context.Context, r *running) (operation, error) {
+	conn, err := connect(ctx, r.site.HTTP)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	in := bufio.NewReader(conn)
+	return func() (int64, error) {
+		_, n, err := fetch(conn, in, smallPath, "")
+		return n, err
+	}, nil
 }
 
 // compressed is a client that requests a JSON document with gzip.

@@ -94,7 +94,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	fs.StringVar(&cfg.Doc, "doc", "docs/performance.md", "file to write the tables to; if empty, they are only printed")
 	fs.StringVar(&cfg.Dir, "dir", "test/bench/run", "scratch directory")
 	fs.StringVar(&cfg.Node, "lbnode", "bin/lbnode", "the lbnode binary")
-	fs.StringVar(&cfg.Before, "before", "", "older lbnode binary to include as the peer lbnode-before")
+	fs.StringVar(&cfg.Before, "before", "", "older lbnode binary to compare with; its results are printed, but not written to -doc")
 	if err := fs.Parse(args); err != nil {
 		return cfg, err
 	}
@@ -197,5 +197,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return publish(proxyMarks, makeReport(cfg, host, l.peers, res, began))
+	// The document describes only the current build, so the older build appears only in the printed report.
+	fmt.Fprint(stdout, makeReport(cfg, host, l.peers, res, began))
+	if cfg.Doc == "" {
+		return nil
+	}
+	current := slices.DeleteFunc(slices.Clone(l.peers), func(p installedPeer) bool { return p.name == before })
+	return proxyMarks.replaceReport(cfg.Doc, makeReport(cfg, host, current, res, began))
 }

@@ -170,10 +170,10 @@ func (l *lab) measureTurns(ctx context.Context, work []workload, at []*running, 
 		samples := make([]sample, len(work))
 		for i, w := range work {
 			warm := turnWarm
-			if turn == 0 {
+			if turn == 0 && w.Servers > fewServers {
 				warm = connectAll
 			}
-			s, err := l.measure(ctx, at[i], w, round, warm, l.cfg.Time/2)
+			s, err := l.measure(ctx, at[i], w, round, warm, l.cfg.Time/4)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}

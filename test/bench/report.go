@@ -44,6 +44,8 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 		switch {
 		case w.Feature == withTCP, w.Feature == withUDP:
 			streams = append(streams, w)
+		case w.ID == unbatchedID:
+			closed = append(closed, w)
 		case w.Feature != "", w.Mode != "", w.client != nil:
 			production = append(production, w)
 		case w.scaled():
@@ -65,16 +67,14 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 	if host.Load > 0.5 {
 		fmt.Fprintf(&b, "- **The machine was busy**, with a load average of %.1f before the run.\n", host.Load)
 	}
-	r.section(&b, "CPU time per request", "Median µs, ratio to the first column in parentheses, and range. Lower is better.",
-		r.table(closed, func(s sample) float64 { return s.CPU }))
-	r.section(&b, "Production work", "Median CPU µs per operation. The last column is the median ratio to the best other proxy in adjacent turns.",
+	r.section(&b, "CPU time per request", "Median µs. Lower is better. The last column is the median ratio to the best other proxy in adjacent turns, with its 95 % confidence interval.",
+		r.bestTable(closed, cpuOf))
+	r.section(&b, "Production work", "Median CPU µs per operation.",
 		r.bestTable(production, cpuOf)+r.gzipSizes())
 	r.section(&b, "Streams", "Median CPU µs per operation.", r.bestTable(streams, cpuOf))
 	r.section(&b, "Stream throughput", "Operations per second. Higher is better.", r.bestTable(streams, rateOf))
 	r.section(&b, "Compared with the older build", "lbnode's CPU time per request relative to `-before`: the median ratio of adjacent turns and its confidence interval.", r.beforeTable(slices.Concat(closed, open, production)))
-	r.section(&b, "Requests per second", "With large bodies, the origin and the load generator are the bottleneck.",
-		r.table(closed, func(s sample) float64 { return s.RPS }))
-	r.section(&b, "Latency at a fixed rate", "µs, with 64 connections in an open loop.", r.latency(open))
+	r.section(&b, "Latency at a fixed rate", "Median µs with 64 connections in an open loop, ratio to the first column in parentheses, and range.", r.latency(open))
 	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on keep-alive connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
 		stormRate, stormClients), r.stormTable())
 	r.section(&b, "Configuration size", "CPU µs per request for GET 128 B over 64 connections. The route rows run at 20,000 requests per second.", r.table(scaled, func(s sample) float64 { return s.CPU }))
@@ -86,12 +86,16 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 	return b.String()
 }
 
+// command returns the command line of the run, without -before and its file name.
 func command(cfg Config) string {
 	if len(cfg.Args) == 0 {
 		return "make bench"
 	}
 	words := []string{"go run ./test/bench"}
-	for _, a := range cfg.Args {
+	for i, a := range cfg.Args {
+		if strings.HasPrefix(a, "-before") || i > 0 && cfg.Args[i-1] == "-before" {
+			continue
+		}
 		if a == "" || strings.ContainsAny(a, " |()*?$") {
 			a = "'" + a + "'"
 		}

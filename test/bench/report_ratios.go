@@ -9,6 +9,9 @@ import (
 
 // beforeTable compares lbnode with the older build given by -before. It returns "" if there is none.
 func (r *reporter) beforeTable(work []workload) string {
+	if !slices.ContainsFunc(r.peers, func(p installedPeer) bool { return p.name == before }) {
+		return ""
+	}
 	t := table{head: []string{"", "ratio", "95 %"}}
 	for _, w := range work {
 		if ratios := paired(r.res.samples[cell{w.ID, "lbnode"}], r.res.samples[cell{w.ID, before}], cpuOf); len(ratios) > 0 {
@@ -50,7 +53,7 @@ func (r *reporter) bestTable(work []workload, f func(sample) float64) string {
 }
 
 // ratioToBest compares lbnode with the other proxy that used the least CPU time on w. It returns the median ratio of f
-// in adjacent turns.
+// in adjacent turns, and its confidence interval.
 func (r *reporter) ratioToBest(w workload, f func(sample) float64) string {
 	var best []sample
 	for _, p := range r.peers {
@@ -59,7 +62,12 @@ func (r *reporter) ratioToBest(w workload, f func(sample) float64) string {
 			best = s
 		}
 	}
-	return short(median(paired(r.res.samples[cell{w.ID, ours}], best, f)))
+	ratios := paired(r.res.samples[cell{w.ID, ours}], best, f)
+	if len(ratios) == 0 {
+		return short(math.NaN())
+	}
+	s := medianWithin(ratios)
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", s.Median, s.Min, s.Max)
 }
 
 func cpuOf(s sample) float64 { return s.CPU }

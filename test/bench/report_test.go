@@ -154,7 +154,7 @@ func TestMakeReport(t *testing.T) {
 	got := regexp.MustCompile(` +`).ReplaceAllString(lines, " ") // collapse the column padding
 	for _, want := range []string{
 		"Test CPU", "haproxy (2.6), relay", "**A short run**", "**The machine was busy**",
-		"21.0 20.0–22.0 | 10.5 (0.50) 10.0–11.0", "| 100 | 50.0 (0.50) |", "2.00 |", "0.50 |",
+		"| 21.0 | 10.5 | – |", "| 100 | 50.0 (0.50) |", "2.00 |", "0.50 |",
 		"late by 2.00 ms", "0.01 objects", "- relay, GET 128 B, 64 connections: 100 responses were wrong or missing, and 1,900 were correct (status 503).\n",
 		"- relay did not sustain 20,000/s: 50 % of the requests got a response.\n",
 	} {
@@ -181,8 +181,17 @@ func TestBestTable(t *testing.T) {
 	}
 	table := r.bestTable([]workload{{ID: "w", Name: "work"}, {ID: "x", Name: "unmeasured"}}, cpuOf)
 	got := regexp.MustCompile(` +`).ReplaceAllString(table, " ")
-	if !strings.Contains(got, "| work | 30.0 | 20.0 | 18.0 | 5.00 | 0.50 |") || strings.Contains(got, "caddy") || strings.Contains(got, "unmeasured") {
+	if !strings.Contains(got, "| work | 30.0 | 20.0 | 18.0 | 5.00 | 0.50 (0.50–0.90) |") || strings.Contains(got, "caddy") || strings.Contains(got, "unmeasured") {
 		t.Errorf("unexpected table:\n%s", table)
+	}
+}
+
+func TestCommand_omitsBefore(t *testing.T) {
+	t.Parallel()
+	for _, args := range [][]string{{"-before", "old", "-rounds", "1"}, {"-rounds", "1", "-before=old"}} {
+		if got, want := command(Config{Args: args}), "go run ./test/bench -rounds 1"; got != want {
+			t.Errorf("command(%q) = %q, want %q", args, got, want)
+		}
 	}
 }
 
