@@ -70,6 +70,9 @@ func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
 		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.certificates(), f.unservedCertificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
+	for i, o := range out.Findings {
+		out.Findings[i].Requests = requestsQuery(o)
+	}
 	if out.Findings == nil {
 		out.Findings = []api.Finding{}
 	}
