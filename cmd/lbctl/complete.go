@@ -67,7 +67,7 @@ func (a *app) lookups() map[string]cobra.CompletionFunc {
 		"--context,context use,context set,context delete":   a.completeContexts,
 		"--from,--before,rollback,history show,history diff": a.listed("/history", "index", "%v"),
 
-		"--to,--nodes,show nodes,cluster transfer-leader,node drain,node undrain,node leave,node remove,node upgrade": a.listed("/nodes", "id", "%v"),
+		"--to,--node,--nodes,show nodes,cluster transfer-leader,node drain,node undrain,node leave,node remove,node upgrade": a.listed("/nodes", "id", "%v"),
 	} {
 		for name := range strings.SplitSeq(names, ",") {
 			out[name] = f

@@ -57,9 +57,10 @@ func suggestCommands(cmd *cobra.Command, args []string) []string {
 	if other := map[string][]string{
 		"drain": drain, "cordon": drain, "undrain": undrain, "uncordon": undrain,
 		"undo": {"rollback"}, "diff": {"plan", "`lbctl history diff`"}, "validate": {"plan"}, "check": {"plan", "status"},
-		"edit": {"set"}, "logs": {"history", "watch"}, "events": {"watch"}, "members": {"`lbctl show nodes`"},
+		"edit": {"set"}, "logs": {"tail", "history", "watch"}, "events": {"watch"}, "members": {"`lbctl show nodes`"},
 		"backup": {"`lbctl snapshot save`"}, "restore": {"`lbctl snapshot restore`"}, "login": {"`lbctl context set`"},
 		"config": {"export", "context"}, "show config": {"`lbctl export`"}, "show all": {"`lbctl export`"},
+		"show errors": {"`lbctl show requests`"}, "show logs": {"`lbctl show requests`", "`lbctl tail`"},
 		"show status": {"`lbctl status`"}, "show history": {"`lbctl history`"},
 	}[strings.TrimSpace(commandName(cmd)+" "+args[0])]; other != nil {
 		return other

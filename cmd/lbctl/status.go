@@ -63,6 +63,9 @@ func (a *app) printService(h api.ServiceHealth) {
 		if f.Fix != "" {
 			fmt.Fprintf(a.stdout, "%-9s %s\n", "", sanitize(f.Fix))
 		}
+		if f.Requests != "" {
+			fmt.Fprintf(a.stdout, "%-9s to see the failed requests, run `%s`\n", "", sanitize(requestsCommand(f.Requests)))
+		}
 	}
 	if j := h.Join; j != nil {
 		fmt.Fprintf(a.stdout, "\n%s\n  %s\n", sanitize(j.Text), sanitize(j.Command))
