@@ -61,9 +61,20 @@ func TestGuides(t *testing.T) {
 					t.Errorf("docs/%s names %s, which does not exist", page, name)
 				}
 			}
-			runIsolated(t, page)
+			runIsolated(t, page, binDir)
 		})
 	}
+}
+
+// The tutorial works with the programs from the Debian package.
+func TestPackages_tutorial(t *testing.T) {
+	t.Parallel()
+	deb, root := built(t, "lbnode_*_ARCH.deb"), t.TempDir()
+	testenv.Program(t, "dpkg-deb")
+	if out, err := exec.CommandContext(t.Context(), "dpkg-deb", "--extract", deb, root).CombinedOutput(); err != nil {
+		t.Fatalf("extracting %s: %v: %s", deb, err, out)
+	}
+	runIsolated(t, "getting-started.md", filepath.Join(root, "usr/bin"))
 }
 
 func readGuide(t *testing.T, page string) guide {
@@ -100,9 +111,9 @@ func testNames(t *testing.T) []string {
 	return names
 }
 
-// runIsolated runs TestGuides_isolated for one page in new namespaces. When that process exits, the kernel removes the
-// network and kills everything that the page started.
-func runIsolated(t *testing.T, page string) {
+// runIsolated runs TestGuides_isolated for one page in new namespaces, with the programs in the directory bin. When that
+// process exits, the kernel removes the network and kills everything that the page started.
+func runIsolated(t *testing.T, page, bin string) {
 	t.Helper()
 	for _, program := range []string{"unshare", "ip", "bash", "curl", "dig", "jq", "openssl"} {
 		testenv.Program(t, program)
@@ -116,7 +127,7 @@ func runIsolated(t *testing.T, page string) {
 	}
 	// The shell stays as process 1, which reaps orphans.
 	args = append(args, "sh", "-c", `testdata/guides/network && "$@"; exit`, "sh",
-		os.Args[0], "-test.run=^TestGuides_isolated$", "-test.v", "-test.timeout=5m", "-e2e.bin="+binDir)
+		os.Args[0], "-test.run=^TestGuides_isolated$", "-test.v", "-test.timeout=5m", "-e2e.bin="+bin)
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), guideVar+"="+page), childAttr()
 	out, err := cmd.CombinedOutput()
