@@ -31,12 +31,20 @@ func dashboardDefaults(*call) (response, error) {
 // previewStore is a Store that applies commands to a private copy of the state.
 type previewStore struct {
 	Store
-	view *state.View
+	view          *state.View
+	checkProtocol func(cmd []byte) error
 }
 
 func (s *previewStore) View() *state.View { return s.view }
 
 func (s *previewStore) Do(_ context.Context, cmd state.Command) (res state.Result, _ error) {
+	encoded, err := state.Encode(cmd)
+	if err != nil {
+		return res, err
+	}
+	if err := s.checkProtocol(encoded); err != nil {
+		return res, err
+	}
 	cmd.Protocol = state.CommandProtocol
 	s.view, res = state.Apply(s.view, s.view.Index+1, s.view.Term, cmd)
 	return res, nil
@@ -67,7 +75,7 @@ func dashboardPreview(c *call) (response, error) {
 		return response{}, err
 	}
 	before := c.s.cfg.Store.View()
-	store, cfg := &previewStore{c.s.cfg.Store, before}, c.s.cfg
+	store, cfg := &previewStore{c.s.cfg.Store, before, c.s.cfg.Cluster.CheckProtocol}, c.s.cfg
 	cfg.Store = store
 	r := mux.SetURLVars(c.r, map[string]string{"id": c.params.get(paramID)})
 	r.Method = all[i].method

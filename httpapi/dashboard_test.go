@@ -168,6 +168,13 @@ func TestDashboard_previewChangesNothing(t *testing.T) {
 	h.do(http.MethodPost, previewOf("POST /nodes/{id}/drain")+"&id=n1", "").problem(http.StatusBadRequest, api.CodeInvalid)
 }
 
+func TestDashboard_previewWithOldMember(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.fake.ProtocolErr = fmt.Errorf("%w: upgrade n3", state.ErrOldMember)
+	h.do(http.MethodPost, previewOf("POST /listeners"), `{"port":8001}`).problem(http.StatusConflict, api.CodeOldMember)
+}
+
 // The dashboard's endpoints reveal nothing that the caller could not read through the regular API.
 func TestDashboard_access(t *testing.T) {
 	t.Parallel()

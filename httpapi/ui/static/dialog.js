@@ -133,7 +133,7 @@ function fieldName(names = {}, pointer) {
 function failureText({ failure, sent, p }) {
   const way = overrideOf({ failure, p });
   const message = way?.replaces ? failure.message.replace(way.replaces, `choose “${way.action}”`) : failure.message;
-  const why = message.replace(/^nothing was changed: |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
+  const why = message.replace(/^nothing was changed[:;] |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
     .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + fieldName(p.names, pointer));
   if (!sent) return why.replace(/[^?]$/, '$&.');
   return sent.unknown ? `The outcome is unknown: ${why}. It is safe to try again, because the change is applied only once.` : `Nothing was changed: ${why}.`;
