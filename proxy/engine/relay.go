@@ -21,6 +21,7 @@ type relay struct {
 	conn proxy.StreamConn
 	greeting
 	keepAliveTimer timer
+	unacked        int // bytes in the kernel's send buffers when the idle timer last expired
 }
 
 // greeting holds the details of how a client opened its TCP stream connection, such as the TLS server name and ALPN
@@ -210,8 +211,8 @@ func (r *relay) reject(f *proxy.Refusal) {
 	r.finish()
 }
 
-// end closes the client and backend connections for the reason k. Reset means that the backend connection broke, and
-// ClientGone means that the client connection broke.
+// end closes the client and backend connections and records k as the cause. Reset means that the backend connection broke, and
+// ClientGone means that the client connection broke. For IdleTimeout, the connections stay open if a peer is still reading.
 func (r *relay) end(k upstream.Kind, err error) {
 	e := r.ex
 	if e.loop.stage == stageEnd { // the node is stopping and its drain timeout has expired
@@ -227,6 +228,14 @@ func (r *relay) end(k upstream.Kind, err error) {
 		k = r.passOnReset(&e.backend.sock, &e.client.sock, k)
 	case upstream.ClientGone:
 		k = r.passOnReset(&e.client.sock, &e.backend.sock, k)
+	case upstream.IdleTimeout:
+		if r.extendIdleByProgress() {
+			return
+		}
+		if len(e.client.unsent) > 0 || len(e.backend.unsent) > 0 { // data is lost, so a FIN would be misleading
+			e.client.resetOnClose()
+			e.backend.resetOnClose()
+		}
 	case upstream.DrainClosed: // a FIN could make a truncated transfer look complete
 		e.client.resetOnClose()
 		e.backend.resetOnClose()

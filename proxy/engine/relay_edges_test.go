@@ -4,6 +4,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -52,6 +53,49 @@ func TestRelay_resetAtDrainTimeout(t *testing.T) {
 		w.expectEnd(client, syscall.ECONNRESET)
 		w.expectEnd(server, syscall.ECONNRESET)
 		w.logged("drain_closed")
+	})
+}
+
+// The test triggers the idle timeout itself, so that the result does not depend on the speed of the machine.
+func TestRelay_idleTimeoutWithBufferedData(t *testing.T) {
+	eachBackEnd(t, func(t *testing.T, w *streamLab) {
+		client, server := w.connect("")
+		go func() {
+			for data := make([]byte, 1<<20); ; {
+				if _, err := server.Write(data); err != nil {
+					return
+				}
+			}
+		}()
+		// expire triggers the idle timeout if the client is not reading, and reports whether it did.
+		expire := func() bool {
+			expired := make(chan struct{}, 1)
+			done := make(chan struct{}, len(w.engine.loops))
+			for _, l := range w.engine.loops {
+				l.post(func() {
+					for c := range l.clients {
+						if c.stalled() && c.unackedBytes() > 0 {
+							c.ex.handleIdleTimeout()
+							expired <- struct{}{}
+						}
+					}
+					done <- struct{}{}
+				})
+			}
+			for range w.engine.loops {
+				receive(t, done)
+			}
+			return len(expired) > 0
+		}
+		w.await("the client's buffers are full", expire)
+		if len(w.log) > 0 {
+			t.Fatal("the connection was closed although its send buffer had changed")
+		}
+		w.await("the connection is closed", func() bool { return expire() && len(w.log) > 0 })
+		w.logged("idle_timeout")
+		if _, err := io.Copy(io.Discard, client); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("the truncated transfer ended with %v, want a reset", err)
+		}
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // setKeepAlive enables TCP keep-alive on a socket.
@@ -19,4 +21,13 @@ func setKeepAlive(fd int32, cfg net.KeepAliveConfig) {
 	} {
 		_ = syscall.SetsockoptInt(int(fd), o[0], o[1], o[2]) // on failure, the next write or the idle timeout still detects a dead peer
 	}
+}
+
+// unackedBytes returns the number of bytes in a socket's send buffer, or 0 if the number is unknown.
+func unackedBytes(fd int32) int {
+	n, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+	if err != nil {
+		return 0
+	}
+	return n
 }
