@@ -84,7 +84,7 @@ func (m mysqlCheck) talk(conv *conversation) error {
 			c.next = 0
 			return c.writePacket([]byte{myQuit})
 		}
-		if err := c.writePacket(nil); err != nil { // the empty password, for the authentication method that the server chose
+		if err := c.writePacket(nil); err != nil { // the server asked for another authentication method, so send an empty password
 			return err
 		}
 	}

@@ -60,7 +60,7 @@ func (r redisCheck) talk(c *conversation) error {
 	return err
 }
 
-// redisIsRunning reports whether an error reply comes from a working server that rejects only the probe.
+// redisIsRunning reports whether an error reply shows that the server is healthy but did not admit the health check.
 func redisIsRunning(reply string) bool {
 	return strings.HasPrefix(reply, "NOAUTH ") || strings.HasPrefix(reply, "ERR max number of clients")
 }

@@ -90,7 +90,7 @@ func (c *serviceCheck) probe(ctx context.Context) outcome {
 	return o
 }
 
-// hangUp ends the conversation and closes raw, the underlying connection. It first reads what the server still sends,
+// hangUp ends the conversation and closes raw, the underlying connection. It first discards the server's remaining data,
 // because closing a socket with unread data resets the connection.
 func (c *conversation) hangUp(raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(bodyWait)) // the probe's result is already known, so errors do not matter here

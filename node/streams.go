@@ -8,7 +8,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// closeVotedDown closes the connections to the backends that are down in v but were not in old, if their pool sets
+// closeVotedDown closes the stream connections to the backends that went down between the views old and v, if their pool sets
 // close_on_down. The proxy must already have applied v, so that the clients reconnect to another backend.
 func (n *Node) closeVotedDown(old, v *state.View) {
 	for _, id := range proxy.VotedDown(old, v) {

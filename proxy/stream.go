@@ -114,7 +114,7 @@ func (p *Proxy) BeginStream(x *Exchange, m *route.StreamMatch) (StreamConn, *Ref
 	return c, nil
 }
 
-// matchStream is the part of BeginStream that updates no counters, so that Explain can use it too.
+// matchStream prepares x for backend selection, and rejects the client if it is denied or the node is fenced. It updates no counters.
 func (p *Proxy) matchStream(x *Exchange, m *route.StreamMatch) *Refusal {
 	r := &route.Request{Client: m.Client}
 	x.Match, x.key, x.retriesLeft = m.Match, m.Target.Key(r), m.Target.Retries

@@ -28,7 +28,7 @@ type StreamMatch struct {
 // Stream returns the stream with the given id, or nil.
 func (t *Table) Stream(id string) *Stream { return t.streams[id] }
 
-// MatchClient routes a client of the stream s, which must belong to t.
+// MatchClient selects the pool for a client of stream s and applies the stream's access list. s must belong to t.
 func (t *Table) MatchClient(s *Stream, client netip.Addr) *StreamMatch {
 	to := s.target.chooseShare(&Request{Client: client})
 	return &StreamMatch{Match: Match{Target: to, Group: t.group(to, 0), table: t, first: to}, Stream: s, Client: client, Denied: !s.filter.Admits(client)}
