@@ -84,6 +84,19 @@ func TestTail(t *testing.T) {
 	})
 }
 
+func TestTail_missingNodes(t *testing.T) {
+	t.Parallel()
+	var notes strings.Builder
+	tail := &tailer{app: &app{stderr: &notes}}
+	n2, n3 := api.MissingNode{Node: "n2", Reason: "down"}, api.MissingNode{Node: "n3", Reason: "old"}
+	for _, missing := range [][]api.MissingNode{{n3}, {n2, n3}, {n3}} {
+		tail.updateMissing(missing)
+	}
+	if want := "lbctl: requests on n3 are missing: old\nlbctl: requests on n2 are missing: down\nlbctl: n2 is no longer missing\n"; notes.String() != want {
+		t.Errorf("got\n%swant\n%s", &notes, want)
+	}
+}
+
 func TestRequests_oldNode(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

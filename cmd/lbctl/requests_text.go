@@ -121,7 +121,7 @@ func (a *app) describeRequest(r api.Request) {
 // summarizeRequest returns a sentence that says how a request ended and which party caused the result.
 func summarizeRequest(r api.Request) string {
 	backend := "backend " + state.BackendLabel(r.Backend, r.BackendAddress)
-	cause := firstOf(r.Error, r.Reason, r.Result)
+	cause := firstOf(r.Error, explainResult(r.Result), r.Reason, r.Result)
 	switch {
 	case r.Outcome == api.RequestAborted:
 		return "The client disconnected or timed out after " + requestDuration(r.DurationMS) + "."
@@ -139,4 +139,18 @@ func summarizeRequest(r api.Request) string {
 		return "The request failed before lbnode tried a backend: " + cause + "."
 	}
 	return "The request to " + backend + " failed: " + cause + "."
+}
+
+// explainResult describes the error kinds for which lbnode records no error text. It returns "" for other kinds.
+func explainResult(result string) string {
+	return map[string]string{
+		"no_route":     "no route matched",
+		"no_backend":   "the pool had no usable backend",
+		"queue_full":   "all backends were at their connection limit",
+		"rate_limited": "the client exceeded a rate limit",
+		"denied":       "access was denied",
+		"unauthorized": "the client did not send valid credentials",
+		"too_large":    "the request exceeded a size limit",
+		"maintenance":  "the site was in maintenance mode",
+	}[result]
 }

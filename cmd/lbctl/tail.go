@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,23 +37,18 @@ The nodes apply the filters. A tail never delays requests: if it cannot keep up,
 			return usagef("--count must not be negative, got %d", *limit)
 		}
 		filter.RequestID = a.requestID
-		t := &tailer{app: a, dropped: map[string]uint64{}}
-		defer t.reportDropped()
+		t := &tailer{app: a}
 		return t.follow(cmd.Context(), *filter, *limit)
 	}
 	return cmd
 }
 
-// droppedInterval is the minimum time between two notes about dropped requests.
-const droppedInterval = 2 * time.Second
-
 // tailer prints the events of a tail.
 type tailer struct {
 	*app
-	started  bool              // a node has accepted the tail at least once
-	lost     bool              // the stream is disconnected, and the user has been told
-	dropped  map[string]uint64 // the dropped requests that have not been reported yet, by node
-	reported time.Time         // when dropped requests were last reported
+	started bool              // a node has accepted the tail at least once
+	lost    bool              // the stream is disconnected, and the user has been told
+	missing []api.MissingNode // the nodes that the user has been told are missing
 }
 
 // follow prints requests until ctx is done or it has printed limit requests. A limit of 0 means no limit.
@@ -98,14 +94,11 @@ func (t *tailer) print(e client.TailEvent) error {
 			t.notef(redactedNote)
 		}
 		t.notef("showing requests on %s", sanitize(strings.Join(e.Start.Nodes, ", ")))
-		t.started, t.lost = true, false
+		t.started, t.lost, t.missing = true, false, nil
 	case e.Missing != nil:
-		t.noteMissingNodes(e.Missing.Missing)
-		if len(e.Missing.Missing) == 0 {
-			t.notef("all nodes report their requests again")
-		}
+		t.updateMissing(e.Missing.Missing)
 	case e.Dropped != nil:
-		t.dropped[e.Dropped.Node] += e.Dropped.Count
+		t.notef("%s dropped %s to keep up; add a filter to see every line", sanitize(e.Dropped.Node), count(int(e.Dropped.Count), "line"))
 	case t.output == formatJSON:
 		if err := json.NewEncoder(t.stdout).Encode(e.Request); err != nil {
 			return fmt.Errorf("print a request: %w", err)
@@ -113,18 +106,18 @@ func (t *tailer) print(e client.TailEvent) error {
 	default:
 		fmt.Fprintln(t.stdout, t.line(*e.Request))
 	}
-	if t.now().Sub(t.reported) >= droppedInterval {
-		t.reportDropped()
-	}
 	return nil
 }
 
-func (t *tailer) reportDropped() {
-	for _, node := range sortedKeys(t.dropped) {
-		t.notef("%s dropped %s to keep up; add a filter to see every line", sanitize(node), count(int(t.dropped[node]), "line"))
-		t.reported = t.now()
+// updateMissing reports the nodes that have stopped or resumed sending requests.
+func (t *tailer) updateMissing(missing []api.MissingNode) {
+	for _, old := range t.missing {
+		if !slices.ContainsFunc(missing, func(m api.MissingNode) bool { return m.Node == old.Node }) {
+			t.notef("%s is no longer missing", sanitize(old.Node))
+		}
 	}
-	clear(t.dropped)
+	t.noteMissingNodes(slices.DeleteFunc(slices.Clone(missing), func(m api.MissingNode) bool { return slices.Contains(t.missing, m) }))
+	t.missing = missing
 }
 
 // line formats a request as one line.
