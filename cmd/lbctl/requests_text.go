@@ -24,7 +24,7 @@ func (a *app) requestColumns() []column[api.Request] {
 		{head: "CLIENT", cell: func(r api.Request) string { return r.Client }},
 		{head: "ROUTE", cell: func(r api.Request) string { return firstOf(r.Route, r.Stream, r.Frontend) }},
 		{head: "POOL", cell: func(r api.Request) string { return r.Pool }, wide: true},
-		{head: "BACKEND", cell: func(r api.Request) string { return state.BackendLabel(r.Backend, r.BackendAddress) }},
+		{head: "BACKEND", cell: requestBackend},
 		{head: "REQUEST", cell: func(r api.Request) string {
 			line := []rune(requestLine(r))
 			if len(line) > maxTargetWidth && a.output != formatWide {
@@ -45,6 +45,14 @@ func (a *app) requestTime(t time.Time) string {
 		return t.Format("Jan 2 15:04:05")
 	}
 	return t.Format(time.TimeOnly)
+}
+
+// requestBackend returns the id of a request's backend, or its address if the id is a generated UUID.
+func requestBackend(r api.Request) string {
+	if state.IsGeneratedID(r.Backend) {
+		return firstOf(r.BackendAddress, r.Backend)
+	}
+	return r.Backend
 }
 
 func requestStatus(r api.Request) string {
@@ -120,7 +128,7 @@ func (a *app) describeRequest(r api.Request) {
 
 // summarizeRequest returns a sentence that says how a request ended and which party caused the result.
 func summarizeRequest(r api.Request) string {
-	backend := "backend " + state.BackendLabel(r.Backend, r.BackendAddress)
+	backend := "backend " + requestBackend(r)
 	cause := firstOf(r.Error, explainResult(r.Result), r.Reason, r.Result)
 	switch {
 	case r.Outcome == api.RequestAborted:

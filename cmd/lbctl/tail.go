@@ -14,7 +14,6 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/state"
 )
 
 func (a *app) tailCmd() *cobra.Command {
@@ -131,7 +130,7 @@ func (t *tailer) line(r api.Request) string {
 	}
 	text := fmt.Sprintf("%8s  %s  %s  %s", requestDuration(r.DurationMS), firstOf(r.Client, "-"), requestLine(r), firstOf(r.Route, r.Stream, r.Frontend, "-"))
 	if r.Backend != "" {
-		text += " -> " + state.BackendLabel(r.Backend, r.BackendAddress)
+		text += " -> " + requestBackend(r)
 	}
 	if cause := requestCause(r); cause != "" {
 		text += "  " + cause
