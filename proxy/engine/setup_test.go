@@ -38,7 +38,7 @@ func proxyOf(t testing.TB, v *viewtest.Builder, change ...func(*proxy.Config)) *
 	}
 	cfg := proxy.DefaultConfig()
 	cfg.NodeID, cfg.Logger, cfg.Stats = "n", slog.New(slog.DiscardHandler), reg
-	cfg.Requests = recent.New(cfg.NodeID) // a node always has this log, so the allocation tests and benchmarks include it
+	cfg.Requests = floodedLog{recent.New(cfg.NodeID)} // a node always has this log, so the allocation tests and benchmarks include it
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -73,4 +73,13 @@ func startOn(t testing.TB, p *proxy.Proxy, change ...func(*Config)) *Engine {
 		}
 	})
 	return e
+}
+
+// floodedLog is a log of recent requests that declines error responses, as the real log does during a flood. Otherwise
+// the allocations per rejected request would depend on the speed of the machine.
+type floodedLog struct{ *recent.Log }
+
+func (l floodedLog) Wants(e proxy.Entry) (retain, tail bool) {
+	retain, tail = l.Log.Wants(e)
+	return retain && e.Status < 400, tail
 }
