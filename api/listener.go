@@ -12,7 +12,7 @@ type Listener struct {
 	Address string `json:"address" example:"10.0.0.100"`
 	// The TCP port to listen on.
 	Port int `json:"port" min:"1" max:"65535"`
-	// The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.
+	// The protocol that clients use. The default is https if the port is 443 or if certificates or http3 is set, and otherwise http.
 	Protocol string `json:"protocol" enum:"http,https"`
 	// The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several
 	// listeners share a port, a request belongs to the listener with the most specific host.
@@ -22,6 +22,8 @@ type Listener struct {
 	// The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners
 	// that share the socket, in addition to each node's --proxy-protocol-from.
 	ProxyProtocol []string `json:"proxy_protocol" max:"1000" example:"10.0.0.0/8"`
+	// Whether the listener also serves HTTP/3, on the UDP port with the same number. Requires the protocol https.
+	HTTP3 bool `json:"http3"`
 
 	// The state of the port on each node, as last reported to the responding node.
 	NodeStates []PortState `json:"node_states"`
@@ -39,6 +41,7 @@ type ListenerInput struct {
 	Hosts         []string `json:"hosts,omitempty"`
 	Certificates  []string `json:"certificates,omitempty"`
 	ProxyProtocol []string `json:"proxy_protocol,omitempty"`
+	HTTP3         bool     `json:"http3,omitempty"`
 }
 
 // PortState reports whether a node has opened a port, and if not, why.

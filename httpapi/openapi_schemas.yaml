@@ -954,18 +954,19 @@ Leader:
 Listener:
   type: object
   description: A port on which every node accepts HTTP or HTTPS.
-  required: [address, certificates, create_index, hosts, id, modify_index, node_states, port, protocol, proxy_protocol]
+  required: [address, certificates, create_index, hosts, http3, id, modify_index, node_states, port, protocol, proxy_protocol]
   additionalProperties: false
   properties:
     address: {type: string, example: 10.0.0.100, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
     certificates: {type: array, items: {type: string}, maxItems: 1000, description: The IDs of the certificates that the listener may present. Empty means all certificates.}
     create_index: {type: integer, format: int64, minimum: 0}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: [shop.example.org], description: 'The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several listeners share a port, a request belongs to the listener with the most specific host.'}
+    http3: {type: boolean, description: 'Whether the listener also serves HTTP/3, on the UDP port with the same number. Requires the protocol https.'}
     id: {$ref: '#/components/schemas/ObjectID'}
     modify_index: {type: integer, format: int64, minimum: 0}
     node_states: {type: array, items: {$ref: '#/components/schemas/PortState'}, description: 'The state of the port on each node, as last reported to the responding node.'}
     port: {type: integer, minimum: 1, maximum: 65535, description: The TCP port to listen on.}
-    protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.'}
+    protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or if certificates or http3 is set, and otherwise http.'}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
 ListenerInput:
   type: object
@@ -974,9 +975,10 @@ ListenerInput:
     address: {type: string, example: 10.0.0.100, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
     certificates: {type: array, items: {type: string}, maxItems: 1000, description: The IDs of the certificates that the listener may present. Empty means all certificates.}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: [shop.example.org], description: 'The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several listeners share a port, a request belongs to the listener with the most specific host.'}
+    http3: {type: boolean, description: 'Whether the listener also serves HTTP/3, on the UDP port with the same number. Requires the protocol https.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The listener''s ID. If omitted, it is derived from the protocol and port.'}
     port: {type: integer, minimum: 1, maximum: 65535, description: The TCP port to listen on.}
-    protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.'}
+    protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or if certificates or http3 is set, and otherwise http.'}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
 ListenerPatch:
   type: object
@@ -985,9 +987,10 @@ ListenerPatch:
     address: {type: string, example: 10.0.0.100, nullable: true, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
     certificates: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The IDs of the certificates that the listener may present. Empty means all certificates.}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: [shop.example.org], nullable: true, description: 'The hosts that the listener serves, such as www.example.org or *.example.org. Empty means all hosts. If several listeners share a port, a request belongs to the listener with the most specific host.'}
+    http3: {type: boolean, nullable: true, description: 'Whether the listener also serves HTTP/3, on the UDP port with the same number. Requires the protocol https.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: 'The listener''s ID. If omitted, it is derived from the protocol and port.'}
     port: {type: integer, minimum: 1, maximum: 65535, nullable: true, description: The TCP port to listen on.}
-    protocol: {type: string, enum: [http, https], nullable: true, description: 'The protocol that clients use. The default is https if the port is 443 or certificates is set, and otherwise http.'}
+    protocol: {type: string, enum: [http, https], nullable: true, description: 'The protocol that clients use. The default is https if the port is 443 or if certificates or http3 is set, and otherwise http.'}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], nullable: true, description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
 Live:
   type: object

@@ -23,7 +23,7 @@ func (n *Node) buildMetrics() (h *telemetry.Handler, countRefusal func(reason st
 		return nil, nil, err
 	}
 	countRefusal, err = telemetry.ExportRefusals(reg, httpapi.DenialReasons())
-	err = errors.Join(err, telemetry.ExportLibraries(reg))
+	err = errors.Join(err, telemetry.ExportLibraries(reg), telemetry.ExportHTTP3(reg, n.engine.HTTP3Stats))
 	if n.accessLog != nil {
 		err = errors.Join(err, telemetry.ExportAccessLog(reg, n.accessLog.Counters))
 	}

@@ -45,7 +45,7 @@ func (n *Node) reservedPorts() (out []ports.Reserved) {
 // listenerCertificates returns the ids of the certificates that may be presented in a TLS handshake, or nil if the
 // handshake's listener allows all of them.
 func (n *Node) listenerCertificates(hello *tls.ClientHelloInfo) []string {
-	local, ok := hello.Conn.LocalAddr().(*net.TCPAddr)
+	local, ok := hello.Conn.LocalAddr().(interface{ AddrPort() netip.AddrPort }) // a TCP address, or a UDP address for HTTP/3
 	if !ok {
 		return nil
 	}

@@ -99,6 +99,7 @@ func (n *Node) handOver(stop <-chan struct{}, next *handover.Successor, stopLoop
 	begun := time.Now()
 	<-time.After(handoverDelay)
 	n.moveVIPs()
+	n.stopHTTP3()
 	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
 	n.endStreams(ctx)

@@ -20,7 +20,6 @@ import (
 	"github.com/lbnode/lbnode/entry/vip/hook"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/node/config"
-	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -96,7 +95,7 @@ func (n *Node) tcpPorts() (out []uint16) {
 		}
 	}
 	for _, s := range n.ports.Sockets() {
-		if s.Protocol != ports.UDP {
+		if !s.Protocol.IsUDP() {
 			out = append(out, s.Addr.Port())
 		}
 	}

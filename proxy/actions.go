@@ -243,7 +243,7 @@ func (w wireFields) Add(name, value string) { w.Head.Add([]byte(name), []byte(va
 // Forward rewrites a parsed request for a backend. It applies Client.Forward and the route's actions, and adds the Via
 // header.
 func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scratch []byte) []byte {
-	s, via := x.actions, x.Via(r.Minor, c.HTTP2)
+	s, via := x.actions, x.Via(r.Minor, c.HTTP2, c.HTTP3)
 	if s == nil {
 		scratch = c.Forward(r, a.Endpoint, scratch)
 		r.AddNamed(nameVia, via)

@@ -17,6 +17,7 @@ type Client struct {
 	TLS     bool
 	Link    action.Link // the TLS connection; nil for plaintext or if unknown
 	HTTP2   bool
+	HTTP3   bool
 }
 
 func (p *Proxy) trusts(a netip.Addr) bool {

@@ -32,6 +32,8 @@ type ListenerSpec struct {
 	Certificates []string `json:"certificates"`
 	// ProxyProtocol lists the addresses and CIDR blocks of the peers that send a PROXY protocol header to the port.
 	ProxyProtocol []string `json:"proxy_protocol"`
+	// HTTP3 also serves HTTP/3 on the UDP port with the same number.
+	HTTP3 bool `json:"http3,omitzero"`
 }
 
 // Listener is a stored listener.
@@ -64,7 +66,7 @@ func (s *ListenerSpec) Normalize() {
 		}
 	}
 	s.Protocol = ListenerProtocol(strings.ToLower(strings.TrimSpace(string(s.Protocol))))
-	if s.Port == 443 || len(s.Certificates) > 0 {
+	if s.Port == 443 || len(s.Certificates) > 0 || s.HTTP3 {
 		setDefault(&s.Protocol, ListenHTTPS)
 	}
 	setDefault(&s.Protocol, ListenHTTP)
@@ -98,6 +100,9 @@ func (s *ListenerSpec) Validate() []FieldError {
 	}
 	if s.Protocol == ListenHTTP && len(s.Certificates) > 0 {
 		c.add("/certificates", "must be empty unless protocol is https")
+	}
+	if s.Protocol == ListenHTTP && s.HTTP3 {
+		c.add("/http3", "must be false unless protocol is https")
 	}
 	for i, entry := range s.ProxyProtocol {
 		if _, err := ParseAddresses(entry); err != nil {

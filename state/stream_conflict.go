@@ -74,6 +74,9 @@ func matchAlike(a, b []string) bool {
 // listenerConflict returns the rule that keeps s and l from sharing a port, or "" if they do not conflict.
 func listenerConflict(s *Stream, l *Listener) string {
 	apart := s.Address != "" && l.Address != "" && s.Address != l.Address
+	if s.Protocol == StreamUDP && l.HTTP3 && !apart && s.HasPort(l.Port) {
+		return "a UDP stream cannot share a port with HTTP/3"
+	}
 	if s.Protocol != StreamTCP || apart || !s.HasPort(l.Port) || l.Protocol == ListenHTTPS && s.CanShareHTTPS() {
 		return ""
 	}

@@ -17,7 +17,8 @@ func listenerResource() *resource {
 		fields: []field{
 			{flag: "port", path: "port", typ: numberField, usage: "TCP port that every node opens"},
 			{flag: "address", path: "address", usage: "IP address to listen on, such as a virtual IP (default all)"},
-			{flag: "protocol", path: "protocol", usage: "http or https (default https on port 443 or with --certificate, otherwise http)"},
+			{flag: "protocol", path: "protocol", usage: "http or https (default https on port 443 or with --certificate or --http3, otherwise http)"},
+			{flag: "http3", path: "http3", typ: toggleField, usage: "also serve HTTP/3 on the UDP port with the same number"},
 			{flag: "host", path: "hosts", typ: listField, usage: "host name or *.suffix to serve (default all); replaces the whole list"},
 			{flag: "certificate", path: "certificates", typ: listField, usage: "id of a certificate that the listener may present (default all); replaces the whole list"},
 			{flag: "proxy-protocol-from", path: "proxy_protocol", typ: listField, usage: "IP addresses and networks of peers that send a PROXY protocol header; replaces the whole list"},
@@ -31,7 +32,7 @@ func listenerResource() *resource {
 func listenerColumns(*app) []column[api.Listener] {
 	return []column[api.Listener]{
 		{head: "ID", cell: func(l api.Listener) string { return l.ID }},
-		{head: "PROTOCOL", cell: func(l api.Listener) string { return l.Protocol }},
+		{head: "PROTOCOL", cell: listenerProtocol},
 		{head: "ADDRESS", cell: api.Listener.HostPort},
 		{head: "HOSTS", cell: func(l api.Listener) string { return listOrAll(l.Hosts) }},
 		{head: "STATE", cell: func(l api.Listener) string { return summarizePorts(l.NodeStates) }},
@@ -39,6 +40,13 @@ func listenerColumns(*app) []column[api.Listener] {
 		{head: "PROXY-PROTOCOL-FROM", cell: func(l api.Listener) string { return strings.Join(l.ProxyProtocol, " ") }, wide: true},
 		{head: "MODIFIED-AT", cell: func(l api.Listener) string { return strconv.FormatUint(l.ModifyIndex, 10) }, wide: true},
 	}
+}
+
+func listenerProtocol(l api.Listener) string {
+	if l.HTTP3 {
+		return l.Protocol + "+http3"
+	}
+	return l.Protocol
 }
 
 // served returns the addresses that a node serves. The lists are empty if the addresses are unknown. A socket that
@@ -88,7 +96,7 @@ func portFacts(nodes []api.PortState) (out []fact) {
 }
 
 func describeListener(a *app, l api.Listener) {
-	facts := []fact{{"Listener", l.ID}, {"Protocol", l.Protocol}, {"Address", l.HostPort()}, {"Hosts", listOrAll(l.Hosts)}}
+	facts := []fact{{"Listener", l.ID}, {"Protocol", listenerProtocol(l)}, {"Address", l.HostPort()}, {"Hosts", listOrAll(l.Hosts)}}
 	if l.Protocol == "https" {
 		facts = append(facts, fact{"Certificates", listOrAll(l.Certificates)})
 	}

@@ -28,6 +28,7 @@ type Config struct {
 	VIP             string // whether this node may hold virtual IPs: VIPAuto or VIPOff
 	VIPHook         string // program to run when this node takes or releases a virtual IP
 	ProxyTLSAddrs   []string
+	HTTP3           bool              // also serve HTTP/3 on ProxyTLSAddrs
 	AllowedPorts    listen.PortRanges // ports that objects in the replicated state may open; empty allows all
 	TLSCertFile     string
 	TLSKeyFile      string
@@ -183,6 +184,9 @@ func (c Config) checkIdentity() error {
 func (c Config) checkAddrs() error {
 	if len(c.ProxyAddrs)+len(c.ProxyTLSAddrs) == 0 {
 		return fmt.Errorf("--proxy-addr needs at least one address")
+	}
+	if c.HTTP3 && len(c.ProxyTLSAddrs) == 0 {
+		return fmt.Errorf("--http3 applies only to --proxy-tls-addr, which is not set; for a listener, run lbctl set listener ID --http3")
 	}
 	named := map[string][]string{
 		"--proxy-addr": c.ProxyAddrs, "--proxy-tls-addr": c.ProxyTLSAddrs, "--api-addr": {c.APIAddr},

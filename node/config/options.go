@@ -35,6 +35,7 @@ func (c *Config) options() []option {
 		text("data-dir", "directory for the Raft log, snapshots and the node's identity", "DIR", &c.DataDir),
 		list("proxy-addr", "listen address for HTTP traffic; may be repeated", "HOST:PORT", &c.ProxyAddrs),
 		list("proxy-tls-addr", "listen address for HTTPS traffic; may be repeated", "HOST:PORT", &c.ProxyTLSAddrs),
+		toggle("http3", "also serve HTTP/3 on each --proxy-tls-addr, using the UDP port with the same number", &c.HTTP3),
 		text("vip", "whether this node can hold virtual IP addresses: auto (if it has the required privileges) or off", "auto|off", &c.VIP),
 		text("vip-hook", "program to run when this node takes or releases a virtual IP address, for networks that ignore ARP; its arguments are take or release, the address, and an increasing sequence number", "FILE", &c.VIPHook),
 		toggle("redirect-plain-http", "redirect plain HTTP requests on an HTTPS port to https:// instead of rejecting them", &c.RedirectPlain),

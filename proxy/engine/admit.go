@@ -14,6 +14,7 @@ func (c *client) startExchange(head, rest []byte) []byte {
 	r := &l.tmp.req
 	l.total.Begin(l.shard)
 	e := l.newExchange(c, head)
+	e.req.keepAlive = e.req.keepAlive && c.h3 == nil // an HTTP/3 stream carries only one request
 	if f := proxy.RefuseVerb(r.Verb); f != nil {
 		return e.rejectEarly(f, rest)
 	}
@@ -27,7 +28,10 @@ func (c *client) startExchange(head, rest []byte) []byte {
 	l.proxy.Identify(&e.origin, r)
 	if t := c.connection().tls; t != nil {
 		e.origin.Link = t.conn
+	} else if c.h3 != nil {
+		e.origin.Link, e.origin.HTTP3 = c.h3.conn, true
 	}
+	e.chooseAltSvc()
 	e.buildMatch()
 	if f := l.proxy.Route(&e.core, &l.tmp.match); f != nil {
 		return e.rejectEarly(f, rest)
@@ -66,7 +70,7 @@ func (e *exchange) buildMatch() {
 	if s := c.via.settings.Load(); s.Listeners != nil {
 		c.matchListener(s, m)
 	}
-	if c.tls != nil && l.proxy.HasTCPStreams() && c.belongsToStream(m) {
+	if e.origin.TLS && l.proxy.HasTCPStreams() && c.belongsToStream(m) {
 		m.Stray = route.Misdirected
 	}
 }

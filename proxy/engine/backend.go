@@ -275,6 +275,8 @@ func (bc *backendConn) readLoop() {
 				return
 			}
 			limit += len(bc.in)
+		} else if e.client.h3 != nil {
+			limit = h3Buffer + len(bc.in)
 		}
 		if e.resp.filter != nil { // a body filter may shrink the data, so read even beyond the client's flow-control window
 			limit = min(max(limit, headReadSize), maxFilterInput)

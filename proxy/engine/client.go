@@ -55,6 +55,7 @@ type client struct {
 	discarded        int           // bytes discarded during a lingering close
 	discardUntil     int64         // until this time, an unread request body of any size is read and discarded
 	h2               *clientH2     // nil unless the connection uses HTTP/2
+	h3               *clientH3     // the connection that carries the request, if the client is an HTTP/3 request
 	pins             *pins         // backend connections reserved for this client, or nil
 
 	bufferedBodies int // number of HTTP/2 streams whose request body is being buffered
@@ -91,7 +92,7 @@ func (c *client) endpoints() (peer, local netip.AddrPort) {
 }
 
 // isTLS reports whether the client connected over TLS.
-func (c *client) isTLS() bool { return c.connection().tls != nil }
+func (c *client) isTLS() bool { return c.connection().tls != nil || c.h3 != nil }
 
 // stalled reports whether the response is blocked because the client is not reading.
 func (c *client) stalled() bool { return len(c.unsent) > 0 || c.stream != nil && c.stream.queue != nil }
@@ -132,7 +133,12 @@ func (c *client) close() {
 	}
 	c.sendQueuedWrite()
 	c.closeSocket()
-	c.loop.engine.releaseConn(c.loop.engine.limitKey(c))
+	if c.h3 != nil {
+		c.h3.endRequest()
+		c.pins = nil // the pinned backend connections belong to the HTTP/3 connection
+	} else {
+		c.loop.engine.releaseConn(c.loop.engine.limitKey(c))
+	}
 	c.recycle()
 }
 
@@ -145,9 +151,7 @@ func (c *client) recycle() {
 	}
 	c.reset()
 	l.freeClients.put(c)
-	if l.stage == stageQuiet && len(l.clients) == 0 {
-		l.stage = stageEnd
-	}
+	l.endIfQuiet()
 }
 
 func (c *client) handleEvent(ev uint32) {

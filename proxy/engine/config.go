@@ -27,6 +27,10 @@ type Config struct {
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	// TLS is used instead of Certificate if it is set. It is never copied, so its session ticket keys can be rotated.
 	TLS *tls.Config
+	// HTTP3 enables HTTP/3 for TLSAddrs. The UDP ports are opened separately, with OpenPort.
+	HTTP3 bool
+	// HTTP3Secret returns the secret from which QUIC's stateless reset and token keys are derived. It may be nil.
+	HTTP3Secret func() []byte
 	// ProxyFrom lists the peers that send a PROXY protocol header on every connection, before TLS.
 	ProxyFrom proxyproto.Trust
 	Limits    Limits

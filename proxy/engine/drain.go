@@ -14,6 +14,7 @@ import (
 func (e *Engine) Drain() {
 	e.draining.Store(true)
 	e.eachLoop((*loop).drainH2)
+	e.eachLoop((*loop).drainH3)
 }
 
 // Undrain implements proxy.Engine.
@@ -30,6 +31,7 @@ func (e *Engine) DrainAddr(local netip.Addr, closeIdleAfter time.Duration) {
 		l.drainingAddrs[local] = t
 		l.arm(t, closeIdleAfter)
 		l.drainH2()
+		l.drainH3()
 	})
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/quic"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -49,6 +50,10 @@ type Engine struct {
 	idleTimeout    time.Duration
 	growth         *http2.Growth
 	handlers       *handlerServer
+	h3             *quic.Server
+	h3Ports        atomic.Pointer[h3Ports] // nil until the first HTTP/3 port is opened
+	h3Stopped      atomic.Bool
+	nextH3Loop     atomic.Uint32 // round-robin counter that assigns HTTP/3 connections to event loops
 	loops          []*loop
 	connLimit      *connlimit.Limiter // limits the number of client connections
 	handshakes     *handshake.Limiter
@@ -100,6 +105,7 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.PlainCalls {
 		e.newRing = func() (*ring, error) { return nil, errPlainCalls }
 	}
+	e.h3 = e.newH3Server()
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil
 }
@@ -274,6 +280,8 @@ func (e *Engine) stop(ctx context.Context) error {
 		graceful.StopAccepting(ln)
 	}
 	e.eachLoop((*loop).stopAccepting)
+	h3Done := make(chan error, 1)
+	go func() { h3Done <- e.StopHTTP3(ctx) }()
 	quiet := time.NewTimer(e.cfg.Limits.QuietTime)
 	defer quiet.Stop()
 	select {
@@ -295,6 +303,9 @@ func (e *Engine) stop(ctx context.Context) error {
 		}
 	}
 	e.cancel()
+	if err := <-h3Done; err != nil {
+		cut = err
+	}
 	for _, l := range loops {
 		if err := l.net.Wait(ctx); err != nil {
 			cut = err
@@ -330,9 +341,7 @@ func (l *loop) beginShutdown() {
 			bc.close()
 		}
 	}
-	if len(l.clients) == 0 {
-		l.stage = stageEnd
-	}
+	l.endIfQuiet()
 }
 
 // logAcceptError logs a failed accept, at most once per second.

@@ -28,7 +28,7 @@ func (l *loop) idleSince(c *client) (int64, bool) {
 func (l *loop) closeIdlest() bool {
 	c, ok := l.idlest.Find(l.clients, l.now, l.idleSince)
 	if !ok {
-		return false
+		return l.closeIdlestH3()
 	}
 	l.total.Count(stats.IdleClosed)
 	if h := c.h2; h != nil {

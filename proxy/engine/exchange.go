@@ -146,7 +146,7 @@ func (e *exchange) armClientTimer() {
 }
 
 func (e *exchange) handleBodyTimeout() {
-	if e.resp.started && proxy.MayPauseBody(e.core.Target, e.client.stream != nil) {
+	if e.resp.started && proxy.MayPauseBody(e.core.Target, e.client.multiplexed()) {
 		return
 	}
 	if e.resp.started {

@@ -47,7 +47,7 @@ func (e *Engine) listenAll(addrs []string, protocol ports.Protocol) error {
 		if err != nil {
 			return fmt.Errorf("engine: listen on %s: %w", addr, err)
 		}
-		e.addBinding(sockets[0].Addr(), sockets, ports.Socket{Protocol: protocol, Fixed: true})
+		e.addBinding(sockets[0].Addr(), sockets, ports.Socket{Protocol: protocol, Fixed: true, HTTP3: e.cfg.HTTP3 && protocol == ports.HTTPS})
 	}
 	return nil
 }

@@ -14,25 +14,33 @@ func (c *client) matchListener(s *ports.Socket, m *route.Request) {
 	if s.Listeners.ByAddr() && !c.local.IsValid() {
 		c.local = c.localAddr()
 	}
-	serverName := ""
-	if c.tls != nil {
-		serverName = c.tls.serverName
+	m.Listener, m.Stray = s.Place(c.local, c.helloName(), m.Host)
+}
+
+// helloName returns the server name from the client's TLS handshake, or "" if there is none.
+func (c *client) helloName() string {
+	switch {
+	case c.tls != nil:
+		return c.tls.serverName
+	case c.h3 != nil:
+		return c.h3.conn.ServerName()
 	}
-	m.Listener, m.Stray = s.Place(c.local, serverName, m.Host)
+	return ""
 }
 
 // belongsToStream reports whether a new TLS connection for the host of request m would be routed to a stream. Such a
 // request arrives when a browser reuses the connection c for another host in the same certificate (RFC 9113 §9.1.1).
 func (c *client) belongsToStream(m *route.Request) bool {
-	if c.tls.serverName == "" || m.Host == c.tls.serverName {
+	name := c.helloName()
+	if name == "" || m.Host == name {
 		return false
 	}
 	host := route.NormalHost(m.Host)
-	if strings.EqualFold(host, c.tls.serverName) {
+	if strings.EqualFold(host, name) {
 		return false
 	}
 	hello := &preamble.Hello{ServerName: host, Protocols: []string{"http/1.1"}}
-	if c.h2 != nil {
+	if c.h2 != nil || c.h3 != nil {
 		hello.Protocols = append(hello.Protocols, "h2")
 	}
 	_, local := c.addrs()

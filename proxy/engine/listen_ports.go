@@ -53,8 +53,13 @@ type arrival struct {
 // header.
 func (e *Engine) arrive(b *binding, peer netip.Addr) arrival {
 	p := b.port.Load()
+	return arrival{p, peer, e.sendsProxyHeader(p, peer)}
+}
+
+// sendsProxyHeader reports whether peer is configured to send a PROXY header to p.
+func (e *Engine) sendsProxyHeader(p *port, peer netip.Addr) bool {
 	own := proxyproto.Trust(p.settings.Load().ProxyFrom)
-	return arrival{p, peer, len(e.cfg.ProxyFrom) > 0 && e.cfg.ProxyFrom.Contains(peer) || len(own) > 0 && own.Contains(peer)}
+	return len(e.cfg.ProxyFrom) > 0 && e.cfg.ProxyFrom.Contains(peer) || len(own) > 0 && own.Contains(peer)
 }
 
 // limitKey returns the address that a new connection is counted under for the per-client limit. For a peer that sends
@@ -114,7 +119,7 @@ func (e *Engine) FixedSockets() (out []ports.Socket) {
 	defer e.mu.Unlock()
 	for _, b := range e.bindings {
 		if s := b.settings(); s.Fixed {
-			out = append(out, ports.Socket{Addr: s.Addr, Protocol: s.Protocol, Fixed: true})
+			out = append(out, ports.Socket{Addr: s.Addr, Protocol: s.Protocol, Fixed: true, HTTP3: s.HTTP3})
 		}
 	}
 	return out
@@ -124,6 +129,9 @@ func (e *Engine) FixedSockets() (out []ports.Socket) {
 func (e *Engine) OpenPort(s ports.Socket) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if s.Protocol == ports.HTTP3 {
+		return e.openH3Port(s)
+	}
 	if b := e.bindingAt(s.Addr); b != nil {
 		if b.settings().Protocol == s.Protocol {
 			b.port.Load().settings.Store(&s)
@@ -153,6 +161,11 @@ func (e *Engine) OpenPort(s ports.Socket) error {
 func (e *Engine) ClosePort(s ports.Socket) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if s.Protocol == ports.HTTP3 {
+		e.setH3Port(s.Addr, false)
+		e.h3.ClosePort(s)
+		return
+	}
 	b := e.bindingAt(s.Addr)
 	if b == nil || b.settings().Fixed {
 		return
@@ -203,6 +216,7 @@ func (e *Engine) retire(p *port) {
 	for _, l := range e.loops {
 		l.post(func() {
 			l.drainH2()
+			l.drainH3()
 			l.arm(&timer{fire: func() { l.closeIdle(func(c *client) bool { return c.via == p }) }}, l.limits.RetireTime)
 		})
 	}

@@ -32,6 +32,8 @@ func (e *exchange) recordEntry(d, wait time.Duration) {
 		out.Client = e.client.peer
 	}
 	switch {
+	case e.client.h3 != nil:
+		out.Proto = protoHTTP3
 	case e.client.stream != nil:
 		out.Proto = protoHTTP2
 	case e.req.minor == 0:

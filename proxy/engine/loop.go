@@ -29,6 +29,8 @@ type loop struct {
 	listeners []*listener
 	clients   map[*client]struct{}
 	idlest    connlimit.Idlest[*client]
+	h3        map[*clientH3]struct{}
+	idlestH3  connlimit.Idlest[*clientH3]
 	backends  backendPool
 	h2        h2Scheduler
 	tmp       scratch
@@ -43,7 +45,7 @@ type loop struct {
 func newLoop(e *Engine, n int) (*loop, error) {
 	l := &loop{engine: e, limits: &e.cfg.Limits, proxy: e.cfg.Proxy, total: e.total, shard: n + 1, done: make(chan struct{}), clients: map[*client]struct{}{}}
 	l.backends = backendPool{loop: l, conns: map[*backendConn]struct{}{}, groups: map[groupKey]*connGroup{}}
-	l.drainingAddrs = map[netip.Addr]*timer{}
+	l.drainingAddrs, l.h3 = map[netip.Addr]*timer{}, map[*clientH3]struct{}{}
 	l.tmp.seed = maphash.MakeSeed()
 	if l.init(l.limits.StallTimeout); e.cfg.Portable {
 		return l, nil
@@ -148,6 +150,9 @@ func (l *loop) cleanup() {
 	l.inbox.close()
 	for c := range l.clients {
 		c.abort(upstream.ClientGone)
+	}
+	for h := range l.h3 {
+		h.remove()
 	}
 	for bc := range l.backends.conns {
 		bc.close()

@@ -45,6 +45,8 @@ func (e *exchange) sendToHandler(rest []byte, parsed bool) []byte {
 	conn := &handlerConn{handler: e.handler, host: string(r.Host), peer: net.TCPAddrFromAddrPort(peer), local: net.TCPAddrFromAddrPort(local)}
 	if t := e.client.connection().tls; t != nil {
 		conn.tls = new(t.conn.ConnectionState())
+	} else if h := e.client.h3; h != nil {
+		conn.tls = new(h.conn.ConnectionState())
 	}
 	bc, err := l.backends.add(inProcess, connHandle{fd: noFD, conn: l.engine.handlers.dial(conn)})
 	if err != nil {

@@ -49,7 +49,7 @@ func (lg *login) acquirePin() bool {
 	}
 	p := lg.pin
 	if !lg.hasTurn && !e.attempt.Endpoint.Multiplexed() { // NTLM does not work over HTTP/2, so HTTP/2 backend connections are never reserved
-		if lg.hasTurn = p.Take(lg.step, e.client.stream == nil); !lg.hasTurn {
+		if lg.hasTurn = p.Take(lg.step, !e.client.multiplexed()); !lg.hasTurn {
 			e.queued = true
 			p.Conn.waiting = append(p.Conn.waiting, e)
 			p.Conn.armLoginTimer()

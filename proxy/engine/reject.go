@@ -92,13 +92,16 @@ func (e *exchange) formatRejection(f *proxy.Refusal, conn http1.Conn) {
 		l.tmp.out = f.AppendTo(l.tmp.out, l.proxy.NodeID(), e.req.verb, conn, &to)
 	}
 	l.insertDate()
+	if e.resp.altSvc != altSvcNone {
+		e.insertAltSvc()
+	}
 }
 
 // rejectHead responds to an invalid request head and closes the connection.
 func (c *client) rejectHead(f *proxy.Refusal) {
 	c.saveInput(nil)
 	c.writeTimeout = 0
-	c.recordRejection(f, "HTTP/1.1", http1.Close)
+	c.recordRejection(f, c.protocol(), http1.Close)
 	c.writeAndClose(c.loop.tmp.out)
 }
 
@@ -121,12 +124,15 @@ func (c *client) recordRejection(f *proxy.Refusal, proto string, conn http1.Conn
 	}, nil)
 }
 
-// recordMalformed counts and logs a malformed HTTP/2 request, which gets RST_STREAM instead of a response.
+// recordMalformed counts and logs a malformed HTTP/2 or HTTP/3 request, whose stream is reset without a response.
 func (c *client) recordMalformed() {
-	l := c.loop
+	l, proto := c.loop, protoHTTP2
+	if c.h3 != nil {
+		proto = protoHTTP3
+	}
 	l.total.Begin(l.shard)
 	l.total.Record(proxy.Outcome(0, stats.BadRequest, 0, 0, 0, l.shard))
-	l.engine.recorder.Record(&proxy.Entry{Start: time.Now(), Client: c.peer, Proto: protoHTTP2, Result: stats.BadRequest, Reason: "malformed"}, nil)
+	l.engine.recorder.Record(&proxy.Entry{Start: time.Now(), Client: c.peer, Proto: proto, Result: stats.BadRequest, Reason: "malformed"}, nil)
 }
 
 // bodyLength returns the body size of a complete HTTP/1.1 message.

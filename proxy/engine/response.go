@@ -24,6 +24,7 @@ type response struct {
 	firstByte time.Duration
 	headAt    int64        // loop time at which the final head arrived; 0 before
 	fault     http1.Reason // the parse error in a response head that was repaired
+	altSvc    int32        // the HTTP/3 port to advertise, or altSvcNone or altSvcClear
 
 	body    http1.Body
 	left    int64 // unread bytes of a body with a Content-Length
@@ -103,6 +104,9 @@ func (resp *response) parseHead(b []byte) (int, bool) {
 		}
 	}
 	l.addDate(r)
+	if e.resp.altSvc != altSvcNone {
+		e.replaceAltSvc(r)
+	}
 	if e.client.stream != nil {
 		r.Body = resp.body
 	}

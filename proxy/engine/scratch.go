@@ -25,6 +25,7 @@ type scratch struct {
 
 	out      []byte        // the head being sent
 	header   []byte        // values of the headers that the proxy adds
+	altSvc   []byte        // the Alt-Svc header being added
 	clean    []byte        // a repaired response head
 	spill    []byte        // a piece of a body that could not be rewritten in place
 	filtered []byte        // output of the last call of a body filter

@@ -25,8 +25,9 @@ const (
 
 // connHandle is an open connection that no loop watches yet.
 type connHandle struct {
-	fd   int32    // noFD for a connection in memory
-	conn net.Conn // the owner of fd; nil if fd is a bare descriptor to be registered with epoll
+	fd     int32    // noFD for a connection in memory
+	conn   net.Conn // the owner of fd; nil if fd is a bare descriptor to be registered with epoll
+	buffer int      // if not 0, the size of the buffers of a connection in memory
 }
 
 func (h connHandle) close() {
@@ -63,7 +64,7 @@ func (s *sock) attach(h connHandle, owner slot) error {
 	io := s.io
 	if h.conn != nil {
 		s.fd, s.idx = noFD, io.takeSlot(owner)
-		s.conn = io.net.Add(h.conn, uint64(io.slots[s.idx].gen)<<32|uint64(s.idx))
+		s.conn = io.net.AddBuffered(h.conn, uint64(io.slots[s.idx].gen)<<32|uint64(s.idx), h.buffer)
 		return nil
 	}
 	idx, err := io.addSlot(h.fd, owner, socketEvents)

@@ -24,7 +24,16 @@ import (
 // RunH2 runs the suite with HTTP/2 clients, over TLS or h2c.
 func RunH2(t *testing.T, mk New, secure bool, deviations map[string]string) {
 	testenv.Long(t)
-	without := map[string]string{
+	without := h2Deviations()
+	for name, why := range deviations {
+		without[name] = why
+	}
+	Run(t, overH2(mk, secure), without)
+}
+
+// h2Deviations returns the cases that do not apply to clients with multiplexed connections, and the reasons.
+func h2Deviations() map[string]string {
+	return map[string]string{
 		"http10":                 "is about HTTP/1.0",
 		"truncated_http10":       "is about HTTP/1.0",
 		"compress_http10":        "is about HTTP/1.0",
@@ -60,10 +69,6 @@ func RunH2(t *testing.T, mk New, secure bool, deviations map[string]string) {
 		"upgrade":                "is about HTTP/1.1, except for WebSockets",
 		"access_log":             "names the protocol; see testH2Refused",
 	}
-	for name, why := range deviations {
-		without[name] = why
-	}
-	Run(t, overH2(mk, secure), without)
 }
 
 // overH2 wraps mk so that the tests' HTTP/1.1 clients reach each engine through a bridge that translates to HTTP/2.
@@ -81,6 +86,7 @@ type bridged struct {
 	proxy.Engine
 	t      testing.TB
 	secure bool
+	h3     bool // the bridge translates to HTTP/3 instead
 	ln     net.Listener
 }
 
@@ -88,6 +94,10 @@ type bridged struct {
 func (b *bridged) Start() error {
 	if err := b.Engine.Start(); err != nil {
 		return err
+	}
+	if b.h3 {
+		b.ln = Accepting(b.t, func(c net.Conn) { crossToH3(c.(*net.TCPConn), b.TLSAddrs()[0].String()) })
+		return openH3(b.Engine)
 	}
 	b.ln = Accepting(b.t, func(c net.Conn) {
 		s, err := b.dial()

@@ -10,7 +10,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-var viaOfNode = regexp.MustCompile(`^(1\.1|2) lbnode-[0-9a-f]{8}$`)
+var viaOfNode = regexp.MustCompile(`^(1\.1|2|3) lbnode-[0-9a-f]{8}$`)
 
 // testVia checks that the node appends itself to the Via header, unless the route removes it.
 func testVia(t *testing.T, mk New) {

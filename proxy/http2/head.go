@@ -77,6 +77,9 @@ func (h *Head) Size() (n int, over bool) { return h.size, h.size > h.limit }
 // Length returns the value of content-length, or -1 if there is none.
 func (h *Head) Length() int64 { return h.length }
 
+// Add validates and adds a field that was decoded by the caller, such as a field of an HTTP/3 request.
+func (h *Head) Add(name, value []byte) { h.addField(classify(name, value), name, value, nil) }
+
 // addField adds a decoded field. line is its HTTP/1.1 form, or nil if that is not available.
 func (h *Head) addField(k kind, name, value, line []byte) {
 	if h.verdict == Malformed {

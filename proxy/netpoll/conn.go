@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxBuffered limits the buffered bytes in each direction. At the limit, readLoop pauses and Send returns EAGAIN.
+	// maxBuffered is the default limit on the buffered bytes in each direction. At the limit, readLoop pauses and Send returns EAGAIN.
 	maxBuffered = 128 << 10
 	// idleRead is the size of the only buffer that an idle connection holds.
 	idleRead = 2 << 10
@@ -31,6 +31,7 @@ type Conn struct {
 	poller *Poller
 	conn   net.Conn
 	token  uint64
+	limit  int // maximum buffered bytes in each direction
 
 	mu       sync.Mutex // guards the fields below
 	consumed sync.Cond  // wakes readLoop when the input buffer has room
@@ -217,7 +218,7 @@ func (c *Conn) failed() bool {
 	return c.writeErr != nil || !errors.Is(c.readErr, io.EOF)
 }
 
-func (c *Conn) inputFull() bool { return c.in != nil && c.in.Len() >= maxBuffered }
+func (c *Conn) inputFull() bool { return c.in != nil && c.in.Len() >= c.limit }
 
 // room returns how many bytes Send accepts.
 func (c *Conn) room() int {
@@ -225,9 +226,9 @@ func (c *Conn) room() int {
 	case c.writeErr != nil:
 		return 0
 	case c.out == nil:
-		return maxBuffered
+		return c.limit
 	}
-	return maxBuffered - c.out.Len()
+	return c.limit - c.out.Len()
 }
 
 // notify puts c into the ready list. The caller holds c.mu.

@@ -8,6 +8,7 @@ package netpoll
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -52,8 +53,11 @@ func New(wake func(), linger time.Duration) *Poller {
 }
 
 // Add takes ownership of conn and starts reading from it. Its events carry token.
-func (p *Poller) Add(conn net.Conn, token uint64) *Conn {
-	c := &Conn{poller: p, conn: conn, token: token}
+func (p *Poller) Add(conn net.Conn, token uint64) *Conn { return p.AddBuffered(conn, token, 0) }
+
+// AddBuffered is like Add, but buffers about size bytes in each direction. A size of 0 selects the default.
+func (p *Poller) AddBuffered(conn net.Conn, token uint64, size int) *Conn {
+	c := &Conn{poller: p, conn: conn, token: token, limit: cmp.Or(size, maxBuffered)}
 	c.consumed.L = &c.mu
 	p.running.Go(c.readLoop)
 	return c

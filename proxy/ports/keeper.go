@@ -66,7 +66,7 @@ type key struct {
 	udp  bool
 }
 
-func (s Socket) key() key { return key{s.Addr, s.Protocol == UDP} }
+func (s Socket) key() key { return key{s.Addr, s.Protocol.IsUDP()} }
 
 // Keeper opens and closes a node's sockets to match the replicated state. It is safe for concurrent use.
 type Keeper struct {

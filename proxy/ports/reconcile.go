@@ -18,7 +18,7 @@ func (k *Keeper) reconcile() {
 	k.status = map[string]Status{}
 	groups := map[key][]Want{} // keyed by port, in the form of its wildcard address
 	shared := make([][]Want, len(k.fixed))
-	for _, w := range k.wants {
+	for _, w := range append(fixedHTTP3Wants(k.fixed), k.wants...) {
 		if k.shareFixed(w, shared) {
 			continue
 		}
@@ -26,7 +26,7 @@ func (k *Keeper) reconcile() {
 			k.record(w, netip.AddrPort{}, err)
 			continue
 		}
-		at := key{Addr("", int(w.Addr.Port())), w.Protocol == UDP}
+		at := key{Addr("", int(w.Addr.Port())), w.Protocol.IsUDP()}
 		groups[at] = append(groups[at], w)
 	}
 	for at, s := range k.open {
@@ -47,7 +47,7 @@ func (k *Keeper) reconcile() {
 // that socket's index. It reports whether there was such a socket.
 func (k *Keeper) shareFixed(w Want, shared [][]Want) (found bool) {
 	for i, s := range k.fixed {
-		if w.Protocol != UDP && overlaps(s.Addr, w.Addr) {
+		if !w.Protocol.IsUDP() && overlaps(s.Addr, w.Addr) {
 			shared[i], found = append(shared[i], w), true
 		}
 	}
@@ -57,6 +57,9 @@ func (k *Keeper) shareFixed(w Want, shared [][]Want) (found bool) {
 // checkPermitted returns an error if the node's settings do not let it open a socket for w.
 func (k *Keeper) checkPermitted(w Want) error {
 	port := w.Addr.Port()
+	if w.Owner == HTTP3Setting {
+		return nil
+	}
 	if !k.cfg.Allowed.Allows(port) {
 		return fmt.Errorf("port %d is not in this node's --allowed-ports (%s); allow the port or choose another", port, k.cfg.Allowed)
 	}
@@ -147,6 +150,9 @@ func (k *Keeper) openSocket(s Socket, wants []Want) (out outcome) {
 		}
 	}
 	out.socket = s
+	if old, ok := k.open[s.key()]; ok && s.Protocol.IsUDP() && old.Protocol != s.Protocol { // UDP streams and HTTP/3 have separate sockets
+		k.closeSocket(old)
+	}
 	if err := k.cfg.Engine.OpenPort(s); err != nil {
 		out.err = explainBindError(s, err)
 		return out
@@ -191,6 +197,9 @@ func (k *Keeper) recordAll(out outcome) {
 func (k *Keeper) record(w Want, addr netip.AddrPort, err error) {
 	s := k.status[w.Owner]
 	s.Version = w.Version
+	if err != nil && w.Protocol == HTTP3 {
+		err = fmt.Errorf("the UDP port for HTTP/3 is not open, so clients use TCP: %w", err)
+	}
 	switch {
 	case err != nil && (s.Error == "" || err.Error() < s.Error):
 		s.Error = err.Error()

@@ -17,6 +17,7 @@ const (
 	TCP   Protocol = "tcp"
 	TLS   Protocol = "tls" // TLS that is passed to a backend without being terminated
 	UDP   Protocol = "udp"
+	HTTP3 Protocol = "http3"
 )
 
 // merge returns the protocol of a socket that serves both p and other. It returns false if they cannot share a socket.
@@ -53,7 +54,7 @@ func Wants(v *state.View) (out []Want) {
 		})
 	}
 	out = appendTCPWants(out, v)
-	return append(out, udpWants(v)...)
+	return appendHTTP3Wants(append(out, udpWants(v)...), v)
 }
 
 // Addr returns the socket address for an IP address and port from the replicated state. An empty address means all
@@ -84,6 +85,7 @@ type Socket struct {
 	Addr      netip.AddrPort // in [Canonical] form
 	Protocol  Protocol
 	Fixed     bool           // the node's own settings open the socket, so it is never closed
+	HTTP3     bool           // the node's own settings enable HTTP/3 for all hosts of this HTTPS socket
 	ProxyFrom []netip.Prefix // peers that send a PROXY protocol header, in addition to those in the node's settings
 	Listeners *Listeners     // nil if no listener uses the socket
 }

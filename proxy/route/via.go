@@ -12,19 +12,21 @@ const maxPasses = 3
 
 // Via holds the cluster's values for the Via header (RFC 9110 §7.6.3), which are also used to detect forwarding loops.
 type Via struct {
-	name                string
-	http10, http11, two []byte // header values for each protocol version of the client
+	name                       string
+	http10, http11, two, three []byte // header values for each protocol version of the client
 }
 
 func newVia(clusterID string) Via {
 	sum := sha256.Sum256([]byte("via " + clusterID))
 	name := "lbnode-" + hex.EncodeToString(sum[:4])
-	return Via{name, []byte("1.0 " + name), []byte("1.1 " + name), []byte("2 " + name)}
+	return Via{name, []byte("1.0 " + name), []byte("1.1 " + name), []byte("2 " + name), []byte("3 " + name)}
 }
 
 // Via returns the Via header value to send to the backend.
-func (m *Match) Via(minor uint8, http2 bool) []byte {
+func (m *Match) Via(minor uint8, http2, http3 bool) []byte {
 	switch {
+	case http3:
+		return m.table.via.three
 	case http2:
 		return m.table.via.two
 	case minor == 0:

@@ -58,6 +58,7 @@ var rules = map[string]rule{
 	"proxy/ports":             {ours: []string{"state", "proxy/route", "internal/listen"}},
 	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
 	"proxy/action":            {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "internal/password", "proxy/jwks", "proxy/gzip"}, others: []string{"github.com/cespare/xxhash/v2"}},
+	"proxy/quic":              {ours: []string{"proxy/http1", "proxy/http2", "proxy/ports", "internal/listen"}, others: []string{"github.com/quic-go/quic-go", "github.com/quic-go/qpack"}},
 	"proxy/netpoll":           {},
 	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "internal/prefetch", "internal/resolve", "internal/fdlimit", "stats/telemetry"}},
 	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
@@ -120,8 +121,8 @@ var rules = map[string]rule{
 	"cmd/lbnode":              {ours: []string{"cluster", "state", "cluster/transport", "internal/buildinfo", "node/config", "cmd/lbnode/demo", "internal/handover", "internal/listen", "stats/telemetry", "node", "entry/vip/guard"}},
 	"test/e2e":                {},
 	"proxy/internal/viewtest": {ours: []string{"state"}},
-	"proxy/engine":            {ours: []string{"state", "stats", "proxy/preamble", "proxy", "proxy/connlimit", "proxy/http1", "proxy/http2", "proxy/netpoll", "proxy/ports", "proxy/proxyproto", "proxy/route", "proxy/upstream", "internal/graceful", "internal/listen", "internal/prefetch", "internal/fdlimit", "internal/handshake"}, others: []string{"golang.org/x/sys"}},
-	"proxy/enginetest":        {ours: []string{"state", "entry/tlsstore", "stats", "proxy", "proxy/http1", "proxy/proxyproto", "proxy/reply", "proxy/action", "proxy/route", "proxy/upstream", "proxy/internal/viewtest", "test/certtest", "test/testenv", "internal/listen", "internal/resolve"}, others: []string{"github.com/coder/websocket", "github.com/go-jose/go-jose/v4", "github.com/google/go-cmp", "golang.org/x/net", "google.golang.org/grpc", "google.golang.org/protobuf"}},
+	"proxy/engine":            {ours: []string{"state", "stats", "proxy/preamble", "proxy", "proxy/connlimit", "proxy/http1", "proxy/http2", "proxy/netpoll", "proxy/ports", "proxy/quic", "proxy/proxyproto", "proxy/route", "proxy/upstream", "internal/graceful", "internal/listen", "internal/prefetch", "internal/fdlimit", "internal/handshake"}, others: []string{"golang.org/x/sys"}},
+	"proxy/enginetest":        {ours: []string{"state", "entry/tlsstore", "stats", "proxy", "proxy/http1", "proxy/ports", "proxy/proxyproto", "proxy/reply", "proxy/action", "proxy/route", "proxy/upstream", "proxy/internal/viewtest", "test/certtest", "test/testenv", "internal/listen", "internal/resolve"}, others: []string{"github.com/coder/websocket", "github.com/go-jose/go-jose/v4", "github.com/google/go-cmp", "github.com/quic-go/quic-go", "github.com/quic-go/qpack", "golang.org/x/net", "google.golang.org/grpc", "google.golang.org/protobuf"}},
 	"bbb/ids":                 {},
 	"bbb/place":               {ours: []string{"state"}},
 	"bbb/load":                {ours: []string{"state", "bbb/ids", "bbb/place", "bbb/sign", "bbb/xml", "stats/telemetry"}},
@@ -138,7 +139,7 @@ var rules = map[string]rule{
 	"packaging/image":         {others: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	"packaging/licences":      {},
 	"packaging/manual":        {},
-	"test/bench":              {ours: []string{"state"}, others: []string{"golang.org/x/sys", "github.com/vishvananda/netlink"}},
+	"test/bench":              {ours: []string{"state"}, others: []string{"golang.org/x/sys", "github.com/quic-go/quic-go", "github.com/vishvananda/netlink"}},
 }
 
 // noConsensus lists the packages that must not depend on Raft or gossip, even indirectly.

@@ -23,9 +23,10 @@ const (
 	withGzip  feature = "gzip"  // compression of JSON
 	withTCP   feature = "tcp"   // a TCP stream
 	withUDP   feature = "udp"   // two UDP streams
+	withH3    feature = "h3"    // HTTP/3 on the HTTPS port
 )
 
-var features = []feature{withRSA, withRegex, withJWT, withLimit, withLog, withGzip, withTCP, withUDP}
+var features = []feature{withRSA, withRegex, withJWT, withLimit, withLog, withGzip, withTCP, withUDP, withH3}
 
 func featuresExcept(omit ...feature) []feature {
 	return slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return slices.Contains(omit, f) })
@@ -122,6 +123,8 @@ func featureObjects(s site) (all []object) {
 		})
 	case withGzip:
 		return route("/", fields{"compress": fields{"types": []string{"application/json"}}})
+	case withH3:
+		return []object{create("listener", "h3", fields{"address": "127.0.0.1", "port": s.HTTPS, "http3": true})}
 	case withTCP:
 		return []object{stream("tcp", "tcp", s.Stream, fields{})}
 	case withUDP:

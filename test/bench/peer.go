@@ -64,15 +64,15 @@ func peers(cfg Config) []peer {
 	}
 	basic := []feature{withRSA, withRegex, withLog, withGzip}
 	all := []peer{
-		{name: "haproxy", binary: "haproxy", features: featuresExcept(withUDP), behind: true, version: []string{"-v"}, command: func(s site) ([]string, error) {
+		{name: "haproxy", binary: "haproxy", features: featuresExcept(withUDP, withH3), behind: true, version: []string{"-v"}, command: func(s site) ([]string, error) {
 			file, err := s.render("haproxy.cfg")
 			return []string{"haproxy", "-db", "-f", file}, errors.Join(err, s.writeMap())
 		}},
-		{name: "nginx", binary: "nginx", features: featuresExcept(withJWT), version: []string{"-v"}, command: func(s site) ([]string, error) {
+		{name: "nginx", binary: "nginx", features: featuresExcept(withJWT, withH3), version: []string{"-v"}, command: func(s site) ([]string, error) {
 			file, err := s.render("nginx.conf")
 			return []string{"nginx", "-p", s.Dir, "-e", filepath.Join(s.Dir, "error.log"), "-c", file}, err
 		}},
-		{name: "caddy", binary: "caddy", features: basic, brief: true, version: []string{"version"}, command: func(s site) ([]string, error) {
+		{name: "caddy", binary: "caddy", features: append([]feature{withH3}, basic...), brief: true, version: []string{"version"}, command: func(s site) ([]string, error) {
 			file, err := s.render("caddy.json")
 			return []string{"caddy", "run", "--config", file}, err
 		}},
@@ -88,7 +88,7 @@ func peers(cfg Config) []peer {
 		}},
 	}
 	if cfg.Before != "" {
-		all = append(all, peer{name: before, binary: cfg.Before, features: featuresExcept(withTCP, withUDP), version: []string{"version"}, node: true, behind: true, command: node(cfg.Before, "auto")})
+		all = append(all, peer{name: before, binary: cfg.Before, features: featuresExcept(withTCP, withUDP, withH3), version: []string{"version"}, node: true, behind: true, command: node(cfg.Before, "auto")})
 	}
 	return all
 }

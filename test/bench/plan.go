@@ -1,6 +1,9 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // workload describes one row of the comparison: the requests and the proxy configuration that they need.
 type workload struct {
@@ -67,7 +70,7 @@ func (c Config) workloads() []workload {
 		{ID: "rate4k", Name: "4,000/s", Path: smallPath, Conns: 64, Expect: small, Rate: 4000},
 		{ID: "rate20k", Name: "20,000/s", Path: smallPath, Conns: 64, Expect: small, Rate: steady},
 	}
-	all = append(append(all, productionWorkloads()...), streamWorkloads()...)
+	all = slices.Concat(all, productionWorkloads(), h3Workloads(), streamWorkloads())
 	routes, servers := []int{fewRoutes, 50000}, []int{fewServers, 10000}
 	if c.Short {
 		routes, servers = []int{fewRoutes, 1000}, []int{fewServers, 1000}
