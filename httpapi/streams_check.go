@@ -134,7 +134,7 @@ func (a *adviser) checkStreamLoop(s *state.Stream, b *state.Backend) {
 	}
 	listens := func(ip netip.Addr) bool { return ip == s.IP() || s.Address == "" && a.isNodeAddr(ip) }
 	if slices.ContainsFunc(a.addressesOf(addr.Host), listens) {
-		a.add("stream %q listens on the address of its backend %q, so it would forward to itself; use another port, or set the stream's address to a virtual IP", s.ID, b.ID)
+		a.add("stream %q listens on the address of its backend %s, so it would forward to itself; use another port, or set the stream's address to a virtual IP", s.ID, quoteBackend(b))
 	}
 }
 
