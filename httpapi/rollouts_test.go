@@ -173,3 +173,23 @@ func TestRollouts_poolBoundToken(t *testing.T) {
 	h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", r.ModifyIndex), "", other).want(http.StatusForbidden)
 	h.do(http.MethodDelete, "/rollouts/r1", "", other).want(http.StatusForbidden)
 }
+
+// A file that still lists the old version neither disturbs a rollout nor empties the pool after the promotion.
+func TestRollouts_applyAndExport(t *testing.T) {
+	t.Parallel()
+	h := newRolloutHarness(t)
+	exported := h.do(http.MethodGet, "/export", "").want(http.StatusOK).body
+	if strings.Contains(exported, "10.0.1.17") {
+		t.Errorf("the export has the backend of an unfinished rollout: %s", exported)
+	}
+	for _, file := range []string{oldVersionFile, exported} {
+		h.do(http.MethodPost, "/apply?prune=true", file).want(http.StatusOK)
+		h.wantRollout("r1", "running 5%: ready init")
+	}
+	h.do(http.MethodPost, "/rollouts/r1/promote", "").want(http.StatusOK)
+	h.do(http.MethodPost, "/apply?prune=true", oldVersionFile).want(http.StatusOK)
+	h.wantRollout("r1", "promoted 100%: stopped ready")
+	if exported = h.do(http.MethodGet, "/export", "").want(http.StatusOK).body; !strings.Contains(exported, "10.0.1.17") {
+		t.Errorf("the export lacks the promoted backend: %s", exported)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/rollout"
+	"github.com/lbnode/lbnode/state"
 )
 
 const (
@@ -15,7 +16,8 @@ const (
 )
 
 func (n *Node) buildRollouts() {
-	n.rollouts = rollout.New(rollout.Config{NodeID: n.ID(), Store: n.store, Collect: n.collectSamples, Log: n.log})
+	probe := func(ctx context.Context, b *state.Backend, p *state.Pool) error { return n.health.Probe(ctx, b, p) } // n.health may not be set yet
+	n.rollouts = rollout.New(rollout.Config{NodeID: n.ID(), Store: n.store, Collect: n.collectSamples, Probe: probe, Log: n.log})
 	handleQuery(n.cluster, rolloutSamplesMethod, n.proxy.Set().TakeSamples)
 	handleJSON(n.cluster, rolloutEvidenceMethod, n.rollouts.Evidence)
 }

@@ -52,6 +52,7 @@ func (p *Proxy) askAuthService(ctx context.Context, q *action.Question) (*action
 		var v *action.Verdict
 		var o upstream.Outcome
 		v, o = askBackend(ctx, a, q.Path, h, m.Target.Connect)
+		o.Client = x.Sender
 		a.End(o)
 		switch {
 		case o.Kind != upstream.OK:

@@ -35,7 +35,9 @@ type Config struct {
 	Store  Store
 	// Collect takes the samples of all nodes, by node id. It also returns the nodes that did not respond.
 	Collect func(context.Context) (byNode map[string]Samples, missing []string)
-	Log     *slog.Logger
+	// Probe runs a pool's health check against a backend once.
+	Probe func(context.Context, *state.Backend, *state.Pool) error
+	Log   *slog.Logger
 }
 
 // Controller advances the rollouts while this node is the leader.
@@ -84,6 +86,9 @@ func (c *Controller) tick(ctx context.Context, elapsed time.Duration) {
 	for _, r := range active {
 		in := observe(v, r, byNode)
 		in.Duration = elapsed
+		if in.Unchecked && r.State == state.RolloutWaiting {
+			in.Health[newVersion].Problems = append(in.Health[newVersion].Problems, c.findUnreachable(ctx, v, r)...)
+		}
 		if u := c.judge(r, in); u != nil {
 			c.commit(ctx, r, u)
 		}

@@ -291,7 +291,7 @@ func (e *exchange) endAttempt(k upstream.Kind, err error) {
 	} else if err == nil {
 		err = e.resp.repairError()
 	}
-	o := upstream.Outcome{Kind: k, Err: err, FirstByte: e.resp.firstByte, BytesIn: e.req.bytes, BytesOut: e.resp.bytes, At: l.wallTime, Shard: l.shard}
+	o := upstream.Outcome{Kind: k, Err: err, FirstByte: e.resp.firstByte, BytesIn: e.req.bytes, BytesOut: e.resp.bytes, At: l.wallTime, Shard: l.shard, Client: e.core.Sender}
 	if e.resp.started {
 		o.Status = e.resp.status
 	}

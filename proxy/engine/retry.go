@@ -27,7 +27,7 @@ func (e *exchange) retryAfterStatus(status int) bool {
 	}
 	e.inAttempt = false
 	e.noteFailure(attemptFailure{status: status})
-	e.attempt.End(upstream.Outcome{Status: status, FirstByte: e.attempt.Elapsed(), BytesIn: e.req.bytes})
+	e.attempt.End(upstream.Outcome{Status: status, FirstByte: e.attempt.Elapsed(), BytesIn: e.req.bytes, Client: e.core.Sender})
 	e.closeBackend() // discards the rest of the response
 	e.lastFailure = upstream.Reset
 	e.retryNextBackend()
