@@ -70,6 +70,7 @@ type demo struct {
 
 	backends []sampleBackend
 	shop     sampleBackend // the backend of the HTTPS site
+	broken   sampleBackend // an unregistered backend that fails requests, for trying lbctl deploy
 	shoppers *traffic      // the client of the HTTPS site
 	nodes    []member
 	client   *client.Client
@@ -101,7 +102,7 @@ func (d *demo) run(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
 	defer stop()
-	fmt.Fprintln(d.out, "Starting three nodes and four sample backends …")
+	fmt.Fprintln(d.out, "Starting three nodes and five sample backends …")
 	for _, p := range d.processes() {
 		if err := p.start(); err != nil {
 			return err
@@ -133,6 +134,8 @@ func (d *demo) plan() error {
 	}
 	d.backends = []sampleBackend{backend("users-v1", 9001, 3), backend("users-v2", 9002, 2), backend("users-v3", 9003, 1)}
 	d.shop = backend("shop", 9004, 1)
+	d.broken = backend("broken", 9005, 1)
+	d.broken.args = append(d.broken.args, "--broken")
 	var urls []string
 	for i := range nodes {
 		name := fmt.Sprintf("node%d", i+1)
@@ -163,7 +166,7 @@ func (d *demo) plan() error {
 }
 
 func (d *demo) processes() []*process {
-	ps := []*process{d.shop.process}
+	ps := []*process{d.shop.process, d.broken.process}
 	for _, b := range d.backends {
 		ps = append(ps, b.process)
 	}

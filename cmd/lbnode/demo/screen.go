@@ -1,10 +1,12 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -41,12 +43,14 @@ Try these in another terminal:
   %s disable backend users-v2    drain a backend; in-flight requests finish
   %s enable backend users-v2
   %s cluster status              show which node is the leader
+  %s deploy users-service %s --canary 10,50 --step 30s
+                                 deploy a broken version, and watch the cluster roll it back
   kill -9 PID                    kill the leader, a follower or a backend (PIDs are in the table);
                                  the others keep running, and the demo restarts it after %s
 
 Ctrl-C stops everything and cleans up.
 
-`, first.api, site, d.rootFile(), site, first.proxy, first.api, last.api, ctl, ctl, ctl, ctl, restartAfter)
+`, first.api, site, d.rootFile(), site, first.proxy, first.api, last.api, ctl, ctl, ctl, ctl, ctl, d.broken.addr, restartAfter)
 	fmt.Fprint(d.out, b.String())
 }
 
@@ -123,6 +127,7 @@ func (d *demo) table(ctx context.Context) []string {
 	}
 	lines = append(lines, "", fmt.Sprintf("%-10s %-9s %7s %8s %8s %8s  %s", "BACKEND", "STATE", "RPS", "WEIGHT", "INFLIGHT", "ADMIN", "PID"))
 	lines = append(lines, d.backendLines(ctx)...)
+	lines = append(lines, d.rolloutLines(ctx)...)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return append(append(lines, ""), d.events...)
@@ -172,12 +177,24 @@ func (d *demo) backendLines(ctx context.Context) []string {
 	lines := make([]string, 0, len(list))
 	for _, b := range list {
 		name := b.ID
-		if b.Address == d.shop.addr { // show this backend by name, because its generated ID is too long for the column
-			name, pids[b.ID] = d.shop.name, pidText(d.shop.process)
+		for _, s := range []sampleBackend{d.shop, d.broken} { // show these backends by name, because their generated IDs are too long
+			if b.Address == s.addr {
+				name, pids[b.ID] = s.name, pidText(s.process)
+			}
 		}
 		lines = append(lines, fmt.Sprintf("%-10s %-9s %7.0f %8d %8d %8s  %s", name, b.NodeState, total.Backends[b.ID].RPS, b.Weight, b.InFlight, b.AdminState, pids[b.ID]))
 	}
 	return lines
+}
+
+// rolloutLines describes the most recent rollout, if there is one.
+func (d *demo) rolloutLines(ctx context.Context) []string {
+	list, err := d.client.Rollouts().List(ctx)
+	if err != nil || len(list) == 0 { // backendLines already reports an unreachable cluster
+		return nil
+	}
+	r := slices.MaxFunc(list, func(a, b api.Rollout) int { return cmp.Compare(a.ModifyIndex, b.ModifyIndex) })
+	return []string{"", fmt.Sprintf("rollout %s is %s; the new version gets %d%%", r.ID, r.State, r.Share)}
 }
 
 func pidText(p *process) string {
