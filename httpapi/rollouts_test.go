@@ -178,7 +178,7 @@ func TestRollouts_poolBoundToken(t *testing.T) {
 func TestRollouts_applyAndExport(t *testing.T) {
 	t.Parallel()
 	h := newRolloutHarness(t)
-	exported := h.do(http.MethodGet, "/export", "").want(http.StatusOK).body
+	exported := h.do(http.MethodGet, "/apply", "").want(http.StatusOK).body
 	if strings.Contains(exported, "10.0.1.17") {
 		t.Errorf("the export has the backend of an unfinished rollout: %s", exported)
 	}
@@ -189,7 +189,7 @@ func TestRollouts_applyAndExport(t *testing.T) {
 	h.do(http.MethodPost, "/rollouts/r1/promote", "").want(http.StatusOK)
 	h.do(http.MethodPost, "/apply?prune=true", oldVersionFile).want(http.StatusOK)
 	h.wantRollout("r1", "promoted 100%: stopped ready")
-	if exported = h.do(http.MethodGet, "/export", "").want(http.StatusOK).body; !strings.Contains(exported, "10.0.1.17") {
+	if exported = h.do(http.MethodGet, "/apply", "").want(http.StatusOK).body; !strings.Contains(exported, "10.0.1.17") {
 		t.Errorf("the export lacks the promoted backend: %s", exported)
 	}
 }
