@@ -53,6 +53,9 @@ func (n *Node) buildProxy() (err error) {
 	if pcfg.AccessLog, err = n.buildAccessLog(); err != nil {
 		return err
 	}
+	if err := n.buildTraces(&pcfg); err != nil {
+		return err
+	}
 	pcfg.Requests = n.buildRecent()
 	pcfg.BodyTimeout, pcfg.BodyRate = n.cfg.Limits.Body, n.cfg.Limits.BodyRate
 	pcfg.Upstream.StickyKeys, pcfg.Upstream.Files = n.stickySecrets(), fdlimit.Current()

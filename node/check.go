@@ -39,6 +39,7 @@ func Check(cfg config.Config, log *slog.Logger) error {
 	if cfg.RecordingsBucket != "" {
 		note(n.recordingFiles())
 	}
+	note(readTraceHeaders(cfg.Traces.HeadersFile))
 	n.warnOfForeignAddrs()
 	return errors.Join(append(errs, n.buildAPITLS(), checkHook(cfg.VIPHook), checkAccessLog(cfg.AccessLog),
 		checkDir("--backup-dir", cfg.BackupDir), checkDir("--recordings-dir", cfg.RecordingsDir))...)

@@ -27,6 +27,9 @@ func (n *Node) buildMetrics() (h *telemetry.Handler, countRefusal func(reason st
 	if n.accessLog != nil {
 		err = errors.Join(err, telemetry.ExportAccessLog(reg, n.accessLog.Counters))
 	}
+	if n.traces != nil {
+		err = errors.Join(err, telemetry.ExportTraces(reg, n.traces.Counters))
+	}
 	return telemetry.NewHandler(reg,
 		telemetry.Requests(n.requests), telemetry.Resolver(n.names.Counts), telemetry.Backups(n.backups.Results),
 		upstream.Metrics{View: n.fsm.View, Set: n.proxy.Set()},

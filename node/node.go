@@ -32,6 +32,7 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/accesslog"
 	"github.com/lbnode/lbnode/proxy/engine"
+	"github.com/lbnode/lbnode/proxy/otlp"
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/proxy/udp"
@@ -88,6 +89,7 @@ type Node struct {
 
 	accessLog *accesslog.Log // nil if the access log is off
 	recent    *recent.Log
+	traces    *otlp.Exporter // nil if tracing is off
 
 	files   []*reload.Files
 	reloads chan struct{}

@@ -75,6 +75,7 @@ type Config struct {
 	Insecure            bool
 	AccessLog           string // AccessLogOff, AccessLogStdout or a file path
 	AccessLogSample     int    // log one in every AccessLogSample requests
+	Traces              Traces
 	LogLevel            slog.Level
 	LogFormat           string // text or json
 
@@ -109,6 +110,7 @@ func Default() Config {
 		DrainTimeout: 30 * time.Second,
 		AccessLog:    AccessLogOff, AccessLogSample: 1,
 		LogFormat: "text",
+		Traces:    Traces{Sample: defaultTraceSample},
 
 		BackupInterval: time.Hour,
 		BackupKeep:     24,
@@ -127,7 +129,7 @@ var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,62})$`)
 
 // Validate returns an error for the first invalid setting.
 func (c Config) Validate() error {
-	for _, check := range []func() error{c.checkIdentity, c.Limits.check, c.checkAddrs, c.checkPublic, c.checkTLS, c.checkExposure} {
+	for _, check := range []func() error{c.checkIdentity, c.Limits.check, c.checkAddrs, c.checkPublic, c.checkTLS, c.checkExposure, c.Traces.check} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -91,6 +91,9 @@ func (c *Config) options() []option {
 		toggle("insecure", "allow non-loopback cluster and API addresses without a cluster key or tokens; for testing only", &c.Insecure),
 		accessLog("access-log", "where to write the JSON access log: off, stdout, or a file (reopened on SIGHUP)", "off|stdout|FILE", &c.AccessLog),
 		number("access-log-sample", "log one in every N requests; responses with status 500 and above are always logged", &c.AccessLogSample),
+		text("trace-endpoint", "URL of an OpenTelemetry collector that receives traces over OTLP/HTTP, such as http://collector:4318 (default: no tracing)", "URL", &c.Traces.Endpoint),
+		share("trace-sample", "share of traces to export, from 0 to 1; a request whose traceparent header is marked as sampled is always traced", &c.Traces.Sample),
+		text("trace-headers-file", "file with headers for --trace-endpoint, such as an API key; each line has the form Name: value", "FILE", &c.Traces.HeadersFile),
 		unmarshal("log-level", "debug, info, warn or error", "LEVEL", &c.LogLevel),
 		text("log-format", "text or json", "FORMAT", &c.LogFormat),
 	}
