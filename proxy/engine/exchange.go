@@ -11,12 +11,11 @@ import (
 	"github.com/lbnode/lbnode/stats"
 )
 
-// exchange is one request and its response. Exchanges are reused; only requestState is cleared between requests.
+// exchange is one request and its response. Exchanges are reused; see reset for the fields that are cleared.
 type exchange struct {
 	requestState
+	*httpState // nil until the exchange first serves an HTTP request
 	loop       *loop
-	reqChunks  http1.Chunked // parses the request body
-	respChunks http1.Chunked // parses the response body
 	totalTimer timer
 	idleTimer  timer
 	ready      func(*upstream.Ticket, upstream.Attempt) // called when a queued request gets a backend; allocated once
@@ -27,8 +26,6 @@ type requestState struct {
 	client  *client
 	backend *backendConn // nil while there is no backend connection
 	core    proxy.Exchange
-	origin  proxy.Client
-	trace   proxy.TraceContext
 	handler http.Handler // the in-process handler that responds instead of a backend, or nil
 	start   int64
 	routed  bool // a route has matched, so proxy.Exchange.Finish must be called
@@ -54,9 +51,21 @@ type requestState struct {
 	halfClose *halfClose // nil until the client closes its sending side
 }
 
+// httpState is the part of an exchange that TCP streams never use. It is allocated separately, so that idle streams
+// take less memory.
+type httpState struct {
+	origin     proxy.Client
+	trace      proxy.TraceContext
+	reqChunks  http1.Chunked // parses the request body
+	respChunks http1.Chunked // parses the response body
+}
+
 // reset prepares e for the next request.
 func (e *exchange) reset() {
 	e.requestState = requestState{}
+	if e.httpState != nil {
+		e.origin, e.trace = proxy.Client{}, proxy.TraceContext{}
+	}
 	e.req.ex, e.resp.ex, e.buffer.ex, e.login.ex, e.tunnel.ex = e, e, e, e, e
 }
 
@@ -88,6 +97,9 @@ func (l *loop) allocExchange(c *client) *exchange {
 // newExchange returns an exchange for the request in scratch.req.
 func (l *loop) newExchange(c *client, head []byte) *exchange {
 	e, r := l.allocExchange(c), &l.tmp.req
+	if e.httpState == nil {
+		e.httpState = new(httpState)
+	}
 	e.req.verb, e.req.minor, e.req.keepAlive = r.Verb, r.Minor, r.KeepAlive()
 	e.req.body, e.req.left, e.req.length, e.req.done = r.Body, r.Length, r.Length, r.Body == http1.NoBody
 	e.req.expect = r.ExpectContinue()
