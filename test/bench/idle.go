@@ -30,7 +30,7 @@ func (l *lab) measureIdle(ctx context.Context, res *results) error {
 	}
 	for _, kind := range kinds {
 		for _, p := range l.peers {
-			if p.floor || kind == "stream" && !slices.Contains(p.features, withTCP) {
+			if p.floor || p.name == before || kind == "stream" && !slices.Contains(p.features, withTCP) {
 				continue
 			}
 			l.logf("idle connections (%s): %s", kind, p.name)
@@ -51,8 +51,11 @@ func (l *lab) measureIdle(ctx context.Context, res *results) error {
 
 func (l *lab) measureIdleOf(ctx context.Context, p installedPeer, kind string, conns int) (idleSample, error) {
 	w := workload{Path: smallPath, Conns: 16, Expect: small, TLS: kind == "tls"}
-	if kind == "stream" {
+	switch kind {
+	case "stream":
 		w.Feature, conns = withTCP, conns/2 // a stream needs two descriptors
+	case "tls":
+		conns = min(conns, idleTLSConns)
 	}
 	r, err := l.startPeer(ctx, p, w)
 	if err != nil {

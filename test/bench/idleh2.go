@@ -18,9 +18,9 @@ func (l *lab) measureIdleH2(ctx context.Context, res *results) error {
 	if !l.withTLS {
 		return nil
 	}
-	res.connsH2 = min(l.cfg.idleH2Conns(), l.files-1000)
+	res.connsH2 = min(idleTLSConns, l.files-1000)
 	for _, p := range l.peers {
-		if p.floor {
+		if p.floor || p.name == before {
 			continue
 		}
 		l.logf("%s idle connections (HTTP/2): %s", thousands(res.connsH2), p.name)

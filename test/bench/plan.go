@@ -46,8 +46,9 @@ const (
 	fewServers = 3
 )
 
-// idleH2Conns returns the number of idle HTTP/2 connections to open.
-func (c Config) idleH2Conns() int { return min(c.idleConns(), 2000) }
+// idleTLSConns is the number of idle TLS connections to open. Each handshake takes time, so there are fewer of them
+// than plaintext connections.
+const idleTLSConns = 2000
 
 // scaled reports whether the workload needs a dedicated proxy process with its own configuration, such as extra routes.
 func (w workload) scaled() bool { return w.Routes > 0 || w.Servers > 0 }
@@ -59,6 +60,7 @@ func (c Config) workloads() []workload {
 	}
 	all := []workload{
 		get(1), get(64), get(1000),
+		{ID: unbatchedID, Name: "GET 128 B, 64 connections, unbatched client", Conns: 64, client: unbatched},
 		{ID: "get16k", Name: "GET 16 KiB, 64 connections", Path: "/m", Conns: 64, Expect: medium},
 		{ID: "get1m", Name: "GET 1 MiB, 16 connections", Path: "/l", Conns: 16, Expect: large},
 		{ID: "post4k", Name: "POST 4 KiB, 64 connections", Path: smallPath, Conns: 64, Body: posted, Expect: small},
