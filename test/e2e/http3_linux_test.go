@@ -259,7 +259,10 @@ func (c connectedUDP) ReadFrom(b []byte) (int, net.Addr, error) {
 func wantReset(t *testing.T, c *http3.ClientConn) {
 	t.Helper()
 	err := getHTTP3(c, "/a-path-that-makes-the-packet-larger-than-a-stateless-reset")
-	if _, ok := errors.AsType[*quic.StatelessResetError](context.Cause(c.Context())); !ok {
+	ctx, cancel := context.WithTimeout(c.Context(), formTime)
+	defer cancel()
+	<-ctx.Done() // the request may fail before the connection's context is canceled
+	if _, ok := errors.AsType[*quic.StatelessResetError](context.Cause(ctx)); !ok {
 		t.Errorf("a request on a connection to the killed process ended with %v, want a stateless reset", err)
 	}
 }
