@@ -37,6 +37,9 @@ func (e *Engine) openH3Port(s ports.Socket) error {
 	if !e.started {
 		return errNotServing
 	}
+	if open := e.h3Ports.Load(); e.h3Stopped.Load() && open != nil && (*open)[s.Addr] {
+		return nil // the port was closed for a shutdown or upgrade, which must not be reported as a failure
+	}
 	if err := e.h3.OpenPort(s); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ import (
 func HTTP3(t *testing.T, mk New) {
 	for name, run := range map[string]func(*testing.T, New){
 		"requests": testH3Requests, "alt_svc": testH3AltSvc, "listeners": testH3Listeners, "client_certificate": testH3ClientCertificate,
-		"limits": testH3Limits, "timeouts": testH3Timeouts, "cancel": testH3Cancel, "shutdown": testH3Shutdown, "proxy_protocol": testH3ProxyProtocol,
+		"limits": testH3Limits, "timeouts": testH3Timeouts, "cancel": testH3Cancel, "shutdown": testH3Shutdown, "stop": testH3Stop, "proxy_protocol": testH3ProxyProtocol,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -370,5 +370,18 @@ func testH3Shutdown(t *testing.T, mk New) {
 	close(release)
 	if got, err := <-response, <-stopped; got != "200 late" || err != nil {
 		t.Errorf("the response is %q, and Shutdown returned %v", got, err)
+	}
+}
+
+// testH3Stop checks the first step of an upgrade: HTTP/3 stops while TCP is still served, and the port is not reported as
+// failed.
+func testH3Stop(t *testing.T, mk New) {
+	w := newH3World(t, mk, defaultSettings(), respondEmpty)
+	stopper := w.e.(interface{ StopHTTP3(context.Context) error })
+	if err := errors.Join(stopper.StopHTTP3(t.Context()), openH3(w.e)); err != nil {
+		t.Error(err)
+	}
+	if got := w.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").want(200, "").Header.Get("Alt-Svc"); got != "clear" {
+		t.Errorf("Alt-Svc is %q after HTTP/3 has stopped", got)
 	}
 }
