@@ -97,7 +97,7 @@ func TestRollouts_invalid(t *testing.T) {
 		{`"pool":"web","steps":[100],` + fresh, "/steps/0", "from 1 to 99"},
 		{`"pool":"web","tag":"v2"`, "/tag", "no backend"},
 		{`"pool":"web","tag":"v2",` + fresh, "/tag", "cannot be combined"},
-		{`"pool":"web","backends":[{"address":"10.0.1.15:8080"}]`, "/backends/0/address", "already serves"},
+		{`"pool":"web","backends":[{"address":"10.0.1.15:8080"}]`, "/backends/0/address", "already serving"},
 		{`"pool":"web","backends":[{"address":"10.0.1.17:80"},{"address":"10.0.1.17:80"}]`, "/backends/1/address", "twice"},
 	} {
 		h.do(http.MethodPost, "/rollouts", "{"+c.body+"}").want(http.StatusBadRequest).at(c.pointer, c.text)

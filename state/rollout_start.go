@@ -94,7 +94,7 @@ func (a *applier) enlistAddresses(s *RolloutSpec) *Refusal {
 		b := registered[key]
 		switch {
 		case listed[key]:
-			return s.invalid(at, want.Address+" is listed twice")
+			return s.invalid(at, "is listed twice")
 		case b == nil && (CheckID(spec.ID) != "" || a.t.get(KindBackend, spec.ID) != nil):
 			spec.ID = fmt.Sprintf("backend-%d-%d", a.index, i)
 			if a.t.get(KindBackend, spec.ID) != nil {
@@ -102,7 +102,7 @@ func (a *applier) enlistAddresses(s *RolloutSpec) *Refusal {
 			}
 		case b == nil:
 		case b.AdminState == AdminReady || b.Backup:
-			return s.invalid(at, fmt.Sprintf("%s already serves pool %q; start the new version on another address, or disable the backend first", want.Address, s.Pool))
+			return s.invalid(at, fmt.Sprintf("is already serving pool %q; start the new version on another address, or disable the backend first", s.Pool))
 		default:
 			spec = b.BackendSpec
 		}

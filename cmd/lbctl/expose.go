@@ -105,11 +105,11 @@ func splitCommas(args []string) []string { return strings.Split(strings.Join(arg
 // body.
 func exposeArgument(cmd *cobra.Command, pointer string) (name string, ok bool) {
 	args := cmd.Flags().Args()
-	if cmd.Name() != "expose" || len(args) == 0 {
+	if cmd.Name() != "expose" && cmd.Name() != "deploy" || len(args) == 0 {
 		return "", false
 	}
 	list, index, _ := strings.Cut(strings.TrimPrefix(pointer, "/"), "/")
-	switch i, err := strconv.Atoi(index); {
+	switch i, err := strconv.Atoi(strings.TrimSuffix(index, "/address")); {
 	case list == "hosts" && index == "":
 		return "the list of hosts", true
 	case list == "hosts":

@@ -144,7 +144,7 @@ func (s *session) tryBackends(x *proxy.Exchange, failed upstream.Kind, try func(
 
 // failAttempt records that the selected backend is unreachable, and returns the kind of the failure.
 func (s *session) failAttempt(err error, o upstream.Outcome) upstream.Kind {
-	s.err, o.Err, o.Kind = err, err, upstream.DialKind(err)
+	s.err, o.Err, o.Kind, o.Client = err, err, upstream.DialKind(err), s.exchange.Sender
 	// With same_port, the client chooses the backend's port, so a closed port must not count against the backend's health.
 	if s.spec.SamePort || s.port.ctx.Err() != nil {
 		s.attempt.Abandon()

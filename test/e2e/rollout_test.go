@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -154,4 +155,40 @@ func TestRollout_switchAndRollback(t *testing.T) {
 	l.stop()
 	l.wantAtMost(t, 0, time.Time{}, c.nodes...)
 	c.same()
+}
+
+// Streams follow a rollout, and a hashing algorithm moves clients only from the old version to the new version.
+func TestRollout_streamsAndHashing(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	c.serve(1)
+	n, next, port := c.nodes[0], newBackend(t, "next"), netip.MustParseAddrPort(testenv.Addr(t))
+	n.must(200, http.MethodPatch, "/pools/web", `{"algorithm":"consistent_hash","hash":{"source":"header","name":"X-User"}}`)
+	n.must(2, http.MethodPut, "/streams/raw", fmt.Sprintf(`{"address":"%s","port":%d,"backend_pool":"web","algorithm":"round_robin"}`, port.Addr(), port.Port()))
+	n.must(201, http.MethodPost, "/rollouts", api.RolloutInput{ID: "r1", Pool: "web", Backends: []api.RolloutBackend{{Address: next.addr}}, Steps: []int{25, 75}, Step: "2s"})
+
+	perConnection := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	var moved [50]bool
+	streamed := map[string]bool{}
+	r := n.awaitRollout("r1", func(r api.Rollout) bool {
+		for user := range moved {
+			a, err := n.get("/", "X-User", fmt.Sprint(user))
+			isNew := a.header.Get(backendHeader) == next.id
+			if err != nil || a.status != http.StatusOK || moved[user] && !isNew {
+				t.Fatalf("user %d got %s, error %v; moved before: %t", user, a, err, moved[user])
+			}
+			moved[user] = isNew
+		}
+		if len(streamed) < 2 && r.CurrentStep > 0 && !r.Finished() {
+			for range 50 {
+				if a, err := exchange(perConnection, http.MethodGet, "http://"+port.String(), nil); err == nil {
+					streamed[a.header.Get(backendHeader)] = true
+				}
+			}
+		}
+		return r.Finished()
+	})
+	if r.State != api.RolloutPromoted || len(streamed) != 2 {
+		t.Errorf("rollout = %+v, and the stream reached %v; want a promotion, and both versions", r, streamed)
+	}
 }
