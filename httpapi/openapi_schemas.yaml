@@ -702,6 +702,55 @@ FrontendPatch:
     rate_limit: {allOf: [{$ref: '#/components/schemas/RateLimitInput'}], nullable: true, description: A rate limit shared by all requests to the frontend's hosts. Null means no limit.}
     required_tags: {type: array, items: {type: string}, nullable: true, description: Only backends with all of these tags are used.}
     secret: {type: string, nullable: true, writeOnly: true, description: The secret with which a BigBlueButton tenant signs its calls. A PUT that omits it keeps the stored secret.}
+Group:
+  type: object
+  description: A set of objects that a writer replaces as a whole, such as the objects for one container.
+  required: [addresses, conflicts, error, held_since, index, name, objects, version, waiting, writer]
+  additionalProperties: false
+  properties:
+    addresses: {type: object, description: 'The address of each of the group''s virtual IPs, by ID.', additionalProperties: {type: string}}
+    conflicts: {type: array, items: {type: string}, description: 'The declared objects for which another group''s different declaration is in force, as kind/id.'}
+    error: {type: string, description: 'The error that the writer reported, or the reason why the last write was rejected.'}
+    held_since: {type: string, format: date-time, nullable: true, description: When the group went missing from the writer's list. It is null unless the group's removal is being held back.}
+    index: {type: integer, format: int64, minimum: 0, description: The log index of the last accepted write.}
+    name: {type: string}
+    objects: {type: array, items: {type: string}, description: 'The objects that the group declares, as kind/id.'}
+    version: {type: string, description: The version that the writer sent with the last accepted write. It is hidden from viewers.}
+    waiting: {type: array, items: {type: string}, description: 'The group''s ports that are not yet open on every live node, and its virtual IPs that no node holds.'}
+    writer: {type: string, description: The name of the writer that the group belongs to.}
+GroupList:
+  type: object
+  description: The body of POST /sources/{id}/writers/{name}/prune.
+  required: [epoch, keep]
+  additionalProperties: false
+  properties:
+    epoch: {type: integer, format: int64, minimum: 0, description: The epoch of the writer's lease.}
+    keep: {type: array, items: {type: string}, description: The names of all groups that the writer still has.}
+GroupObjects:
+  type: object
+  description: Lists the objects of a group in the same form as PUT, each with its ID. A virtual IP whose address is empty, ipv4 or ipv6 gets an address from the source's range. A listener or stream refers to that address as vip:ID.
+  additionalProperties: false
+  properties:
+    backends: {type: array, items: {type: object}}
+    certificates: {type: array, items: {type: object}}
+    frontends: {type: array, items: {type: object}}
+    listeners: {type: array, items: {type: object}}
+    networks: {type: array, items: {type: object}}
+    pools: {type: array, items: {type: object}}
+    routes: {type: array, items: {type: object}}
+    streams: {type: array, items: {type: object}}
+    vips: {type: array, items: {type: object}}
+GroupWrite:
+  type: object
+  description: The body of PUT /sources/{id}/groups/{name}.
+  required: [epoch, writer]
+  additionalProperties: false
+  properties:
+    epoch: {type: integer, format: int64, minimum: 0, description: The epoch of the writer's lease.}
+    error: {type: string, description: 'Why the writer could not translate the group, or a part of the group.'}
+    objects: {allOf: [{$ref: '#/components/schemas/GroupObjects'}], description: 'The group''s objects. If omitted, the group keeps its current objects.'}
+    version: {type: string, maxLength: 128, description: 'Any text that lets the writer recognize this content later, such as a hash.'}
+    writer: {type: string, description: The name of the writer.}
 HSTS:
   type: object
   description: Adds a Strict-Transport-Security header to HTTPS responses, so that browsers stop using plain HTTP for the host.
@@ -951,6 +1000,16 @@ Leader:
     api: {type: string}
     id: {type: string}
     proxy: {type: string}
+Lease:
+  type: object
+  description: The body of PUT /sources/{id}/writers/{name}, which takes, renews or releases a writer's lease.
+  required: [holder]
+  additionalProperties: false
+  properties:
+    epoch: {type: integer, format: int64, minimum: 0, description: 'The epoch of the lease to renew, or 0 to take the lease.'}
+    error: {type: string, description: Why the writer cannot read its platform. Empty if the writer works.}
+    holder: {type: string, description: A name for the calling process.}
+    ttl: {type: string, description: 'The duration of the lease, at most 1m. The default is 15s, and 0s releases the lease.'}
 Listener:
   type: object
   description: A port on which every node accepts HTTP or HTTPS.
@@ -1417,6 +1476,15 @@ Problem:
     status: {type: integer, minimum: 400, maximum: 599}
     title: {type: string, description: 'The HTTP status text, such as Not Found.'}
     type: {type: string, description: 'Always about:blank. Programs should check the code field instead.'}
+PruneResult:
+  type: object
+  description: Reports which groups were removed.
+  required: [held, index, removed]
+  additionalProperties: false
+  properties:
+    held: {type: array, items: {type: string}, description: 'The names of the groups whose removal is held back, because more than half of the writer''s groups went missing at once.'}
+    index: {type: integer, format: int64, minimum: 0, description: The log index of the change.}
+    removed: {type: array, items: {type: string}, description: The names of the removed groups.}
 Queue:
   type: object
   description: Where requests wait while every backend of the pool is at max_connections. Each node has its own queue.
@@ -1945,6 +2013,50 @@ SiteStatus:
     local_ca: {type: boolean, description: 'Whether that issuer is a local CA, whose root certificate clients must trust.'}
     ready: {type: boolean, description: Whether no check is pending or has failed.}
     url: {type: string}
+Source:
+  type: object
+  description: Lets a program, such as lbagent or lbkube, manage its own objects within limits.
+  required: [addresses, create_index, description, expire_after, groups, hosts, id, max_objects, modify_index, objects, ports, problems, uses, writers]
+  additionalProperties: false
+  properties:
+    addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.200-10.0.0.250], description: 'The IP addresses, CIDR ranges and ranges such as 10.0.0.200-10.0.0.250 that the source may use for virtual IPs, listeners and streams. Empty means none.'}
+    create_index: {type: integer, format: int64, minimum: 0}
+    description: {type: string, maxLength: 256, description: What the source is for.}
+    expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 0s, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
+    groups: {type: integer, minimum: 0, description: The number of groups that the source has.}
+    hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
+    id: {$ref: '#/components/schemas/ObjectID'}
+    max_objects: {type: integer, minimum: 0, default: "10000", description: 'The maximum number of objects, and of groups, that the source may have.'}
+    modify_index: {type: integer, format: int64, minimum: 0}
+    objects: {type: integer, minimum: 0, description: 'The number of objects that the source owns, excluding draining backends.'}
+    ports: {type: array, items: {type: string}, maxItems: 1000, example: ["80", "443", 5000-5999], description: The ports and port ranges that the source's listeners and streams may open. Empty means none.}
+    problems: {type: array, items: {type: string}, description: 'The first 100 problems of the source''s writers and groups, such as invalid groups and held removals.'}
+    uses: {type: array, items: {type: string}, maxItems: 1000, example: [issuer/letsencrypt], description: 'The objects of other owners that the source may refer to or share hosts with, as kind/id.'}
+    writers: {type: array, items: {$ref: '#/components/schemas/Writer'}, description: The programs that write the source's groups.}
+SourceInput:
+  type: object
+  description: The writable form of Source. Read-only fields are ignored, and unknown fields are rejected.
+  properties:
+    addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.200-10.0.0.250], description: 'The IP addresses, CIDR ranges and ranges such as 10.0.0.200-10.0.0.250 that the source may use for virtual IPs, listeners and streams. Empty means none.'}
+    description: {type: string, maxLength: 256, description: What the source is for.}
+    expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 0s, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
+    hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: A short name that tokens and commands use for the source.}
+    max_objects: {type: integer, minimum: 0, default: "10000", description: 'The maximum number of objects, and of groups, that the source may have.'}
+    ports: {type: array, items: {type: string}, maxItems: 1000, example: ["80", "443", 5000-5999], description: The ports and port ranges that the source's listeners and streams may open. Empty means none.}
+    uses: {type: array, items: {type: string}, maxItems: 1000, example: [issuer/letsencrypt], description: 'The objects of other owners that the source may refer to or share hosts with, as kind/id.'}
+SourcePatch:
+  type: object
+  additionalProperties: false
+  properties:
+    addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.200-10.0.0.250], nullable: true, description: 'The IP addresses, CIDR ranges and ranges such as 10.0.0.200-10.0.0.250 that the source may use for virtual IPs, listeners and streams. Empty means none.'}
+    description: {type: string, maxLength: 256, nullable: true, description: What the source is for.}
+    expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
+    hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], nullable: true, description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: A short name that tokens and commands use for the source.}
+    max_objects: {type: integer, minimum: 0, nullable: true, description: 'The maximum number of objects, and of groups, that the source may have.'}
+    ports: {type: array, items: {type: string}, maxItems: 1000, example: ["80", "443", 5000-5999], nullable: true, description: The ports and port ranges that the source's listeners and streams may open. Empty means none.}
+    uses: {type: array, items: {type: string}, maxItems: 1000, example: [issuer/letsencrypt], nullable: true, description: 'The objects of other owners that the source may refer to or share hosts with, as kind/id.'}
 StateCheck:
   type: object
   description: Reports whether all members have the same state. A member with a different state serves a different configuration.
@@ -2353,6 +2465,18 @@ WatchStart:
   properties:
     from: {type: integer, format: int64, minimum: 0, description: The events that follow are newer than this log index.}
     node: {type: string, description: The responding node.}
+Writer:
+  type: object
+  description: A program that writes groups of a source, such as the agent on one Docker host.
+  required: [epoch, error, expires, holder, name, renewed]
+  additionalProperties: false
+  properties:
+    epoch: {type: integer, format: int64, minimum: 0, description: The number that the holder must send with each write. It increases whenever the lease is taken.}
+    error: {type: string, description: 'The failure that the writer reports, such as an unreachable platform. Empty if there is none.'}
+    expires: {type: string, format: date-time, description: When another process may take the lease.}
+    holder: {type: string, description: The process that took the lease last.}
+    name: {type: string}
+    renewed: {type: string, format: date-time, description: When the lease was last taken or renewed.}
 Zone:
   type: object
   description: A DNS name for the cluster, including all names below it. The nodes answer DNS queries for it.
