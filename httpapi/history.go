@@ -218,6 +218,9 @@ func rollback(c *call) (response, error) {
 	if ch.Truncated {
 		return response{}, tooLargeChange(ch.Index)
 	}
+	if err := checkReplacedAlive(v, ch); err != nil && !force {
+		return response{}, err
+	}
 	u := state.Undo(v, ch, force)
 	if len(u.Changed) > 0 {
 		return response{}, changedSince(ch.Index, u.Changed)

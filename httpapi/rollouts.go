@@ -183,3 +183,23 @@ func changeToUndo(v *state.View, ch *state.Change) (*state.Change, error) {
 	}
 	return nil, &failure{status: http.StatusConflict, code: api.CodeInUse, detail: fmt.Sprintf("rollout %q is %s; abort it instead", r.ID, r.State)}
 }
+
+// checkReplacedAlive rejects the rollback of a promotion if all backends that the promotion replaced are down.
+func checkReplacedAlive(v *state.View, ch *state.Change) error {
+	var down []string
+	for _, o := range ch.Objects {
+		if b, ok := v.Backend(o.ID); o.Kind == state.KindBackend && ok && b.Replaced && b.AdminIndex == ch.Index {
+			if b.Verdict != state.VerdictDown {
+				return nil
+			}
+			down = append(down, "backend/"+b.ID)
+		}
+	}
+	if len(down) == 0 {
+		return nil
+	}
+	return &failure{
+		status: http.StatusConflict, code: api.CodeInUse, refs: down,
+		detail: fmt.Sprintf("all backends that change %d replaced are down, so requests would fail; start the old version first, or force the rollback", ch.Index),
+	}
+}

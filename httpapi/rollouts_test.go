@@ -193,3 +193,18 @@ func TestRollouts_applyAndExport(t *testing.T) {
 		t.Errorf("the export lacks the promoted backend: %s", exported)
 	}
 }
+
+func TestRollouts_rollbackToStoppedServers(t *testing.T) {
+	t.Parallel()
+	h := newRolloutHarness(t)
+	h.do(http.MethodPost, "/rollouts/r1/promote", "").want(http.StatusOK)
+	old, _ := h.store.View().Backend("old")
+	down := state.StateChange{ID: old.ID, Gen: old.Gen, From: old.Verdict, To: state.VerdictDown}
+	if _, err := h.store.Do(t.Context(), state.Command{Type: state.TypeStates, Changes: []state.StateChange{down}}); err != nil {
+		t.Fatal(err)
+	}
+	path := fmt.Sprintf("/history/%d/rollback", h.wantRollout("r1", "promoted 100%: stopped ready").ModifyIndex)
+	h.do(http.MethodPost, path, "").problem(http.StatusConflict, api.CodeInUse)
+	h.do(http.MethodPost, path+"?force=true", "").want(http.StatusOK)
+	h.wantRollout("r1", "promoted 100%: ready decommissioned")
+}
