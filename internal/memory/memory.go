@@ -25,6 +25,9 @@ const (
 	// configuration.
 	busyFactor  = 4
 	maxHeadroom = 2 * headroom
+	// churnRoom is the minimum headroom while the process allocates quickly, as TLS handshakes and new JWTs do. A small
+	// heap would otherwise be collected many times per second.
+	churnRoom = 16 << 20
 	// minHeap is the runtime's minimum heap size, which it scales by the GC percentage.
 	minHeap = 4 << 20
 	// nonHeapReserve is the memory set aside for code, the mapped Raft log and socket buffers.
@@ -97,6 +100,7 @@ type tuner struct {
 	last     reading
 	busy     int   // remaining intervals of less frequent GC, after many changes or fast heap growth
 	quiet    int   // consecutive intervals without changes or significant allocation
+	churning bool  // the heap is small, and the process has allocated quickly since it was last quiet
 	released int64 // total bytes allocated at the time memory was last returned to the OS
 }
 
@@ -110,15 +114,21 @@ func (t *tuner) next(r reading) (percent int, release bool) {
 	if r.changes != t.last.changes || r.allocated-t.last.allocated > minHeap {
 		t.quiet = 0
 	}
+	if r.live < churnRoom && r.allocated-t.last.allocated > minHeap {
+		t.churning = true
+	}
 	if r.live > headroom && r.live-t.last.live > t.last.live/8 { // the live heap is growing, so frequent collections would free little
 		t.busy = max(t.busy, quietAfter)
 	}
 	t.last = r
-	if release = t.quiet == quietAfter && r.live > headroom && r.allocated-t.released > r.live/2; release {
-		t.released = r.allocated
+	if release = t.quiet == quietAfter && (t.churning || r.live > headroom && r.allocated-t.released > r.live/2); release {
+		t.released, t.churning = r.allocated, false
 	}
 	live := max(r.live, minHeap)
 	room := min(live, headroom)
+	if t.churning {
+		room = max(room, churnRoom)
+	}
 	if t.busy > 0 {
 		room = min(max(busyFactor*live, headroom), maxHeadroom)
 	}

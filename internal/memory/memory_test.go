@@ -57,3 +57,35 @@ func TestTuner_releasesOnceAfterABurst(t *testing.T) {
 		}
 	}
 }
+
+// A small heap gets more headroom while the process allocates quickly, and returns the memory afterward.
+func TestTuner_churn(t *testing.T) {
+	t.Parallel()
+	var tu tuner
+	r := reading{live: 4 * mib}
+	for _, phase := range []struct {
+		name                     string
+		allocates                int64
+		times, percent, releases int
+	}{
+		{"slow", mib, 100, 100, 0},
+		{"fast", 8 * mib, 100, 400, 0},
+		{"pause", 0, quietAfter - 1, 400, 0},
+		{"quiet", 0, 100, 100, 1},
+	} {
+		releases := 0
+		for range phase.times {
+			r.allocated += phase.allocates
+			percent, release := tu.next(r)
+			if percent != phase.percent {
+				t.Fatalf("%s: the percentage is %d, want %d", phase.name, percent, phase.percent)
+			}
+			if release {
+				releases++
+			}
+		}
+		if releases != phase.releases {
+			t.Errorf("%s: released %d times, want %d", phase.name, releases, phase.releases)
+		}
+	}
+}

@@ -11,6 +11,9 @@ import (
 // openLimit is the time limit for opening and holding all idle connections.
 const openLimit = 4 * time.Minute
 
+// idleWait is how many measurement durations pass before memory is read. lbnode releases garbage after three seconds.
+const idleWait = 4
+
 // idleSample is the memory that idle connections cost a proxy.
 type idleSample struct {
 	PerConn float64 // bytes
@@ -76,7 +79,7 @@ func (l *lab) measureIdleOf(ctx context.Context, p installedPeer, kind string, c
 		select { // give the proxy time to garbage-collect its handshake buffers
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(l.cfg.Time * 2):
+		case <-time.After(l.cfg.Time * idleWait):
 		}
 		after, err = r.proc.memory(pids)
 		return err
