@@ -351,6 +351,8 @@ func (bc *backendConn) handleShortWrite(alive bool) {
 		bc.h2.close(upstream.Reset, syscall.EPIPE)
 	case bc.h2 != nil:
 		bc.h2.armTimer()
+	case !alive && bc.ex.tunnel.active:
+		bc.ex.tunnel.abort(upstream.Reset)
 	case !alive:
 		bc.handleLoss(syscall.EPIPE)
 	default:

@@ -89,7 +89,7 @@ func (t *tunnel) copyToBackend() bool {
 	}
 	t.count(len(b), 0)
 	e.resetIdleTimer()
-	if !t.write(&e.backend.sock, b) {
+	if !e.backend.queueWrite(b) {
 		t.abort(upstream.Reset)
 		return false
 	}
@@ -139,7 +139,7 @@ func (t *tunnel) copyToClient() bool {
 		st.write(b, http2.Open)
 		return true
 	}
-	if !t.write(&e.client.sock, b) {
+	if !e.client.queueWrite(b) {
 		t.abort(upstream.ClientGone)
 		return false
 	}
@@ -147,14 +147,6 @@ func (t *tunnel) copyToClient() bool {
 		e.client.armWriteTimeout()
 	}
 	return true
-}
-
-// write sends b on one side of the tunnel. For a TCP stream, small writes are deferred to the end of the event batch.
-func (t *tunnel) write(to *sock, b []byte) bool {
-	if t.ex.relay != nil {
-		return to.queueWrite(b)
-	}
-	return to.write(b)
 }
 
 // count records the bytes received from the client and from the backend. For a TCP stream, the statistics are updated
@@ -224,6 +216,7 @@ func (t *tunnel) close(k upstream.Kind) {
 		return
 	}
 	c, whole := e.client, t.clientEnded && t.backendEnded
+	e.backend.sendQueuedWrite()
 	e.abortAttempt(k, nil)
 	e.complete()
 	if c.stream != nil && whole { // both sides have sent END_STREAM
