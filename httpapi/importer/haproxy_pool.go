@@ -101,7 +101,7 @@ func (h *haproxy) sticky(b *proxy, p *api.PoolInput) {
 type server struct {
 	at         Place
 	in         api.BackendInput
-	words      []string // the default-server options, followed by the server's own
+	words      []string // the result of [proxy.serverOptions]
 	discover   *api.Discover
 	tls, check bool
 }
@@ -131,15 +131,33 @@ func serverAddress(l line) (host, port string) {
 // equivalent in lbnode.
 var unsupportedServerOptions = strings.Fields(`track agent-check observe addr on-marked-up source socks4 redir namespace`)
 
-func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
-	name, options := l.word(1), l.rest(3)
+// serverOptions returns the default-server options followed by the options of a server line. It omits the flags that a
+// later option such as no-backup turns off.
+func (p *proxy) serverOptions(l line) []string {
+	own := l.rest(3)
 	if l.words[0] == "server-template" {
-		options = l.rest(4)
+		own = l.rest(4)
 	}
+	var out []string
+	off := map[string]bool{}
+	for _, word := range slices.Backward(slices.Concat(p.defaultServer, own)) {
+		if flag, ok := strings.CutPrefix(word, "no-"); ok {
+			off[flag] = true
+		} else if word == "enabled" {
+			off["disabled"] = true
+		}
+		if !off[word] {
+			out = append(out, word)
+		}
+	}
+	slices.Reverse(out)
+	return out
+}
+
+func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
 	h.spendAt(l.at, costRoute+costVisit*len(b.defaultServer))
-	s := server{at: l.at, words: slices.Concat(b.defaultServer, options)}
-	s.tls = slices.Contains(s.words, "ssl") && !slices.Contains(options, "no-ssl")
-	s.check = slices.Contains(s.words, "check") && !slices.Contains(options, "no-check")
+	s := server{at: l.at, words: b.serverOptions(l)}
+	s.tls, s.check = slices.Contains(s.words, "ssl"), slices.Contains(s.words, "check")
 	host, port := serverAddress(l)
 	address := strings.TrimSuffix(host+":"+port, ":")
 	if port == "" && len(front.binds) == 1 {
@@ -157,9 +175,9 @@ func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
 	if l.words[0] == "server-template" {
 		s.discover = h.discover(b, s, host, port)
 	}
-	id := name
+	id := l.word(1)
 	if h.backends[strings.ToLower(id)] > 0 {
-		id = b.pool + "-" + name
+		id = b.pool + "-" + id
 	}
 	s.in.ID, s.in.Pool = h.backends.allocate(id), b.pool
 	h.places["backend/"+s.in.ID] = l.at
@@ -168,7 +186,7 @@ func (h *haproxy) server(front, b *proxy, l line) (server, bool) {
 	}
 	s.in.MaxConnections, _ = strconv.Atoi(s.option("maxconn"))
 	s.in.Backup = slices.Contains(s.words, "backup")
-	if slices.Contains(s.words, "disabled") && !slices.Contains(options, "enabled") {
+	if slices.Contains(s.words, "disabled") {
 		s.in.AdminState = "stopped"
 	}
 	for _, name := range unsupportedServerOptions {
@@ -301,7 +319,10 @@ func (h *haproxy) health(b *proxy, p *api.PoolInput, servers []server) {
 		return
 	}
 	c.Statuses = "200-399"
-	h.httpCheck(c, check.at, check.rest(2))
+	method := h.httpCheck(c, check.rest(2))
+	if !slices.ContainsFunc(b.checks, func(l line) bool { return l.word(1) == "send" && l.after("meth") != "" }) {
+		h.checkMethod(c, check.at, method)
+	}
 	for _, l := range b.checks {
 		if l.words[0] == "http-check" {
 			h.httpCheckLine(c, l)
@@ -311,9 +332,10 @@ func (h *haproxy) health(b *proxy, p *api.PoolInput, servers []server) {
 
 var checkHeaderForm = regexp.MustCompile(`(?i)(?:^|\\r\\n|\r\n)([A-Za-z-]+):\s*((?:[^\\\r]|\\[^r])*)`)
 
-// httpCheck parses the arguments of option httpchk: a method, a path, and a version that may be followed by headers.
-func (h *haproxy) httpCheck(c *api.HealthCheckInput, at Place, words []string) {
-	method := "OPTIONS"
+// httpCheck parses the arguments of option httpchk: a method, a path, and a version that may be followed by headers. It
+// returns the method.
+func (h *haproxy) httpCheck(c *api.HealthCheckInput, words []string) (method string) {
+	method = "OPTIONS"
 	switch len(words) {
 	case 0:
 	case 1:
@@ -324,7 +346,7 @@ func (h *haproxy) httpCheck(c *api.HealthCheckInput, at Place, words []string) {
 			h.checkHeader(c, f[1], f[2])
 		}
 	}
-	h.checkMethod(c, at, method)
+	return method
 }
 
 func (h *haproxy) checkMethod(c *api.HealthCheckInput, at Place, method string) {

@@ -60,11 +60,14 @@ func (h *haproxy) sites() []site {
 			h.spendAt(l.at, l.cost())
 			h.directive(p, l)
 		}
+		if l := p.set["disabled"]; l.words != nil { // the lock applies if another section uses p as its backend
+			p.locks = append(p.locks, h.lockRule(l.at, "this section is disabled. To serve it, remove this line and import again"))
+		}
 	}
 	var web, tcp []*proxy
 	for _, p := range h.proxies {
 		switch {
-		case p.words[0] == "backend":
+		case p.words[0] == "backend", p.set["disabled"].words != nil:
 		case h.isHTTP(p):
 			web = append(web, p)
 			h.noteHTTPS(p)
@@ -173,7 +176,7 @@ func (h *haproxy) noteHTTPS(p *proxy) {
 var ignored = strings.Fields(`log description id capture log-format log-format-sd log-tag unique-id-format unique-id-header hash-balance-factor
 	http-reuse fullconn max-keep-alive-queue load-server-state-from-file server-state-file-name grace persist email-alert error-log-format declare
 	guid nbproc bind-process backlog rate-limit clitcpka-cnt clitcpka-idle clitcpka-intvl srvtcpka-cnt srvtcpka-idle srvtcpka-intvl tcpka
-	default-dh-param enabled redispatch log-steps hash-preserve-affinity`)
+	default-dh-param redispatch log-steps hash-preserve-affinity`)
 
 // unsupported lists the settings that lbnode does not support and that cannot affect access.
 var unsupported = strings.Fields(`source external-check force-persist ignore-persist dynamic-cookie-key max-session-srv-conns rspadd rspdel rspidel rspirep rsprep`)
@@ -231,8 +234,10 @@ func (h *haproxy) directive(p *proxy, l line) {
 	case "contimeout", "clitimeout", "srvtimeout":
 		to := map[string]string{"contimeout": "connect", "clitimeout": "client", "srvtimeout": "server"}[name]
 		p.set["timeout "+to] = line{l.at, []string{"timeout", to, l.word(1)}}
-	case "balance", "cookie", "retries", "retry-on", "default_backend", "hash-type", "maxconn", "stick-table", "monitor-uri":
+	case "balance", "cookie", "retries", "retry-on", "default_backend", "hash-type", "maxconn", "stick-table", "monitor-uri", "disabled":
 		p.set[name] = l
+	case "enabled":
+		delete(p.set, "disabled")
 	case "stick", "appsession":
 		if l.word(1) != "none" {
 			p.set["stick"] = l
@@ -310,6 +315,10 @@ func (h *haproxy) bind(p *proxy, l line) {
 			if isInternal(address) || slices.Contains(l.words, "accept-proxy") {
 				continue
 			}
+		}
+		if strings.HasPrefix(address, "quic4@") || strings.HasPrefix(address, "quic6@") {
+			h.add(OnNodes, l.at, http3Advice)
+			continue
 		}
 		address, direct = trimFamily(address), true
 		k := strings.LastIndexByte(address, ':')

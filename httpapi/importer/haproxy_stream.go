@@ -198,6 +198,9 @@ func (f *tcpFrontend) useBackend(at Place, name string, when []term) (out []stre
 	for _, r := range f.targets[b] {
 		f.spend(costItem)
 		if when != nil {
+			if r.when == nil { // the report must point to the line that has the condition
+				r.at = at
+			}
 			r.when = f.both(when, r.when)
 		}
 		out = append(out, r)
@@ -285,10 +288,12 @@ func (f *tcpFrontend) streamPool(b *proxy) string {
 	if b.pool != "" {
 		return b.pool
 	}
+	f.spend(costVisit * len(b.servers) * len(b.defaultServer))
+	f.useOneServer(b)
 	var first, later []line
 	hasBackup := false
 	for _, s := range b.servers {
-		isBackup := slices.Contains(s.rest(3), "backup")
+		isBackup := slices.Contains(b.serverOptions(s), "backup")
 		if isBackup && hasBackup && b.options["allbackups"].words == nil {
 			later = append(later, s)
 		} else {
@@ -307,13 +312,46 @@ func (f *tcpFrontend) streamPool(b *proxy) string {
 	b.pool = f.poolOf(f.front, &main)
 	for _, s := range later {
 		last := len(f.plan.Pools) - 1
-		part := main.subset(s.word(1)+"-backup", []line{{s.at, slices.DeleteFunc(slices.Clone(s.words), func(w string) bool { return w == "backup" })}})
+		part := main.subset(s.word(1)+"-backup", []line{{s.at, append(slices.Clip(s.words), "no-backup")}})
 		if part.pool == "" {
 			id := f.poolOf(f.front, part)
 			f.plan.Pools[last].Fallback = id
 		}
 	}
 	return b.pool
+}
+
+// useOneServer rewrites a backend that sends all connections to one server at a time, so that all other servers are
+// backups. Round robin would send writes to several database servers.
+func (f *tcpFrontend) useOneServer(b *proxy) {
+	var active, backups []line
+	limited := false
+	for _, l := range b.servers {
+		s := server{words: b.serverOptions(l)}
+		if limited = limited || s.option("maxconn") != ""; l.words[0] != "server" {
+			return
+		}
+		if slices.Contains(s.words, "backup") {
+			backups = append(backups, l)
+		} else {
+			active = append(active, l)
+		}
+	}
+	stick := b.set["stick"]
+	byDestination := stick.word(1) == "on" && stick.word(2) == "dst" && len(stick.words) == 3
+	if !byDestination && (b.set["balance"].word(1) != "first" || limited || stick.words != nil) {
+		return
+	}
+	if byDestination {
+		f.add(Differs, stick.at, "the pool uses the first healthy server, and returns to an earlier server when it recovers. To prevent that, stop the failed backend")
+	}
+	for i := 1; i < len(active); i++ {
+		active[i].words = append(slices.Clip(active[i].words), "backup")
+	}
+	b.servers, b.set, b.options = append(active, backups...), maps.Clone(b.set), maps.Clone(b.options) // subsets share the maps
+	delete(b.set, "stick")
+	delete(b.set, "balance")
+	delete(b.options, "allbackups")
 }
 
 // mapRules translates a use_backend line that looks up the backend in a map file. m holds the submatches of mapForm.

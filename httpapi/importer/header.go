@@ -2,6 +2,7 @@ package importer
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -58,8 +59,17 @@ func (b *builder) changeRequest(c headerChange) func(*draft) {
 	}
 }
 
+const http3Advice = "to serve HTTP/3, add --http3 to the HTTPS listener or to the nodes' flags. The nodes then send the Alt-Svc header"
+
+// ownHTTP3 matches an Alt-Svc value that advertises HTTP/3 on the same host.
+var ownHTTP3 = regexp.MustCompile(`\bh3(-\d+)?=\\?"?:`)
+
 // changeResponse returns a function that adds the response header change c to a route.
 func (b *builder) changeResponse(c headerChange) func(*draft) {
+	if c.name == "Alt-Svc" && ownHTTP3.MatchString(c.value) {
+		b.add(OnNodes, c.at, http3Advice)
+		return ignore
+	}
 	if !c.known {
 		b.add(LeftOut, c.at, unknownVariables)
 		return ignore

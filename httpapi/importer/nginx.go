@@ -301,7 +301,7 @@ func (n *nginx) listens(s *scope) []listen {
 			continue
 		}
 		if slices.Contains(d.words, "quic") {
-			n.add(Differs, d.at, "HTTP/3 is not supported, so clients use HTTP/2")
+			n.add(OnNodes, d.at, http3Advice)
 			continue
 		}
 		if host == "" || host == "*" {

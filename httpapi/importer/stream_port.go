@@ -134,7 +134,7 @@ func (b *builder) limitFamily(p *streamPort, from clientSet) clientSet {
 		return b.inBoth(from, clientSet{not: true, list: others})
 	}
 	if from.not {
-		b.add(Differs, p.at, "the stream also accepts %s clients. To reject them, run lbctl set stream ID --deny %s", name, network)
+		b.add(Differs, p.at, "the stream also accepts %s clients. To reject them, add %s to its access.deny, and keep the other entries", name, network)
 	}
 	return from
 }

@@ -40,6 +40,13 @@ func TestRead_streams(t *testing.T) {
 		{"expect-proxy", tcpHead + " tcp-request connection expect-proxy layer4 if { src 10.1.0.0/16 }\n default_backend a", []string{`"proxy_protocol":["10.1.0.0/16"]`}, ""},
 		{"a pool per client", tcpHead + " use_backend a if { src 10.1.0.0/16 }\n default_backend b", []string{`"backend_pool":"b","access":{"deny":["10.1.0.0/16","::/0"]}`}, "by the client's address"},
 		{"one backup at a time", tcpCheck + "\n server t 10.0.0.2:1 check backup\n server u 10.0.0.3:1 check backup", []string{`"fallback":"db-u-backup"`, `"address":"10.0.0.3:1","pool":"db-u-backup"}`}, ""},
+		{"backups by default", "listen l\n bind :1\n default-server backup\n server s 10.0.0.1:1 no-backup\n server t 10.0.0.2:1\n server u 10.0.0.3:1", []string{`"10.0.0.1:1","pool":"l"}`, `"10.0.0.2:1","pool":"l","backup":true`, `"10.0.0.3:1","pool":"l-u-backup"}`}, ""},
+		{"negated defaults", "listen l\n bind :1\n default-server check check-ssl send-proxy-v2\n server s 10.0.0.1:1 no-check-ssl no-send-proxy-v2", []string{`"health":{"type":"tcp"}`, `!"proxy_protocol"`}, ""},
+		{"stick on dst", tcpCheck + "\n stick-table type ip size 1\n stick on dst\n server t 10.0.0.2:1 check\n server u 10.0.0.3:1 check", []string{`"10.0.0.1:5432","pool":"db"}`, `"10.0.0.2:1","pool":"db","backup":true`, `"fallback":"db-u-backup"`}, ""},
+		{"balance first", tcpCheck + " backup\n balance first\n server t 10.0.0.2:1 check\n server u 10.0.0.3:1 check", []string{`"10.0.0.2:1","pool":"db"}`, `"10.0.0.3:1","pool":"db","backup":true`, `"10.0.0.1:5432","pool":"db-s-backup"}`}, ""},
+		{"balance first with limits", tcpCheck + " maxconn 5\n balance first\n server t 10.0.0.2:1 check", []string{`!"backup"`}, "round robin"},
+		{"a disabled section", tcpCheck + "\nlisten off\n bind :1\n disabled\n server s 10.0.0.1:1", []string{`"port":5432`, `!"off`}, "is disabled"},
+		{"disabled by default", "defaults\n disabled\n" + tcpCheck + "\n enabled", []string{`"port":5432`, `!@lock-`}, ""},
 
 		{"a rule that rejects after a delay", tcpHead + " tcp-request content accept if { src 10.0.0.7 }\n tcp-request content reject if WAIT_END\n default_backend a", []string{`"allow":["10.0.0.7"]`}, ""},
 		{"a part of a name", tcpHead + " use_backend a if { req.ssl_sni -m sub a.test }\n default_backend b", []string{`"sni":["*.a.test","a.test"]`, `!@lock-`}, ""},
@@ -124,6 +131,31 @@ func streamFiles() memory {
 	return memory{
 		"names":   "x.test a\ny.test a\nx.test b\nz.test b\n",
 		"db.conf": "upstream db { hash $remote_addr consistent; server 10.0.0.1:5432; }\nserver { listen 5432; proxy_pass db; }",
+	}
+}
+
+func TestRead_streamReport(t *testing.T) {
+	t.Parallel()
+	const quic = "frontend w\n mode http\n bind :443 ssl crt a.pem\n bind quic4@:443 ssl crt a.pem alpn h3\n http-response set-header alt-svc h3=:443\n default_backend w\nbackend w\n mode http\n server s 10.0.0.1:80"
+	for _, tt := range []struct{ name, text, want, absent string }{
+		{"a command must not replace a lock", tcpCheck + "\n tcp-request content lua.check", "accepts IPv6 clients", "--deny"},
+		{"the line of a condition", tcpHead + " use_backend a if { req.len 5 }\n default_backend b", "use_backend a if", "  backend a\n"},
+		{"a method in http-check", tcpCheck + "\n option httpchk\n http-check send meth GET uri /primary", "", "only GET and HEAD"},
+		{"HTTP/3 in HAProxy", quic, "--http3", "not an address"},
+		{"HTTP/3 in nginx", `server { listen 443 ssl; listen 443 quic; add_header Alt-Svc 'h3=":443"'; location / { proxy_pass http://h; } }`, "--http3", "not supported"},
+	} {
+		plan, err := read(tt.text, streamFiles())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var report strings.Builder
+		plan.Report(&report)
+		if !strings.Contains(report.String(), tt.want) || strings.Contains(report.String(), tt.absent) {
+			t.Errorf("%s: want %q and not %q in\n%s", tt.name, tt.want, tt.absent, &report)
+		}
+		if body, err := plan.Document(); err != nil || strings.Contains(string(body), "Alt-Svc") {
+			t.Errorf("%s: the plan is %s, %v; want no Alt-Svc header", tt.name, body, err)
+		}
 	}
 }
 
