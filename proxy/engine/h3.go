@@ -76,7 +76,7 @@ func (e *Engine) httpsPortAt(local netip.AddrPort) *port {
 // header, and their requests would appear to come from the peer itself.
 func (a h3Acceptor) Offers(peer netip.Addr, local netip.AddrPort, serverName string) bool {
 	p := a.httpsPortAt(local)
-	return p != nil && !a.sendsProxyHeader(p, peer) && a.offersH3(p.settings.Load(), peer, local, serverName)
+	return p != nil && !a.h3Stopped.Load() && !a.sendsProxyHeader(p, peer) && a.offersH3(p.settings.Load(), peer, local, serverName)
 }
 
 // Accept implements [quic.Handler].
@@ -128,7 +128,7 @@ func (h *clientH3) release() {
 func (h *clientH3) startRequest(r *quic.Request) {
 	l := h.loop
 	c := l.newClient(connHandle{fd: noFD, conn: r, buffer: h3Buffer}) // cannot fail for a connection in memory
-	c.h3, c.via, c.pins, c.peer, c.local, c.used = h, h.via, &h.pins, h.conn.Peer.Addr(), h.conn.Local.Addr(), true
+	c.h3, c.via, c.pins, c.peer, c.local, c.used = h, h.via, &h.pins, r.Peer.Addr(), h.conn.Local.Addr(), true
 	h.requests++
 	if h.draining() {
 		h.conn.GoAway()

@@ -31,6 +31,7 @@ func HTTP3(t *testing.T, mk New) {
 	for name, run := range map[string]func(*testing.T, New){
 		"requests": testH3Requests, "alt_svc": testH3AltSvc, "listeners": testH3Listeners, "client_certificate": testH3ClientCertificate,
 		"limits": testH3Limits, "timeouts": testH3Timeouts, "cancel": testH3Cancel, "shutdown": testH3Shutdown, "stop": testH3Stop, "proxy_protocol": testH3ProxyProtocol,
+		"migration": testH3Migration,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -173,6 +174,9 @@ func testH3Requests(t *testing.T, mk New) {
 		want   string
 	}{
 		"get":                   {[][]byte{h3Request("GET", "a")}, ok + "[]"},
+		"get with empty frames": {[][]byte{h3Request("GET", "a"), h3Frame(0x21, []byte("x")), h3Frame(h3Data, nil)}, ok + "[]"},
+		"get with a body":       {[][]byte{h3Request("GET", "a"), h3Frame(h3Data, nil), data}, ok + "[chunked]abc"},
+		"truncated get":         {[][]byte{h3Request("GET", "a"), data[:2]}, "closed 0x106"},
 		"split cookie":          {[][]byte{h3Request("GET", "a", "cookie", "a=1", "cookie", "b=2")}, ok + "[]a=1; b=2"},
 		"unknown frames":        {[][]byte{h3Frame(0x21, []byte("x")), sized, data, h3Frame(0x21, nil), h3Frame(h3Data, nil), data}, ok + "[]abcabc"},
 		"trailers":              {[][]byte{post, data, h3Section("sum", "7")}, ok + "[chunked]abc7"},
@@ -367,6 +371,7 @@ func testH3Shutdown(t *testing.T, mk New) {
 	<-arrived
 	go func() { stopped <- w.e.Shutdown(t.Context()) }()
 	c.awaitGoAway(t)
+	w.wantRejected("a.example")
 	close(release)
 	if got, err := <-response, <-stopped; got != "200 late" || err != nil {
 		t.Errorf("the response is %q, and Shutdown returned %v", got, err)

@@ -66,6 +66,16 @@ func (c *Conn) GoAway() {
 	}
 }
 
+// checkPeer returns the client's current address, and reports whether that address may use HTTP/3. If the client has
+// migrated to another IP address, checkPeer asks it to reconnect, so that the connection limits apply to the new address.
+func (c *Conn) checkPeer() (peer netip.AddrPort, ok bool) {
+	if peer = addrPortOf(c.quic.RemoteAddr()); peer.Addr() == c.Peer.Addr() {
+		return peer, true
+	}
+	c.GoAway()
+	return peer, c.server.cfg.Handler.Offers(peer.Addr(), c.Local, c.ServerName())
+}
+
 // Close closes the connection and aborts its requests. It blocks until the client has been notified.
 func (c *Conn) Close() { c.closeWith(codeNoError) }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,8 @@ type Request struct {
 	Verdict http2.Verdict
 	// Head is the request head in HTTP/1.1. It must still be parsed by package http1, which may reject it.
 	Head []byte
+	// Peer is the client's verified address at the start of the request. It differs from [Conn.Peer] after a migration.
+	Peer netip.AddrPort
 
 	conn   *Conn
 	stream *quicgo.Stream
@@ -74,10 +77,16 @@ func (r *Request) start() {
 		return
 	}
 	_ = r.stream.SetReadDeadline(time.Time{})
+	var ok bool
+	if r.Peer, ok = r.conn.checkPeer(); !ok {
+		r.reset(codeRequestRejected)
+		r.Close()
+		return
+	}
 	if r.Verdict == http2.Malformed {
 		r.reset(codeMessageError)
 	}
-	r.body.ended = r.Verdict != http2.Valid
+	r.body.ended = r.body.ended || r.Verdict != http2.Valid
 	r.conn.server.requests.Add(1)
 	r.conn.handler.Serve(r)
 }
@@ -106,14 +115,18 @@ func (r *Request) readHead() error {
 		return nil
 	}
 	if r.body.left = d.head.Length(); r.body.left < 0 && !expectsBody(method) {
-		// The end of the stream may arrive in a later packet. Wait for it, so that the backend does not get a chunked GET.
-		if r.in.fill(); r.in.err != nil && !errors.Is(r.in.err, io.EOF) {
-			return r.in.err
+		// The end of the stream may follow empty frames or arrive in a later packet. Wait for it, so that the backend does not
+		// get a chunked GET.
+		if err := r.awaitBody(); errors.Is(err, errMalformed) {
+			r.Verdict = http2.Malformed
+			return nil
+		} else if err != nil {
+			return err
 		}
 	}
 	end := http2.Open
-	if r.in.ended() {
-		end, r.body.left = http2.Ended, 0
+	if r.body.ended || r.body.frameLeft == 0 && r.in.ended() {
+		end, r.body = http2.Ended, requestBody{ended: true}
 	}
 	head, verdict := d.head.Request(end)
 	r.Head, r.Verdict = bytes.Clone(head), verdict
@@ -171,10 +184,8 @@ func (r *Request) Read(p []byte) (int, error) {
 // readBody returns 0 without an error after the end of the body.
 func (r *Request) readBody(p []byte) (int, error) {
 	b := &r.body
-	for b.frameLeft == 0 && !b.ended {
-		if err := r.nextBodyFrame(); err != nil {
-			return 0, err
-		}
+	if err := r.awaitBody(); err != nil {
+		return 0, err
 	}
 	if b.ended {
 		n := copy(p, b.tail)
@@ -198,6 +209,16 @@ func (r *Request) readBody(p []byte) (int, error) {
 	}
 	b.frameLeft -= uint64(n)
 	return len(append(append(http1.AppendChunkHead(p[:0], n), data[:n]...), "\r\n"...)), nil
+}
+
+// awaitBody reads frames until a DATA frame has unread bytes or the body has ended.
+func (r *Request) awaitBody() error {
+	for r.body.frameLeft == 0 && !r.body.ended {
+		if err := r.nextBodyFrame(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // nextBodyFrame advances to the payload of the next DATA frame, or to the end of the body.
@@ -288,7 +309,7 @@ func (r *Request) CloseWrite() error {
 func (r *Request) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(r.conn.Local) }
 
 // RemoteAddr implements [net.Conn].
-func (r *Request) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(r.conn.Peer) }
+func (r *Request) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(r.Peer) }
 
 // SetDeadline is the same as SetWriteDeadline.
 func (r *Request) SetDeadline(t time.Time) error { return r.SetWriteDeadline(t) }
