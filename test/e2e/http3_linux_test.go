@@ -152,7 +152,7 @@ func TestHTTP3_lifecycle(t *testing.T) {
 		t.Errorf("a UDP stream on the listener's port = %s", a)
 	}
 
-	// An upgrade finishes the request in progress, and the new process opens both ports again.
+	// An upgrade does not wait for the request in progress. The request finishes, and the new process then opens its port.
 	held := make(chan error, 1)
 	c := dialHTTP3(t, other)
 	go func() { held <- getHTTP3(c, "/hold") }()
@@ -165,13 +165,20 @@ func TestHTTP3_lifecycle(t *testing.T) {
 	if a := n.must(2, http.MethodGet, "/metrics", nil); !containsAll(string(a.body), []string{"lb_http3_connections 1\n", "lb_http3_requests_total 1\n"}) {
 		t.Error("the metrics do not report one HTTP/3 connection and request")
 	}
-	idle := dialHTTP3(t, addr)
-	go func() {
-		<-idle.Context().Done() // the upgrade has begun to drain HTTP/3
-		n.backend.release()
-	}()
 	n.replace(n.node)
-	if err := errors.Join(<-held, getHTTP3(dialHTTP3(t, other), "/")); err != nil {
+	n.backend.release()
+	if err := <-held; err != nil {
+		t.Error(err)
+	}
+	for _, at := range []string{other, addr} {
+		eventually(t, formTime, at+" advertises HTTP/3", func() error {
+			if keepConn(t, at, &tls.Config{InsecureSkipVerify: true}).want("a", "200").Get("Alt-Svc") == "" {
+				return errors.New("the response has no Alt-Svc header")
+			}
+			return nil
+		})
+	}
+	if err := getHTTP3(dialHTTP3(t, other), "/"); err != nil {
 		t.Error(err)
 	}
 
