@@ -10,6 +10,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/http2"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
+	"github.com/lbnode/lbnode/proxy/quic"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -56,6 +57,7 @@ type client struct {
 	discardUntil     int64         // until this time, an unread request body of any size is read and discarded
 	h2               *clientH2     // nil unless the connection uses HTTP/2
 	h3               *clientH3     // the connection that carries the request, if the client is an HTTP/3 request
+	h3Request        *quic.Request // set if h3 is set
 	pins             *pins         // backend connections reserved for this client, or nil
 
 	bufferedBodies int // number of HTTP/2 streams whose request body is being buffered

@@ -183,6 +183,9 @@ func (e *exchange) fail(k upstream.Kind, err error) {
 		if e.kind == stats.Internal || e.kind == stats.OK {
 			e.kind = k.Stats()
 		}
+		if c.h3 != nil && c.h3Request.Malformed() {
+			e.kind = stats.BadRequest
+		}
 		if c.stream != nil {
 			e.abortStream(k)
 			return

@@ -129,6 +129,7 @@ func (h *clientH3) startRequest(r *quic.Request) {
 	l := h.loop
 	c := l.newClient(connHandle{fd: noFD, conn: r, buffer: h3Buffer}) // cannot fail for a connection in memory
 	c.h3, c.via, c.pins, c.peer, c.local, c.used = h, h.via, &h.pins, r.Peer.Addr(), h.conn.Local.Addr(), true
+	c.h3Request = r
 	h.requests++
 	if h.draining() {
 		h.conn.GoAway()

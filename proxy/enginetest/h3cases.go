@@ -22,6 +22,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/test/certtest"
 	"github.com/lbnode/lbnode/test/testenv"
 )
@@ -31,7 +32,7 @@ func HTTP3(t *testing.T, mk New) {
 	for name, run := range map[string]func(*testing.T, New){
 		"requests": testH3Requests, "alt_svc": testH3AltSvc, "listeners": testH3Listeners, "client_certificate": testH3ClientCertificate,
 		"limits": testH3Limits, "timeouts": testH3Timeouts, "cancel": testH3Cancel, "shutdown": testH3Shutdown, "stop": testH3Stop, "proxy_protocol": testH3ProxyProtocol,
-		"migration": testH3Migration,
+		"migration": testH3Migration, "malformed_body": testH3MalformedBody,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -203,6 +204,13 @@ func testH3Requests(t *testing.T, mk New) {
 	c := w.connect(&tls.Config{})
 	_, _ = c.control.Write(h3Frame(h3Settings, nil)) // wantClosed reports a failed write
 	c.wantClosed(t, "closed 0x105")
+}
+
+// testH3MalformedBody checks that a body that contradicts its content-length is counted as a bad request, as in HTTP/2.
+func testH3MalformedBody(t *testing.T, mk New) {
+	w := newH3World(t, mk, defaultSettings(), func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
+	w.connect(&tls.Config{}).want(t, "reset 0x10e", h3Request("POST", "a", "content-length", "6"), h3Frame(h3Data, []byte("abc")))
+	eventually(t, "the request is counted", func() bool { return w.counted(stats.BadRequest) == 1 })
 }
 
 func testH3AltSvc(t *testing.T, mk New) {

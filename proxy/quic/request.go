@@ -38,6 +38,7 @@ type Request struct {
 
 	responded atomic.Bool // the final response head has been sent
 	complete  atomic.Bool // the whole response has been sent
+	malformed atomic.Bool // the body or the trailers are malformed
 	closed    atomic.Bool
 }
 
@@ -174,12 +175,16 @@ func (r *Request) Read(p []byte) (int, error) {
 	case r.complete.Load():
 		return 0, io.EOF
 	case errors.Is(err, errMalformed):
+		r.malformed.Store(true)
 		r.reset(codeMessageError)
 	default:
 		r.conn.closeOnViolation(err)
 	}
 	return n, err
 }
+
+// Malformed reports whether Read has failed because the body or the trailers are malformed.
+func (r *Request) Malformed() bool { return r.malformed.Load() }
 
 // readBody returns 0 without an error after the end of the body.
 func (r *Request) readBody(p []byte) (int, error) {
