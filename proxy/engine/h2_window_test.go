@@ -126,13 +126,22 @@ func TestWindow_upload(t *testing.T) {
 	// This test is not parallel, because window growth depends on the receiver's speed.
 	const before, after = 16 << 20, 24 << 20
 	goOn := make(chan struct{})
-	b := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	b := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		sum := sha256.New()
 		_, _ = io.CopyN(sum, r.Body, before)
 		<-goOn
 		_, _ = io.Copy(sum, r.Body)
 		fmt.Fprintf(w, "%x", sum.Sum(nil))
 	}))
+	// Without a fixed size, Linux may grow the receive buffer to 32 MiB, which holds the whole rest of the body.
+	b.Config.ConnState = func(c net.Conn, state http.ConnState) {
+		if tcp, ok := c.(*net.TCPConn); ok && state == http.StateNew {
+			if err := tcp.SetReadBuffer(1 << 20); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	b.Start()
 	t.Cleanup(b.Close)
 	p := proxyOf(t, viewWithBackends(t, "http1", "", b.Listener.Addr().String()))
 	e := startOn(t, p)
