@@ -152,12 +152,17 @@ func (c *Client) Scheme(r *route.Request) string {
 	return "http"
 }
 
-// User returns the authenticated user, or "" if there is none.
+// User returns the authenticated user for a log entry, or "" if there is none. If an auth service identifies the user by
+// a credential, User returns a placeholder.
 func (x *Exchange) User() string {
 	if x.actions == nil {
 		return ""
 	}
-	return x.actions.q.User
+	q := &x.actions.q
+	if q.SecretUser || tokenIndex(q.User) >= 0 {
+		return redacted
+	}
+	return Clip(q.User)
 }
 
 // ActionError returns the error that prevented an action from accepting or rejecting the request, or nil.

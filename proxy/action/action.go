@@ -130,6 +130,8 @@ type Identity struct {
 	Owned   []string      // names of the identity headers, which a client must not be able to set
 	Told    []reply.Field // identity headers to send to the backend
 	Cookies []string      // Set-Cookie values to send to the client
+
+	SecretUser bool // the user name is a credential, so it must not be logged
 }
 
 // SetHeaders replaces any identity headers that the client sent with the verified values.

@@ -47,7 +47,7 @@ func compileAuth(r *state.RouteSpec, _ Action, env *Env) Action {
 	}
 	a := &auth{allowPreflight: r.Auth.Preflight, logins: env.Logins, owned: r.Auth.Identity(), trusted: env.compileAddressSet(r.Auth.TrustedClients)}
 	if f := r.Auth.Forward; f != nil {
-		a.forward = &forward{ForwardAuth: f, ask: env.Ask}
+		a.forward = &forward{ForwardAuth: f, ask: env.Ask, secretUser: len(f.CopyHeaders) > 0 && isCredentialHeader(f.CopyHeaders[0])}
 	}
 	var challenges []reply.Field
 	challenge := func(v string) { challenges = append(challenges, reply.Field{Name: "Www-Authenticate", Value: v}) }

@@ -32,6 +32,15 @@ type forward struct {
 	ask func(context.Context, *Question) (*Verdict, error)
 
 	tokenParam string // query parameter that may carry a JWT, or ""
+	secretUser bool   // the header that identifies the user contains a credential
+}
+
+// isCredentialHeader reports whether a header's name suggests that its value is a credential, as Authorization and
+// X-Auth-Request-Access-Token do.
+func isCredentialHeader(name string) bool {
+	name = strings.ToLower(name)
+	suffixes := []string{"authorization", "cookie", "token", "jwt", "assertion", "key", "secret", "password", "session", "session-id"}
+	return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(name, suffix) })
 }
 
 // Question is a request to an auth service. Its strings are copies and do not point into the read buffer.
@@ -126,7 +135,7 @@ func (a *forward) applyVerdict(q *Request, v *Verdict) *reply.Refusal {
 			}
 		}
 		if i == 0 && len(values) > 0 {
-			q.User = values[0]
+			q.User, q.SecretUser = values[0], a.secretUser
 		}
 	}
 	q.Cookies = v.Header["Set-Cookie"]

@@ -346,3 +346,21 @@ func grpcDecided(ctx context.Context, t *testing.T, w *grpcWorld) {
 		}
 	}
 }
+
+// testForwardAuthSecretUser checks that a credential is not logged as the user if it is the first copied header.
+func testForwardAuthSecretUser(t *testing.T, mk New) {
+	for name, value := range map[string]string{
+		"Authorization": "Bearer abc", "X-Auth-Request-Access-Token": "abc", "X-Identity": "eyJhbGciOiJIUzI1NiJ9.e30.c2ln",
+	} {
+		log := make(entries, 1)
+		w := newConfigured(t, mk, func(c *proxy.Config) { c.AccessLog = log }, `,"auth":{"forward":{"pool":"auth","copy_headers":["`+name+`"]}}`, heads(t).addr)
+		service := httpBackend(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set(name, value) })
+		w.views.Put(state.KindPool, `{"id":"auth","health":{"type":"none"}}`)
+		w.views.Put(state.KindBackend, fmt.Sprintf(`{"id":"auth","address":%q,"pool":"auth"}`, service))
+		w.update()
+		_, received := w.dial().send(get).answer("GET")
+		if e := log.next(t); e.User != "REDACTED" || !strings.Contains(received, value) {
+			t.Errorf("%s: the logged user is %q and the backend received %q; want REDACTED and the header", name, e.User, received)
+		}
+	}
+}

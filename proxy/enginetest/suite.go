@@ -151,6 +151,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"forward_auth_sign_in", testForwardAuthSignIn},
 		{"forward_auth_certificate", testForwardAuthCertificate},
 		{"forward_auth_spoofed", testForwardAuthSpoofed},
+		{"forward_auth_secret_user", testForwardAuthSecretUser},
 		{"forward_auth_fails", testForwardAuthFails},
 		{"forward_auth_beside", testForwardAuthBeside},
 		{"forward_auth_socket", testForwardAuthSocket},
