@@ -143,6 +143,7 @@ func TestLoad_warns(t *testing.T) {
 		{name: "variable", env: []string{"LBNODE_PEERS=x"}, want: "LBNODE_PEERS is not a setting and is ignored; see lbnode --help"},
 		{name: "secret in a variable", env: []string{"LBNODE_CLUSTER_KEY=x"}, want: "did you mean LBNODE_CLUSTER_KEY_FILE?"},
 		{name: "open key", args: []string{"--cluster-key-file", open}, want: "chmod 600"},
+		{name: "open headers", args: []string{"--trace-headers-file", open}, want: "chmod 600"},
 		{name: "closed key", args: []string{"--cluster-key-file", closed, "--api-token-file", closed}},
 	} {
 		args := tt.args

@@ -323,7 +323,7 @@ func (c *Config) warnf(format string, args ...any) {
 // warnOfReadableSecrets adds a warning for each key, token or secret file that other users can read.
 func (c *Config) warnOfReadableSecrets(opts []option) {
 	for _, o := range opts {
-		secret := slices.ContainsFunc([]string{"-key-file", "-token-file", "-secret-file"}, func(end string) bool { return strings.HasSuffix(o.name, end) })
+		secret := slices.ContainsFunc([]string{"-key-file", "-token-file", "-secret-file", "-headers-file"}, func(end string) bool { return strings.HasSuffix(o.name, end) })
 		if path := strings.Join(o.get(), ""); secret && path != "" && textfile.Exposed(path) {
 			c.warnf("any user on this host can read the secret in --%s %s; run chmod 600 %s", o.name, path, path)
 		}

@@ -10,11 +10,13 @@ package otlp
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/url"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -193,6 +195,9 @@ func (x *Exporter) send(ctx context.Context, body []byte) (response []byte, retr
 	req.Header.Set("Content-Type", "application/x-protobuf")
 	resp, err := x.client.Do(req)
 	if err != nil {
+		if wrapped, ok := errors.AsType[*url.Error](err); ok {
+			err = wrapped.Err // the URL may contain an API key
+		}
 		return nil, time.Second, err
 	}
 	defer resp.Body.Close()

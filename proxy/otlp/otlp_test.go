@@ -200,3 +200,15 @@ func TestExporter_unresponsiveCollector(t *testing.T) {
 		}
 	})
 }
+
+func TestExporter_doesNotLogURL(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	unreachable := collector(func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF })
+	x := New(Config{URL: "http://collector.test/v1/traces?key=secret", Logger: slog.New(slog.NewTextHandler(&log, nil)), Transport: unreachable})
+	offer(x, 1)
+	x.Close()
+	if got := log.String(); !strings.Contains(got, "cannot export traces") || strings.Contains(got, "secret") {
+		t.Errorf("log = %q, want the error without the URL", got)
+	}
+}
