@@ -31,6 +31,7 @@ type Entry struct {
 	Reason             string // error code of a response that lbnode generated; empty for a backend's response
 	Error              string // error of the last attempt, if any
 	Route, Pool        string // ids; empty if the request was not routed
+	FallbackFrom       string // the route's pool if Pool is its fallback pool, and empty otherwise
 	Backend, Address   string // id and address of the last backend tried
 	Frontend           string
 	Stream             string        // id of the stream; empty for an HTTP request

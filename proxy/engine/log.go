@@ -40,7 +40,7 @@ func (e *exchange) recordEntry(d, wait time.Duration) {
 		out.Proto = "HTTP/1.0"
 	}
 	if e.routed {
-		out.Route, out.Pool = e.core.Target.RouteID, e.core.Group.Pool
+		out.Route, out.Pool, out.FallbackFrom = e.core.Target.RouteID, e.core.Group.Pool, e.core.FallbackFrom()
 	}
 	if e.attempt.Upstream != nil {
 		out.Backend = e.attempt.Upstream.ID()
@@ -122,7 +122,7 @@ func (r *relay) record() {
 	out := r.entry(r.conn.Client)
 	out.Start, out.Duration, out.Wait, out.Result, out.Reason = out.Start.Add(-d), d, e.resp.firstByte, e.kind, e.reason
 	out.Stream, out.Pool, out.Frontend, out.BytesIn, out.BytesOut = r.conn.Stream.Spec.ID, e.core.Group.Pool, e.core.Frontend, e.req.bytes, e.resp.bytes
-	out.Attempts, out.Upstream, out.FirstByte = e.core.Attempts(), e.attemptTime, e.resp.firstByte
+	out.Attempts, out.Upstream, out.FirstByte, out.FallbackFrom = e.core.Attempts(), e.attemptTime, e.resp.firstByte, e.core.FallbackFrom()
 	if a := e.attempt; a.Upstream != nil {
 		out.Backend, out.Address = a.Upstream.ID(), r.address(a.Endpoint)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -128,7 +129,8 @@ func testBackupFull(t *testing.T, mk New) {
 // testFallback checks that the fallback pool receives the requests while a pool has no usable backend.
 func testFallback(t *testing.T, mk New) {
 	first, sorry := named(t, "first"), named(t, "sorry")
-	w := newWorld(t, mk, "", first.addr)
+	log := make(entries, 16)
+	w := newConfigured(t, mk, func(c *proxy.Config) { c.AccessLog = log }, "", first.addr)
 	w.views.Put(state.KindPool, `{"id":"sorry","health":{"type":"none"}}`)
 	w.views.Put(state.KindBackend, fmt.Sprintf(`{"id":"s","address":%q,"pool":"sorry"}`, sorry.addr))
 	w.pool(`,"on_empty":"fail","fallback":"sorry","sticky":{"cookie":"LB"}`)
@@ -136,6 +138,9 @@ func testFallback(t *testing.T, mk New) {
 	c.send(get).want(200, "first")
 	w.veto("b0", true)
 	c.send("GET / HTTP/1.1\r\nHost: a\r\nCookie: LB=x; y=1\r\n\r\n").want(200, "sorry")
+	if a, b := log.next(t), log.next(t); a.FallbackFrom+b.FallbackFrom != "web" {
+		t.Errorf("entries = %+v and %+v, want one that fell back from pool web", a, b)
+	}
 	w.veto("b0", false)
 	c.send(get).want(200, "first")
 	w.views.Delete(state.KindBackend, "b0")

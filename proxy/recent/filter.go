@@ -16,7 +16,7 @@ type Filter struct {
 	Route       string        `json:"route,omitempty"`
 	Stream      string        `json:"stream,omitempty"`
 	Frontend    string        `json:"frontend,omitempty"`
-	Pools       []string      `json:"pools,omitempty"`
+	Pools       []string      `json:"pools,omitempty"`   // a request that a fallback pool served also matches the original pool
 	Backend     string        `json:"backend,omitempty"` // the id or address of the last backend, or of the backend that caused a retry
 	Statuses    []StatusRange `json:"statuses,omitempty"`
 	Classes     []string      `json:"classes,omitempty"` // values of proxy.Class
@@ -46,8 +46,8 @@ func (f *Filter) matches(e *proxy.Entry) bool {
 // matchesOutcome checks only the fields that an entry has before the request's headers are copied into it.
 func (f *Filter) matchesOutcome(e *proxy.Entry) bool {
 	return equalIfSet(f.Route, e.Route) && equalIfSet(f.Stream, e.Stream) && equalIfSet(f.Frontend, e.Frontend) &&
-		f.matchesBackend(e) &&
-		containsIfSet(f.Pools, e.Pool) && containsIfSet(f.Classes, string(e.Class())) && containsIfSet(f.Results, e.Result.String()) &&
+		f.matchesBackend(e) && (containsIfSet(f.Pools, e.Pool) || slices.Contains(f.Pools, e.FallbackFrom)) &&
+		containsIfSet(f.Classes, string(e.Class())) && containsIfSet(f.Results, e.Result.String()) &&
 		f.matchesStatus(e.Status) && (f.MinDuration == 0 || e.Duration >= f.MinDuration) &&
 		(!f.Client.IsValid() || f.Client.Contains(e.Client.Unmap().WithZone("")))
 }

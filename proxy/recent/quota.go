@@ -13,8 +13,7 @@ const (
 	reservedRate = 2    // for each group, even if totalRate is exhausted
 )
 
-// quota limits the rate at which requests are retained, without locks or allocations. Groups whose keys have the same
-// hash share a counter.
+// quota limits the rate at which requests are retained, without locks or allocations.
 type quota struct {
 	seed   maphash.Seed
 	total  window
@@ -26,12 +25,22 @@ func newQuota() *quota { return &quota{seed: maphash.MakeSeed()} }
 // allow reports whether a request of the group may be retained at the given time, and counts the request.
 func (q *quota) allow(key groupKey, now time.Time) bool {
 	second := uint32(now.Unix())
-	n, ok := q.groups[maphash.Comparable(q.seed, key)%uint64(len(q.groups))].take(second, groupRate)
+	n, ok := q.windowOf(key, second).take(second, groupRate)
 	if !ok || n <= reservedRate {
 		return ok
 	}
 	_, ok = q.total.take(second, totalRate)
 	return ok
+}
+
+// windowOf returns the counter of a group. Groups with the same hash share a counter. The hash changes every second, so
+// that a flood in one group cannot keep suppressing another group.
+func (q *quota) windowOf(key groupKey, second uint32) *window {
+	type timedKey struct {
+		groupKey
+		second uint32
+	}
+	return &q.groups[maphash.Comparable(q.seed, timedKey{key, second})%uint64(len(q.groups))]
 }
 
 // window counts the events of one second. The upper 32 bits hold the Unix time, and the lower 32 bits hold the count.

@@ -54,6 +54,8 @@ type Result struct {
 	Requests []api.Request `json:"requests"`
 	// Dropped is the number of requests that a tail has lost since the previous query because its buffer was full.
 	Dropped uint64 `json:"dropped,omitempty"`
+	// Started reports whether this query started the tail, so that earlier requests were not buffered.
+	Started bool `json:"started,omitempty"`
 }
 
 // ErrTooManyTails is returned by Log.Query if the node cannot start another tail.
@@ -70,10 +72,11 @@ func (l *Log) Query(q Query) (Result, error) {
 	case q.End:
 		l.endTail(q.Tail)
 	default:
-		t, err := l.renewTail(q.Tail, q.Filter)
+		t, started, err := l.renewTail(q.Tail, q.Filter)
 		if err != nil {
 			return out, err
 		}
+		out.Started = started
 		entries, out.Dropped = t.take()
 	}
 	for _, e := range entries {

@@ -121,3 +121,31 @@ func TestLog_tail(t *testing.T) {
 		}
 	})
 }
+
+func TestQuota_collisionIsTemporary(t *testing.T) {
+	t.Parallel()
+	q, noisy, quiet := newQuota(), groupKey{route: "noisy"}, groupKey{}
+	for i := 0; quiet.route == "" || q.windowOf(quiet, 0) != q.windowOf(noisy, 0); i++ {
+		quiet.route = strconv.Itoa(i)
+	}
+	for second := range int64(5) {
+		for range groupRate {
+			q.allow(noisy, time.Unix(second, 0))
+		}
+		if q.allow(quiet, time.Unix(second, 0)) {
+			return
+		}
+	}
+	t.Error("a flood in one group suppresses another group for five seconds")
+}
+
+func TestLog_fallbackPool(t *testing.T) {
+	t.Parallel()
+	l := New("n1")
+	offer(l, proxy.Entry{Status: 500, Pool: "sorry", FallbackFrom: "web"})
+	for pool, want := range map[string]int{"web": 1, "sorry": 1, "blog": 0} {
+		if got := query(t, l, Query{Filter: Filter{Pools: []string{pool}}}).Requests; len(got) != want {
+			t.Errorf("pool %s has %d requests, want %d", pool, len(got), want)
+		}
+	}
+}

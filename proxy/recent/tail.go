@@ -88,20 +88,20 @@ func (t *tail) take() (entries []*proxy.Entry, dropped uint64) {
 }
 
 // renewTail extends the lease of a tail, or starts the tail if it is not running.
-func (l *Log) renewTail(id string, f Filter) (*tail, error) {
+func (l *Log) renewTail(id string, f Filter) (t *tail, started bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	tails := l.runningTails()
 	if i := slices.IndexFunc(tails, func(t *tail) bool { return t.id == id }); i >= 0 {
 		tails[i].lease.Reset(tailLease)
-		return tails[i], nil
+		return tails[i], false, nil
 	}
 	if len(tails) >= maxTails {
-		return nil, ErrTooManyTails
+		return nil, false, ErrTooManyTails
 	}
-	t := &tail{id: id, filter: f, buffer: make(chan *proxy.Entry, tailBuffer), lease: time.AfterFunc(tailLease, func() { l.endTail(id) })}
+	t = &tail{id: id, filter: f, buffer: make(chan *proxy.Entry, tailBuffer), lease: time.AfterFunc(tailLease, func() { l.endTail(id) })}
 	l.tails.Store(new(append(slices.Clip(tails), t)))
-	return t, nil
+	return t, true, nil
 }
 
 // endTail stops a tail. It does nothing if the tail is not running.

@@ -50,6 +50,14 @@ func (t *Target) inherit(first *Target) {
 // First returns the pool that the route originally selected, before any fallback.
 func (m *Match) First() string { return m.first.Pool }
 
+// FallbackFrom returns the pool that the route originally selected if m has switched to a fallback pool, and "" otherwise.
+func (m *Match) FallbackFrom() string {
+	if m.first == nil || m.first == m.Target {
+		return ""
+	}
+	return m.first.Pool
+}
+
 // Reserve reports whether the matched group has backup backends or a fallback pool that Spill could switch to.
 func (m *Match) Reserve() bool { return m.Group.reserve }
 

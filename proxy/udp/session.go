@@ -206,7 +206,7 @@ func (s *session) finish(r result) {
 	}
 	e := proxy.Entry{
 		Start: s.start, Duration: time.Since(s.start), Client: s.conn.Client, Proto: "UDP", Stream: s.spec.ID, Pool: s.exchange.Group.Pool,
-		Result: r.kind, Reason: r.reason, Attempts: s.exchange.Attempts(), BytesIn: o.BytesIn, BytesOut: o.BytesOut,
+		Result: r.kind, Reason: r.reason, Attempts: s.exchange.Attempts(), BytesIn: o.BytesIn, BytesOut: o.BytesOut, FallbackFrom: s.exchange.FallbackFrom(),
 	}
 	if s.attempt.Upstream != nil && s.spec.Responses != 0 {
 		e.Backend, e.Address = s.attempt.Upstream.ID(), s.backendAddress()
