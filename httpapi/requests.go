@@ -38,12 +38,29 @@ func listRequests(c *call) (response, error) {
 	if given {
 		limit = int(n)
 	}
-	results, missing := c.s.cfg.Requests.Query(c.r.Context(), recent.Query{Filter: f, Limit: limit + 1}) // the extra request shows whether there are more
+	results, missing := c.queryRequests(recent.Query{Filter: f, Limit: limit + 1}) // the extra request shows whether there are more
+	if len(results)+len(missing) == 0 {
+		return response{}, unknownNodeParam(f.Node)
+	}
 	all := c.caller.mergeRequests(results)
 	slices.Reverse(all)
 	return response{body: api.Requests{
 		Requests: all[:min(limit, len(all))], More: len(all) > limit, Redacted: !c.caller.seesClients(), Missing: append([]api.MissingNode{}, missing...),
 	}}, nil
+}
+
+// queryRequests sends q to the nodes. If q's filter selects one node, the results and the missing nodes omit all others.
+func (c *call) queryRequests(q recent.Query) ([]recent.Result, []api.MissingNode) {
+	results, missing := c.s.cfg.Requests.Query(c.r.Context(), q)
+	if node := q.Filter.Node; node != "" {
+		results = slices.DeleteFunc(results, func(r recent.Result) bool { return r.Node != node })
+		missing = slices.DeleteFunc(missing, func(m api.MissingNode) bool { return m.Node != node })
+	}
+	return results, missing
+}
+
+func unknownNodeParam(node string) error {
+	return badParam("node", "must be the id of a node in the cluster, got %q", node)
 }
 
 // seesClients reports whether the principal may see the client addresses, paths and user names of requests.

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,7 +38,7 @@ func (c *call) requestFilter() (f recent.Filter, err error) {
 		}
 	}
 	f = recent.Filter{
-		Route: p.get("route"), Stream: p.get("stream"), Frontend: p.get("frontend"), Backend: p.get("backend"), Host: p.get("host"),
+		Route: p.get("route"), Stream: p.get("stream"), Frontend: p.get("frontend"), Backend: backendFilter(p.get("backend")), Host: p.get("host"),
 		Node: p.get("node"), Path: p.get("path"), RequestID: p.get("request_id"), TraceID: strings.ToLower(p.get("trace_id")),
 	}
 	if f.Pools, err = c.authorizeRequestFilter(); err != nil {
@@ -45,6 +46,9 @@ func (c *call) requestFilter() (f recent.Filter, err error) {
 	}
 	if f.Path != "" && (f.Path[0] != '/' || strings.Contains(f.Path, "?")) {
 		return f, badParam("path", "must begin with / and have no query string, got %q", f.Path)
+	}
+	if strings.ContainsAny(f.Host, "/*") {
+		return f, badParam("host", "must be a host name without a scheme, path or wildcard, got %q", f.Host)
 	}
 	if f.Client, err = p.prefix("client"); err != nil {
 		return f, err
@@ -63,6 +67,30 @@ func (c *call) requestFilter() (f recent.Filter, err error) {
 	}
 	f.Classes, err = c.listParam("outcome", api.RequestOutcomes()...)
 	return f, err
+}
+
+// backendFilter applies recordedAddress to each item of a comma-separated list.
+func backendFilter(list string) string {
+	items := strings.Split(list, ",")
+	for i, item := range items {
+		items[i] = recordedAddress(item)
+	}
+	return strings.Join(items, ",")
+}
+
+// recordedAddress converts a backend address in URL form to the host and port that requests record. It returns an id or
+// any other address unchanged.
+func recordedAddress(backend string) string {
+	u, err := url.Parse(backend)
+	switch {
+	case err != nil || u.Host == "":
+		return backend
+	case u.Port() != "":
+		return u.Host
+	case u.Scheme == "https":
+		return u.Host + ":443"
+	}
+	return u.Host + ":80"
 }
 
 // authorizeRequestFilter rejects a filter that would reveal data that the caller may not see. It returns the pools to

@@ -27,9 +27,12 @@ func tailRequests(c *call) (response, error) {
 		return response{}, &failure{status: http.StatusServiceUnavailable, code: api.CodeBusy, detail: c.s.streams.rejectionReason()}
 	}
 	t := &requestTail{c: c, query: recent.Query{Filter: f, Tail: newUUID()}}
-	results, missing := c.s.cfg.Requests.Query(c.r.Context(), t.query)
-	if len(results) == 0 && len(missing) > 0 {
+	results, missing := c.queryRequests(t.query)
+	if len(results) == 0 {
 		t.end()
+		if len(missing) == 0 {
+			return response{}, unknownNodeParam(f.Node)
+		}
 		return response{}, &failure{status: http.StatusServiceUnavailable, code: api.CodeBusy, detail: "no node can start the tail: " + missing[0].Reason}
 	}
 	start := api.TailStart{Node: c.s.cfg.NodeID, Nodes: []string{}, Redacted: !c.caller.seesClients()}
@@ -65,7 +68,7 @@ func (t *requestTail) stream(events []event) {
 		}
 		select {
 		case <-poll.C:
-			events = t.eventsOf(c.s.cfg.Requests.Query(ctx, t.query))
+			events = t.eventsOf(t.poll())
 		case <-beat.C:
 			events = []event{{}}
 		case <-c.s.streams.done:
@@ -78,6 +81,18 @@ func (t *requestTail) stream(events []event) {
 			return
 		}
 	}
+}
+
+// poll collects the requests that the nodes have buffered. A node that had to start the tail again, because the node
+// restarted or the lease expired, is reported as missing for this poll.
+func (t *requestTail) poll() ([]recent.Result, []api.MissingNode) {
+	results, missing := t.c.queryRequests(t.query)
+	for _, r := range results {
+		if r.Started && !slices.ContainsFunc(t.missing, func(m api.MissingNode) bool { return m.Node == r.Node }) {
+			missing = append(missing, api.MissingNode{Node: r.Node, Reason: "the node has just started, or the tail was read too slowly"})
+		}
+	}
+	return results, missing
 }
 
 func endEvent(reason string) []event {

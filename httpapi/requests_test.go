@@ -14,6 +14,7 @@ import (
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -62,13 +63,13 @@ func TestRequests_filters(t *testing.T) {
 		"backend=b2": "d", "backend=b1": "da", "backend=10.0.0.1:80&outcome=failed": "a", "host=shop.example": "a", "host=shop.example:443": "",
 		"path=/cart": "a", "client=192.0.2.7": "a", "client=::ffff:192.0.2.7": "a", "client=2001:db8::/32": "b", "outcome=rejected,retried": "dcb",
 		"result=no_route": "b", "min_duration=1s": "d", "since=10m": "dcb", "request_id=b": "b", "trace_id=ABC": "a", "stream=db": "",
-		"node=n1": "dcba", "node=n2": "",
+		"node=n1": "dcba", "backend=http://10.0.0.1": "da", "backend=https://10.0.0.1:80/app": "da", "backend=https://10.0.0.1": "",
 	} {
 		if out, got := h.requests(query); got != want || out.More != (query == "limit=2") {
 			t.Errorf("GET /requests?%s = %q, more %t, want %q", query, got, out.More, want)
 		}
 	}
-	for _, query := range []string{"status=5x", "status=42", "status=10xx", "route=", "client=me", "path=cart", "path=/a%3Fb", "outcome=bad", "result=bad", "since=-1s", "min_duration=5", "limit=0"} {
+	for _, query := range []string{"status=5x", "status=42", "status=10xx", "route=", "client=me", "path=cart", "path=/a%3Fb", "outcome=bad", "result=bad", "since=-1s", "min_duration=5", "limit=0", "node=n2", "host=*.example", "host=http://a"} {
 		name, _, _ := strings.Cut(query, "=")
 		if r := h.do(http.MethodGet, "/requests?"+query, "").want(http.StatusBadRequest); !strings.Contains(r.body, `parameter \"`+name) {
 			t.Errorf("GET /requests?%s = %s, want an error that names the parameter", query, r.body)
@@ -146,4 +147,26 @@ func TestTail(t *testing.T) {
 	if h.fake.Requests.Tailed() {
 		t.Error("the node still collects requests after all tails have ended")
 	}
+}
+
+func TestRequests_nodeFilter(t *testing.T) {
+	t.Parallel()
+	h := newRequestsHarness(t)
+	h.fake.Update(func(f *apitest.Fake) { f.Nodes = append(f.Nodes, httpapi.Member{ID: "n2", Status: "dead"}) })
+	if out, ids := h.requests("node=n1"); ids != "dcba" || len(out.Missing) != 0 {
+		t.Errorf("node n1 has the requests %q and the missing nodes %v, want all requests and no missing node", ids, out.Missing)
+	}
+	if out, ids := h.requests("node=n2"); ids != "" || len(out.Missing) != 1 {
+		t.Errorf("node n2 has the requests %q and the missing nodes %v, want only a missing node", ids, out.Missing)
+	}
+	h.do(http.MethodGet, "/requests/tail?node=n3", "").want(http.StatusBadRequest)
+}
+
+func TestTail_reportsRestart(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	tail := h.tail("", h.token("v", state.RoleViewer, ""))
+	h.fake.Update(func(f *apitest.Fake) { f.Requests = recent.New("n1") })
+	tail.want(api.EventMissing, "", "the node has just started")
+	tail.want(api.EventMissing, "", `{"missing":[]}`)
 }

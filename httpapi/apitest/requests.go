@@ -16,7 +16,10 @@ func (r requests) Query(ctx context.Context, q recent.Query) ([]recent.Result, [
 	for _, id := range dead {
 		missing = append(missing, api.MissingNode{Node: id, Reason: "the node is down"})
 	}
-	result, err := r.f.Requests.Query(q)
+	r.f.mu.Lock()
+	log := r.f.Requests
+	r.f.mu.Unlock()
+	result, err := log.Query(q)
 	if err != nil {
 		return nil, append([]api.MissingNode{{Node: result.Node, Reason: err.Error()}}, missing...)
 	}
