@@ -270,6 +270,8 @@ func (k *call) classify(resp *Response) verdict {
 	case gateway:
 		e.kind = ErrUnreachable
 		return tryNext
+	case predatesRequests(e):
+		return tryNext
 	case errors.Is(e, ErrUnreachable), e.Problem.Code == api.CodeIndexNotReached, e.Problem.Code == api.CodeNotReady:
 		return tryNext
 	}

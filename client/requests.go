@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -53,6 +54,13 @@ func (c *Client) Requests(ctx context.Context, f RequestFilter, limit int) (api.
 	}
 	out, _, err := callFor[api.Requests](ctx, c, Request{Method: http.MethodGet, Path: "/requests", Query: q})
 	return out, err
+}
+
+// predatesRequests reports whether err comes from a node that is too old to report requests. Another node of the same
+// cluster may already be upgraded.
+func predatesRequests(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Status == http.StatusNotFound && (e.Path == "/requests" || e.Path == "/requests/tail")
 }
 
 // TailEvent is one event of a tail. Exactly one field is set.

@@ -32,9 +32,15 @@ type eventStream struct {
 // run calls follow once per node, in turn, and passes its errors to report. It returns when ctx is done, follow returns
 // errStopped or a permanent error, or report returns false.
 func (s *eventStream) run(ctx context.Context, follow func() error, report func(error) bool) {
+	tooOld := 0                                 // the number of consecutive nodes that do not have the endpoint
 	for short := 1; ctx.Err() == nil; short++ { // short counts consecutive streams that ended quickly
 		began := time.Now()
 		err := follow()
+		if !predatesRequests(err) {
+			tooOld = 0
+		} else if tooOld++; tooOld < len(s.c.cfg.URLs) {
+			err = nil
+		}
 		switch {
 		case errors.Is(err, errStopped), ctx.Err() != nil:
 			return

@@ -83,6 +83,9 @@ func (a *app) showRequests(ctx context.Context, f client.RequestFilter, limit in
 		return err
 	}
 	a.noteMissingNodes(out.Missing)
+	if len(out.Requests) == 0 {
+		a.noteUnknownObjects(ctx, f)
+	}
 	if len(out.Requests) == 0 && f.RequestID != "" {
 		return &hintedError{notFoundError("recent request", f.RequestID), "nodes retain only failed and slow requests, until newer ones replace them; use `lbctl tail` to see all requests live"}
 	}
@@ -104,12 +107,25 @@ func (a *app) showRequests(ctx context.Context, f client.RequestFilter, limit in
 
 const redactedNote = "clients and paths are hidden, because they require the operator role"
 
-// withVersionHint explains the 404 response of a node that is too old to report requests.
+// withVersionHint explains the 404 response of a node that is too old to report requests. The result does not wrap
+// the response, because exit code 3 would mean that a request was not found.
 func withVersionHint(err error) error {
 	if errors.Is(err, client.ErrNotFound) {
-		return &hintedError{err, "this node runs a version before 0.3.0; select a newer node with --api"}
+		return &hintedError{errors.New("the node runs a version before 0.3.0, which does not report requests"), "upgrade the node, or select a newer node with --api"}
 	}
 	return err
+}
+
+// noteUnknownObjects warns if a filter names an object that does not exist. This is not an error, because a deleted object
+// may still have recent requests, and a tail may wait for a new object.
+func (a *app) noteUnknownObjects(ctx context.Context, f client.RequestFilter) {
+	for _, o := range []struct{ kind, ids string }{{"route", f.Route}, {"stream", f.Stream}, {"frontend", f.Frontend}, {"pool", f.Pool}} {
+		for id := range strings.FieldsFuncSeq(o.ids, func(r rune) bool { return r == ',' }) {
+			if _, err := a.get(ctx, client.Path(o.kind+"s", id), nil); errors.Is(err, client.ErrNotFound) {
+				a.notef("there is no %s %q; run `lbctl show %ss` to list them", o.kind, id, o.kind)
+			}
+		}
+	}
 }
 
 func (a *app) noteMissingNodes(missing []api.MissingNode) {

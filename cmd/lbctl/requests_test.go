@@ -108,8 +108,43 @@ func TestRequests_oldNode(t *testing.T) {
 	w := newWorld(t)
 	w.env = []string{envAPI + "=" + srv.URL}
 	for _, line := range []string{"lbctl tail", "lbctl show requests"} {
-		if got := w.line(line); got.code != exitNotFound || !strings.Contains(got.stderr, "before 0.3.0") {
+		if got := w.line(line); got.code != exitOther || !strings.Contains(got.stderr, "before 0.3.0") {
 			t.Errorf("%s: %+v", line, got)
+		}
+	}
+	upgraded := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/requests" {
+			fmt.Fprint(w, `{"requests":[{"node":"n2"}]}`)
+			return
+		}
+		w.Header().Set("Content-Type", api.ContentEvents)
+		fmt.Fprint(w, "event: request\ndata: {\"node\":\"n2\"}\n\n")
+	}))
+	defer upgraded.Close()
+	w.env = []string{envAPI + "=" + srv.URL + "," + upgraded.URL}
+	for _, line := range []string{"lbctl tail --count 1", "lbctl show requests"} {
+		if got := w.line(line); got.code != exitDone || !strings.Contains(got.stdout, "n2") {
+			t.Errorf("%s with an upgraded second node: %+v", line, got)
+		}
+	}
+}
+
+func TestTail_unknownRoute(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *world) {
+		w.must("lbctl add backend 10.0.0.1:80 --pool web")
+		if got := w.must("lbctl tail --route shpo --pool web --timeout 1s"); !strings.Contains(got.stderr, `there is no route "shpo"`) || strings.Contains(got.stderr, "no pool") {
+			t.Errorf("stderr = %q, want a note about the route only", got.stderr)
+		}
+	})
+}
+
+func TestSummarizeRequest_notCausedByPool(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []string{"auth_unavailable", "fenced", "not_ready"} {
+		r := api.Request{Outcome: api.RequestFailed, Status: 503, Result: "no_backend", Reason: reason}
+		if summary, cause := summarizeRequest(r), requestCause(r); strings.Contains(summary, "pool") || cause != reason {
+			t.Errorf("%s has the summary %q and the cause %q", reason, summary, cause)
 		}
 	}
 }

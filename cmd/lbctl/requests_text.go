@@ -82,6 +82,8 @@ func requestCause(r api.Request) string {
 	switch {
 	case r.Outcome == api.RequestOK:
 		return ""
+	case r.Result == "no_backend" && r.Reason != "": // this kind also counts auth_unavailable, fenced and not_ready
+		return r.Reason
 	case r.Result != api.RequestOK:
 		return r.Result
 	case r.Status >= http.StatusBadRequest && r.Attempts > 0:
@@ -129,7 +131,7 @@ func (a *app) describeRequest(r api.Request) {
 // summarizeRequest returns a sentence that says how a request ended and which party caused the result.
 func summarizeRequest(r api.Request) string {
 	backend := "backend " + requestBackend(r)
-	cause := firstOf(r.Error, explainResult(r.Result), r.Reason, r.Result)
+	cause := firstOf(r.Error, explainCause(r.Reason), explainCause(r.Result), r.Reason, r.Result)
 	switch {
 	case r.Outcome == api.RequestAborted:
 		return "The client disconnected or timed out after " + requestDuration(r.DurationMS) + "."
@@ -149,16 +151,20 @@ func summarizeRequest(r api.Request) string {
 	return "The request to " + backend + " failed: " + cause + "."
 }
 
-// explainResult describes the error kinds for which lbnode records no error text. It returns "" for other kinds.
-func explainResult(result string) string {
+// explainCause describes the error codes and error kinds for which a request may have no error text. It returns "" for
+// other values.
+func explainCause(cause string) string {
 	return map[string]string{
-		"no_route":     "no route matched",
-		"no_backend":   "the pool had no usable backend",
-		"queue_full":   "all backends were at their connection limit",
-		"rate_limited": "the client exceeded a rate limit",
-		"denied":       "access was denied",
-		"unauthorized": "the client did not send valid credentials",
-		"too_large":    "the request exceeded a size limit",
-		"maintenance":  "the site was in maintenance mode",
-	}[result]
+		"auth_unavailable": "the authentication service or the token issuer was unavailable",
+		"fenced":           "the node had lost contact with the cluster",
+		"not_ready":        "the node had no configuration yet",
+		"no_route":         "no route matched",
+		"no_backend":       "the pool had no usable backend",
+		"queue_full":       "all backends were at their connection limit",
+		"rate_limited":     "the client exceeded a rate limit",
+		"denied":           "access was denied",
+		"unauthorized":     "the client did not send valid credentials",
+		"too_large":        "the request exceeded a size limit",
+		"maintenance":      "the site was in maintenance mode",
+	}[cause]
 }

@@ -69,6 +69,9 @@ func (t *tailer) follow(ctx context.Context, f client.RequestFilter, limit int) 
 			t.lost, lastErr = true, err
 			continue
 		}
+		if e.Start != nil && !t.started {
+			t.noteUnknownObjects(ctx, f)
+		}
 		if err := t.print(e); err != nil {
 			return err
 		}
