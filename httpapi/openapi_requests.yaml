@@ -8,11 +8,11 @@
       The viewer role does not see clients, paths or users. A token that is restricted to pools sees only their requests.
     parameters:
       - &node {name: node, in: query, schema: {type: string}, description: "The id of the node that served the request."}
-      - &route {name: route, in: query, schema: {type: string}, description: "The id of a route."}
+      - &route {name: route, in: query, schema: {type: string}, description: "Comma-separated route ids."}
       - &stream {name: stream, in: query, schema: {type: string}, description: "The id of a stream."}
       - &frontend {name: frontend, in: query, schema: {type: string}, description: "The id of a frontend."}
       - &pool {name: pool, in: query, schema: {type: string}, description: "The id of a pool."}
-      - &backend {name: backend, in: query, schema: {type: string}, description: "The id or address of the last backend that was tried, or of the backend that caused a retry."}
+      - &backend {name: backend, in: query, schema: {type: string}, description: "Comma-separated backend ids or addresses. They match the last backend that was tried, and the backend that caused a retry."}
       - &host {name: host, in: query, schema: {type: string}, description: "A host name. Without a port, it matches every port."}
       - &path {name: path, in: query, schema: {type: string}, description: "A path prefix. It requires the operator role."}
       - &client {name: client, in: query, schema: {type: string}, description: "An IP address or CIDR prefix. It requires the operator role."}

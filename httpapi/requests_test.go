@@ -64,6 +64,7 @@ func TestRequests_filters(t *testing.T) {
 		"path=/cart": "a", "client=192.0.2.7": "a", "client=::ffff:192.0.2.7": "a", "client=2001:db8::/32": "b", "outcome=rejected,retried": "dcb",
 		"result=no_route": "b", "min_duration=1s": "d", "since=10m": "dcb", "request_id=b": "b", "trace_id=ABC": "a", "stream=db": "",
 		"node=n1": "dcba", "backend=http://10.0.0.1": "da", "backend=https://10.0.0.1:80/app": "da", "backend=https://10.0.0.1": "",
+		"route=api,shop": "dca", "route=api,": "c", "backend=b0,b2": "d", "backend=10.0.0.9:80,10.0.0.1:80": "da",
 	} {
 		if out, got := h.requests(query); got != want || out.More != (query == "limit=2") {
 			t.Errorf("GET /requests?%s = %q, more %t, want %q", query, got, out.More, want)

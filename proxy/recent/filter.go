@@ -12,12 +12,12 @@ import (
 // Filter selects the requests that match all of its fields. An empty field matches every request, and a list matches if
 // any of its items does.
 type Filter struct {
-	Node        string        `json:"node,omitempty"` // checked by Log.Query, because an entry does not name its node
-	Route       string        `json:"route,omitempty"`
+	Node        string        `json:"node,omitempty"`  // checked by Log.Query, because an entry does not name its node
+	Route       string        `json:"route,omitempty"` // comma-separated ids
 	Stream      string        `json:"stream,omitempty"`
 	Frontend    string        `json:"frontend,omitempty"`
 	Pools       []string      `json:"pools,omitempty"`   // a request that a fallback pool served also matches the original pool
-	Backend     string        `json:"backend,omitempty"` // the id or address of the last backend, or of the backend that caused a retry
+	Backend     string        `json:"backend,omitempty"` // comma-separated ids or addresses; matches the last backend and the backend that caused a retry
 	Statuses    []StatusRange `json:"statuses,omitempty"`
 	Classes     []string      `json:"classes,omitempty"` // values of proxy.Class
 	Results     []string      `json:"results,omitempty"` // names of stats.Kind values
@@ -45,8 +45,9 @@ func (f *Filter) matches(e *proxy.Entry) bool {
 
 // matchesOutcome checks only the fields that an entry has before the request's headers are copied into it.
 func (f *Filter) matchesOutcome(e *proxy.Entry) bool {
-	return equalIfSet(f.Route, e.Route) && equalIfSet(f.Stream, e.Stream) && equalIfSet(f.Frontend, e.Frontend) &&
-		f.matchesBackend(e) && (containsIfSet(f.Pools, e.Pool) || slices.Contains(f.Pools, e.FallbackFrom)) &&
+	return listsIfSet(f.Route, e.Route) && equalIfSet(f.Stream, e.Stream) && equalIfSet(f.Frontend, e.Frontend) &&
+		listsIfSet(f.Backend, e.Backend, e.Address, e.Retried.Backend, e.Retried.Address) &&
+		(containsIfSet(f.Pools, e.Pool) || slices.Contains(f.Pools, e.FallbackFrom)) &&
 		containsIfSet(f.Classes, string(e.Class())) && containsIfSet(f.Results, e.Result.String()) &&
 		f.matchesStatus(e.Status) && (f.MinDuration == 0 || e.Duration >= f.MinDuration) &&
 		(!f.Client.IsValid() || f.Client.Contains(e.Client.Unmap().WithZone("")))
@@ -57,12 +58,14 @@ func (f *Filter) needsHeaders() bool {
 	return f.Host != "" || f.Path != "" || f.RequestID != "" || f.TraceID != ""
 }
 
-func (f *Filter) matchesBackend(e *proxy.Entry) bool {
-	switch f.Backend {
-	case "", e.Backend, e.Address, e.Retried.Backend, e.Retried.Address:
-		return true
+// listsIfSet reports whether a comma-separated list is empty or contains one of the names.
+func listsIfSet(list string, names ...string) bool {
+	for item := range strings.SplitSeq(list, ",") {
+		if item != "" && slices.Contains(names, item) {
+			return true
+		}
 	}
-	return false
+	return list == ""
 }
 
 func (f *Filter) matchesStatus(status int) bool {
