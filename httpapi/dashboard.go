@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
@@ -80,6 +81,7 @@ func dashboardStatus(c *call) (response, error) {
 			counts[res.kind] = v.Len(res.kind)
 		}
 	}
+	counts[state.KindRollout] = len(slices.Collect(v.ActiveRollouts()))
 	var changed uint64
 	for ch := range v.ChangesBefore(0) {
 		changed = ch.Index
@@ -116,6 +118,9 @@ func dashboardObject(c *call) (response, error) {
 	c.addTraffic(string(res.kind), []*row{r})
 	r.complete()
 	out := map[string]any{"row": r}
+	if rollout, ok := o.(*state.Rollout); ok {
+		out["versions"] = versionsOf(v, rollout)
+	}
 	if b, ok := o.(*state.Backend); ok {
 		seen := []api.Observation{}
 		for _, o := range c.s.cfg.Runtime.Observations(id) {

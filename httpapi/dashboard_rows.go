@@ -20,6 +20,8 @@ const (
 	toneIdle = "idle"
 	toneWarn = "warn"
 	toneBad  = "bad"
+
+	toneAccent = "accent" // work in progress
 )
 
 // row is one line of a dashboard table. The column headings for Text, Detail, Number and Time depend on the kind; see
@@ -37,11 +39,12 @@ type row struct {
 	Time    time.Time `json:"time,omitzero"`
 	rowTraffic
 
-	Pool    string   `json:"pool,omitempty"`    // backends only
+	Pool    string   `json:"pool,omitempty"`    // backends and rollouts only
 	Backend string   `json:"backend,omitempty"` // meetings only
 	URL     string   `json:"url,omitempty"`     // the URL of a callback or site, or the TLS address of a node
-	Off     bool     `json:"off,omitempty"`     // backends only: true unless admin_state is "ready"
+	Off     bool     `json:"off,omitempty"`     // backends only: the backend is disabled, and no rollout is about to enable it
 	Pools   []string `json:"pools,omitempty"`   // routes, streams and sites only
+	Routes  []string `json:"routes,omitempty"`  // sites only: the routes whose traffic the row shows
 	Usable  int      `json:"usable,omitempty"`  // pools and sites only: the number of usable backends
 	Failing int      `json:"failing,omitempty"` // pools and sites only: the number of failing backends
 	Head    bool     `json:"head,omitempty"`    // the row is a pool heading in the backend table
@@ -140,6 +143,8 @@ func (m *rowMaker) object(o state.Object) *row {
 		m.route(r, o)
 	case *state.Stream:
 		m.stream(r, o)
+	case *state.Rollout:
+		fillRolloutRow(r, o)
 	default:
 		m.generic(r, resourceOf(o.Kind()).object(m.convert, o))
 	}
@@ -148,6 +153,8 @@ func (m *rowMaker) object(o state.Object) *row {
 
 func (m *rowMaker) backend(r *row, b *state.Backend) {
 	r.Pool, r.Text, r.Detail, r.Number, r.Off = b.Pool, b.Address, strings.Join(b.Tags, ", "), b.Weight, b.AdminState != state.AdminReady
+	canary := b.Canary.Rollout != "" && b.AdminState == state.AdminInit
+	r.Off = r.Off && !canary
 	if state.IsGeneratedID(b.ID) || strings.HasPrefix(b.ID, "site-") && strings.HasPrefix(b.ID, b.Pool+"_") { // POST /expose derives IDs from addresses
 		r.Name = strings.TrimPrefix(b.Address, "http://")
 	}
@@ -159,16 +166,22 @@ func (m *rowMaker) backend(r *row, b *state.Backend) {
 		r.setState(toneWarn, "leaving")
 	case b.Draining() && !b.Drained:
 		r.setState(toneWarn, "draining")
+	case r.Off && b.Replaced:
+		r.setState(toneIdle, "replaced")
 	case r.Off:
 		r.setState(toneIdle, "disabled")
 	case b.Verdict == state.VerdictDown:
 		r.setState(toneBad, "failing")
+	case canary && b.Canary.Share == 0:
+		r.setState(toneIdle, "waiting")
 	case rt.Ejected:
 		r.setState(toneWarn, "ejected")
 	case !against.None() && b.NodeState() == state.NodeInit:
 		r.setState(toneIdle, "checking")
 	case !against.None() || rt.Fenced != "":
 		r.setState(toneWarn, "excluded")
+	case canary:
+		r.setState(toneOK, "canary")
 	case b.Backup:
 		r.setState(toneOK, "backup")
 	default:

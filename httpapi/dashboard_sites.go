@@ -17,6 +17,9 @@ import (
 // anyHost is the name of the site that holds the routes without a host.
 const anyHost = "*"
 
+// maxRowRoutes limits the route IDs in a site's row. The dashboard finds the requests of a larger site by host name.
+const maxRowRoutes = 20
+
 // siteGroup is a group of host names that the dashboard shows as one site. Sites are not stored: each frontend with
 // hosts forms a site, and so do the hosts of a route that belong to no other site.
 type siteGroup struct {
@@ -233,6 +236,9 @@ func (m *siteMaker) site(s *siteGroup) *row {
 	var sum timeline.Sample
 	for _, route := range s.routes {
 		sum.Add(m.trafficIn(stats.Route).samples[route.ID])
+		if len(s.routes) <= maxRowRoutes {
+			r.Routes = append(r.Routes, route.ID)
+		}
 	}
 	r.rowTraffic = rowTrafficOf(&sum)
 	r.fillDetails = func() { r.URL, _ = m.entrance(s) }

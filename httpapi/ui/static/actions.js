@@ -31,9 +31,9 @@ export const bulkActions = (kind, ids, after) => [
   button('Remove', () => remove(kind, ids, after), { class: 'danger' }),
 ];
 
-// objectActions returns all actions for one object. label, if set, names the object instead of its id.
-export const objectActions = (kind, o, label) => [
-  kind === 'backend' && switchButton({ id: o.id, name: label, off: o.admin_state !== 'ready' }),
+// objectActions returns all actions for one object. The object's row provides its display name and whether it is disabled.
+export const objectActions = (kind, o, { name: label, off } = {}) => [
+  kind === 'backend' && switchButton({ id: o.id, name: label, off }),
   hasMaintenance(kind) && (o.maintenance.on ? button('End maintenance', () => endMaintenance(kind, [o.id])) : button('Start maintenance', () => beginMaintenance(kind, [o.id]))),
   kind === 'certificate' && o.issuers.length > 0 && button('Renew', () => propose({
     title: `Renew certificate ${o.id}?`, text: 'A new certificate is ordered now. The current one is served until the new one is issued.', action: 'Renew', done: `Requested a new certificate ${o.id}`, request: { what: 'renew', values: { id: o.id } },

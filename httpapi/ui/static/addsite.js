@@ -7,9 +7,7 @@ import { h } from './dom.js';
 import { withHashes } from './fields.js';
 import { capital } from './format.js';
 import { attempt } from './notices.js';
-import { address, alert } from './parts.js';
-
-const words = (text) => text.split(/[\s,]+/).filter(Boolean);
+import { address, alert, field, words } from './parts.js';
 
 // The JSON pointers of the errors that each control shows.
 const pointers = { hosts: /^\/hosts/, backends: /^\/backends/, issuer: /^\/issuer/, email: /^\/email/, user: /^\/frontend\/auth.*name$/, password: /^\/frontend\/auth.*hash$/ };
@@ -93,32 +91,29 @@ function editor(form, { changed, failure, forced, plan, submitted }) {
     if (name === 'issuer') Object.assign(form, { terms: '', agree: false }); // consent applies to one CA only
     changed();
   };
-  const field = (name, title, hint, control, attributes, ...children) => {
-    const errors = submitted || form.touched.has(name) ? failure?.errors.filter((e) => pointers[name].test(e.pointer)).map((e) => e.message) ?? [] : [];
-    const id = `site-${name}`;
-    return h('div', { class: `field ${control === 'textarea' ? 'whole' : ''}`, 'data-key': name }, h('label', { class: 'label', for: id }, title),
-      h(control, { id, name, autocomplete: 'off', spellcheck: 'false', autocapitalize: 'off', 'aria-describedby': `${id}-hint`, 'aria-invalid': errors.length > 0 && 'true', oninput: (e) => set(name, e.target.value), ...attributes }, children),
-      h('p', { id: `${id}-hint`, class: errors.length > 0 ? 'hint bad' : 'hint' }, errors.length > 0 ? capital(errors.join('; ')) : hint));
-  };
+  const input = (name, title, hint, control, attributes, ...children) => field({
+    id: `site-${name}`, title, hint, control, attributes: { name, oninput: (e) => set(name, e.target.value), ...attributes },
+    errors: submitted || form.touched.has(name) ? failure?.errors.filter((e) => pointers[name].test(e.pointer)) : [],
+  }, children);
   const option = (name, title, hint) => h('label', { class: 'option', 'data-key': `option ${name}` },
     h('input', { type: 'checkbox', checked: form[name], onchange: (e) => set(name, e.target.checked) }), h('span', {}, title), hint && h('small', { class: 'hint' }, hint));
   const group = (name, ...controls) => h('div', { class: 'controls within', 'data-key': `group ${name}` }, controls);
   const issuers = [['', form.editing ? 'Current issuer, or automatic' : 'Automatic'], ...Object.entries({ letsencrypt: 'Let’s Encrypt', local: 'The cluster’s own CA', ...Object.fromEntries(form.issuers.filter((id) => !['letsencrypt', 'local'].includes(id)).map((id) => [id, id])) })];
   return [
-    field('hosts', 'Names', 'The host names that clients use, separated by commas.', 'textarea', { rows: 1, placeholder: 'shop.example.com, www.shop.example.com' }, form.hosts),
-    field('backends', 'Servers', 'The address of each server that runs the site, separated by commas.', 'textarea', { rows: 1, placeholder: '10.0.1.15:8080, 10.0.1.16:8080' }, form.backends),
+    input('hosts', 'Names', 'The host names that clients use, separated by commas.', 'textarea', { rows: 1, placeholder: 'shop.example.com, www.shop.example.com' }, form.hosts),
+    input('backends', 'Servers', 'The address of each server that runs the site, separated by commas.', 'textarea', { rows: 1, placeholder: '10.0.1.15:8080, 10.0.1.16:8080' }, form.backends),
     plan && !failure && !form.editing && !plan.objects.some((o) => o.kind === 'route' && o.effect === 'created') && alert('warn', 'this site already exists. Its names and servers will be replaced by the ones above.'),
     option('https', 'Serve HTTPS', 'Gets and renews a certificate, and redirects HTTP to HTTPS.'),
     form.https && group('https',
-      field('issuer', 'Certificate from', 'Names such as .test and .internal use the cluster’s own CA.', 'select', {}, issuers.map(([value, text]) => h('option', { value, selected: value === form.issuer }, text))),
+      input('issuer', 'Certificate from', 'Names such as .test and .internal use the cluster’s own CA.', 'select', {}, issuers.map(([value, text]) => h('option', { value, selected: value === form.issuer }, text))),
       form.terms && [
-        field('email', 'Email', 'The CA uses it to contact you about your account.', 'input', { type: 'email', value: form.email }),
+        input('email', 'Email', 'The CA uses it to contact you about your account.', 'input', { type: 'email', value: form.email }),
         h('div', { class: 'field whole', 'data-key': 'terms' }, option('agree', 'I accept the CA’s terms of service', termsLink(form.terms))),
       ]),
     form.hasUsers ? option('login', 'Add a user', 'The site already requires a login.') : option('login', 'Require a login', 'Browsers ask for a user name and password.'),
     form.login && group('login',
-      field('user', 'User name', 'You can add more users later.', 'input', { value: form.user }),
-      field('password', 'Password', 'Only a hash is stored.', 'input', { type: 'password', autocomplete: 'new-password', value: form.password })),
+      input('user', 'User name', 'You can add more users later.', 'input', { value: form.user }),
+      input('password', 'Password', 'Only a hash is stored.', 'input', { type: 'password', autocomplete: 'new-password', value: form.password })),
   ];
 }
 

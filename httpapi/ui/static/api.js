@@ -58,13 +58,19 @@ const endpoints = {
   rollback: 'POST /history/{index}/rollback?force',
   explain: 'GET /explain?method&url&header&client_ip&node',
   watch: 'GET /watch?from&types',
+  requests: 'GET /requests?node&route&stream&frontend&pool&backend&host&path&client&status&outcome&result&min_duration&request_id&trace_id&since&limit',
+  tail: 'GET /requests/tail?node&route&stream&frontend&pool&backend&host&path&client&status&outcome&result&min_duration&request_id&trace_id',
+  pauseRollout: 'POST /rollouts/{id}/pause',
+  resumeRollout: 'POST /rollouts/{id}/resume',
+  promoteRollout: 'POST /rollouts/{id}/promote',
+  abortRollout: 'POST /rollouts/{id}/abort',
 };
 
 const root = new URL('../', document.baseURI);
 const readTimeout = 10_000;
 const writeTimeout = 120_000; // longer than the API's own time limit
 const fileTimeout = 1_200_000; // enough for the largest backup on a slow link
-const silence = 45_000; // watch timeout; the server sends a heartbeat every 15 s
+const silence = 45_000; // timeout of event streams; the server sends a heartbeat every 15 s
 
 // The token is stored only for the lifetime of the tab and is sent only in the Authorization header.
 const slot = 'lbnode-token';
@@ -154,9 +160,9 @@ export function newKey() {
   return Array.from(crypto.getRandomValues(new Uint8Array(16)), (b) => b.toString(16).padStart(2, '0')).join('');
 }
 
-// watch calls tell for each event after a log index, until the stream closes or fails. It parses the stream itself because
+// events calls tell for each server-sent event of an endpoint, until the stream closes or fails. It parses the stream itself because
 // EventSource cannot send a token.
-export async function watch(from, signal, tell) {
+export async function events(what, values, signal, tell) {
   const silent = new AbortController();
   let timer;
   const alive = () => {
@@ -165,7 +171,7 @@ export async function watch(from, signal, tell) {
   };
   alive();
   try {
-    const response = await send('watch', { from, types: 'config' }, { signal: AbortSignal.any([signal, silent.signal]) });
+    const response = await send(what, values, { signal: AbortSignal.any([signal, silent.signal]) });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let text = '';
     for (;;) {

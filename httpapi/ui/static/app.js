@@ -15,32 +15,36 @@ import { notices } from './notices.js';
 import { list, page, settings } from './objects.js';
 import { overview } from './overview.js';
 import { bar, button, empty, isAdmin, link, may, toneOf } from './parts.js';
+import { requests } from './requests.js';
+import { rollouts } from './rollouts.js';
 import { sites } from './sites.js';
 import { data, draw, redraw, start } from './store.js';
 
 const view = (name, title, show, kind) => ({ name, title, show, kind });
 const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(kind, id) : list(kind)), kind);
 const menu = {
-  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('route'), ofKind('pool'), ofKind('backend'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain)],
+  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('route'), ofKind('pool'), ofKind('backend'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain),
+    view('requests', 'Requests', requests), view('rollouts', 'Rollouts', rollouts, 'rollout')],
   'TLS and network': [ofKind('listener'), ofKind('certificate'), ofKind('issuer'), ofKind('network'), ofKind('vip'), ofKind('zone')],
   BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', () => list('callback'))],
   Cluster: [ofKind('token'), view('settings', 'Settings', settings), view('files', 'Import and backup', files)],
 };
 let menuOpen = false; // on narrow screens
 
-// place returns the view and object id selected by the URL fragment, such as #backends/users-v1.
+// place returns the view, object id and query selected by the URL fragment, such as #backends/users-v1 or #requests?route=shop.
 function place() {
-  const [name, id = ''] = location.hash.slice(1).split('/');
+  const [path, ...query] = location.hash.slice(1).split('?');
+  const [name, id = ''] = path.split('/');
   const unknown = view('', 'Not found', () => [bar('Not found'), empty(`There is no view ${location.hash}.`)]);
   try {
-    return { here: Object.values(menu).flat().find((v) => v.name === (name || 'overview')) ?? unknown, id: decodeURIComponent(id) };
+    return { here: Object.values(menu).flat().find((v) => v.name === (name || 'overview')) ?? unknown, id: decodeURIComponent(id), query: query.join('?') };
   } catch {
     return { here: unknown, id: '' };
   }
 }
 
 function paint() {
-  const { here, id } = place();
+  const { here, id, query } = place();
   const health = condition();
   const part = (name, ...children) => show(document.getElementById(name), children);
   document.title = [health.tone !== 'ok' && health.text, id, here.title, 'lbnode'].filter(Boolean).join(' · ');
@@ -51,7 +55,7 @@ function paint() {
   part('notices', data.status && notices(undoRequest));
   if (data.denied) part('main', signIn());
   else if (!data.status) part('main', empty(data.broken ? 'Retrying every two seconds.' : 'Loading…'));
-  else part('main', h('div', { 'data-key': `${here.name}/${id}`, class: 'view' }, here.show(id)));
+  else part('main', h('div', { 'data-key': `${here.name}/${id}`, class: 'view' }, here.show(id, query)));
 }
 
 // condition summarizes the cluster's health in one or two words.

@@ -1,6 +1,7 @@
 // Traffic charts for the cluster or one object. They share a time axis and a cursor.
 
 import { h, svg } from './dom.js';
+import { errorFilter, failures, failuresOf, requestsLink, statusFilter } from './failures.js';
 import { bytes, clock, count, label, ms, percent, rate } from './format.js';
 import { aside, button, card, empty, link, meter, simpleTable, waiting, without } from './parts.js';
 import { data, redraw, use } from './store.js';
@@ -30,7 +31,8 @@ const covered = (past) => (past.step > 5 ? 'last hour' : 'last 5 minutes');
 
 export const useChanges = () => use('changes', 'rows', { kind: 'change', limit: 20 }, data.status.changed);
 
-export function charts(kind, id = '') {
+// charts shows the traffic of an object. scope is the filter that selects the object's requests.
+export function charts(kind, id = '', scope = { [kind]: id }) {
   const slot = usePast(kind, id);
   const past = slot.answer;
   const changes = useChanges().answer?.rows ?? [];
@@ -38,8 +40,9 @@ export function charts(kind, id = '') {
   const change = time && changes.find((c) => Math.abs(Date.parse(c.time) - time) <= past.step * 1000);
   return card('Traffic', [
     without(past?.missing, 'Current traffic'), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
-    h('div', { class: 'chips aside' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
-  ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, (kind === 'stream' ? streamCharts : requestCharts(kind)).map((c) => chart(c, past, changes)), answers(past, kind)) : empty(`No traffic in the ${covered(past)}.`));
+    aside(requestsLink({ ...scope, live: '1' }, {}, 'Live requests')),
+    h('div', { class: 'chips' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
+  ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, (kind === 'stream' ? streamCharts : requestCharts(kind)).map((c) => chart(c, past, changes, scope)), answers(past, kind, scope)) : empty(`No traffic in the ${covered(past)}.`));
 }
 
 // scale returns a round upper bound for the values, whose half is also round.
@@ -57,7 +60,7 @@ function runs(values, gaps) {
   return all.filter((run) => run.length > 0);
 }
 
-function chart({ title, format, gaps, lines }, past, changes) {
+function chart({ title, format, gaps, lines }, past, changes, scope) {
   const steps = range.seconds / past.step - 1;
   const end = Date.parse(past.end);
   const values = (name) => (past.lines[name] ?? []).slice(0, steps + 1);
@@ -76,7 +79,7 @@ function chart({ title, format, gaps, lines }, past, changes) {
   const hover = (e) => point(((e.currentTarget.getBoundingClientRect().right - e.clientX) / e.currentTarget.clientWidth) * steps);
   const toneOf = (name, tone) => (values(name).some(Boolean) ? tone : 'idle');
   return h('div', { class: 'chart' },
-    h('h3', {}, title),
+    h('h3', {}, title, lines[0][0] === 'failed' && values('failed').some(Boolean) && requestsLink(failuresOf(scope), {}, 'Show failures')),
     h('p', { class: 'legend' }, lines.map(([name, text, tone], i) => (i === 0 || shown(name) !== '–') && h('span', {}, h('b', {}, shown(name)), ' ', h('i', { class: toneOf(name, tone) }), text))),
     h('div', { class: 'scale', 'aria-hidden': 'true' }, [format(top), format(top / 2), '0'].map((text) => h('span', {}, text))),
     h('div', {
@@ -94,26 +97,26 @@ function chart({ title, format, gaps, lines }, past, changes) {
 }
 
 // answers shows the counts by status code and kind of error.
-function answers(past, kind) {
+function answers(past, kind, scope) {
   const all = past.statuses.reduce((a, b) => a + b);
-  const line = (text, tone, n) => n > 0 && h('li', { 'data-key': text }, h('span', { class: 'cut', title: text }, text), meter([tone, Math.min(1, n / all)]), h('span', { class: 'number' }, count(n)), h('span', { class: 'number sub' }, all > 0 && percent(n / all)));
+  const line = (text, tone, n, filter) => n > 0 && h('li', { 'data-key': text }, h('span', { class: 'cut', title: text }, filter ? requestsLink(filter, {}, text) : text), meter([tone, Math.min(1, n / all)]), h('span', { class: 'number' }, count(n)), h('span', { class: 'number sub' }, all > 0 && percent(n / all)));
   const tones = ['bad', 'idle', 'ok', 'accent', 'warn', 'bad'];
   const ofClass = (c) => {
-    if (kind === 'stream') return line({ 1: 'Connected', 4: 'Refused', 5: 'Failed' }[c] ?? 'Closed early', c === 1 ? 'ok' : tones[c], past.statuses[c]);
+    if (kind === 'stream') return line({ 1: 'Connected', 4: 'Refused', 5: 'Failed' }[c] ?? 'Closed early', c === 1 ? 'ok' : tones[c], past.statuses[c], statusFilter(scope, c));
     const streams = c === 1 && ['node', 'pool', 'backend'].includes(kind) && data.status.counts.stream > 0; // a stream's connections count as 1xx
     const codes = Object.entries(past.codes).filter(([text]) => text.startsWith(c));
     const other = codes.reduce((left, [, n]) => left - n, past.statuses[c]);
-    return [...codes, [c === 0 ? 'No response' : streams ? 'Streams and 1xx' : `${codes.length > 0 ? 'Other ' : ''}${c}xx`, other]].map(([text, n]) => line(text, tones[c], n));
+    return [...codes, [c === 0 ? 'No response' : streams ? 'Streams and 1xx' : `${codes.length > 0 ? 'Other ' : ''}${c}xx`, other]].map(([text, n]) => line(text, tones[c], n, statusFilter(scope, c, /^\d{3}/.exec(text)?.[0])));
   };
   const errors = Object.entries(past.errors).sort((a, b) => b[1] - a[1]);
   return h('div', { class: 'tally' }, h('h3', {}, `Statuses and errors, ${covered(past)}`),
     all === 0 ? empty(kind === 'stream' ? 'No connection has ended.' : 'No requests.') : h('ul', {}, [1, 2, 3, 4, 5, 0].map(ofClass)),
-    errors.length > 0 && h('ul', {}, errors.map(([error, n]) => line(label(error), 'idle', n))));
+    errors.length > 0 && h('ul', {}, errors.map(([error, n]) => line(label(error), 'idle', n, errorFilter(scope, error)))));
 }
 
 // byNode shows an object's traffic per node, to reveal a node that performs worse than the others.
 export function byNode(kind, id) {
   const past = usePast(kind, id).answer;
   return past && card('Traffic by node', aside(covered(past)), simpleTable('Traffic by node', ['Node', ...(kind === 'stream' ? ['#Connections'] : ['#Requests', '#p95']), '#Failed'],
-    Object.entries(past.nodes).map(([node, t]) => [link('node', node), count(t.requests ?? 0), ...(kind === 'stream' ? [] : [ms(t.p95)]), t.failed ? h('span', { class: 'bad' }, percent(t.failed / t.requests)) : '–'])));
+    Object.entries(past.nodes).map(([node, t]) => [link('node', node), count(t.requests ?? 0), ...(kind === 'stream' ? [] : [ms(t.p95)]), t.failed ? failures({ [kind]: id, node }, percent(t.failed / t.requests)) : '–'])));
 }

@@ -13,7 +13,8 @@ const typingPause = 250; // delay before typed input is validated
 // trial is the option to roll a change back unless it is confirmed.
 export const trial = { label: 'Undo it unless I confirm', options: [['no', {}], ['within 1 minute', { confirm_within: '1m' }], ['within 5 minutes', { confirm_within: '5m' }], ['within 1 hour', { confirm_within: '1h' }]] };
 
-function modal(classes) {
+// modal adds an empty dialog to the page. The dialog is removed when it closes.
+export function modal(classes) {
   const dialog = h('dialog', { class: classes, 'aria-labelledby': 'question', onclose: () => dialog.remove() });
   document.body.append(dialog);
   return dialog;

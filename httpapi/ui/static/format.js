@@ -30,6 +30,9 @@ export function span(seconds) {
   return `${Math.floor(s / 86_400)} d ${Math.floor((s % 86_400) / 3600)} h`;
 }
 
+// duration shortens a duration from the API, such as 2m0s to 2m.
+export const duration = (text) => text.replace(/\.\d+s$/, 's').replace(/(\dm)0s$/, '$1').replace(/(\dh)0m$/, '$1');
+
 export const clock = (time) => new Date(time).toLocaleTimeString([], { hourCycle: 'h23' });
 
 // when formats a time of day, with the date if it is not today.

@@ -113,13 +113,13 @@ function rows(g, part) {
     h('table', { class: 'grid', 'aria-label': kinds[g.kind].title, 'aria-rowcount': part.length + 1, style: `--above:${part.offset * rowHeight()}px;--below:${below * rowHeight()}px` },
       h('thead', {}, h('tr', { 'aria-rowindex': 1 }, columns.map(head))),
       h('tbody', {}, part.rows.map((r, i) => h('tr', { 'data-key': `${r.head ? 'pool ' : ''}${r.id}${r.backend ? ` of ${r.detail}` : ''}`, 'aria-rowindex': part.offset + i + 2, class: r.head ? 'head' : g.ticked.has(r.id) && 'ticked' },
-        columns.map((c) => h('td', { class: c.class }, r.head ? poolCell(g, c, r) : c.cell(r))))))));
+        columns.map((c) => h('td', { class: c.class }, r.head ? poolCell(g, c, r) : c.cell(r, g.kind))))))));
 }
 
 function poolCell(g, c, r) {
   if (c.sort === 'id') return [button('', () => toggle(g.except, r.id), { class: 'fold', 'aria-label': `Backends of ${r.id}`, 'aria-expanded': String(!r.folded) }), link('pool', r.id)];
   if (c.sort === 'text') return usable(r);
-  return c.cell(r);
+  return c.cell(r, 'pool');
 }
 
 // shortGrid shows a few rows with selected columns and no actions.
@@ -127,5 +127,5 @@ export function shortGrid(kind, list, names) {
   const columns = kinds[kind].columns.filter((c) => names.includes(c.sort));
   return h('table', { class: 'grid short', 'aria-label': kinds[kind].title },
     h('thead', {}, h('tr', {}, columns.map((c) => h('th', { scope: 'col', class: c.class, style: c.width && `--width:${c.sort === 'id' ? '24%' : c.width}` }, c.head)))),
-    h('tbody', {}, list.map((r) => h('tr', { 'data-key': r.id }, columns.map((c) => h('td', { class: c.class }, c.cell(r)))))));
+    h('tbody', {}, list.map((r) => h('tr', { 'data-key': r.id }, columns.map((c) => h('td', { class: c.class }, c.cell(r, kind)))))));
 }

@@ -12,6 +12,8 @@ const pages = {
   nodes: 'runbooks/grow-cluster',
   history: 'guides/changes',
   explain: 'guides/troubleshooting',
+  requests: 'guides/requests',
+  rollouts: 'guides/deploy',
   streams: 'guides/streams',
   listeners: 'guides/listeners',
   certificates: 'guides/https',

@@ -41,7 +41,7 @@ export const undo = (index) => attempt(async () => {
   const since = leaving && (await ask('diff', { from: index })).objects.filter((o) => c.objects.some(({ kind, id }) => o.kind === kind && o.id === id));
   const force = leaving && since.every((o) => o.effect === 'deleted');
   propose({
-    title: `Undo change ${index}?`, text: `${capital(c.summary)}, by ${c.actor} at ${when(c.time)}.`, objects: c.objects.map(reversed),
+    title: `Undo change ${index}?`, text: `${capital(c.summary)}, by ${c.actor} at ${when(c.time)}.`, objects: c.objects.filter((o) => o.kind !== 'rollout').map(reversed),
     action: 'Undo', done: `Undid change ${index}`, request: { what: 'rollback', values: { index, force } }, insist: { changed_since: { values: { force: true }, action: 'Continue anyway' } },
   });
 });

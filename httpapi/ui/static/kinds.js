@@ -1,13 +1,14 @@
 // Per-kind settings: table columns, and the fields that the form shows first. Everything else comes from the API's schemas.
 
 import { h } from './dom.js';
+import { failures, scopeOf } from './failures.js';
 import { ago, count, ms, percent, rate, relative, when } from './format.js';
 import { isAdmin, link, may, meter, outside } from './parts.js';
 
 // sort is the name by which the API sorts a column. The class wide hides a column on phones, and wider also on tablets.
 const column = (sort, head, width, classes, cell) => ({ sort, head, width, class: classes, cell });
 const text = (sort, head, width, classes = 'wide') => column(sort, head, width, classes, (r) => h('span', { title: r[sort] }, r[sort]));
-const figure = (sort, head, classes, cell) => column(sort, head, ['p95', 'failed'].includes(sort) ? '76px' : '68px', `number ${classes}`, (r) => cell(r) || h('span', { class: 'sub' }, '–'));
+const figure = (sort, head, classes, cell) => column(sort, head, ['p95', 'failed'].includes(sort) ? '76px' : '68px', `number ${classes}`, (r, kind) => cell(r, kind) || h('span', { class: 'sub' }, '–'));
 // Phones have no room for the columns with the address and the failures, so both appear as a second line of other cells.
 const below = (text, tone = 'sub') => text && h('span', { class: `narrow ${tone}` }, text);
 const name = (kind, head, width = '18%') => column('id', head, width, 'name', (r) => [link(kind, r.id, r.name), below(r.name ? r.pool : r.text?.replace(/^http:\/\//, ''))]);
@@ -16,7 +17,16 @@ export const stateOf = (r) => r.state && h('span', { class: `state ${r.outlier &
 export const remark = (r) => (r.tone === 'bad' ? r.why : r.outlier) ?? r.why;
 export const usable = (r) => [meter(['ok', r.usable / r.number], ['bad', r.failing / r.number]), `${count(r.usable ?? 0)} of ${count(r.number)}`];
 
-const standing = (r) => [h('div', { class: 'reason' }, stateOf(r), ' ', h('span', { class: 'sub wide', title: remark(r) }, remark(r))), below(r.failed && `${percent(r.failed / r.requests)} errors`, 'bad')];
+// hasErrors reports whether a row's remark is an error rate.
+export const hasErrors = (r) => /\d % errors/.test(remark(r) ?? '');
+
+// linkedRemark returns a row's remark. An error rate links to the failed requests.
+export const linkedRemark = (kind, r) => (hasErrors(r) ? failures(scopeOf(kind, r), remark(r)) : remark(r));
+
+const standing = (r, kind) => [
+  h('div', { class: 'reason' }, stateOf(r), ' ', h('span', { class: 'sub wide', title: remark(r) }, linkedRemark(kind, r))),
+  below(r.failed && failures(scopeOf(kind, r), `${percent(r.failed / r.requests)} errors`), 'bad'),
+];
 
 const state = column('state', 'State', null, 'standing', standing);
 const expires = column('time', 'Expires', '130px', 'wide', (r) => (r.time ? h('time', { title: r.time }, relative(r.time)) : '–'));
@@ -26,13 +36,13 @@ const traffic = [
   figure('running', 'In flight', 'wider', (r) => r.running && count(r.running)),
   figure('rps', 'Req/s', '', (r) => r.rps && rate(r.rps)),
   figure('p95', 'p95', 'wide', (r) => r.p95 && ms(r.p95)),
-  figure('failed', 'Failed', 'wide', (r) => r.failed && h('span', { class: 'bad', title: `${count(r.failed)} of ${count(r.requests)} in the last minute` }, percent(r.failed / r.requests))),
+  figure('failed', 'Failed', 'wide', (r, kind) => r.failed && failures(scopeOf(kind, r), percent(r.failed / r.requests), `${count(r.failed)} of ${count(r.requests)} in the last minute`)),
 ];
 
 // The forms edit the account lists directly, so they omit the fields that add or remove single accounts.
 const accountEdits = ['auth/add/users', 'auth/add/keys', 'auth/remove/users', 'auth/remove/keys'];
 
-// A pageless kind has no detail page, so its row buttons are shown on phones too. A derived kind is not stored and cannot be edited.
+// A pageless kind has no detail page, so its row buttons are shown on phones too. A derived kind has no form and cannot be edited.
 // bbb marks the fields and columns that are shown only if the cluster uses BigBlueButton.
 export const kinds = {
   site: {
@@ -93,6 +103,10 @@ export const kinds = {
   token: {
     title: 'Tokens', first: ['id', 'role', 'description', 'expires_at', 'pools'], none: 'The first token must have the admin role. After that, every API request needs a token.',
     columns: [name('token', 'Token'), state, text('text', 'Role', '20%', ''), text('detail', 'Description', '28%'), expires],
+  },
+  rollout: {
+    title: 'Rollouts', derived: true, sort: '-time', none: 'A rollout replaces the backends of a pool with a new version. To start one, choose Deploy on the pool’s page.',
+    columns: [name('rollout', 'Rollout', '14%'), column('pool', 'Pool', '12%', 'wide', (r) => link('pool', r.pool)), state, text('detail', 'Progress', '140px'), text('text', 'New version', '18%', 'wider mono'), age('Started')],
   },
   meeting: {
     title: 'Meetings', pageless: true, sort: '-number', none: 'No meetings are running.',

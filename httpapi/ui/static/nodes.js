@@ -6,7 +6,7 @@ import { propose } from './dialog.js';
 import { h } from './dom.js';
 import { ago, plural } from './format.js';
 import { grid } from './grid.js';
-import { stateOf } from './kinds.js';
+import { linkedRemark, stateOf } from './kinds.js';
 import { crumbs } from './objects.js';
 import { aside, badge, bar, button, card, empty, fieldList, isAdmin, simpleTable, waiting } from './parts.js';
 import { data, use } from './store.js';
@@ -25,7 +25,7 @@ function node(id) {
   if (!n) return [bar(crumbs('node', id)), h('div', { class: 'card' }, empty(`There is no node “${id}”.`))];
   const r = use('nodes', 'rows', { kind: 'node', q: id }).answer?.rows.find((o) => o.id === id);
   return [
-    bar(crumbs('node', id), r && [stateOf(r), h('span', { class: 'sub' }, [r.detail, r.outlier, r.why].filter(Boolean).join('; '))], nodeActions(n)),
+    bar(crumbs('node', id), r && [stateOf(r), h('span', { class: 'sub' }, [r.detail, r.outlier && linkedRemark('node', { ...r, why: undefined }), r.why].filter(Boolean).map((part, i) => [i > 0 && '; ', part]))], nodeActions(n)),
     charts('node', id),
     card('About', n.self && aside('serves this page'), fieldList([
       ['Version', n.version || '–'], n.started && ['Started', `${ago(n.started)} ago`], ['HTTP', n.serves?.http.join(', ') || n.proxy || '–'], ['HTTPS', n.serves?.https.join(', ') || '–'],

@@ -3,13 +3,15 @@
 import { beginMaintenance, objectActions } from './actions.js';
 import { byNode, charts } from './chart.js';
 import { h } from './dom.js';
+import { failuresOf, requestsLink, scopeOf } from './failures.js';
 import { add } from './form.js';
-import { ago, count, label, ms, plural, relative, span, when } from './format.js';
+import { ago, capital, count, label, ms, plural, relative, span, when } from './format.js';
 import { grid, stateOfGrid } from './grid.js';
 import { isUnusedBBB, titleOf } from './hints.js';
 import { kinds, mayChange, noun, stateOf } from './kinds.js';
-import { address, alert, aside, badge, bar, button, card, download, empty, fieldList, link, may, simpleTable, waiting } from './parts.js';
+import { address, aside, badge, bar, button, card, download, empty, fieldList, link, may, simpleTable, waiting, withCode } from './parts.js';
 import { picture } from './path.js';
+import { deployButton, poolRollouts } from './rollouts.js';
 import { model, models, nonDefaults } from './schema.js';
 import { data, redraw, use } from './store.js';
 import { at, text } from './values.js';
@@ -25,6 +27,10 @@ export const list = (kind) => [
 
 export const crumbs = (kind, id) => [h('a', { href: address(kind) }, kinds[kind].title), h('span', { class: 'slash' }, ' / '), id];
 
+// problem shows why an object needs attention, with a link to its failed requests if it has any.
+export const problem = (kind, r) => h('p', { class: `alert ${r.tone}`, role: 'alert' }, withCode(capital(r.why)),
+  (r.failed > 0 || r.state === 'errors') && ['. ', requestsLink(failuresOf(scopeOf(kind, r)), {}, 'Show the failed requests')]);
+
 export function page(kind, id) {
   // These objects can be large, so reload them only after a configuration change.
   const version = ['network', 'route', 'frontend'].includes(kind) ? data.status.changed : undefined;
@@ -34,8 +40,9 @@ export function page(kind, id) {
   const [o, r] = [slot.answer, standing.answer.row];
   const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may(of === 'stream' ? undefined : [id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
-    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'stream', 'listener', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], mayChange(kind, r) && objectActions(kind, o, r.name)),
-    (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && alert(r.tone, r.why),
+    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'stream', 'listener', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], kind === 'pool' && deployButton(id), mayChange(kind, r) && objectActions(kind, o, r)),
+    (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && problem(kind, r),
+    kind === 'pool' && poolRollouts(id),
     ['route', 'stream'].includes(kind) && r.pools && pathOf(kind, id),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
     members('backend', { pool: id }),

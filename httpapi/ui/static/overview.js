@@ -2,10 +2,11 @@
 
 import { charts, useChanges } from './chart.js';
 import { h } from './dom.js';
+import { anyOf } from './failures.js';
 import { ago, capital, count, plural } from './format.js';
 import { shortGrid, stateOfGrid } from './grid.js';
 import { guide } from './guide.js';
-import { kinds, remark, stateOf } from './kinds.js';
+import { kinds, linkedRemark, remark, stateOf } from './kinds.js';
 import { tolerance } from './nodes.js';
 import { aside, button, card, empty, link, toneOf, waiting, withCode } from './parts.js';
 import { siteTiles } from './sites.js';
@@ -41,7 +42,8 @@ function findings() {
     total > 3 && aside(`${list.length} of ${count(total)}`, button(allFindings ? 'Fewer' : 'More', () => ((allFindings = !allFindings), redraw()), { class: 'quiet' })),
     h('ul', { class: 'list' }, list.map((f) => h('li', {},
       h('span', { class: `dot ${toneOf[f.level]}`, role: 'img', 'aria-label': f.level }),
-      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, withCode(f.fix))),
+      h('span', { class: 'grow' }, kinds[f.kind] ? link(f.kind, f.id, capital(f.text)) : capital(f.text), f.fix && h('span', { class: 'sub' }, withCode(f.fix)),
+        f.requests && h('a', { class: 'see', href: `#requests?${f.requests}` }, 'Show requests')),
       f.since && aside(ago(f.since))))));
 }
 
@@ -52,7 +54,7 @@ function trouble() {
   const all = () => void Object.assign(stateOfGrid('backend'), { state: 'trouble', q: '', top: 0 });
   return groups.size > 0 && card('Backends with problems', aside(h('a', { href: '#backends', onclick: all }, `${count(part.matches)} of ${plural(part.total, 'backend')}`)),
     h('ul', { class: 'list' }, [...groups.values()].slice(0, shown).map((rows) => h('li', {}, stateOf(rows[0]),
-      h('span', { class: 'grow' }, rows.slice(0, 3).map((r, i) => [i > 0 && ', ', link('backend', r.id, r.name)]), rows.length > 3 && ` and ${part.matches > part.rows.length ? 'at least ' : ''}${rows.length - 3} more`, h('span', { class: 'sub' }, remark(rows[0])))))));
+      h('span', { class: 'grow' }, rows.slice(0, 3).map((r, i) => [i > 0 && ', ', link('backend', r.id, r.name)]), rows.length > 3 && ` and ${part.matches > part.rows.length ? 'at least ' : ''}${rows.length - 3} more`, h('span', { class: 'sub' }, linkedRemark('backend', { ...rows[0], id: anyOf(rows.map((r) => r.id)) })))))));
 }
 
 function latest() {

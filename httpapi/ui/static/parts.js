@@ -71,6 +71,17 @@ export function fieldList(pairs) {
   return h('dl', { class: 'fields' }, pairs.filter(Boolean).map(([name, value]) => h('div', { 'data-key': name }, h('dt', {}, name), h('dd', {}, value))));
 }
 
+// field is a labeled form control. It shows the messages of the API's errors in place of its hint.
+export function field({ id, title, hint, errors = [], control, attributes }, ...children) {
+  const wrong = errors.length > 0;
+  return h('div', { class: `field ${control === 'textarea' ? 'whole' : ''}`, 'data-key': id }, h('label', { class: 'label', for: id }, title),
+    h(control, { id, autocomplete: 'off', spellcheck: 'false', autocapitalize: 'off', 'aria-describedby': `${id}-hint`, 'aria-invalid': wrong && 'true', ...attributes }, children),
+    h('p', { id: `${id}-hint`, class: wrong ? 'hint bad' : 'hint' }, wrong ? capital(errors.map((e) => e.message).join('; ')) : hint));
+}
+
+// words splits a list that is separated by commas or spaces.
+export const words = (text) => text.split(/[\s,]+/).filter(Boolean);
+
 // meter is a stacked bar of [tone, share] parts. It is hidden from screen readers, because the adjacent text has the same
 // information.
 export const meter = (...parts) => h('span', { class: 'meter', 'aria-hidden': 'true' }, parts.map(([tone, share]) => share > 0 && h('i', { class: tone, style: `width:${(share * 100).toFixed(1)}%` })));

@@ -2,29 +2,33 @@
 // drawn by the style sheet, so it reflows on phones and can be read with a screen reader.
 
 import { h } from './dom.js';
+import { failures, scopeOf } from './failures.js';
 import { count, ms, percent, rate, relative } from './format.js';
-import { kinds, remark, stateOf } from './kinds.js';
+import { kinds, linkedRemark, stateOf } from './kinds.js';
 import { address } from './parts.js';
 
 const toneOf = (hop) => (hop.outlier && hop.tone === 'ok' ? 'warn' : hop.tone ?? 'idle');
 const troubled = (hop) => ['bad', 'warn'].includes(toneOf(hop));
 
 // figures shows the request rate, latency and error rate of a row.
-export const figures = (r, unit = 'requests') => h('span', { class: 'figures' },
+export const figures = (kind, r, unit = 'requests') => h('span', { class: 'figures' },
   r.requests ? [h('span', {}, h('b', {}, rate(r.rps ?? 0)), unit === 'connections' ? ' conn/s' : ' req/s'), r.p95 && h('span', {}, 'p95 ', h('b', {}, ms(r.p95)))] : !(unit === 'connections' && r.running) && h('span', {}, `no ${unit}`),
   unit === 'connections' && r.running > 0 && h('span', {}, h('b', {}, count(r.running)), ' open'),
-  r.failed > 0 && h('span', { class: 'bad' }, h('b', {}, percent(r.failed / r.requests)), ' errors'));
+  r.failed > 0 && failures(scopeOf(kind, r), [h('b', {}, percent(r.failed / r.requests)), ' errors']));
+
+// cover is a box's title as a link that covers the whole box. The box itself cannot be the link, because it contains other links.
+export const cover = (kind, id, title) => h('a', { class: 'cover', href: address(kind, id) }, title);
 
 function box(hop, stage, unit) {
   const label = hop.label && h('span', { class: 'badge accent' }, hop.label);
   if (!hop.kind && !hop.state) return h('div', { class: 'box ghost' }, h('span', { class: 'title' }, h('span', { class: 'grow' }, hop.title), label));
-  return h(hop.kind ? 'a' : 'div', { class: `box ${troubled(hop) ? 'troubled' : ''} tone-${toneOf(hop)}`, href: hop.kind && address(hop.kind, hop.id) },
+  return h('div', { class: `box ${troubled(hop) ? 'troubled' : ''} tone-${toneOf(hop)}` },
     h('span', { class: 'stage' }, hop.kind === 'frontend' ? 'Frontend' : stage),
-    h('span', { class: 'title' }, h('span', { class: `dot ${toneOf(hop)}` }), h('strong', {}, hop.title), label),
+    h('span', { class: 'title' }, h('span', { class: `dot ${toneOf(hop)}` }), h('strong', {}, hop.kind ? cover(hop.kind, hop.id, hop.title) : hop.title), label),
     hop.note && h('span', { class: 'sub' }, hop.note),
     hop.time && h('span', { class: 'sub' }, `expires ${relative(hop.time)}`),
-    hop.kind !== 'node' && kinds[hop.kind]?.traffic && figures(hop, unit),
-    hop.state && toneOf(hop) !== 'ok' && !(hop.state === 'errors' && hop.failed) && h('span', { class: 'why' }, stateOf(hop), ' ', remark(hop)));
+    hop.kind !== 'node' && kinds[hop.kind]?.traffic && figures(hop.kind, hop, unit),
+    hop.state && toneOf(hop) !== 'ok' && !(hop.state === 'errors' && hop.failed) && h('span', { class: 'why' }, stateOf(hop), ' ', linkedRemark(hop.kind, hop)));
 }
 
 // branch draws boxes and the boxes that follow them. stages names the columns from this one on.

@@ -5,14 +5,15 @@ import { ask } from './api.js';
 import { charts } from './chart.js';
 import { propose } from './dialog.js';
 import { h } from './dom.js';
+import { scopeOf } from './failures.js';
 import { add } from './form.js';
 import { capital, count, plural } from './format.js';
 import { grid } from './grid.js';
-import { stateOf, usable } from './kinds.js';
+import { hasErrors, linkedRemark, stateOf, usable } from './kinds.js';
 import { attempt } from './notices.js';
-import { crumbs } from './objects.js';
-import { address, alert, aside, bar, button, card, command, download, link, may, outside, waiting, withCode, without } from './parts.js';
-import { figures, picture } from './path.js';
+import { crumbs, problem } from './objects.js';
+import { aside, bar, button, card, command, download, link, may, outside, waiting, withCode, without } from './parts.js';
+import { cover, figures, picture } from './path.js';
 import { data, use } from './store.js';
 
 const maxTiles = 8;
@@ -26,11 +27,11 @@ export const useSites = () => use('sites', 'rows', { kind: 'site', sort: 'state'
 // siteTiles shows the first sites on the overview.
 export function siteTiles() {
   const part = useSites().answer;
-  const tile = (r) => h('li', { 'data-key': r.id }, h('a', { class: `box ${r.tone === 'ok' ? '' : 'troubled'} tone-${r.tone}`, href: address('site', r.id) },
-    h('span', { class: 'title' }, h('span', { class: `dot ${r.tone}` }), h('strong', {}, r.name ?? r.id), r.url && h('span', { class: `badge ${r.url.startsWith('https:') ? 'ok' : 'idle'}` }, r.url.split(':')[0].toUpperCase())),
-    figures(r),
+  const tile = (r) => h('li', { 'data-key': r.id }, h('div', { class: `box ${r.tone === 'ok' ? '' : 'troubled'} tone-${r.tone}` },
+    h('span', { class: 'title' }, h('span', { class: `dot ${r.tone}` }), h('strong', {}, cover('site', r.id, r.name ?? r.id)), r.url && h('span', { class: `badge ${r.url.startsWith('https:') ? 'ok' : 'idle'}` }, r.url.split(':')[0].toUpperCase())),
+    figures('site', r),
     r.number > 0 && h('span', { class: 'sub' }, usable(r), ` ${r.number === 1 ? 'backend' : 'backends'} usable`),
-    r.why && h('span', { class: `why ${r.tone}` }, capital(r.why))));
+    r.why && h('span', { class: `why ${r.tone}` }, hasErrors(r) ? linkedRemark('site', r) : capital(r.why))));
   return part?.total > 0 && card('Sites', aside(link('site', '', part.total > maxTiles ? `All ${count(part.total)} sites` : 'All sites'), addButton()), h('ul', { class: 'tiles' }, part.rows.map(tile)));
 }
 
@@ -47,12 +48,12 @@ function site(host) {
       may([]) && button('Add route', () => add('route', r.id === '*' ? {} : { match: { host: r.id } })),
       exposed && may() && button('Remove', () => removeSite(r.id, frontend.id), { class: 'danger' }),
       exposed && may() && button('Edit', () => editSite(frontend.id), { class: 'primary' })),
-    r.why && alert(r.tone, r.why),
+    r.why && problem('site', r),
     !status?.ready && setup(status),
     card('Path of a request', [without(path.missing), frontend && aside(h('span', { class: 'wrap' }, link('frontend', frontend.id, `Frontend ${frontend.id}`), frontend.note && `: ${frontend.note}`))], picture(path)),
     status?.ready && setup(status),
     r.url && card('Try it', null, tryIt(path)),
-    charts('site', r.id),
+    charts('site', r.id, scopeOf('site', r)),
   ];
 }
 

@@ -1,7 +1,7 @@
 // The page's data cache. Views declare the data that they need while rendering. Only that data is fetched, every two seconds and
 // whenever /watch reports a change.
 
-import { Failure, ask, call, watch } from './api.js';
+import { Failure, ask, call, events } from './api.js';
 
 const interval = 2000; // polling interval
 const share = 5; // spend at most 1/share of the time polling, so large clusters are polled less often
@@ -114,7 +114,7 @@ async function poll(signal) {
 async function follow(signal) {
   watching = true;
   try {
-    await watch(data.status.cluster.index, signal, (event) => event.name === 'change' && refresh());
+    await events('watch', { from: data.status.cluster.index, types: 'config' }, signal, (event) => event.name === 'change' && refresh());
   } catch {
     // Polling continues and reports the error.
   }
