@@ -146,11 +146,7 @@ func (a *app) report(err error) {
 		return
 	}
 	p, ok := problemOf(err)
-	if !ok {
-		a.notef("%s", sanitize(err.Error()))
-		return
-	}
-	if a.output == formatJSON {
+	if ok && a.output == formatJSON {
 		if b, err := json.MarshalIndent(p, "", "  "); err == nil {
 			fmt.Fprintf(a.stderr, "%s\n", b)
 			return

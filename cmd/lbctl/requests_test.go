@@ -108,7 +108,7 @@ func TestRequests_oldNode(t *testing.T) {
 	w := newWorld(t)
 	w.env = []string{envAPI + "=" + srv.URL}
 	for _, line := range []string{"lbctl tail", "lbctl show requests"} {
-		if got := w.line(line); got.code != exitOther || !strings.Contains(got.stderr, "before 0.3.0") {
+		if got := w.line(line); got.code != exitOther || !strings.Contains(got.stderr, "before 0.3.0") || !strings.Contains(got.stderr, "--api") {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}
