@@ -29,6 +29,9 @@ func newLimiter(n int) *Limiter {
 	return &Limiter{tokens: make(chan struct{}, n), entry: make(chan struct{}, n)}
 }
 
+// Queuing reports whether a new handshake is waiting for the CPU.
+func (l *Limiter) Queuing() bool { return len(l.entry) > 0 }
+
 // Conn is the connection underneath a [tls.Conn] whose handshake is limited. Outside [Conn.Handshake] it only forwards calls.
 type Conn struct {
 	net.Conn

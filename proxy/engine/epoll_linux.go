@@ -2,7 +2,6 @@ package engine
 
 import (
 	"os"
-	"runtime"
 	"syscall"
 	"time"
 )
@@ -21,12 +20,12 @@ type event = syscall.EpollEvent
 
 // epoll holds the descriptors on which a loop waits.
 type epoll struct {
-	fd      int32
-	wakeFD  int32 // an eventfd
-	alarm   alarm
-	evs     []event
-	last    int   // number of events that the last poll returned
-	yielded int64 // when the loop last called runtime.Gosched
+	fd     int32
+	wakeFD int32 // an eventfd
+	alarm  alarm
+	evs    []event
+	last   int // number of events that the last poll returned
+	thread loopThread
 }
 
 // openEpoll sets up the loop's epoll instance, and io_uring if it is available.
@@ -93,15 +92,13 @@ func (ep *epoll) resetWake() {
 
 // poll returns the pending events. If there are none and mayBlock is set, it waits for an event or for the next timer in w.
 func (ep *epoll) poll(mayBlock bool, w *timerWheel, now int64) []event {
+	ep.thread.adapt(now)
 	n := 0
 	if ep.last > 1 || !mayBlock { // under load, try a non-blocking epoll_wait first: it is cheaper and usually finds events
 		n = epollPoll(ep.fd, ep.evs)
 	}
 	if n == 0 && mayBlock {
-		if now-ep.yielded > yieldInterval {
-			ep.yielded = now
-			runtime.Gosched()
-		}
+		ep.thread.yield(now)
 		if w.count > 0 {
 			ep.alarm.wakeBy(w.next*tick, now)
 		}

@@ -57,7 +57,7 @@ func newLoop(e *Engine, n int) (*loop, error) {
 func (l *loop) run() {
 	defer close(l.done)
 	if l.ep != nil {
-		pinThread()
+		l.ep.pinThread(l.engine.handshakes.Queuing)
 	}
 	for l.stage != stageEnd {
 		evs := l.poll(len(l.rereads) == 0 && len(l.h2.dirty) == 0)

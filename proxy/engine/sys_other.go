@@ -62,4 +62,4 @@ func closeFD(int32)                                    {}
 func shutdownWrite(int32)                              {}
 func resetOnClose(int32)                               {}
 func probePeer(int32)                                  {}
-func pinThread()                                       {}
+func (*epoll) pinThread(func() bool)                   {}

@@ -3,8 +3,14 @@
 package engine
 
 import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"runtime"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -55,4 +61,45 @@ func TestLoop_pinsThread(t *testing.T) {
 	if slices.Sort(ids); len(slices.Compact(ids)) != 2 {
 		t.Errorf("loops share a thread: %v", ids)
 	}
+}
+
+// While TLS handshakes queue for the CPU, a loop keeps running and has a short time slice.
+func TestLoop_preemptsHandshakeFlood(t *testing.T) {
+	t.Parallel()
+	if attr, err := unix.SchedGetAttr(unix.Getpid(), 0); err != nil || attr.Runtime == 0 {
+		t.Skip("the kernel has no per-thread time slices")
+	}
+	over := make(chan struct{})
+	e := startOn(t, proxyOf(t, viewtest.New(t)), func(c *Config) {
+		c.Loops, c.TLSAddrs = 1, []string{"127.0.0.1:0"}
+		c.Limits.HandshakeTimeout = time.Minute
+		c.Certificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			<-over // the handshake keeps its token, as if it were computing
+			return nil, errors.New("no certificate")
+		}
+	})
+	awaitSlice := func(want time.Duration) {
+		t.Helper()
+		var attr *unix.SchedAttr
+		var err error
+		for start := time.Now(); attr == nil || attr.Runtime != uint64(want); {
+			e.loops[0].call(func() { attr, err = unix.SchedGetAttr(0, 0) })
+			if err != nil || time.Since(start) > time.Minute {
+				t.Errorf("the loop's scheduling attributes = %+v, %v; want a slice of %s", attr, err, want)
+				return
+			}
+		}
+	}
+	var clients sync.WaitGroup
+	for range runtime.NumCPU() + runtime.GOMAXPROCS(0) {
+		clients.Go(func() {
+			if c, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", e.TLSAddrs()[0].String(), &tls.Config{InsecureSkipVerify: true}); err == nil {
+				c.Close()
+			}
+		})
+	}
+	awaitSlice(urgentSlice)
+	close(over)
+	clients.Wait()
+	awaitSlice(timeSlice)
 }
