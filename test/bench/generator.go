@@ -124,7 +124,8 @@ func converse(stdin io.WriteCloser, stdout io.Reader, ready func() error) (outco
 // generateH2 generates HTTP/2 load with h2load. Because h2load cannot pause after a warm-up, the measured CPU time
 // includes a few handshakes among tens of thousands of requests.
 func (l *lab) generateH2(ctx context.Context, w workload, s site, length time.Duration) (outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, length+40*time.Second)
+	length = max(length, 500*time.Millisecond) // h2load hangs if the run ends before its handshakes do
+	ctx, cancel := context.WithTimeout(ctx, length+10*time.Second)
 	defer cancel()
 	args := []string{
 		"-D", fmt.Sprintf("%dms", length.Milliseconds()), "-t", "1", "-c", strconv.Itoa(w.Conns), "-m", strconv.Itoa(w.Streams),

@@ -11,8 +11,13 @@ import (
 // openLimit is the time limit for opening and holding all idle connections.
 const openLimit = 4 * time.Minute
 
-// idleWait is how many measurement durations pass before memory is read. lbnode releases garbage after three seconds.
-const idleWait = 4
+// idleWait returns how long to wait before reading a proxy's memory. lbnode releases garbage after three seconds.
+func idleWait(p installedPeer) time.Duration {
+	if p.node {
+		return 4 * time.Second
+	}
+	return time.Second
+}
 
 // idleSample is the memory that idle connections cost a proxy.
 type idleSample struct {
@@ -79,7 +84,7 @@ func (l *lab) measureIdleOf(ctx context.Context, p installedPeer, kind string, c
 		select { // give the proxy time to garbage-collect its handshake buffers
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(l.cfg.Time * idleWait):
+		case <-time.After(idleWait(p)):
 		}
 		after, err = r.proc.memory(pids)
 		return err

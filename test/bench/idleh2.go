@@ -62,7 +62,7 @@ func (l *lab) measureIdleH2Of(ctx context.Context, p installedPeer, conns int) (
 	select {
 	case <-ctx.Done():
 		return idleSample{}, context.Cause(ctx)
-	case <-time.After(l.cfg.Time * idleWait):
+	case <-time.After(idleWait(p)):
 	}
 	after, err := r.proc.memory(pids)
 	return idleSample{PerConn: float64(after-before) / float64(conns), Total: after}, err
