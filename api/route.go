@@ -202,6 +202,8 @@ type Redirect struct {
 	Path string `json:"path"`
 	// Whether to omit the query from the new URL.
 	StripQuery bool `json:"strip_query"`
+	// Whether to also redirect a request that already has the target URL. By default, such a request is not redirected, which prevents loops.
+	Always bool `json:"always"`
 }
 
 // Share is one pool in a traffic split, with its relative weight.
@@ -271,6 +273,7 @@ type RedirectInput struct {
 	Port       int    `json:"port,omitempty" min:"0" max:"65535"`
 	Path       string `json:"path,omitempty"`
 	StripQuery bool   `json:"strip_query,omitempty"`
+	Always     bool   `json:"always,omitempty"`
 }
 
 // MirrorInput is the writable form of [Mirror].

@@ -1578,9 +1578,10 @@ RecordingsInput:
 Redirect:
   type: object
   description: Makes the node respond with a redirect instead of forwarding the request.
-  required: [host, path, port, scheme, status, strip_query]
+  required: [always, host, path, port, scheme, status, strip_query]
   additionalProperties: false
   properties:
+    always: {type: boolean, description: 'Whether to also redirect a request that already has the target URL. By default, such a request is not redirected, which prevents loops.'}
     host: {type: string, description: 'The host to redirect to. It may contain {host}, {host_without_www} or {subdomain}. Empty keeps the request''s host.'}
     path: {type: string, description: 'The path to redirect to. It may contain variables such as {path}. Empty keeps the request''s path, after any rewrite.'}
     port: {type: integer, description: 'The port to redirect to. The default is the port in host, or the request''s port if the scheme does not change.'}
@@ -1592,6 +1593,7 @@ RedirectInput:
   description: Makes the node respond with a redirect instead of forwarding the request.
   additionalProperties: false
   properties:
+    always: {type: boolean, nullable: true, description: 'Whether to also redirect a request that already has the target URL. By default, such a request is not redirected, which prevents loops.'}
     host: {type: string, nullable: true, description: 'The host to redirect to. It may contain {host}, {host_without_www} or {subdomain}. Empty keeps the request''s host.'}
     path: {type: string, nullable: true, description: 'The path to redirect to. It may contain variables such as {path}. Empty keeps the request''s path, after any rewrite.'}
     port: {type: integer, minimum: 0, maximum: 65535, nullable: true, description: 'The port to redirect to. The default is the port in host, or the request''s port if the scheme does not change.'}

@@ -18,6 +18,8 @@ type Redirect struct {
 	// the route also has a pool and the redirect sets Scheme but not Host.
 	Path       string `json:"path,omitempty"`
 	StripQuery bool   `json:"strip_query,omitempty"`
+	// Always disables the loop protection, which skips the redirect if the request already has the target URL.
+	Always bool `json:"always,omitempty" since:"5"`
 }
 
 func (r *Redirect) normalize() {

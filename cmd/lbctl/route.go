@@ -55,6 +55,7 @@ func routeResource() *resource {
 			{flag: "redirect-port", path: "redirect.port", typ: numberField, usage: "port to redirect to (default: the request's port, or none if the scheme or host changes)"},
 			{flag: "redirect-path", path: "redirect.path", usage: "path to redirect to; can contain {path} (default: the request's path)"},
 			{flag: "redirect-strip-query", path: "redirect.strip_query", typ: toggleField, usage: "drop the query string when redirecting"},
+			{flag: "redirect-always", path: "redirect.always", typ: toggleField, usage: "also redirect a request that already has the target URL"},
 			{flag: "split", path: "split", typ: sharesField, usage: "split traffic between pools, as POOL=WEIGHT, instead of --pool; repeatable"},
 			{flag: "split-by", path: "split_by", usage: "how to assign requests to a split's pools: random (default), client_ip, header:NAME or cookie:NAME"},
 			{flag: "mirror", path: "mirror.pool", usage: "pool that receives copies of requests"},

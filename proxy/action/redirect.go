@@ -19,6 +19,7 @@ type Redirect struct {
 	host        redirectHost
 	path        template // nil keeps the request's path
 	stripQuery  bool
+	always      bool                   // the redirect applies even if it would loop
 	keepsPath   bool                   // the Location keeps the original path, ignoring the route's rewrite
 	matchesPath func(path string) bool // reports whether the route matches a path
 }
@@ -38,7 +39,7 @@ func compileRedirect(spec *state.RouteSpec, _ Action, _ *Env) Action {
 	}
 	return &Redirect{
 		Status: r.Status, scheme: r.Scheme, host: compileRedirectHost(r, spec.Match.AllHosts()), path: compileTemplate(r.Path), stripQuery: r.StripQuery,
-		matchesPath: pathMatcher(spec.Match),
+		always: r.Always, matchesPath: pathMatcher(spec.Match),
 		// If the redirect changes only the scheme and the route has a pool, the client must match the same route again,
 		// so keep the original path.
 		keepsPath: r.Scheme != "" && r.Host == "" && (spec.BackendPool != "" || len(spec.Split) > 0),
@@ -127,7 +128,7 @@ func (r *Redirect) Location(f *Request) (location string, here, ok bool) {
 		sent += "?" + f.Query
 	}
 	here = scheme == f.Scheme && strings.EqualFold(withoutDefaultPort(host, scheme), withoutDefaultPort(f.Host, f.Scheme)) && (path+query == sent || r.grows(f.Path, path))
-	return scheme + "://" + host + path + query, here, true
+	return scheme + "://" + host + path + query, here && !r.always, true
 }
 
 // grows reports whether the redirect would loop forever by adding the same path prefix each time, as from /v2/x to

@@ -133,6 +133,7 @@ func testRedirect(t *testing.T, mk New) {
 		{`"status":308,"host":"www.{host}"`, "/x", "www.a.example", "503 "}, // not redirected, because the result would be www.www.a.example
 		{`"status":308,"path":"/v2{path}"`, "/v2/x", "a", "503 "},
 		{`"status":307,"scheme":"` + own + `"`, "/x", "a", "503 "}, // the URL already equals the redirect target, and the route has no pool
+		{`"status":307,"always":true`, "/x", "a", "307 " + own + "://a/x"},
 	} {
 		w.put(state.KindRoute, `{"id":"to","priority":1,"redirect":{`+tc.redirect+`}}`)
 		c := w.dial()
