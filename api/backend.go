@@ -67,6 +67,9 @@ type Backend struct {
 	// The BigBlueButton API version reported to the responding node. Empty if it is unknown.
 	BBBAPIVersion string `json:"bbb_api_version" example:"2.0"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	// The log index at which an operator last changed the backend. It is also the ETag.
 	ModifyIndex uint64 `json:"modify_index"`

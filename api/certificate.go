@@ -38,6 +38,9 @@ type Certificate struct {
 	// The CA's error from the last attempt, with a suggested fix. Empty after a success.
 	LastError string `json:"last_error"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }

@@ -122,6 +122,7 @@ type ApplyInput struct {
 	Issuers   []json.RawMessage `json:"issuers,omitzero"`
 	Listeners []json.RawMessage `json:"listeners,omitzero"`
 	Streams   []json.RawMessage `json:"streams,omitzero"`
+	Sources   []json.RawMessage `json:"sources,omitzero"`
 	// The certificates to obtain from issuers. Uploaded certificates are kept, even with prune.
 	Certificates []json.RawMessage `json:"certificates,omitzero"`
 	// The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.
@@ -151,7 +152,7 @@ type ApplyResult struct {
 	// The objects that changed or would change.
 	Objects []ObjectChange `json:"objects"`
 	// Pools that were not pruned because they still contain backends that are draining or are not listed in the
-	// request. Each entry is kind/id.
+	// request, sources that have groups, and the objects that those sources use. Each entry is kind/id.
 	Kept []string `json:"kept"`
 	// The names of optional secrets that the exported objects had, but that are neither stored nor supplied.
 	MissingSecrets []string `json:"missing_secrets,omitempty"`

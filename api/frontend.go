@@ -19,6 +19,9 @@ type Frontend struct {
 	RateLimit   *RateLimit  `json:"rate_limit"` // A rate limit shared by all requests to the frontend's hosts. Null means no limit.
 	HTTPS       HTTPS       `json:"https"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 

@@ -7,6 +7,9 @@ type Network struct {
 	Addresses []string `json:"addresses" max:"50000" example:"192.0.2.7,10.0.0.0/8"`
 	// What the network is for.
 	Description string `json:"description" max:"256"`
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }

@@ -58,6 +58,9 @@ type Pool struct {
 	// The status of DNS discovery. Null if the pool does not use discovery.
 	Discovery *Discovery `json:"discovery"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }

@@ -40,6 +40,9 @@ type Route struct {
 	MaxBody int64 `json:"max_body" min:"0"`
 	CORS    CORS  `json:"cors"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 

@@ -54,6 +54,9 @@ type Stream struct {
 	// The state of the ports on each node, as last reported to the responding node.
 	NodeStates []PortState `json:"node_states"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }

@@ -12,6 +12,8 @@ type Token struct {
 	Description string `json:"description"`
 	// Restricts writes to the backends and routes of these pools. Empty means no restriction.
 	Pools []string `json:"pools" ref:"ObjectID"`
+	// Restricts the token to writing the groups of this source. Empty means no restriction.
+	Source string `json:"source"`
 	// When the token expires. If unset, the token never expires.
 	ExpiresAt *time.Time `json:"expires_at"`
 	// Whether the token has expired, according to the responding node's clock.
@@ -33,6 +35,7 @@ type TokenInput struct {
 	Role        string     `json:"role,omitempty" enum:"viewer,operator,admin" default:"viewer" ref:"-"`
 	Description string     `json:"description,omitempty" max:"256"`
 	Pools       []string   `json:"pools,omitempty" ref:"-"`
+	Source      string     `json:"source,omitempty"`
 	ExpiresAt   *time.Time `json:"expires_at,omitempty"`
 }
 
@@ -42,4 +45,6 @@ type Identity struct {
 	Role  string   `json:"role" ref:"Role"`      // One of viewer, operator and admin.
 	Pools []string `json:"pools" ref:"ObjectID"` // Writes are restricted to the backends and routes of these pools. Empty means no restriction.
 	Open  bool     `json:"open"`                 // Whether every caller has full access because no API token has been created yet.
+
+	Source string `json:"source"` // The source that the caller's token is bound to, if any.
 }

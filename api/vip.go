@@ -33,6 +33,9 @@ type VIP struct {
 	// The last 10 moves of the address between nodes, newest first.
 	Moves []VIPMove `json:"moves" inline:"true"`
 
+	// The ID of the source that owns the object. Empty if the object belongs to the operator.
+	Owner string `json:"owner"`
+
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
 }

@@ -31,7 +31,7 @@ func spec(p *state.Pool, s Server) *state.BackendSpec {
 	}
 	b := blank()
 	b.ID, b.Address, b.Pool, b.Weight, b.Backup = state.FoundID(p.ID, address), address, p.ID, s.Weight, s.Backup
-	b.Source = state.Source{Name: p.Discover.Asked(), Weight: s.Weight, Backup: s.Backup}
+	b.Source = state.DNSRecord{Name: p.Discover.Asked(), Weight: s.Weight, Backup: s.Backup}
 	b.Normalize()
 	return b
 }
@@ -148,15 +148,11 @@ func updateFromDNS(b *state.Backend, found *state.BackendSpec, patch map[string]
 	}
 	if b.Source.Weight != found.Weight {
 		source["weight"] = found.Weight
-		if b.Weight == b.Source.Weight {
-			patch["weight"] = found.Weight
-		}
+		patch["weight"] = state.Follow(b.Weight, b.Source.Weight, found.Weight)
 	}
 	if b.Source.Backup != found.Backup {
 		source["backup"] = found.Backup
-		if b.Backup == b.Source.Backup {
-			patch["backup"] = found.Backup
-		}
+		patch["backup"] = state.Follow(b.Backup, b.Source.Backup, found.Backup)
 	}
 	if !b.Source.Missing.IsZero() {
 		source["missing"] = nil

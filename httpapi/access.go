@@ -76,6 +76,7 @@ type access struct {
 	// allowScoped admits tokens that are restricted to certain pools. It is safe only if the endpoint makes all changes
 	// through commands, which carry the token's pools and are rejected if they touch other objects.
 	allowScoped bool
+	sources     sourceAccess // what tokens that are bound to a source may do, regardless of role
 }
 
 func viewer() access { return access{role: state.RoleViewer, allowScoped: true} }
@@ -174,6 +175,7 @@ func accessTable() map[string]access {
 			}
 		}
 	}
+	admitSources(t)
 	return t
 }
 
@@ -194,6 +196,8 @@ type principal struct {
 	role  state.Role
 	pools []string // the pools that writes are restricted to; empty means no restriction
 	open  bool     // the caller has access without a token because no token exists yet
+
+	source string // the source that the token is bound to, if any
 }
 
 // has reports whether the principal has the given role or a higher one.
@@ -211,6 +215,8 @@ func (s *Server) authorize(r *http.Request, need access) (principal, error) {
 		return p, err
 	}
 	switch {
+	case p.source != "":
+		return p, s.authorizeSource(r, p, need)
 	case !p.has(need.role):
 		s.countDenial(deniedRole)
 		return p, forbidden(fmt.Sprintf("this request requires the %s role, but %s has the %s role", need.role, p.actor, p.role))
@@ -290,7 +296,7 @@ func (s *Server) verifyBearer(v *state.View, bootstrap string, header []string) 
 	case t.Expired(s.cfg.Now()):
 		return p, denial{deniedExpired, "it expired at " + t.ExpiresAt.Format(time.RFC3339)}
 	}
-	return principal{actor: "token/" + t.ID, role: t.Role, pools: t.Pools}, denial{}
+	return principal{actor: "token/" + t.ID, role: t.Role, pools: t.Pools, source: t.Source}, denial{}
 }
 
 // equalConstantTime compares two strings without leaking their contents or lengths through timing.
@@ -301,6 +307,9 @@ func equalConstantTime(a, b string) bool {
 
 // command returns a transaction that runs ops on behalf of the caller.
 func (c *call) command(ops []state.Op) state.Command {
+	if c.caller.source != "" {
+		return c.sourceCommand(state.SourceChange{Source: c.caller.source, Action: state.SourceSwitch}, ops)
+	}
 	return state.Command{
 		Type: state.TypeTxn, RequestID: c.requestID(), Actor: c.actor(), At: c.now(), Ops: ops, Protocol: c.s.cfg.Store.View().OpsProtocol(ops),
 		Scope: c.caller.pools, Open: c.caller.open, Undelete: c.undeletesBackend(ops), Note: changeNote(c.r, ""),

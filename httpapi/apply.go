@@ -116,6 +116,9 @@ func (d *planner) execute(out api.ApplyResult) (_ response, err error) {
 	}
 	d.progress("replicating the change of %d objects", len(d.ops))
 	res, err := c.submit(&d.batch, "apply")
+	if isRefused(err, state.CodeNotFound) {
+		err = &failure{status: http.StatusPreconditionFailed, code: api.CodeMismatch, detail: "an object was deleted while the document was being applied; nothing was changed, apply the document again"}
+	}
 	if err != nil {
 		return response{}, err
 	}
@@ -341,7 +344,7 @@ func (d *planner) addChange(res resource, id string, o checked, at string) {
 		}
 	}
 	if old != nil {
-		op.Verb, op.IfMatch = state.VerbPut, old.Stamps().ModifyIndex
+		op.Verb, op.IfMatch = state.VerbPut, state.MatchIndex(state.VerbPut, old)
 		if len(errs) > 0 || reflect.DeepEqual(old.Spec(), spec) && !state.Undeletes(op, old) && !d.c.caller.probesSecret(op, old) {
 			return
 		}
@@ -356,7 +359,11 @@ func (d *planner) prune(s section) {
 	}
 	for o := range d.v.All(s.kind) {
 		ref := string(s.kind) + "/" + o.ObjectID()
-		if d.wanted[ref] || s.inConfig != nil && !s.inConfig(o) {
+		if d.wanted[ref] || o.Stamps().Owner != nil || s.inConfig != nil && !s.inConfig(o) {
+			continue
+		}
+		if d.v.UsedBySource(o) {
+			d.kept = append(d.kept, ref)
 			continue
 		}
 		switch o := o.(type) {

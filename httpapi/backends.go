@@ -82,6 +82,7 @@ func (c *converter) backend(b *state.Backend) api.Backend {
 	out.AdminSince, out.StateSince = b.AdminSince.UTC(), b.StateSince.UTC()
 	out.Routable, out.Reasons, out.LatencyMS, out.InFlight, out.Meetings, out.Attendees = standing.Routable(), reasonsResponse(standing.Reasons()), ms(latency), inFlight, rt.Meetings, rt.Attendees
 	out.BBBVersion, out.BBBAPIVersion = rt.BBBVersion, rt.BBBAPIVersion
+	out.Owner = b.OwnedBy()
 	out.CreateIndex, out.ModifyIndex, out.StateIndex, out.AdminIndex, out.Gen = b.CreateIndex, b.ModifyIndex, b.StateIndex, b.AdminIndex, b.Gen
 	return out
 }

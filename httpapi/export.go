@@ -42,7 +42,7 @@ func (c *call) uploadedCertificates(v *state.View) (out []api.UploadedCertificat
 		return nil
 	}
 	for cert := range v.Certificates() {
-		if len(cert.Issuers) == 0 {
+		if len(cert.Issuers) == 0 && cert.Owner == nil {
 			out = append(out, api.UploadedCertificate{ID: cert.ID, Hosts: cert.Hosts})
 		}
 	}
@@ -77,7 +77,7 @@ func (res resource) exported(v *state.View) []state.Object {
 		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || isDiscovered(v, b) || b.Canary.Added) { // skip backends that are being removed, or that discovery or a rollout manages
 			return true
 		}
-		return res.inConfig != nil && !res.inConfig(o)
+		return o.Stamps().Owner != nil || res.inConfig != nil && !res.inConfig(o)
 	})
 }
 

@@ -228,7 +228,7 @@ func (p *sitePlan) push(verb string, k state.Kind, id string, value fields, poin
 		op.Value = marshalOr(value, nil)
 	}
 	if old := p.v.Get(k, id); old != nil && verb != api.OpCreate {
-		op.IfMatch = old.Stamps().ModifyIndex
+		op.IfMatch = state.MatchIndex(state.Verb(verb), old)
 	}
 	p.ops = append(p.ops, op)
 }

@@ -22,10 +22,10 @@ func frontendResponse(f *state.Frontend, now time.Time) api.Frontend {
 		ID: f.ID, Hosts: orEmptyList(f.Hosts), Key: f.Key, SecretSet: f.Secret != "", RequiredTags: orEmptyList(f.RequiredTags),
 		BBB: frontendBBBResponse(f.BBB), BBBSecrets: len(f.BBB.Secrets),
 		Access: accessResponse(f.Access), Auth: authResponse(f.Auth), ErrorPages: errorPagesResponse(f.ErrorPages), Maintenance: maintenanceResponse(f.Maintenance, now),
-		ClientAuth:  clientAuthResponse(f.ClientAuth),
-		HTTPS:       httpsResponse(f.HTTPS),
-		Actions:     actionsResponse(f.Actions(), f.Maintenance, now),
-		CreateIndex: f.CreateIndex, ModifyIndex: f.ModifyIndex,
+		ClientAuth: clientAuthResponse(f.ClientAuth),
+		HTTPS:      httpsResponse(f.HTTPS),
+		Actions:    actionsResponse(f.Actions(), f.Maintenance, now),
+		Owner:      f.OwnedBy(), CreateIndex: f.CreateIndex, ModifyIndex: f.ModifyIndex,
 	}
 	if f.RateLimit != nil {
 		l := api.RateLimit(*f.RateLimit)

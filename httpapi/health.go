@@ -33,6 +33,9 @@ func getHealth(c *call) (response, error) {
 	for s := range v.Streams() {
 		f.Streams = append(f.Streams, c.s.streamWithStates(s))
 	}
+	for s := range v.Sources() {
+		f.Sources = append(f.Sources, sourceProblems(v, s.ID, f.Now)...)
+	}
 	f.Impaired = c.s.cfg.VIPs.Impaired()
 	f.Labels = backendLabels(v)
 	out := diagnose.Of(f)

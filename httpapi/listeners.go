@@ -37,7 +37,7 @@ func listenerResponse(l *state.Listener, nodes []api.PortState) api.Listener {
 	return api.Listener{
 		ID: l.ID, Address: l.Address, Port: l.Port, Protocol: string(l.Protocol), Hosts: orEmptyList(l.Hosts),
 		Certificates: orEmptyList(l.Certificates), ProxyProtocol: orEmptyList(l.ProxyProtocol), HTTP3: l.HTTP3,
-		NodeStates: append([]api.PortState{}, nodes...), CreateIndex: l.CreateIndex, ModifyIndex: l.ModifyIndex,
+		NodeStates: append([]api.PortState{}, nodes...), Owner: l.OwnedBy(), CreateIndex: l.CreateIndex, ModifyIndex: l.ModifyIndex,
 	}
 }
 

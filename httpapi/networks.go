@@ -46,5 +46,5 @@ func filterNetworks(v *state.View, p params) (iter.Seq[state.Object], error) {
 }
 
 func networkResponse(n *state.Network) api.Network {
-	return api.Network{ID: n.ID, Addresses: orEmptyList(n.Addresses), Description: n.Description, CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex}
+	return api.Network{ID: n.ID, Addresses: orEmptyList(n.Addresses), Description: n.Description, Owner: n.OwnedBy(), CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex}
 }

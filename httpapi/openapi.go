@@ -36,6 +36,9 @@ func openAPIJSON(version string, endpoints []endpoint) ([]byte, error) {
 	if err := documentRequests(doc); err != nil {
 		return nil, err
 	}
+	if err := documentSources(doc); err != nil {
+		return nil, err
+	}
 	documentReads(doc, endpoints)
 	documentAccess(doc, endpoints)
 	documentNotes(doc, endpoints)

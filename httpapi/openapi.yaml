@@ -30,6 +30,7 @@ tags:
   - {name: frontends, description: Sites and tenants}
   - {name: listeners, description: HTTP and HTTPS ports that every node opens}
   - {name: streams, description: TCP and UDP ports that every node forwards to a pool}
+  - {name: sources, description: Programs that manage their own objects}
   - {name: rollouts, description: Deployments that replace the backends of a pool}
   - {name: networks, description: "Named lists of addresses"}
   - {name: vips, description: "Virtual IP addresses, which move when a node fails or drains"}
@@ -2021,7 +2022,7 @@ components:
     RouteAlgorithm: {type: string, enum: ["", round_robin, least_connections, random, ip_hash, consistent_hash, least_latency, least_load], description: "If empty, the pool's algorithm is used."}
     Kind: {type: string} # one of all kinds
     Effect: {type: string, enum: [created, updated, unchanged, deleted]}
-    Code: {type: string, enum: [invalid, not_found, other_cluster, method_not_allowed, already_exists, in_use, ambiguous, not_safe, unable, node_unreachable, changed_since, compacted, index_mismatch, too_large, unsupported_media_type, request_id_reused, unauthorized, forbidden, cross_origin, too_many_failures, internal, busy, no_leader, store_full, old_member, index_not_reached, not_ready, outcome_unknown]}
+    Code: {type: string, enum: [invalid, not_found, other_cluster, method_not_allowed, already_exists, in_use, ambiguous, not_safe, unable, node_unreachable, changed_since, compacted, index_mismatch, too_large, unsupported_media_type, request_id_reused, unauthorized, forbidden, cross_origin, too_many_failures, internal, busy, no_leader, store_full, old_member, index_not_reached, not_ready, outcome_unknown, owned, lease_held, lease_lost]}
     Health: {type: object, additionalProperties: {type: string, enum: [healthy, unhealthy, unknown]}}
     VerboseHealth: {type: object, minProperties: 1, additionalProperties: {$ref: "#/components/schemas/BackendHealth"}}
     SplitBy: {type: string, description: "One of random, client_ip, header:NAME and cookie:NAME."}

@@ -57,6 +57,12 @@ func refusalStatus(code state.Code) (int, string) {
 		return http.StatusUnprocessableEntity, api.CodeReused
 	case state.CodeForbidden:
 		return http.StatusForbidden, api.CodeForbidden
+	case state.CodeOwned:
+		return http.StatusConflict, api.CodeOwned
+	case state.CodeLeaseHeld:
+		return http.StatusConflict, api.CodeLeaseHeld
+	case state.CodeLeaseLost:
+		return http.StatusConflict, api.CodeLeaseLost
 	case state.CodeCluster:
 	}
 	return 0, ""

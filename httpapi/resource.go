@@ -62,6 +62,8 @@ func resourceOf(k state.Kind) resource {
 		return streamResource()
 	case state.KindRollout:
 		return rollouts()
+	case state.KindSource:
+		return sources()
 	}
 	return resource{}
 }
@@ -107,7 +109,7 @@ func configKinds() []state.Kind {
 
 // readOnlyFields returns the names of the read-only fields that all objects have, plus the given names.
 func readOnlyFields(further ...string) []string {
-	return append([]string{"create_index", "modify_index"}, further...)
+	return append([]string{"create_index", "modify_index", "owner"}, further...)
 }
 
 // objects iterates over the objects that match the list filters in p.

@@ -32,7 +32,7 @@ func streamResponse(s *state.Stream, nodes []api.PortState) api.Stream {
 		Access: accessResponse(s.Access), ProxyProtocolFrom: orEmptyList(s.ProxyProtocolFrom),
 		MaxConnections: s.MaxConnections, MaxConnectionsPerClient: s.MaxConnectionsPerClient,
 		Timeouts:  api.StreamTimeouts{Connect: s.Timeouts.Connect.String(), Idle: s.Timeouts.Idle.String()},
-		Responses: s.Responses, NodeStates: append([]api.PortState{}, nodes...), CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,
+		Responses: s.Responses, NodeStates: append([]api.PortState{}, nodes...), Owner: s.OwnedBy(), CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,
 	}
 	for i, share := range s.Split {
 		out.Split[i] = api.Share(share)

@@ -54,7 +54,7 @@ func vipResponse(v *state.VIP, nodes []VIPNode) api.VIP {
 		ID: v.ID, Address: v.Address, Interface: v.Interface, Nodes: orEmptyList(v.Nodes),
 		Mode: string(v.Mode), WithoutQuorum: string(v.WithoutQuorum),
 		Holder: v.Holder, Since: v.Since.UTC(), Why: v.Why, NodeStates: make([]api.VIPNode, len(nodes)), Moves: make([]api.VIPMove, len(v.Moves)),
-		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
+		Owner: v.OwnedBy(), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 	}
 	for i, n := range nodes {
 		out.NodeStates[i] = api.VIPNode{Node: n.Node, Holds: n.Holds, Able: n.Able, Why: n.Why, Connections: max(n.Connections, 0)}

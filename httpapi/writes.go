@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -113,7 +114,7 @@ func (res resource) remove(c *call) (response, error) {
 		return response{}, err
 	}
 	op := state.Op{Verb: state.VerbDelete, Kind: res.kind, ID: id, IfMatch: pre.index, Force: force}
-	if err := c.deleteValue(&op); err != nil {
+	if err := cmp.Or(c.deleteValue(&op), c.sourceDeletion(&op)); err != nil {
 		return response{}, err
 	}
 	r, err := c.do(op)

@@ -60,35 +60,38 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 	}
 	a := applier{t: v.txn(), index: index, at: c.At, scope: c.Scope, undelete: c.Undelete, protocol: max(v.Protocol(), c.Protocol), journal: newJournal(limit, len(c.Ops))}
 	res := Result{Index: index}
-	switch c.Type {
-	case TypeInit:
+	switch {
+	case c.Source != nil:
+		res.Ops, res.Refusal = a.changeSource(c)
+	case c.Type == TypeInit:
 		res.Refusal = a.init(c)
-	case TypeTxn:
+	case c.Type == TypeTxn:
 		if res.Refusal = a.checkOpen(c); res.Refusal == nil {
 			res.Ops, res.Refusal = a.ops(c.Ops)
 		}
 		if res.Refusal == nil && c.Confirm != nil {
 			c.Note, res.Refusal = a.confirm(*c.Confirm, c)
 		}
-	case TypeStates:
+	case c.Type == TypeStates:
 		a.applyStateChanges(c.Changes)
 		a.applyNodeChanges(c.Nodes)
 		a.applyVIPChanges(c.VIPs)
 		a.applyAccountChanges(c.Accounts)
 		a.applyIssuanceChanges(c.Certificates)
 		a.applyDiscoveryChanges(c.Discoveries)
-	case TypeRestore:
+	case c.Type == TypeRestore:
 		if res.Refusal = a.checkOpen(c); res.Refusal == nil {
 			res.Refusal = a.restore(c.Restore)
 		}
-	case TypeBBB:
+	case c.Type == TypeBBB:
 		res.BBB, res.Refusal = a.bbb(c.BBB)
-	case TypeReseal:
+	case c.Type == TypeReseal:
 		res.Refusal = a.reseal(c.Reseal)
 	}
 	var next *View
 	var change *Change
 	if res.Refusal == nil {
+		a.sweep()
 		a.interruptRollouts(c)
 		change = a.journal.change(a.t, index, c)
 		res.Refusal = a.awaitConfirmation(c, change)
@@ -123,7 +126,7 @@ func fingerprintOf(c Command) string {
 	if c.RequestID == "" {
 		return ""
 	}
-	b, err := Command{ClusterID: c.ClusterID, Ops: c.Ops, Changes: c.Changes, VIPs: c.VIPs, Nodes: c.Nodes, Certificates: c.Certificates, Accounts: c.Accounts, Discoveries: c.Discoveries, ConfirmWithin: c.ConfirmWithin, Confirm: c.Confirm, Restore: c.Restore, BBB: c.BBB, Reseal: c.Reseal}.appendJSON(nil)
+	b, err := Command{ClusterID: c.ClusterID, Ops: c.Ops, Changes: c.Changes, VIPs: c.VIPs, Nodes: c.Nodes, Certificates: c.Certificates, Accounts: c.Accounts, Discoveries: c.Discoveries, ConfirmWithin: c.ConfirmWithin, Confirm: c.Confirm, Restore: c.Restore, BBB: c.BBB, Reseal: c.Reseal, Source: c.Source}.appendJSON(nil)
 	if err != nil { // only invalid raw JSON can fail here, and Decode has already parsed it
 		b = []byte(err.Error())
 	}
@@ -145,6 +148,9 @@ type applier struct {
 	journal       journal
 
 	changesRollout bool // the command starts or updates a rollout
+
+	source   string // the source that the command acts for, if any
+	released []ref  // owned objects that may have lost their last declaration or user; see sweep
 }
 
 func (a *applier) init(c Command) *Refusal {
@@ -258,9 +264,17 @@ func specForOp(op Op, old Object) (Spec, *Refusal) {
 	return spec, nil
 }
 
-// check rejects a spec that conflicts with other objects, refers to missing objects, or uses values that need a newer
-// command protocol version.
+// check rejects a spec that may not replace old, or that checkSpec rejects.
 func (a *applier) check(spec Spec, old Object) *Refusal {
+	if refusal := a.checkOverride(spec, old); refusal != nil {
+		return refusal
+	}
+	return a.checkSpec(spec, old)
+}
+
+// checkSpec rejects a spec that conflicts with other objects, refers to missing objects, or uses values that need a newer
+// command protocol version.
+func (a *applier) checkSpec(spec Spec, old Object) *Refusal {
 	if s, ok := spec.(protocolChecked); ok {
 		if errs := s.newValues(a.protocol); len(errs) > 0 {
 			return &Refusal{Code: CodeInvalid, Message: fmt.Sprintf("%s %q is not valid", spec.Kind(), spec.ObjectID()), Errors: errs}
@@ -293,12 +307,23 @@ func contains(list []string, s string) bool {
 
 // store saves a valid spec, preserving the creation index and status of the object that it replaces.
 func (a *applier) store(spec Spec, old Object) {
-	stamp := Stamp{CreateIndex: a.index, ModifyIndex: a.index}
+	if ownerOf(old) != nil && a.source == "" && a.declared(old) { // the history records an operator's override
+		a.journal.touch(a.t, spec.Kind(), spec.ObjectID())
+	}
+	a.storeAs(spec, old, a.keptOwner(spec, old))
+}
+
+// storeAs is like store, but sets the object's owner. Owned objects stay out of the history.
+func (a *applier) storeAs(spec Spec, old Object, own *Ownership) {
+	stamp := Stamp{CreateIndex: a.index, ModifyIndex: a.index, Owner: own}
 	if old != nil {
 		stamp.CreateIndex = old.Stamps().CreateIndex
 	}
 	a.config = true
-	a.journal.touch(a.t, spec.Kind(), spec.ObjectID())
+	if own == nil {
+		a.journal.touch(a.t, spec.Kind(), spec.ObjectID())
+	}
+	a.release(old)
 	if s, ok := spec.(pooled); ok {
 		for _, id := range s.Pools() {
 			a.ensurePool(id)
@@ -343,6 +368,9 @@ func (a *applier) backendStatus(prev *Backend, s *BackendSpec) BackendStatus {
 }
 
 func (a *applier) delete(op Op, old Object) (OpResult, *Refusal) {
+	if refusal := a.checkDeleteOwned(old); refusal != nil {
+		return OpResult{}, refusal
+	}
 	if o, ok := old.(deletable); ok {
 		switch instead, refusal := o.delete(a, op); {
 		case refusal != nil:
@@ -357,7 +385,10 @@ func (a *applier) delete(op Op, old Object) (OpResult, *Refusal) {
 
 func (a *applier) remove(k Kind, id string) {
 	old := a.t.get(k, id)
-	a.journal.touch(a.t, k, id)
+	if ownerOf(old) == nil {
+		a.journal.touch(a.t, k, id)
+	}
+	a.release(old)
 	a.t.delete(k, id)
 	a.config = true
 	if o, ok := old.(forgettable); ok {

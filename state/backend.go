@@ -58,7 +58,7 @@ type BackendSpec struct {
 	// Backup marks a backend that gets new requests only when its pool has no usable primary backend.
 	Backup bool `json:"backup,omitzero" since:"4"`
 
-	Source Source `json:"source,omitzero" since:"4"`
+	Source DNSRecord `json:"source,omitzero" since:"4"`
 }
 
 // BackendStatus is the observed state of a backend. Operators cannot write it. Its changes update StateIndex instead of
@@ -105,7 +105,7 @@ func (s *BackendSpec) Inherit(old Object) {
 			s.Drain = b.Drain
 		}
 	}
-	if b, ok := old.(*Backend); ok && s.Source == (Source{}) {
+	if b, ok := old.(*Backend); ok && s.Source == (DNSRecord{}) {
 		s.Source = b.Source
 	}
 	if b, ok := old.(*Backend); ok && len(s.BBB.Secrets) == 0 { // API responses omit secrets

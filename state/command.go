@@ -45,6 +45,10 @@ type Command struct {
 
 	Discoveries []DiscoveryChange `json:"discoveries,omitempty" since:"4"` // for TypeStates
 
+	// Source changes the groups or writers of a source. It appears in TypeTxn, and in TypeStates for leases, whose
+	// results are not worth caching.
+	Source *SourceChange `json:"source,omitempty" since:"5"`
+
 	Restore *Restoration `json:"restore,omitempty"`        // for TypeRestore
 	BBB     []BBBOp      `json:"bbb,omitempty"`            // for TypeBBB; applied atomically and in order
 	Reseal  []Reseal     `json:"reseal,omitempty"`         // for TypeReseal; each entry is applied independently
@@ -208,6 +212,10 @@ const (
 	CodeCluster   Code = "wrong_cluster"     // the log belongs to another cluster
 
 	CodeIncomplete Code = "incomplete" // some parts of the command are missing; resend all parts
+
+	CodeOwned     Code = "owned"      // the object or group belongs to another owner
+	CodeLeaseHeld Code = "lease_held" // another process holds the writer's lease
+	CodeLeaseLost Code = "lease_lost" // the writer's epoch is outdated
 )
 
 // A Refusal explains why a command was rejected. A rejected command changes no objects.

@@ -30,8 +30,8 @@ func (d Discover) Asked() string {
 	return d.Name
 }
 
-// Source records the DNS data of a discovered backend. It is zero for a manually added backend.
-type Source struct {
+// DNSRecord holds the DNS data of a discovered backend. It is zero for a manually added backend.
+type DNSRecord struct {
 	Name string `json:"name,omitzero"` // the DNS name that was looked up
 	// Weight and Backup are the values last seen in DNS. The backend's own values track DNS unless an operator
 	// overrides them.

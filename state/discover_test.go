@@ -139,7 +139,7 @@ func TestDiscover_source(t *testing.T) {
 		t.Errorf("reasons: %+v", reasons)
 	}
 	l.do(Command{Type: TypeTxn, Undelete: true, Ops: parseAll(t, `put backend web-10.0.0.1-80 {"pool":"web","address":"10.0.0.1:80"}`)})
-	if b := l.backend("web-10.0.0.1-80"); b.Source != (Source{}) || b.AdminState != AdminReady {
+	if b := l.backend("web-10.0.0.1-80"); b.Source != (DNSRecord{}) || b.AdminState != AdminReady {
 		t.Errorf("declared again: %+v", b.BackendSpec)
 	}
 }

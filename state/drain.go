@@ -94,11 +94,20 @@ func Undeletes(op Op, old Object) bool {
 	return op.Verb == VerbPut && s.AdminState == "" || op.Verb == VerbCreate && s.AdminState != AdminDecommissioned
 }
 
+// MatchIndex returns the [Op.IfMatch] for an operation that was planned against cur. A put of a decommissioned backend
+// has no precondition, because the leader may remove the backend at any moment, and the put must then create it again.
+func MatchIndex(verb Verb, cur Object) uint64 {
+	if b, ok := cur.(*Backend); ok && verb == VerbPut && b.AdminState == AdminDecommissioned {
+		return 0
+	}
+	return cur.Stamps().ModifyIndex
+}
+
 // undeleted returns the object that a recreated backend inherits from: a copy of old with its admin state, drain and
 // DNS source reset.
 func undeleted(old Object) Object {
 	b := *old.(*Backend)
-	b.AdminState, b.Drain, b.Source = AdminReady, DrainSpec{}, Source{}
+	b.AdminState, b.Drain, b.Source = AdminReady, DrainSpec{}, DNSRecord{}
 	return &b
 }
 

@@ -47,6 +47,7 @@ type ObjectChange struct {
 	Kind   Kind            `json:"kind"`
 	ID     string          `json:"id"`
 	Effect Effect          `json:"effect"`
+	Owned  bool            `json:"owned,omitempty"` // a restore changed an object of a source; an undo skips the object
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
 }
@@ -187,7 +188,7 @@ func (j *journal) change(t *txn, index uint64, c Command) *Change {
 		if reflect.DeepEqual(before, after) {
 			continue
 		}
-		o := ObjectChange{Kind: r.kind, ID: r.id}
+		o := ObjectChange{Kind: r.kind, ID: r.id, Owned: c.Type == TypeRestore && (ownerOf(r.before) != nil || ownerOf(t.get(r.kind, r.id)) != nil)}
 		if out.size <= j.maxBytes || len(out.Objects) < maxTruncated { // skip encoding objects that will be truncated anyway
 			o.Before, o.After = encodeSpec(before), encodeSpec(after)
 			o.Effect = effectOf(o.Before, o.After)

@@ -29,6 +29,12 @@ const (
 	openRoutesByPool     = "o" // like routesByPool, but only routes with auth.none
 	rewritersByPool      = "w" // like routesByPool, but only routes that strip or replace a prefix
 	activeRolloutsByPool = "d" // index of the unfinished rollouts
+
+	objectsBySource       = "S" // index of owned objects, as kind/id
+	objectsByHost         = "H" // index of objects, as kind/id, by hostTerm and owner; see claimedHosts
+	ownedRoutesByListener = "L"
+	groupsByWriter        = "W"
+	groupsByDeclaration   = "D" // index of groups by source, declared object and digest
 )
 
 // indexKeys returns the index keys of an object, or nil if o is nil.
@@ -37,6 +43,13 @@ func indexKeys(o Object) (keys []string) {
 		for _, term := range terms {
 			keys = append(keys, letter+term+"\x00"+o.ObjectID())
 		}
+	}
+	if own := ownerOf(o); own != nil {
+		keys = append(keys, objectsBySource+own.Source+"\x00"+refOf(o).String())
+	}
+	_, hosts := claimedHosts(o)
+	for _, h := range hosts {
+		keys = append(keys, objectsByHost+hostTerm(h)+"\x00"+o.Stamps().OwnedBy()+"\x00"+refOf(o).String())
 	}
 	switch o := o.(type) {
 	case *Backend:
@@ -55,6 +68,9 @@ func indexKeys(o Object) (keys []string) {
 		}
 		if o.RewritesPrefix() {
 			add(rewritersByPool, o.Destinations()...)
+		}
+		if o.Owner != nil {
+			add(ownedRoutesByListener, o.Listeners...)
 		}
 		if o.Auth.None {
 			add(openRoutesByPool, o.Pools()...)
@@ -81,7 +97,7 @@ func indexKeys(o Object) (keys []string) {
 // replace updates the index when old is replaced by next. Either may be nil.
 func (x *index) replace(batch *btree.Batch, old, next Object) {
 	if a, ok := old.(*Backend); ok { // fast path for the most common change, which avoids parsing addresses
-		if b, ok := next.(*Backend); ok && a.Pool == b.Pool && a.Address == b.Address {
+		if b, ok := next.(*Backend); ok && a.Pool == b.Pool && a.Address == b.Address && a.OwnedBy() == b.OwnedBy() {
 			return
 		}
 	}
@@ -106,6 +122,14 @@ func (x index) ids(prefix string) iter.Seq[string] {
 			}
 		}
 	}
+}
+
+// first returns the first key that is not less than from, or "".
+func (x index) first(from string) string {
+	for key := range x.Ascend(from) {
+		return key
+	}
+	return ""
 }
 
 func (x index) has(prefix string) bool {

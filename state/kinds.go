@@ -54,6 +54,7 @@ var kinds = []kindRow{
 	{KindListener, 15, 5, func() Spec { return &ListenerSpec{} }, func() Object { return &Listener{} }},
 	{KindStream, 55, 5, newStreamSpec, func() Object { return &Stream{} }},
 	{KindRollout, 90, 5, func() Spec { return &RolloutSpec{MinRequests: unset} }, func() Object { return &Rollout{} }},
+	{KindSource, 3, 5, func() Spec { return &SourceSpec{} }, func() Object { return &Source{} }},
 }
 
 // unset marks an omitted number in a field where zero is a meaningful value. Normalize replaces it with the default.
@@ -110,10 +111,12 @@ type Object interface {
 	Spec() Spec
 }
 
-// Stamp holds the Raft log indexes at which an object was created and last modified.
+// Stamp holds the Raft log indexes at which an object was created and last modified, and the object's owner.
 type Stamp struct {
 	CreateIndex uint64 `json:"create_index"`
 	ModifyIndex uint64 `json:"modify_index"`
+
+	Owner *Ownership `json:"owner,omitempty"` // nil unless a source owns the object
 }
 
 // Stamps implements [Object].
@@ -217,7 +220,11 @@ func DecodeSpec(k Kind, raw json.RawMessage, old Object) (Spec, []FieldError) {
 
 // decodeSpec is like DecodeSpec, but uses id if the JSON does not contain one.
 func decodeSpec(k Kind, id string, raw json.RawMessage, old Object) (Spec, []FieldError) {
-	s := NewSpec(k)
+	return decodeInto(NewSpec(k), k, id, raw, old)
+}
+
+// decodeInto is like decodeSpec, but fills the empty spec s, which is nil if the kind is unknown.
+func decodeInto(s Spec, k Kind, id string, raw json.RawMessage, old Object) (Spec, []FieldError) {
 	if s == nil {
 		return nil, []FieldError{{Pointer: "", Message: fmt.Sprintf("unknown kind %q", k)}}
 	}

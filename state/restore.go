@@ -59,12 +59,12 @@ func NewRestoration(objects iter.Seq[Spec]) (*Restoration, error) {
 	return &Restoration{Data: buf.Bytes(), needs: needs, count: count}, nil
 }
 
-// Specs yields the specs of all objects, ordered by kind and id.
+// Specs yields the specs of all objects as a backup holds them, ordered by kind and id.
 func (v *View) Specs() iter.Seq[Spec] {
 	return func(yield func(Spec) bool) {
 		for _, k := range Kinds() {
 			for o := range v.All(k) {
-				if !yield(o.Spec()) {
+				if !yield(v.saved(o)) {
 					return
 				}
 			}
@@ -103,7 +103,7 @@ func (r *Restoration) objects() (map[ref]Spec, error) {
 		if err := json.Unmarshal(lines.Bytes(), &o); err != nil {
 			return nil, fmt.Errorf("object %d: %w", n, err)
 		}
-		spec, errs := DecodeSpec(o.Kind, o.Spec, nil)
+		spec, errs := decodeInto(NewSavedSpec(o.Kind, o.Spec), o.Kind, "", o.Spec, nil)
 		if len(errs) > 0 {
 			return nil, fmt.Errorf("object %d, of kind %q: %s %s", n, o.Kind, errs[0].Pointer, errs[0].Message)
 		}
@@ -143,7 +143,7 @@ func (a *applier) restore(r *Restoration) *Refusal {
 	if refusal := checkDistinct(wanted); refusal != nil {
 		return refusal
 	}
-	admins := a.admins()
+	admins, sources := a.admins(), takeSavedSources(wanted)
 	for _, k := range Kinds() {
 		if !slices.Contains(keep, k) {
 			a.removeOthers(k, wanted)
@@ -154,9 +154,11 @@ func (a *applier) restore(r *Restoration) *Refusal {
 	for _, at := range refs {
 		old := a.t.get(at.kind, at.id)
 		if old == nil || !reflect.DeepEqual(old.Spec(), wanted[at]) {
+			a.journal.touch(a.t, at.kind, at.id)
 			a.store(wanted[at], old)
 		}
 	}
+	a.restoreSources(sources, keep)
 	for _, at := range refs {
 		if refusal := a.checkRefs(wanted[at]); refusal != nil {
 			return refusal
@@ -187,6 +189,7 @@ func (a *applier) removeOthers(k Kind, wanted map[ref]Spec) {
 		}
 	}
 	for _, id := range gone {
+		a.journal.touch(a.t, k, id)
 		a.remove(k, id)
 	}
 }

@@ -46,6 +46,10 @@ func (a *applier) checkRolloutPool(s *RolloutSpec) *Refusal {
 	switch {
 	case !ok:
 		return s.invalid("/pool", fmt.Sprintf("there is no pool %q; add it first", s.Pool))
+	case p.Owner != nil:
+		return ownedRefusal(p, "roll out the new version on the source's platform")
+	case slices.ContainsFunc(a.poolBackends(p.ID), func(b *Backend) bool { return b.Owner != nil }):
+		return s.invalid("/pool", fmt.Sprintf("%q has backends that belong to a source; roll out the new version on the source's platform", s.Pool))
 	case p.IsBBB():
 		return s.invalid("/pool", fmt.Sprintf("%q is a BigBlueButton pool, whose meetings cannot move between servers; add the new servers and disable the old servers instead", s.Pool))
 	case p.Discover.On():

@@ -70,6 +70,10 @@ type snapshotRecord struct {
 	// Part appears only while a large command is partially received.
 	Part *Part `json:"part,omitempty"`
 
+	// The following records appear only in clusters that use sources.
+	Writer *Writer `json:"writer,omitempty"`
+	Group  *Group  `json:"group,omitempty"`
+
 	End *snapshotEnd `json:"end,omitempty"`
 }
 
@@ -137,7 +141,7 @@ func (s *snapshotWriter) change(c *Change) error {
 	s.trim("]}}")
 	for _, o := range c.Objects {
 		s.flush()
-		s.value(ObjectChange{Kind: o.Kind, ID: o.ID, Effect: o.Effect})
+		s.value(ObjectChange{Kind: o.Kind, ID: o.ID, Effect: o.Effect, Owned: o.Owned})
 		s.trim("}")
 		s.raw(`,"before":`, o.Before)
 		s.raw(`,"after":`, o.After)
@@ -226,6 +230,9 @@ func (s *snapshotWriter) body(v *View) error {
 				return err
 			}
 		}
+	}
+	if err := s.sources(v); err != nil {
+		return err
 	}
 	return s.bbb(v)
 }
@@ -364,6 +371,14 @@ func (t *txn) load(rec snapshotRecord) error {
 	}
 	if rec.Node != nil {
 		return t.v.loadNode(rec.Node)
+	}
+	if rec.Writer != nil {
+		t.v.writers.Set(t.batch, rec.Writer.key(), rec.Writer)
+		return nil
+	}
+	if rec.Group != nil {
+		t.putGroup(rec.Group)
+		return nil
 	}
 	if rec.Part != nil {
 		if !t.v.holdPart(rec.Part) {

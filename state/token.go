@@ -33,6 +33,8 @@ type TokenSpec struct {
 	Pools       []string  `json:"pools"`               // if not empty, restricts writes to the backends and routes of these pools
 	ExpiresAt   time.Time `json:"expires_at,omitzero"` // compared with the serving node's clock; zero means no expiry
 	Hash        string    `json:"hash"`                // SHA-256 of the token's text, in hex
+
+	Source string `json:"source,omitempty" since:"5"` // if set, the token can only write the groups of this source
 }
 
 // Token is a stored token.
@@ -84,6 +86,12 @@ func (s *TokenSpec) Validate() []FieldError {
 	if len(s.Pools) > 0 && s.Role == RoleAdmin {
 		c.add("/pools", "must be empty for an admin token: admins can change any token, so they cannot be restricted to pools")
 	}
+	if s.Source != "" {
+		c.id("/source", s.Source)
+		if s.Role != RoleViewer || len(s.Pools) > 0 {
+			c.add("/source", "cannot be combined with a role or pools, because the source's limits define what the token may do")
+		}
+	}
 	if _, err := hex.DecodeString(s.Hash); err != nil || len(s.Hash) != hashLen {
 		c.add("/hash", "must be a hex-encoded SHA-256 hash")
 	}
@@ -107,8 +115,12 @@ func (s *TokenSpec) SecretFields() []SecretField {
 	return []SecretField{{Name: "hash", Pointer: "/hash", Texts: []*string{&s.Hash}}}
 }
 
-// check rejects a change that would demote the last admin token.
+// check rejects a change that would demote the last admin token, or bind the token to a missing source.
 func (s *TokenSpec) check(a *applier, old Object) *Refusal {
+	if t, _ := old.(*Token); s.Source != "" && (t == nil || t.Source != s.Source) && a.t.get(KindSource, s.Source) == nil {
+		c := checks{errs: []FieldError{{"/source", fmt.Sprintf("there is no source %q; add it first", s.Source)}}}
+		return c.refusal(s)
+	}
 	if t, ok := old.(*Token); ok && s.Role != RoleAdmin {
 		return a.keepAdmin(t)
 	}

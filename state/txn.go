@@ -30,14 +30,19 @@ func (t *txn) get(k Kind, id string) Object {
 func (t *txn) all(k Kind) iter.Seq[Object] { return btree.Values(t.trees[k].Ascend("")) }
 
 func (t *txn) put(o Object) {
-	t.index.replace(t.batch, t.get(o.Kind(), o.ObjectID()), o)
+	old := t.get(o.Kind(), o.ObjectID())
+	t.index.replace(t.batch, old, o)
+	t.countOwned(o, 1)
+	t.countOwned(old, -1)
 	tree := t.trees[o.Kind()]
 	tree.Set(t.batch, o.ObjectID(), o)
 	t.trees[o.Kind()] = tree
 }
 
 func (t *txn) delete(k Kind, id string) {
-	t.index.replace(t.batch, t.get(k, id), nil)
+	old := t.get(k, id)
+	t.index.replace(t.batch, old, nil)
+	t.countOwned(old, -1)
 	tree := t.trees[k]
 	tree.Delete(t.batch, id)
 	t.trees[k] = tree

@@ -93,7 +93,7 @@ func (r *reverter) run() {
 
 func (r *reverter) each(k Kind, f func(ObjectChange, Object)) {
 	for _, o := range r.change.Objects {
-		if o.Kind != k {
+		if o.Kind != k || o.Owned {
 			continue
 		}
 		cur := r.t.get(o.Kind, o.ID)
@@ -172,7 +172,7 @@ func (r *reverter) restoreObject(o ObjectChange, cur Object) bool {
 func (r *reverter) restoreFrontends() {
 	waiting := map[string]ObjectChange{}
 	r.each(KindFrontend, func(o ObjectChange, cur Object) {
-		if o.Before == nil && cur != nil { // delete new frontends first to free their hosts and keys
+		if o.Before == nil && cur != nil && ownerOf(cur) == nil { // delete new frontends first to free their hosts and keys
 			r.applier.remove(o.Kind, o.ID)
 			if r.plan != nil {
 				r.plan.push(Op{Verb: VerbDelete, Kind: o.Kind, ID: o.ID})
@@ -261,7 +261,7 @@ func (r *reverter) planRemoval(o ObjectChange, cur Object) {
 func (p *undoPlan) push(op Op) {
 	at := ref{op.Kind, op.ID}
 	if cur := p.v.Get(op.Kind, op.ID); cur != nil && !p.force && !p.touched[at] {
-		op.IfMatch = cur.Stamps().ModifyIndex
+		op.IfMatch = MatchIndex(op.Verb, cur)
 	}
 	p.touched[at] = true
 	p.ops = append(p.ops, op)

@@ -28,6 +28,11 @@ type View struct {
 	bbb      bbbTrees
 	nodes    []Node // sorted by id
 
+	groups      btree.Map[string, *Group]  // by source/name
+	writers     btree.Map[string, *Writer] // by source/name
+	owned       btree.Map[string, int]     // number of objects by source; derived, like index
+	groupCounts btree.Map[string, int]     // number of groups by source; derived, like index
+
 	protocol    uint8  // highest command protocol version applied so far
 	historyBase uint64 // the history has every change made after this log index
 	historySize int    // sum of Change.weight over the history, in bytes

@@ -88,7 +88,7 @@ func (a *app) printConfirmHint(index uint64, by *time.Time) {
 }
 
 func (a *app) confirmCmd() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "confirm [INDEX]", Short: "Confirm a change that was applied with --confirm-within", Args: wantArgs(0, 1, "INDEX"),
 		Long: `Confirm a change that was applied with --confirm-within, so that it is not rolled back. INDEX can be omitted if only one change
 is pending. "lbctl show pending" lists pending changes, and "lbctl rollback INDEX" undoes one immediately.`,
@@ -115,6 +115,8 @@ is pending. "lbctl show pending" lists pending changes, and "lbctl rollback INDE
 			return nil
 		},
 	}
+	cmd.AddCommand(a.confirmSourceCmd())
+	return cmd
 }
 
 func (a *app) showPendingCmd() *cobra.Command {

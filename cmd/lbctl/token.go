@@ -22,6 +22,7 @@ func tokenResource() *resource {
 			{flag: "role", path: "role", usage: "viewer (read only), operator (can change traffic handling) or admin (full access)"},
 			{flag: "description", path: "description", usage: "description of the token's user or purpose"},
 			{flag: "pool", path: "pools", typ: listField, usage: "restrict writes to this pool's backends and routes; repeatable, replaces the whole list"},
+			{flag: "source", path: "source", usage: "restrict the token to writing the groups of this source, instead of giving it a role"},
 			{flag: "expires-at", path: "expires_at", usage: "expiry time, such as 2027-01-31T00:00:00Z"},
 		},
 		place:    placeID,
@@ -96,6 +97,9 @@ func (a *app) whoamiCmd() *cobra.Command {
 			text := who.Actor + ", " + who.Role
 			if len(who.Pools) > 0 {
 				text += ", can change backends and routes of " + strings.Join(who.Pools, ", ")
+			}
+			if who.Source != "" {
+				text = who.Actor + ", can write the groups of source " + who.Source
 			}
 			if who.Open {
 				text += ": no token exists yet, so every local client has full access"

@@ -220,6 +220,9 @@ func (a *app) deleteCmd() *cobra.Command {
 		sub.Flags().BoolP("force", "f", false, usage)
 		a.matchFlag(sub)
 		sub.RunE = func(cmd *cobra.Command, args []string) error { return a.remove(cmd, n, args) }
+		if n.name == "source" {
+			a.sourceDeleteFlags(sub, n)
+		}
 		cmd.AddCommand(sub)
 	}
 	return cmd

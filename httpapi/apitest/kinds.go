@@ -37,6 +37,7 @@ func Samples(t testing.TB) map[state.Kind]Sample {
 		state.KindIssuer:      {`{"directory":"https://127.0.0.1:1/dir","eab":{"kid":"k","hmac_key":"aHVzaC1odXNoLWh1c2g"}}`, `{"email":"ops@example.com"}`, "aHVzaC1odXNoLWh1c2g"},
 		state.KindListener:    {`{"port":8443,"protocol":"https"}`, `{"hosts":["a.example.org"]}`, ""},
 		state.KindStream:      {`{"port":5432,"backend_pool":"default"}`, `{"retries":1}`, ""},
+		state.KindSource:      {`{"hosts":["*.example.org"]}`, `{"ports":["80"]}`, ""},
 		state.KindSettings:    {`{"fence_after":"5s"}`, `{"fence_after":"6s"}`, ""},
 	}
 }

@@ -33,6 +33,8 @@ type Facts struct {
 	Impaired     map[string]string // why a node is cut off from backends or clients, by node ID
 
 	ClientCertificates []string // the IDs of the certificates that pools present to backends
+
+	Sources []SourceProblem
 }
 
 // Pool describes a pool's ability to serve new requests.
@@ -68,7 +70,7 @@ type Failing struct {
 // Of returns the findings for f, most severe first, with an overall level and a summary.
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
-		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.certificates(), f.unservedCertificates(), f.pending())}
+		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.sources(), f.certificates(), f.unservedCertificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	for i, o := range out.Findings {
 		out.Findings[i].Requests = requestsQuery(o)

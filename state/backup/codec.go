@@ -251,7 +251,7 @@ func (r *reader) end(b *Backup, raw []byte, e trailer) error {
 // object decodes one object and validates everything except its encrypted secrets. The result is not normalized,
 // because that could alter a ciphertext. [Backup.Specs] normalizes and validates it after decryption.
 func (b *Backup) object(k state.Kind, raw json.RawMessage) (state.Spec, error) {
-	s := state.NewSpec(k)
+	s := state.NewSavedSpec(k, raw)
 	if s == nil {
 		return nil, fmt.Errorf("unknown kind %q; the backup may be from a newer lbnode", k)
 	}

@@ -1,0 +1,54 @@
+package diagnose
+
+import (
+	"fmt"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// The codes of the findings about sources, most severe first.
+const (
+	SourceFailing  = "source_failing"
+	SourceSilent   = "source_silent"
+	SourceHeld     = "source_removals_held"
+	GroupInvalid   = "source_group_invalid"
+	GroupConflicts = "source_group_conflict"
+)
+
+// SourceProblem is a problem of one writer or group of a source.
+type SourceProblem struct {
+	Source, Code, Text string
+}
+
+// sources returns one finding for each source and type of problem, so that many invalid groups do not hide other
+// findings.
+func (f Facts) sources() (out []api.Finding) {
+	type key struct{ source, code string }
+	counts := map[key]int{}
+	for _, p := range f.Sources {
+		counts[key{p.Source, p.Code}]++
+	}
+	for _, p := range f.Sources {
+		n := counts[key{p.Source, p.Code}]
+		if n == 0 {
+			continue
+		}
+		delete(counts, key{p.Source, p.Code})
+		o := api.Finding{Level: api.LevelWarning, Code: p.Code, Kind: "source", ID: p.Source, Text: fmt.Sprintf("source %s: %s", p.Source, p.Text)}
+		if n > 1 {
+			o.Text += fmt.Sprintf(" (and %d more)", n-1)
+		}
+		switch p.Code {
+		case SourceFailing:
+			o.Fix = "restore the writer's access to its platform; its objects stay as they are until then"
+		case SourceSilent:
+			o.Fix = fmt.Sprintf("restart the writer, or remove its groups with `lbctl delete source %s --writer NAME`", p.Source)
+		case SourceHeld:
+			o.Fix = fmt.Sprintf("if the groups are really gone, wait five minutes or run `lbctl confirm source %s`", p.Source)
+		default:
+			o.Fix = fmt.Sprintf("correct the group on its platform; `lbctl show source %s` lists all problems", p.Source)
+		}
+		out = append(out, o)
+	}
+	return out
+}

@@ -1,0 +1,199 @@
+// Package sourcesync keeps the groups of one writer of a source in step with a platform, such as Docker or Kubernetes.
+//
+// The program reports the groups that it wants, and a [Syncer] holds the writer's lease, writes the groups that differ,
+// and retries with the newest state. A Syncer removes nothing before it has been given a complete list.
+package sourcesync
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+)
+
+// Config configures a [Syncer]. Client, Source and Writer are required.
+type Config struct {
+	Client *client.Client
+	Source string
+	Writer string
+	// Holder names this process. Replicas need different names. A restarted process that uses the same name takes the
+	// lease at once. The default is a random name.
+	Holder string
+	// TTL is the duration of the lease. The default is [api.DefaultLeaseTTL].
+	TTL    time.Duration
+	Logger *slog.Logger
+
+	// OnStatus, if set, is called when the status of a group changes. Calls are not concurrent and must not block.
+	OnStatus func(name string, st Status)
+	// OnLease, if set, is called when the process gains or loses the lease. It must not block.
+	OnLease func(held bool)
+}
+
+// Group is the wanted content of a group. The caller must not modify Objects after passing it to a [Syncer].
+type Group struct {
+	Objects *api.GroupObjects // nil keeps the objects that the group has
+	Error   string            // why the group, or a part of it, could not be translated
+}
+
+// Status describes the newest wanted content of a group. It is zero until the cluster has accepted or rejected that
+// content.
+type Status struct {
+	Group   api.Group // the group as the cluster last reported it
+	Err     error     // why the cluster rejected the content
+	Written bool      // the cluster has accepted the content
+	Serving bool      // every live node serves the objects, their ports are open, and their addresses are held
+}
+
+// Syncer writes the groups of one writer. Its methods are safe for concurrent use, and only Run blocks.
+type Syncer struct {
+	cfg Config
+
+	// These channels wake the goroutines that write groups, renew the lease and watch the nodes.
+	wakeWriter, wakeLease, wakeWatcher chan struct{}
+
+	notifying sync.Mutex // keeps calls of OnStatus in order; acquired before mu
+
+	mu       sync.Mutex
+	wanted   map[string]*entry
+	deleted  map[string]bool // groups whose deletion has not been written yet
+	queue    []string        // groups to compare with the cluster, in order
+	queued   map[string]bool
+	unserved map[string]*entry // written groups that the nodes do not serve yet
+	complete bool              // Replace has been called
+	prune    bool              // the cluster may have groups that are not wanted
+	failure  string
+	served   uint64 // the highest log index that every live node is known to serve
+}
+
+// entry is one version of a wanted group. Only status changes, under Syncer.mu.
+type entry struct {
+	Group
+	version string
+	status  Status
+}
+
+// New returns a Syncer. It writes nothing until [Syncer.Run] is called.
+func New(cfg Config) *Syncer {
+	cfg.Holder, cfg.TTL = cmp.Or(cfg.Holder, rand.Text()), cmp.Or(cfg.TTL, api.DefaultLeaseTTL)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	return &Syncer{
+		cfg: cfg, wakeWriter: make(chan struct{}, 1), wakeLease: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1),
+		wanted: map[string]*entry{}, deleted: map[string]bool{}, queued: map[string]bool{}, unserved: map[string]*entry{},
+	}
+}
+
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+func newEntry(g Group) *entry {
+	sum := sha256.New()
+	if err := json.NewEncoder(sum).Encode(g); err != nil {
+		return newEntry(Group{Error: fmt.Sprintf("the objects are not valid JSON: %v", err)})
+	}
+	return &entry{Group: g, version: hex.EncodeToString(sum.Sum(nil)[:16])}
+}
+
+// Set creates or replaces one group.
+func (s *Syncer) Set(name string, g Group) {
+	e := newEntry(g)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.set(name, e)
+}
+
+func (s *Syncer) set(name string, e *entry) {
+	if old := s.wanted[name]; old != nil && old.version == e.version {
+		return
+	}
+	s.wanted[name] = e
+	delete(s.deleted, name)
+	delete(s.unserved, name)
+	s.enqueue(name)
+}
+
+func (s *Syncer) enqueue(name string) {
+	if !s.queued[name] {
+		s.queued[name], s.queue = true, append(s.queue, name)
+	}
+	wake(s.wakeWriter)
+}
+
+// Delete removes a group that the platform has reported as deleted. The removal is not held back, but it waits for the
+// first call of [Syncer.Replace].
+func (s *Syncer) Delete(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.wanted, name)
+	delete(s.unserved, name)
+	s.deleted[name] = true
+	s.enqueue(name)
+}
+
+// Replace sets all groups from a fresh, complete list, and clears the failure. The cluster removes the groups that the
+// list lacks, but holds back the removal of more than half of them.
+func (s *Syncer) Replace(groups map[string]Group) {
+	entries := make(map[string]*entry, len(groups))
+	for name, g := range groups {
+		entries[name] = newEntry(g)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name := range s.wanted {
+		if entries[name] == nil {
+			delete(s.wanted, name)
+			delete(s.unserved, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		s.set(name, entries[name])
+	}
+	for name := range s.deleted {
+		s.enqueue(name)
+	}
+	s.complete, s.prune = true, true
+	s.setFailure("")
+}
+
+// Fail reports that the platform cannot be read, or that it works again if err is nil. Operators see the error, and no
+// groups are pruned while it is set.
+func (s *Syncer) Fail(err error) {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setFailure(text)
+}
+
+func (s *Syncer) setFailure(text string) {
+	if (s.failure == "") != (text == "") { // a changed message waits for the next renewal
+		wake(s.wakeLease)
+	}
+	s.failure = text
+	wake(s.wakeWriter)
+}
+
+// Status returns the status of a wanted group.
+func (s *Syncer) Status(name string) (Status, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.wanted[name]; e != nil {
+		return e.status, true
+	}
+	return Status{}, false
+}
