@@ -19,8 +19,8 @@ type Source struct {
 	Ports []string `json:"ports" max:"1000" example:"80,443,5000-5999"`
 	// The objects of other owners that the source may refer to or share hosts with, as kind/id.
 	Uses []string `json:"uses" max:"1000" example:"issuer/letsencrypt"`
-	// The maximum number of objects, and of groups, that the source may have.
-	MaxObjects int `json:"max_objects" min:"0" default:"10000"`
+	// The maximum number of objects, and of groups, that the source may have. The default is 10000.
+	MaxObjects int `json:"max_objects" min:"0"`
 	// How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.
 	ExpireAfter string `json:"expire_after" ref:"Duration" default:"0s"`
 

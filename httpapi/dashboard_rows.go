@@ -335,11 +335,21 @@ func (m *rowMaker) generic(r *row, object any) {
 		if len(a.Pools) > 0 {
 			r.Text += " of " + join(a.Pools)
 		}
+		if a.Source != "" {
+			r.Text = "writer of " + a.Source
+		}
 		if r.setState(toneOK, "valid"); a.Expired {
 			r.setState(toneIdle, "expired")
 		}
 	case api.Network:
 		r.Text, r.Detail, r.Number = join(a.Addresses), a.Description, len(a.Addresses)
+	case api.Source:
+		r.Text, r.Number, r.Why = join(a.Hosts), a.Objects, strings.Join(a.Problems, "; ")
+		if r.setState(toneOK, "in sync"); len(a.Problems) > 0 {
+			r.setState(toneWarn, "needs attention")
+		} else if len(a.Writers) == 0 {
+			r.setState(toneIdle, "no writer")
+		}
 	case api.Listener:
 		fillListenerRow(r, a)
 	case api.Issuer:

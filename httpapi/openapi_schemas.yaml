@@ -50,6 +50,7 @@ ApplyInput:
     routes: {type: array, items: {type: object}}
     secrets: {type: object, writeOnly: true, description: 'The secrets that an export omits, by name, such as frontend/shop/secret. Responses name the missing secrets.', additionalProperties: {type: string}}
     settings: {type: object, description: 'The cluster settings, as in PUT /settings. If omitted, the settings are kept, even with prune.'}
+    sources: {type: array, items: {type: object}}
     streams: {type: array, items: {type: object}}
     uploaded_certificates: {type: array, items: {$ref: '#/components/schemas/UploadedCertificate'}, description: The certificates that were uploaded with their private keys. A certificate is created or replaced only if secrets contains its certificate and key.}
     vips: {type: array, items: {type: object}}
@@ -64,7 +65,7 @@ ApplyResult:
     confirm_by: {type: string, format: date-time, nullable: true, description: When the change will be rolled back unless it is confirmed. Null if it needs no confirmation.}
     dry_run: {type: boolean}
     index: {type: integer, format: int64, minimum: 0, description: 'The log index of the change. If nothing was applied, this is the log index of the current configuration.'}
-    kept: {type: array, items: {type: string}, description: Pools that were not pruned because they still contain backends that are draining or are not listed in the request. Each entry is kind/id.}
+    kept: {type: array, items: {type: string}, description: 'Pools that were not pruned because they still contain backends that are draining or are not listed in the request, sources that have groups, and the objects that those sources use. Each entry is kind/id.'}
     missing_secrets: {type: array, items: {type: string}, description: 'The names of optional secrets that the exported objects had, but that are neither stored nor supplied.'}
     objects: {type: array, items: {$ref: '#/components/schemas/ObjectChange'}, description: The objects that changed or would change.}
 Auth:
@@ -97,7 +98,7 @@ AuthInput:
 Backend:
   type: object
   description: A destination server, with its configuration, its health, and the reasons why it is or is not routable.
-  required: [address, admin_index, admin_since, admin_state, attendees, backup, bbb, bbb_api_version, bbb_secrets, bbb_version, create_index, drain, drained, draining, gen, id, in_flight, latency_ms, load_factor, max_connections, meetings, missing_since, modify_index, node_state, pool, reasons, routable, source, state_index, state_since, tags, verdict, verdict_text, weight]
+  required: [address, admin_index, admin_since, admin_state, attendees, backup, bbb, bbb_api_version, bbb_secrets, bbb_version, create_index, drain, drained, draining, gen, id, in_flight, latency_ms, load_factor, max_connections, meetings, missing_since, modify_index, node_state, owner, pool, reasons, routable, source, state_index, state_since, tags, verdict, verdict_text, weight]
   additionalProperties: false
   properties:
     address: {type: string, example: '10.0.1.15:8080', description: 'The server''s address, as host:port or http(s)://host[:port][/base].'}
@@ -124,6 +125,7 @@ Backend:
     missing_since: {type: string, format: date-time, nullable: true, description: 'When the backend disappeared from DNS, or null.'}
     modify_index: {type: integer, format: int64, minimum: 0, description: The log index at which an operator last changed the backend. It is also the ETag.}
     node_state: {allOf: [{$ref: '#/components/schemas/NodeState'}], description: 'The backend''s observed state: init, ready, stopped, error or decommissioned.'}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     pool: {$ref: '#/components/schemas/ObjectID'}
     reasons: {type: array, items: {$ref: '#/components/schemas/Reason'}, description: Why the backend is or is not routable.}
     routable: {type: boolean, description: Whether the responding node sends new requests to the backend.}
@@ -307,7 +309,7 @@ Callback:
 Certificate:
   type: object
   description: A certificate that the proxies present to clients or backends. Its private key is never shown.
-  required: [automatic, certificate, create_index, expired, hosts, id, issued_by, issuer, issuers, key_type, last_error, modify_index, names, next_renewal, not_after, not_before, progress, serial, status]
+  required: [automatic, certificate, create_index, expired, hosts, id, issued_by, issuer, issuers, key_type, last_error, modify_index, names, next_renewal, not_after, not_before, owner, progress, serial, status]
   additionalProperties: false
   properties:
     automatic: {type: boolean, description: Whether the certificate was created automatically for a route or frontend host name. Such a certificate is deleted some time after the host name is removed.}
@@ -326,6 +328,7 @@ Certificate:
     next_renewal: {type: string, format: date-time, nullable: true, description: When the next renewal will be attempted.}
     not_after: {type: string, format: date-time, nullable: true}
     not_before: {type: string, format: date-time, nullable: true}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     progress: {type: string, description: 'The progress of the current ACME order, if any.'}
     serial: {type: string, description: 'The serial number, in hexadecimal.'}
     status: {type: string, enum: [pending, valid, failing, expired], description: 'The certificate''s status. Pending means that it has not been issued yet with the current names, issuers and key type. Failing means that the last attempt to issue it failed; the current certificate stays in use.'}
@@ -610,7 +613,7 @@ Forecast:
 Frontend:
   type: object
   description: A site or tenant. Its settings apply to all requests for its hosts, but a route's own access or auth takes precedence. Its secret is never shown.
-  required: [access, actions, auth, bbb, bbb_secrets, client_auth, create_index, error_pages, hosts, https, id, key, maintenance, modify_index, rate_limit, required_tags, secret_set]
+  required: [access, actions, auth, bbb, bbb_secrets, client_auth, create_index, error_pages, hosts, https, id, key, maintenance, modify_index, owner, rate_limit, required_tags, secret_set]
   additionalProperties: false
   properties:
     access: {$ref: '#/components/schemas/Access'}
@@ -627,6 +630,7 @@ Frontend:
     key: {type: string, description: The key of a BigBlueButton tenant. It is part of the tenant's API URL.}
     maintenance: {$ref: '#/components/schemas/Maintenance'}
     modify_index: {type: integer, format: int64, minimum: 0}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     rate_limit: {allOf: [{$ref: '#/components/schemas/RateLimit'}], nullable: true, description: A rate limit shared by all requests to the frontend's hosts. Null means no limit.}
     required_tags: {type: array, items: {type: string}, description: Only backends with all of these tags are used.}
     secret_set: {type: boolean}
@@ -872,13 +876,14 @@ HealthCheckInput:
 Identity:
   type: object
   description: The response of GET /whoami. It describes the caller and the caller's permissions.
-  required: [actor, open, pools, role]
+  required: [actor, open, pools, role, source]
   additionalProperties: false
   properties:
     actor: {type: string, description: 'The caller''s name, as it appears in the history.'}
     open: {type: boolean, description: Whether every caller has full access because no API token has been created yet.}
     pools: {type: array, items: {$ref: '#/components/schemas/ObjectID'}, description: Writes are restricted to the backends and routes of these pools. Empty means no restriction.}
     role: {allOf: [{$ref: '#/components/schemas/Role'}], description: 'One of viewer, operator and admin.'}
+    source: {type: string, description: 'The source that the caller''s token is bound to, if any.'}
 InstallKeyInput:
   type: object
   description: The optional body of POST /cluster/keys.
@@ -1013,7 +1018,7 @@ Lease:
 Listener:
   type: object
   description: A port on which every node accepts HTTP or HTTPS.
-  required: [address, certificates, create_index, hosts, http3, id, modify_index, node_states, port, protocol, proxy_protocol]
+  required: [address, certificates, create_index, hosts, http3, id, modify_index, node_states, owner, port, protocol, proxy_protocol]
   additionalProperties: false
   properties:
     address: {type: string, example: 10.0.0.100, description: 'The IP address to listen on, such as a virtual IP. Empty means all addresses of a node.'}
@@ -1024,6 +1029,7 @@ Listener:
     id: {$ref: '#/components/schemas/ObjectID'}
     modify_index: {type: integer, format: int64, minimum: 0}
     node_states: {type: array, items: {$ref: '#/components/schemas/PortState'}, description: 'The state of the port on each node, as last reported to the responding node.'}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     port: {type: integer, minimum: 1, maximum: 65535, description: The TCP port to listen on.}
     protocol: {type: string, enum: [http, https], description: 'The protocol that clients use. The default is https if the port is 443 or if certificates or http3 is set, and otherwise http.'}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.0/8], description: 'The IP addresses and CIDR ranges of peers that send a PROXY protocol header. The list applies to all listeners that share the socket, in addition to each node''s --proxy-protocol-from.'}
@@ -1174,7 +1180,7 @@ MoveInput:
 Network:
   type: object
   description: A named list of addresses.
-  required: [addresses, create_index, description, id, modify_index]
+  required: [addresses, create_index, description, id, modify_index, owner]
   additionalProperties: false
   properties:
     addresses: {type: array, items: {type: string}, maxItems: 50000, example: [192.0.2.7, 10.0.0.0/8], description: IP addresses and CIDR ranges. Responses list them sorted and without duplicates.}
@@ -1182,6 +1188,7 @@ Network:
     description: {type: string, maxLength: 256, description: What the network is for.}
     id: {$ref: '#/components/schemas/ObjectID'}
     modify_index: {type: integer, format: int64, minimum: 0}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
 NetworkInput:
   type: object
   description: The writable form of Network. Read-only fields are ignored, and unknown fields are rejected.
@@ -1343,7 +1350,7 @@ Pending:
 Pool:
   type: object
   description: A named group of backends.
-  required: [algorithm, answers, bbb, close_on_down, create_index, discover, discovery, fallback, hash, health, id, initial, keep_alive, max_connections, modify_index, on_empty, outlier, protocol, proxy_protocol, queue, request_buffer, retry, secret_set, slow_start, sticky, stream_check, tls, type]
+  required: [algorithm, answers, bbb, close_on_down, create_index, discover, discovery, fallback, hash, health, id, initial, keep_alive, max_connections, modify_index, on_empty, outlier, owner, protocol, proxy_protocol, queue, request_buffer, retry, secret_set, slow_start, sticky, stream_check, tls, type]
   additionalProperties: false
   properties:
     algorithm: {allOf: [{$ref: '#/components/schemas/Algorithm'}], description: The load-balancing algorithm. The default is round_robin.}
@@ -1363,6 +1370,7 @@ Pool:
     modify_index: {type: integer, format: int64, minimum: 0}
     on_empty: {type: string, enum: [panic, fail], description: 'What happens when no backend is healthy: panic (the default) ignores health and uses all backends, and fail responds with 503.'}
     outlier: {$ref: '#/components/schemas/Outlier'}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     protocol: {type: string, enum: [auto, http1, h2, h2c], description: 'The HTTP version used with backends. The default, auto, negotiates it over TLS and otherwise uses HTTP/1.1. h2c is HTTP/2 without TLS.'}
     proxy_protocol: {type: string, enum: [none, v1, v2], description: The version of the PROXY protocol used to pass the client's address to backends. The default is none.}
     queue: {$ref: '#/components/schemas/Queue'}
@@ -1828,7 +1836,7 @@ RolloutVersion:
 Route:
   type: object
   description: Sends the requests that it matches to a pool.
-  required: [access, actions, algorithm, auth, backend_pool, compress, cors, create_index, error_pages, hash, id, listeners, maintenance, match, max_body, mirror, modify_index, priority, rate_limit, redirect, request_headers, respond, response_headers, retries, rewrite, split, split_by, timeouts]
+  required: [access, actions, algorithm, auth, backend_pool, compress, cors, create_index, error_pages, hash, id, listeners, maintenance, match, max_body, mirror, modify_index, owner, priority, rate_limit, redirect, request_headers, respond, response_headers, retries, rewrite, split, split_by, timeouts]
   additionalProperties: false
   properties:
     access: {$ref: '#/components/schemas/Access'}
@@ -1848,6 +1856,7 @@ Route:
     max_body: {type: integer, format: int64, minimum: 0, description: 'The maximum size of a request body in bytes. Larger requests get 413. The default, 0, means no limit.'}
     mirror: {$ref: '#/components/schemas/Mirror'}
     modify_index: {type: integer, format: int64, minimum: 0}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     priority: {type: integer, minimum: -1000000, maximum: 1000000, description: 'If several routes match, the highest priority wins, and then the most specific route. The default is 0.'}
     rate_limit: {$ref: '#/components/schemas/RateLimit'}
     redirect: {$ref: '#/components/schemas/Redirect'}
@@ -2028,7 +2037,7 @@ Source:
     groups: {type: integer, minimum: 0, description: The number of groups that the source has.}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
     id: {$ref: '#/components/schemas/ObjectID'}
-    max_objects: {type: integer, minimum: 0, default: "10000", description: 'The maximum number of objects, and of groups, that the source may have.'}
+    max_objects: {type: integer, minimum: 0, description: 'The maximum number of objects, and of groups, that the source may have. The default is 10000.'}
     modify_index: {type: integer, format: int64, minimum: 0}
     objects: {type: integer, minimum: 0, description: 'The number of objects that the source owns, excluding draining backends.'}
     ports: {type: array, items: {type: string}, maxItems: 1000, example: ["80", "443", 5000-5999], description: The ports and port ranges that the source's listeners and streams may open. Empty means none.}
@@ -2044,7 +2053,7 @@ SourceInput:
     expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 0s, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: A short name that tokens and commands use for the source.}
-    max_objects: {type: integer, minimum: 0, default: "10000", description: 'The maximum number of objects, and of groups, that the source may have.'}
+    max_objects: {type: integer, minimum: 0, description: 'The maximum number of objects, and of groups, that the source may have. The default is 10000.'}
     ports: {type: array, items: {type: string}, maxItems: 1000, example: ["80", "443", 5000-5999], description: The ports and port ranges that the source's listeners and streams may open. Empty means none.}
     uses: {type: array, items: {type: string}, maxItems: 1000, example: [issuer/letsencrypt], description: 'The objects of other owners that the source may refer to or share hosts with, as kind/id.'}
 SourcePatch:
@@ -2056,7 +2065,7 @@ SourcePatch:
     expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], nullable: true, description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: A short name that tokens and commands use for the source.}
-    max_objects: {type: integer, minimum: 0, nullable: true, description: 'The maximum number of objects, and of groups, that the source may have.'}
+    max_objects: {type: integer, minimum: 0, nullable: true, description: 'The maximum number of objects, and of groups, that the source may have. The default is 10000.'}
     ports: {type: array, items: {type: string}, maxItems: 1000, example: ["80", "443", 5000-5999], nullable: true, description: The ports and port ranges that the source's listeners and streams may open. Empty means none.}
     uses: {type: array, items: {type: string}, maxItems: 1000, example: [issuer/letsencrypt], nullable: true, description: 'The objects of other owners that the source may refer to or share hosts with, as kind/id.'}
 StateCheck:
@@ -2133,7 +2142,7 @@ StickyInput:
 Stream:
   type: object
   description: Forwards the TCP connections or UDP datagrams of a port to a pool. Every node opens the port.
-  required: [access, address, algorithm, alpn, backend_pool, create_index, id, last_port, max_connections, max_connections_per_client, modify_index, node_states, port, protocol, proxy_protocol, responses, retries, same_port, sni, split, split_by, starttls, terminate_tls, timeouts]
+  required: [access, address, algorithm, alpn, backend_pool, create_index, id, last_port, max_connections, max_connections_per_client, modify_index, node_states, owner, port, protocol, proxy_protocol, responses, retries, same_port, sni, split, split_by, starttls, terminate_tls, timeouts]
   additionalProperties: false
   properties:
     access: {$ref: '#/components/schemas/Access'}
@@ -2148,6 +2157,7 @@ Stream:
     max_connections_per_client: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of TCP connections or UDP sessions of one client IP address on each node. The default, 0, means no limit.'}
     modify_index: {type: integer, format: int64, minimum: 0}
     node_states: {type: array, items: {$ref: '#/components/schemas/PortState'}, description: 'The state of the ports on each node, as last reported to the responding node.'}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     port: {type: integer, minimum: 1, maximum: 65535, description: 'The port to listen on, or the first port of a range.'}
     protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
@@ -2297,7 +2307,7 @@ TimeoutsInput:
 Token:
   type: object
   description: Grants access to the API. Its secret is shown only once, and its hash is never shown.
-  required: [create_index, description, expired, expires_at, id, modify_index, pools, role]
+  required: [create_index, description, expired, expires_at, id, modify_index, pools, role, source]
   additionalProperties: false
   properties:
     create_index: {type: integer, format: int64, minimum: 0}
@@ -2308,6 +2318,7 @@ Token:
     modify_index: {type: integer, format: int64, minimum: 0}
     pools: {type: array, items: {$ref: '#/components/schemas/ObjectID'}, description: Restricts writes to the backends and routes of these pools. Empty means no restriction.}
     role: {allOf: [{$ref: '#/components/schemas/Role'}], description: 'The token''s permissions. A viewer can read, an operator can also change how traffic is handled, and an admin can do everything.'}
+    source: {type: string, description: Restricts the token to writing the groups of this source. Empty means no restriction.}
 TokenInput:
   type: object
   description: The writable form of Token. Read-only fields are ignored, and unknown fields are rejected.
@@ -2317,6 +2328,7 @@ TokenInput:
     id: {type: string, description: A short name that commands use for the token.}
     pools: {type: array, items: {type: string}, description: Restricts writes to the backends and routes of these pools. Empty means no restriction.}
     role: {type: string, enum: [viewer, operator, admin], default: viewer, description: 'The token''s permissions. A viewer can read, an operator can also change how traffic is handled, and an admin can do everything.'}
+    source: {type: string, description: Restricts the token to writing the groups of this source. Empty means no restriction.}
 TokenPatch:
   type: object
   additionalProperties: false
@@ -2326,10 +2338,11 @@ TokenPatch:
     id: {type: string, nullable: true, description: A short name that commands use for the token.}
     pools: {type: array, items: {type: string}, nullable: true, description: Restricts writes to the backends and routes of these pools. Empty means no restriction.}
     role: {type: string, enum: [viewer, operator, admin], nullable: true, description: 'The token''s permissions. A viewer can read, an operator can also change how traffic is handled, and an admin can do everything.'}
+    source: {type: string, nullable: true, description: Restricts the token to writing the groups of this source. Empty means no restriction.}
 TokenSecret:
   type: object
   description: A token together with its secret. It is returned only when a token is created or rotated.
-  required: [create_index, description, expired, expires_at, id, modify_index, pools, role, token]
+  required: [create_index, description, expired, expires_at, id, modify_index, pools, role, source, token]
   additionalProperties: false
   properties:
     create_index: {type: integer, format: int64, minimum: 0}
@@ -2340,6 +2353,7 @@ TokenSecret:
     modify_index: {type: integer, format: int64, minimum: 0}
     pools: {type: array, items: {$ref: '#/components/schemas/ObjectID'}, description: Restricts writes to the backends and routes of these pools. Empty means no restriction.}
     role: {allOf: [{$ref: '#/components/schemas/Role'}], description: 'The token''s permissions. A viewer can read, an operator can also change how traffic is handled, and an admin can do everything.'}
+    source: {type: string, description: Restricts the token to writing the groups of this source. Empty means no restriction.}
     token: {type: string, description: 'The secret to send as Authorization: Bearer. It is not stored.'}
 TransferInput:
   type: object
@@ -2400,7 +2414,7 @@ VIPState:
 Vip:
   type: object
   description: A virtual IP address that stays reachable when nodes fail.
-  required: [address, create_index, holder, id, interface, last, mode, modify_index, moves, node_states, nodes, since, why, without_quorum]
+  required: [address, create_index, holder, id, interface, last, mode, modify_index, moves, node_states, nodes, owner, since, why, without_quorum]
   additionalProperties: false
   properties:
     address: {type: string, example: 10.0.0.100, description: 'The IPv4 or IPv6 address, without a prefix length.'}
@@ -2414,6 +2428,7 @@ Vip:
     moves: {type: array, items: {type: object, description: Records one move of a virtual IP from one node to another., required: [from, index, planned, time, to, why], additionalProperties: false, properties: {from: {type: string, description: The previous holder of the address. Empty if no node held it.}, index: {type: integer, format: int64, minimum: 0, description: The log index of the move.}, planned: {type: boolean, description: 'Whether the move was graceful: the previous holder kept serving its existing connections.'}, time: {type: string, format: date-time}, to: {type: string, description: The new holder of the address. Empty if no node could hold it.}, why: {type: string}}}, description: 'The last 10 moves of the address between nodes, newest first.'}
     node_states: {type: array, items: {type: object, description: 'Reports whether a node holds an address, and if not, why.', required: [able, connections, holds, node, why], additionalProperties: false, properties: {able: {type: boolean, description: Whether the node could hold the address.}, connections: {type: integer, minimum: 0, description: The number of connections that the node still serves after a planned move of the address.}, holds: {type: boolean}, node: {type: string}, why: {type: string, description: Why the node does not hold the address.}}}, description: 'Each member''s state for this virtual IP, as last reported to the responding node.'}
     nodes: {type: array, items: {type: string}, maxItems: 64, example: [n1, n2], description: 'The eligible nodes, in order of preference. Empty means all nodes.'}
+    owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     since: {type: string, format: date-time}
     why: {type: string, description: 'Why the current holder was chosen for the address, or why no node holds it.'}
     without_quorum: {type: string, enum: [release, keep], description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two.'}

@@ -107,7 +107,25 @@ func newEntry(g Group) *entry {
 	return &entry{Group: g, version: hex.EncodeToString(sum.Sum(nil)[:16])}
 }
 
-// Set creates or replaces one group.
+// forwards reports whether the group has routes or streams, which need the backends of other groups.
+func (e *entry) forwards() bool {
+	return e.Objects != nil && len(e.Objects.Routes)+len(e.Objects.Streams) > 0
+}
+
+// writeOrder returns the names of groups in the order in which to write them: groups with routes or streams come last.
+func writeOrder(entries map[string]*entry) []string {
+	var first, last []string
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		if entries[name].forwards() {
+			last = append(last, name)
+		} else {
+			first = append(first, name)
+		}
+	}
+	return append(first, last...)
+}
+
+// Set creates or replaces one group. Groups are written in the order of the calls, and before any deletion.
 func (s *Syncer) Set(name string, g Group) {
 	e := newEntry(g)
 	s.mu.Lock()
@@ -122,6 +140,9 @@ func (s *Syncer) set(name string, e *entry) {
 	s.wanted[name] = e
 	delete(s.deleted, name)
 	delete(s.unserved, name)
+	if s.queued[name] && e.forwards() { // the new content may need the groups that were queued in the meantime
+		s.queued[name], s.queue = false, slices.DeleteFunc(s.queue, func(other string) bool { return other == name })
+	}
 	s.enqueue(name)
 }
 
@@ -140,7 +161,7 @@ func (s *Syncer) Delete(name string) {
 	delete(s.wanted, name)
 	delete(s.unserved, name)
 	s.deleted[name] = true
-	s.enqueue(name)
+	wake(s.wakeWriter)
 }
 
 // Replace sets all groups from a fresh, complete list, and clears the failure. The cluster removes the groups that the
@@ -158,11 +179,8 @@ func (s *Syncer) Replace(groups map[string]Group) {
 			delete(s.unserved, name)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(entries)) {
+	for _, name := range writeOrder(entries) {
 		s.set(name, entries[name])
-	}
-	for name := range s.deleted {
-		s.enqueue(name)
 	}
 	s.complete, s.prune = true, true
 	s.setFailure("")

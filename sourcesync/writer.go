@@ -55,6 +55,11 @@ func (w *writer) next() (name string, e *entry, deleted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) == 0 {
+		for name := range s.deleted {
+			if s.complete {
+				return name, nil, true
+			}
+		}
 		return "", nil, false
 	}
 	name, s.queue = s.queue[0], s.queue[1:]
@@ -62,7 +67,7 @@ func (w *writer) next() (name string, e *entry, deleted bool) {
 	if s.wanted[name] == nil {
 		delete(w.failing, name)
 	}
-	return name, s.wanted[name], s.deleted[name] && s.complete
+	return name, s.wanted[name], false
 }
 
 // idle does the work that waits for an empty queue: pruning, retrying and listing. If there is none, it sleeps.
@@ -104,7 +109,7 @@ func (w *writer) list(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(s.wanted)), slices.Collect(maps.Keys(s.deleted))) {
+	for _, name := range writeOrder(s.wanted) {
 		s.enqueue(name)
 	}
 	s.prune = true
@@ -180,9 +185,7 @@ func (w *writer) delete(ctx context.Context, name string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.queued[name] {
-		delete(s.deleted, name)
-	}
+	delete(s.deleted, name)
 	return nil
 }
 

@@ -368,7 +368,7 @@ func (a *applier) backendStatus(prev *Backend, s *BackendSpec) BackendStatus {
 }
 
 func (a *applier) delete(op Op, old Object) (OpResult, *Refusal) {
-	if refusal := a.checkDeleteOwned(old); refusal != nil {
+	if refusal := a.checkDeleteOwned(op, old); refusal != nil {
 		return OpResult{}, refusal
 	}
 	if o, ok := old.(deletable); ok {

@@ -150,9 +150,10 @@ func (a *applier) checkOverride(spec Spec, old Object) *Refusal {
 	return ownedRefusal(old, fix)
 }
 
-// checkDeleteOwned rejects an operator's deletion of an object that a group declares.
-func (a *applier) checkDeleteOwned(o Object) *Refusal {
-	if ownerOf(o) == nil || !a.declared(o) {
+// checkDeleteOwned rejects an operator's deletion of an object that a group declares. It also rejects the forced deletion
+// of an owned pool, which would remove the pool's backends.
+func (a *applier) checkDeleteOwned(op Op, o Object) *Refusal {
+	if ownerOf(o) == nil || !a.declared(o) && (!op.Force || op.Kind != KindPool) {
 		return nil
 	}
 	return ownedRefusal(o, "remove it on the source's platform")

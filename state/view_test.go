@@ -135,7 +135,7 @@ func TestView_readers(t *testing.T) {
 			if d := o.Spec(); d.Kind() != k || d.ObjectID() != o.ObjectID() {
 				t.Errorf("the spec of %s/%s is of %s/%s", k, o.ObjectID(), d.Kind(), d.ObjectID())
 			}
-			if o.Stamps() != (Stamp{1, 1}) {
+			if o.Stamps() != (Stamp{CreateIndex: 1, ModifyIndex: 1}) {
 				t.Errorf("stamps of %s/%s are %+v", k, o.ObjectID(), o.Stamps())
 			}
 		}

@@ -22,7 +22,7 @@ func sourceResource() *resource {
 			{flag: "addresses", path: "addresses", typ: listField, usage: "addresses for the source's virtual IPs and ports, such as 10.0.0.200-10.0.0.250; replaces the whole list"},
 			{flag: "ports", path: "ports", typ: listField, usage: "ports that the source may open, such as 80,443,5000-5999; replaces the whole list"},
 			{flag: "uses", path: "uses", typ: listField, usage: "objects of other owners that the source may refer to or share hosts with, such as issuer/letsencrypt; replaces the whole list"},
-			{flag: "max-objects", path: "max_objects", typ: intField, usage: "maximum number of objects (default 10000)"},
+			{flag: "max-objects", path: "max_objects", typ: numberField, usage: "maximum number of objects (default 10000)"},
 			{flag: "expire-after", path: "expire_after", usage: "remove the groups of a writer that has been silent for this long, such as 24h (default never)"},
 			{flag: "description", path: "description", usage: "one-line description"},
 		},
@@ -30,6 +30,14 @@ func sourceResource() *resource {
 		describe: textOf(describeSource),
 		table:    tableOf(sourceColumns),
 	}
+}
+
+// sourceText returns "source ID", or "" if id is empty.
+func sourceText(id string) string {
+	if id == "" {
+		return ""
+	}
+	return "source " + id
 }
 
 func sourceColumns(*app) []column[api.Source] {

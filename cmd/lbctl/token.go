@@ -181,7 +181,7 @@ func tokenColumns(*app) []column[api.Token] {
 	return []column[api.Token]{
 		{head: "ID", cell: func(t api.Token) string { return t.ID }},
 		{head: "ROLE", cell: func(t api.Token) string { return t.Role }},
-		{head: "POOLS", cell: func(t api.Token) string { return firstOf(strings.Join(t.Pools, ","), "all") }},
+		{head: "POOLS", cell: func(t api.Token) string { return firstOf(strings.Join(t.Pools, ","), sourceText(t.Source), "all") }},
 		{head: "EXPIRES", cell: expiryText},
 		{head: "DESCRIPTION", cell: func(t api.Token) string { return t.Description }},
 		{head: "MODIFIED-AT", cell: func(t api.Token) string { return strconv.FormatUint(t.ModifyIndex, 10) }, wide: true},
@@ -192,7 +192,7 @@ func describeToken(a *app, t api.Token) {
 	printFacts(a.stdout, []fact{
 		{"Token", t.ID},
 		{"Role", t.Role},
-		{"Changes", firstOf(strings.Join(t.Pools, ", "), "all pools")},
+		{"Changes", firstOf(strings.Join(t.Pools, ", "), sourceText(t.Source), "all pools")},
 		{"Expires", expiryText(t)},
 		{"Description", t.Description},
 		{"Modified at", fmt.Sprint(t.ModifyIndex)},

@@ -111,6 +111,7 @@ var rules = map[string]rule{
 	"entry/vip":               {ours: []string{"state", "entry/vip/gate", "stats/telemetry"}},
 	"entry/vip/gate":          {others: []string{"github.com/cilium/ebpf", "github.com/vishvananda/netlink", "golang.org/x/sys"}},
 	"entry/dns":               {ours: []string{"state", "stats/telemetry", "internal/seal"}, others: []string{"github.com/miekg/dns"}},
+	"sourcesync":              {ours: []string{"api", "client"}},
 	"rollout":                 {ours: []string{"api", "state", "proxy/upstream"}},
 	"discover":                {ours: []string{"state", "stats/telemetry"}, others: []string{"github.com/miekg/dns"}},
 	"entry/acme":              {ours: []string{"internal/hostname", "entry/dns", "internal/seal", "state", "entry/tlsstore", "stats/telemetry"}, others: []string{"github.com/mholt/acmez/v3", "golang.org/x/net"}},

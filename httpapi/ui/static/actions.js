@@ -43,8 +43,8 @@ export const objectActions = (kind, o, { name: label, off } = {}) => [
     title: `Move ${o.address}?`, text: 'Open connections stay with the current holder until they close.', action: 'Move', done: `Moved ${o.address}`,
     choices: [{ label: 'To node', options: data.status.nodes.filter((n) => n.id !== o.holder).map((n) => [n.id, { to: n.id }]) }], request: (body) => ({ what: 'move', values: { id: o.id }, body }),
   })),
-  kind !== 'settings' && button('Remove', () => remove(kind, [o.id], () => (location.hash = address(kind)), label), { class: 'danger' }),
-  button('Edit', () => edit(kind, o.id, label), { class: 'primary' }),
+  kind !== 'settings' && !o.owner && button('Remove', () => remove(kind, [o.id], () => (location.hash = address(kind)), label), { class: 'danger' }),
+  (!o.owner || kind === 'backend') && button('Edit', () => edit(kind, o.id, label), { class: 'primary' }),
 ];
 
 function rotate(id) {

@@ -23,6 +23,7 @@ const pages = {
   zones: 'guides/dns',
   meetings: 'bigbluebutton/meetings',
   callbacks: 'bigbluebutton/callbacks',
+  sources: 'guides/sources',
   tokens: 'guides/access',
   settings: 'reference/fields',
   files: 'guides/import',

@@ -100,6 +100,10 @@ export const kinds = {
     title: 'DNS zones', noun: 'DNS zone', first: ['id', 'point', 'ttl'], none: 'A zone is a DNS name that resolves to the addresses of the usable nodes.',
     columns: [name('zone', 'Name', '25%'), state, text('text', 'Current addresses', '35%', 'wide mono'), text('detail', 'Points to', '100px')],
   },
+  source: {
+    title: 'Sources', first: ['id', 'hosts', 'addresses', 'ports', 'uses'], none: 'A source lets a program, such as lbagent or lbkube, manage its own routes and backends.',
+    columns: [name('source', 'Source'), state, text('text', 'Hosts', '25%', 'wide mono'), figure('number', 'Objects', 'wide', (r) => count(r.number))],
+  },
   token: {
     title: 'Tokens', first: ['id', 'role', 'description', 'expires_at', 'pools'], none: 'The first token must have the admin role. After that, every API request needs a token.',
     columns: [name('token', 'Token'), state, text('text', 'Role', '20%', ''), text('detail', 'Description', '28%'), expires],

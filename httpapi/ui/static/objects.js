@@ -32,16 +32,17 @@ export const problem = (kind, r) => h('p', { class: `alert ${r.tone}`, role: 'al
   (r.failed > 0 || r.state === 'errors') && ['. ', requestsLink(failuresOf(scopeOf(kind, r)), {}, 'Show the failed requests')]);
 
 export function page(kind, id) {
-  // These objects can be large, so reload them only after a configuration change.
-  const version = ['network', 'route', 'frontend'].includes(kind) ? data.status.changed : undefined;
+  // These objects can be large, so reload them only after a change in the history. The changes of sources are not in the history.
+  const version = ['network', 'route', 'frontend'].includes(kind) && !data.status.counts.source ? data.status.changed : undefined;
   const slot = use(`${kind} ${id}`, 'get', { kinds: `${kind}s`, id }, version);
   const standing = use(`standing ${kind} ${id}`, 'standing', { kind, id });
   if (!slot.answer || !standing.answer) return [bar(crumbs(kind, id)), h('div', { class: 'card' }, waiting(slot.answer ? standing : slot))];
   const [o, r] = [slot.answer, standing.answer.row];
   const members = (of, draft) => kind === 'pool' && card(kinds[of].title, may(of === 'stream' ? undefined : [id]) && aside(button(`Add ${of}`, () => add(of, draft))), grid(of, id));
   return [
-    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'stream', 'listener', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], kind === 'pool' && deployButton(id), mayChange(kind, r) && objectActions(kind, o, r)),
-    (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && problem(kind, r),
+    bar(crumbs(kind, r.name ?? id), [stateOf(r), ['backend', 'route', 'stream', 'listener', 'vip'].includes(kind) && h('code', { class: 'sub' }, r.name ? id : r.text)], kind === 'pool' && !o.owner && deployButton(id), mayChange(kind, r) && objectActions(kind, o, r)),
+    o.owner && h('p', { class: 'sub' }, 'Managed by the source ', link('source', o.owner), '.'),
+    kind !== 'source' && (kind !== 'backend' || r.state === 'errors') && r.why && r.tone !== 'ok' && problem(kind, r),
     kind === 'pool' && poolRollouts(id),
     ['route', 'stream'].includes(kind) && r.pools && pathOf(kind, id),
     h('div', { class: 'columns', 'data-key': 'about' }, about[kind]?.(o, standing.answer)),
@@ -103,6 +104,11 @@ const about = {
   },
   listener: (l) => card('Nodes', null, simpleTable('Nodes', ['Node', 'State', 'Details'], l.node_states.map((n) => [
     link('node', n.node), h('span', { class: `state ${{ listening: 'ok', failed: 'bad' }[n.state] ?? 'idle'}` }, n.state), n.why || n.address]))),
+  source: (s) => [
+    s.problems.length > 0 && card('Problems', null, reasons(s.problems.map((text) => ({ text, against: true })))),
+    card('Writers', aside(`${plural(s.groups, 'group')}, ${plural(s.objects, 'object')}`), s.writers.length === 0 ? empty('No program has written to this source yet.')
+      : simpleTable('Writers', ['Writer', 'Last seen'], s.writers.map((w) => [w.name, `${ago(w.renewed)} ago`]))),
+  ],
   stream: (s) => about.listener(s),
   pool: (p) => p.discovery && card('Discovery', null, fieldList([['Name', p.discover.srv || p.discover.name], ['State', `${p.discovery.status} ${p.discovery.text}`]])),
   route: (r) => r.actions.length > 0 && card('Actions', null, fieldList(r.actions.map((a) => [label(a.name), a.text]))),

@@ -1,0 +1,146 @@
+package sourcesync_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/httpapi/apitest"
+	"github.com/lbnode/lbnode/sourcesync"
+	"github.com/lbnode/lbnode/state"
+)
+
+// lab is an admin API with an in-memory store and the source "s".
+type lab struct {
+	t     *testing.T
+	store *apitest.Store
+	c     *client.Client
+}
+
+func newLab(t *testing.T) *lab {
+	t.Helper()
+	l := &lab{t: t, store: apitest.NewStore()}
+	srv, err := httpapi.New(apitest.NewConfig(l.store, apitest.NewFake()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := httptest.NewServer(srv)
+	t.Cleanup(web.Close)
+	cfg := client.DefaultConfig()
+	cfg.URLs = []string{web.URL}
+	if l.c, err = client.New(cfg); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.c.Sources().Put(t.Context(), "s", api.SourceInput{Hosts: []string{"*"}, Ports: []string{"8000"}}, client.Write{}); err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// start runs a Syncer until stop is called or the test ends.
+func (l *lab) start() (s *sourcesync.Syncer, stop func()) {
+	s = sourcesync.New(sourcesync.Config{Client: l.c, Source: "s", Writer: "w"})
+	ctx, cancel := context.WithCancel(l.t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Run(ctx) })
+	stop = func() { cancel(); wg.Wait() }
+	l.t.Cleanup(stop)
+	return s, stop
+}
+
+func (l *lab) eventually(what string, holds func() bool) {
+	l.t.Helper()
+	tick, limit := time.NewTicker(2*time.Millisecond), time.After(time.Minute)
+	defer tick.Stop()
+	for !holds() {
+		select {
+		case <-tick.C:
+		case <-limit:
+			l.t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func (l *lab) awaitServing(s *sourcesync.Syncer, name string) {
+	l.t.Helper()
+	l.eventually("group "+name+" to be served", func() bool { st, _ := s.Status(name); return st.Serving })
+}
+
+// groups lists the source's groups. A held group is marked with "?".
+func (l *lab) groups() string {
+	var names []string
+	for g := range l.store.View().Groups("s") {
+		if names = append(names, g.Name); !g.Held.IsZero() {
+			names[len(names)-1] += "?"
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+func route(id, more string) sourcesync.Group {
+	raw := fmt.Appendf(nil, `{"id":%q,"match":{"host":"a.example"},"backend_pool":"p"%s}`, id, more)
+	return sourcesync.Group{Objects: &api.GroupObjects{Routes: []json.RawMessage{raw}}}
+}
+
+func TestSyncer_restart(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	s, stop := l.start()
+	s.Replace(map[string]sourcesync.Group{"a": route("a", ""), "b": route("b", ""), "c": route("c", ""), "d": route("d", "")})
+	l.awaitServing(s, "d")
+	written, _ := l.store.View().Group("s", "a")
+
+	next, _ := l.start()
+	next.Delete("d")
+	next.Set("a", route("a", ""))
+	next.Fail(errors.New("engine is down"))
+	stop()
+	l.awaitServing(next, "a")
+	if g, _ := l.store.View().Group("s", "a"); g != written || l.groups() != "a b c d" {
+		t.Errorf("before a complete list, the groups are %q, and the unchanged group is %+v", l.groups(), g)
+	}
+	if w, _ := l.store.View().Writer("s", "w"); w.Error != "engine is down" {
+		t.Errorf("writer = %+v, want its failure", w)
+	}
+
+	next.Replace(map[string]sourcesync.Group{"a": route("a", "")})
+	l.eventually("the mass removal to be held", func() bool { return l.groups() == "a b? c?" })
+	next.Set("b", route("b", ""))
+	next.Delete("c")
+	l.eventually("the events to act at once", func() bool { return l.groups() == "a b" })
+}
+
+func TestSyncer_failures(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	s, _ := l.start()
+	s.Replace(map[string]sourcesync.Group{"bad": route("bad", `,"retries":-5`), "bound": route("bound", `,"listeners":["l"]`), "good": route("good", "")})
+	l.awaitServing(s, "good")
+	if st, _ := s.Status("bad"); !errors.Is(st.Err, client.ErrInvalid) || st.Written {
+		t.Errorf("status of the invalid group = %+v", st)
+	}
+
+	l.store.Fail(apitest.Failure{Err: errors.New("disk failure"), Applied: true})
+	s.Set("gateway", sourcesync.Group{Objects: &api.GroupObjects{Listeners: []json.RawMessage{[]byte(`{"id":"l","port":8000}`)}}})
+	l.awaitServing(s, "bound")
+
+	s.Set("good", sourcesync.Group{Error: "bad label"})
+	l.eventually("the error to be written", func() bool { st, _ := s.Status("good"); return st.Group.Error == "bad label" })
+	if l.store.View().Get(state.KindRoute, "good") == nil {
+		t.Error("a translation error removed the group's route")
+	}
+	s.Set("good", route("good", ""))
+	l.awaitServing(s, "good")
+	if g, _ := l.store.View().Group("s", "good"); g.Error != "" {
+		t.Errorf("the corrected group still has the error %q", g.Error)
+	}
+}
