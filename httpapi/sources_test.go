@@ -349,6 +349,8 @@ func TestSources_token(t *testing.T) {
 		l.do(method, path, "", own).problem(403, api.CodeForbidden)
 	}
 	l.do("DELETE", "/sources/s/groups/c1", "", own).want(400)
+	l.do("GET", "/sources/s/wait?timeout=1s", "", own).want(202)
+	l.fake.Update(func(f *apitest.Fake) { f.Nodes[0].AppliedIndex = 1000 })
 	l.do("GET", "/sources/s/wait?timeout=1s", "", own).want(200)
 	l.do("POST", "/backends/b1/disable?wait=applied", "", own).want(200)
 	l.do("POST", "/backends/b1/enable", "", own).want(200)

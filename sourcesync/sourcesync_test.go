@@ -29,7 +29,9 @@ type lab struct {
 func newLab(t *testing.T) *lab {
 	t.Helper()
 	l := &lab{t: t, store: apitest.NewStore()}
-	srv, err := httpapi.New(apitest.NewConfig(l.store, apitest.NewFake()))
+	fake := apitest.NewFake()
+	fake.Nodes[0].AppliedIndex = 1 << 40 // the node serves every change at once
+	srv, err := httpapi.New(apitest.NewConfig(l.store, fake))
 	if err != nil {
 		t.Fatal(err)
 	}
