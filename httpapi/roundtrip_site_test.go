@@ -147,6 +147,7 @@ func apiTypesOf(t *testing.T, k state.Kind) apiTypes {
 		state.KindIssuer:      typesOf[api.IssuerInput, api.Issuer](),
 		state.KindListener:    typesOf[api.ListenerInput, api.Listener](),
 		state.KindStream:      typesOf[api.StreamInput, api.Stream](),
+		state.KindSource:      typesOf[api.SourceInput, api.Source](),
 	}[k]
 	if !ok {
 		t.Fatalf("apiTypesOf lacks the kind %s", k)

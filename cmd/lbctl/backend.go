@@ -197,6 +197,7 @@ func describeBackend(a *app, b api.Backend) {
 		{"Tags", strings.Join(b.Tags, ", ")},
 		{"Load factor", strconv.FormatFloat(b.LoadFactor, 'f', -1, 64)},
 		{"MC/AC/R", meetings(b)},
+		{"Owner", sourceText(b.Owner)},
 		{"Modified at", strconv.FormatUint(b.ModifyIndex, 10)},
 	}
 	facts = slices.Insert(facts, len(facts)-1, backendBBBFacts(b)...)

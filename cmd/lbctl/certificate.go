@@ -80,6 +80,7 @@ func describeCertificate(a *app, c api.Certificate) {
 		{"Last error", c.LastError},
 		{"Issuer", c.Issuer},
 		{"Serial", c.Serial},
+		{"Owner", sourceText(c.Owner)},
 		{"Modified at", fmt.Sprint(c.ModifyIndex)},
 	})
 }

@@ -169,5 +169,5 @@ func describeFrontend(a *app, f api.Frontend) {
 		facts = append(facts, actionFact(action.Name, action.Text))
 	}
 	facts = append(facts, frontendBBBFacts(f)...)
-	printFacts(a.stdout, append(facts, fact{"Modified at", fmt.Sprint(f.ModifyIndex)}))
+	printFacts(a.stdout, append(facts, fact{"Owner", sourceText(f.Owner)}, fact{"Modified at", fmt.Sprint(f.ModifyIndex)}))
 }

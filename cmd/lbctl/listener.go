@@ -100,6 +100,6 @@ func describeListener(a *app, l api.Listener) {
 	if l.Protocol == "https" {
 		facts = append(facts, fact{"Certificates", listOrAll(l.Certificates)})
 	}
-	facts = append(facts, fact{"PROXY protocol from", strings.Join(l.ProxyProtocol, " ")}, fact{"Modified at", strconv.FormatUint(l.ModifyIndex, 10)})
+	facts = append(facts, fact{"PROXY protocol from", strings.Join(l.ProxyProtocol, " ")}, fact{"Owner", sourceText(l.Owner)}, fact{"Modified at", strconv.FormatUint(l.ModifyIndex, 10)})
 	printFacts(a.stdout, append(facts, portFacts(l.NodeStates)...))
 }

@@ -39,6 +39,7 @@ func describeNetwork(a *app, n api.Network) {
 		{"Network", n.ID},
 		{"Description", n.Description},
 		{"Addresses", strings.Join(n.Addresses, " ")},
+		{"Owner", sourceText(n.Owner)},
 		{"Modified at", strconv.FormatUint(n.ModifyIndex, 10)},
 	})
 }

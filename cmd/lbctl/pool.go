@@ -203,7 +203,7 @@ func describePool(a *app, p api.Pool) {
 		verify += ", custom CAs"
 	}
 	facts = append(facts, fact{"On empty", p.OnEmpty}, fact{"Fallback", p.Fallback}, fact{"Initial", p.Initial}, fact{"Certificates", verify},
-		fact{"Server name", serverNameText(p.TLS)}, fact{"Client certificate", p.TLS.ClientCertificate}, fact{"Modified at", strconv.FormatUint(p.ModifyIndex, 10)})
+		fact{"Server name", serverNameText(p.TLS)}, fact{"Client certificate", p.TLS.ClientCertificate}, fact{"Owner", sourceText(p.Owner)}, fact{"Modified at", strconv.FormatUint(p.ModifyIndex, 10)})
 	printFacts(a.stdout, facts)
 }
 

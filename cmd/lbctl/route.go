@@ -177,5 +177,5 @@ func describeRoute(a *app, r api.Route) {
 	for _, action := range actionsOf(r) {
 		facts = append(facts, actionFact(action.Name, action.Text))
 	}
-	printFacts(a.stdout, append(facts, fact{"Modified at", strconv.FormatUint(r.ModifyIndex, 10)}))
+	printFacts(a.stdout, append(facts, fact{"Owner", sourceText(r.Owner)}, fact{"Modified at", strconv.FormatUint(r.ModifyIndex, 10)}))
 }

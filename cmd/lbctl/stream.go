@@ -85,6 +85,7 @@ func describeStream(a *app, s api.Stream) {
 	add(s.Protocol == api.StreamTCP, "Connect timeout", s.Timeouts.Connect)
 	add(true, "Idle timeout", s.Timeouts.Idle)
 	add(s.Responses >= 0, "Responses per datagram", strconv.Itoa(s.Responses))
+	add(true, "Owner", sourceText(s.Owner))
 	add(true, "Modified at", strconv.FormatUint(s.ModifyIndex, 10))
 	printFacts(a.stdout, append(facts, portFacts(s.NodeStates)...))
 }

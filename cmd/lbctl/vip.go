@@ -82,6 +82,7 @@ func describeVIP(a *app, v api.VIP) {
 		{"Interface", v.Interface},
 		{"Mode", v.Mode},
 		{"Without quorum", withoutQuorum(v)},
+		{"Owner", sourceText(v.Owner)},
 		{"Modified at", strconv.FormatUint(v.ModifyIndex, 10)},
 	})
 	if len(v.NodeStates) == 0 {

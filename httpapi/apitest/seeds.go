@@ -55,7 +55,7 @@ func seeds() map[state.Kind][]string {
 		state.KindRoute: {
 			`{"backend_pool":"pool-0","match":{"path":"/app","hosts":["app.example.org","www.example.org"],"clients":["@network-0"]},"mirror":{"pool":"pool-1"},"access":{"allow":["@network-0"]},` + auth + `,` + limit + `}`,
 			`{"split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"cookie:side","rewrite":{"regex":"^/(a+)"},` + maintenance + `}`,
-			`{"redirect":{"status":308,"path":"/new"}}`,
+			`{"redirect":{"status":308,"port":8443,"path":"/new"}}`,
 			`{"backend_pool":"pool-0","match":{"path":"/old"},"rewrite":{"strip_prefix":"/old"},"algorithm":"consistent_hash","hash":{"source":"cookie","name":"user"}}`,
 			`{"backend_pool":"pool-1","match":{"path":"/v1"},"listeners":["listener-0"],"rewrite":{"replace_prefix":"/v2","location":"all"},"cors":{"origins":["https://app.example.org"]},"auth":{"none":true}}`,
 			`{"match":{"path":"/fixed"},"split":[{"pool":"pool-0","weight":3},{"respond":true,"weight":1}],"respond":{"status":500}}`,
