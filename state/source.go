@@ -149,7 +149,7 @@ func (s *Source) delete(a *applier, op Op) (*OpResult, *Refusal) {
 	groups := slices.Collect(a.t.v.Groups(s.ID))
 	if len(groups) > 0 && how.Keep == how.Prune {
 		return nil, &Refusal{Code: CodeInUse, Message: fmt.Sprintf(
-			"source %q still has groups; run `lbctl delete source %s` with --keep to take over its objects, or with --prune to remove them", s.ID, s.ID)}
+			"source %q still has groups; run `lbctl delete source %s` with --keep-objects to take over its objects, or with --prune to remove them", s.ID, s.ID)}
 	}
 	for _, g := range groups {
 		a.removeGroup(g)

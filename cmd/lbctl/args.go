@@ -36,6 +36,9 @@ func arrange(root *cobra.Command, args []string) []string {
 		if s == "-f" && len(words) > 0 && slices.Contains(fileCommands(), words[0]) {
 			s = "--file"
 		}
+		if len(words) > 1 && strings.TrimSuffix(words[1], "s") == "source" {
+			s = sourceFlagAlias(s)
+		}
 		switch {
 		case s == "--":
 			rest = args[i:]

@@ -45,6 +45,8 @@ func TestArrange(t *testing.T) {
 		"__complete --api a show b":              "__complete show --api a b",
 		"__complete show -o b":                   "__complete show -o b",
 		"__complete":                             "__complete",
+		"add source --hosts a.example s":         "add source s --host a.example",
+		"delete source --keep s":                 "delete source s --keep-objects",
 	} {
 		got := strings.Join(arrange(root, strings.Fields(in)), " ")
 		if got != want {

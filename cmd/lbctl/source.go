@@ -18,7 +18,7 @@ func sourceResource() *resource {
 	return &resource{
 		name: "source", path: "sources", args: "ID", needs: []string{"id"}, input: reflect.TypeFor[api.SourceInput](),
 		fields: []field{
-			{flag: "hosts", path: "hosts", typ: listField, usage: "hosts that the source may serve, such as *.apps.example.org, or * for all; replaces the whole list"},
+			{flag: "host", path: "hosts", typ: listField, usage: "host or *.suffix that the source may serve, or * for all; repeatable, replaces the whole list"},
 			{flag: "addresses", path: "addresses", typ: listField, usage: "addresses for the source's virtual IPs and ports, such as 10.0.0.200-10.0.0.250; replaces the whole list"},
 			{flag: "ports", path: "ports", typ: listField, usage: "ports that the source may open, such as 80,443,5000-5999; replaces the whole list"},
 			{flag: "uses", path: "uses", typ: listField, usage: "objects of other owners that the source may refer to or share hosts with, such as issuer/letsencrypt; replaces the whole list"},
@@ -30,6 +30,18 @@ func sourceResource() *resource {
 		describe: textOf(describeSource),
 		table:    tableOf(sourceColumns),
 	}
+}
+
+// sourceFlagAlias resolves --hosts and --keep in a command on sources. They cannot be ordinary flags, because other
+// commands have flags with those names and a different number of arguments.
+func sourceFlagAlias(arg string) string {
+	if arg == "--keep" {
+		return "--keep-objects"
+	}
+	if value, ok := strings.CutPrefix(arg, "--hosts"); ok && (value == "" || value[0] == '=') {
+		return "--host" + value
+	}
+	return arg
 }
 
 // sourceText returns "source ID", or "" if id is empty.
@@ -126,7 +138,7 @@ func groupState(g api.Group) string {
 
 // sourceDeleteFlags adds the flags that select what "delete source" removes, and sets the command's action.
 func (a *app) sourceDeleteFlags(cmd *cobra.Command, n *resource) {
-	keep := cmd.Flags().Bool("keep", false, "keep the source's objects, which then belong to the operator")
+	keep := cmd.Flags().Bool("keep-objects", false, "keep the source's objects, which then belong to the operator")
 	prune := cmd.Flags().Bool("prune", false, "remove the source's objects; backends drain first")
 	writer := cmd.Flags().String("writer", "", "remove only this writer and its groups, such as a host that is gone")
 	group := cmd.Flags().String("group", "", "remove only this group; a running writer will write it again")
@@ -138,7 +150,7 @@ func (a *app) sourceDeleteFlags(cmd *cobra.Command, n *resource) {
 			}
 		}
 		if given > 1 {
-			return usagef("%s: use only one of --keep, --prune, --writer and --group", cmd.CommandPath())
+			return usagef("%s: use only one of --keep-objects, --prune, --writer and --group", cmd.CommandPath())
 		}
 		if err := a.checkSingleObjectFlags(refs); err != nil {
 			return err

@@ -35,6 +35,14 @@ groups:
           summary: "The backends of pool {{ $labels.pool }} cannot be resolved, so the last known ones are used"
           action: "lbctl show pool {{ $labels.pool }}"
 
+      - alert: LbnodeSourceFails
+        expr: max by (job, source) (lb_source_failing) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A writer of source {{ $labels.source }} is failing or silent, so its objects are not updated"
+          action: "lbctl show source {{ $labels.source }}"
+
       - alert: LbnodeErrors
         expr: |
           sum by (job, route) (rate(lb_route_requests_total{class="5xx"}[5m])) > 1

@@ -218,6 +218,19 @@ tests:
             exp_annotations:
               summary: "The backends of pool web cannot be resolved, so the last known ones are used"
               action: "lbctl show pool web"
+  - name: sources
+    interval: 1m
+    input_series:
+      - series: 'lb_source_failing{instance="n1",source="apps"}'
+        values: '1x30'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: LbnodeSourceFails
+        exp_alerts:
+          - exp_labels: {severity: "warning", source: "apps"}
+            exp_annotations:
+              summary: "A writer of source apps is failing or silent, so its objects are not updated"
+              action: "lbctl show source apps"
   - name: a node has a different state
     interval: 30s
     input_series:

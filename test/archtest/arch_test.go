@@ -63,7 +63,7 @@ var rules = map[string]rule{
 	"proxy/netpoll":           {},
 	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "internal/prefetch", "internal/resolve", "internal/fdlimit", "stats/telemetry"}},
 	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
-	"httpapi":                 {ours: []string{"internal/hostname", "api", "bbb/move", "internal/outcome", "state", "stats", "internal/auth", "entry/tlsstore", "state/backup", "internal/seal", "internal/strictjson", "httpapi/diagnose", "bbb/b3import", "httpapi/importer", "internal/manifest", "stats/timeline", "internal/password", "entry/dns", "proxy/exposure", "proxy/recent"}, others: []string{"github.com/gorilla/mux", "go.yaml.in/yaml/v3", "golang.org/x/net"}},
+	"httpapi":                 {ours: []string{"internal/hostname", "api", "bbb/move", "internal/outcome", "state", "stats", "internal/auth", "entry/tlsstore", "state/backup", "internal/seal", "internal/strictjson", "httpapi/diagnose", "stats/telemetry", "bbb/b3import", "httpapi/importer", "internal/manifest", "stats/timeline", "internal/password", "entry/dns", "proxy/exposure", "proxy/recent"}, others: []string{"github.com/gorilla/mux", "go.yaml.in/yaml/v3", "golang.org/x/net"}},
 	"proxy/route":             {ours: []string{"state", "stats", "proxy/preamble", "proxy/upstream", "proxy/balance", "proxy/action", "internal/btree", "proxy/jwks", "internal/prefetch"}, others: []string{"github.com/cespare/xxhash/v2"}},
 	"httpapi/apitest":         {ours: []string{"api", "httpapi", "proxy/recent", "state", "stats", "stats/timeline", "test/certtest", "internal/seal"}},
 	"client":                  {ours: []string{"api"}},
