@@ -19,7 +19,7 @@ func TestKinds(t *testing.T) {
 		}
 		s := r.spec()
 		s.SetID("x")
-		if o := s.stored(&applier{}, Stamp{CreateIndex: 1, ModifyIndex: 2}, nil); s.ObjectID() != "x" || !reflect.DeepEqual(o.Spec(), s) || o.Stamps() != (Stamp{1, 2}) || reflect.TypeOf(o) != reflect.TypeOf(r.object()) {
+		if o := s.stored(&applier{}, Stamp{CreateIndex: 1, ModifyIndex: 2}, nil); s.ObjectID() != "x" || !reflect.DeepEqual(o.Spec(), s) || o.Stamps() != (Stamp{CreateIndex: 1, ModifyIndex: 2}) || reflect.TypeOf(o) != reflect.TypeOf(r.object()) {
 			t.Errorf("a %s is not stored as what it is: %+v", r.kind, o)
 		}
 		if other, taken := ranks[r.rank]; taken {
