@@ -13,6 +13,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
 .PHONY: all build run cross soak crowd lint fmt fuzz docs packages release bench clean
+.PHONY: lbkube test-lbkube
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
 
@@ -20,6 +21,9 @@ all: build
 
 build: ## build static binaries in bin/
 	$(GO) build -buildvcs=auto -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+
+lbkube: ## build bin/lbkube, which is a separate module so that lbnode does not depend on Kubernetes
+	$(GO) build -C lbkube -buildvcs=auto -ldflags '$(LDFLAGS)' -o ../bin/ .
 
 cross: ## check that the programs compile for macOS and Windows
 	GOOS=darwin GOARCH=arm64 $(GO) build ./cmd/...
@@ -29,7 +33,7 @@ run: build ## run three nodes and sample backends on loopback, with traffic and 
 	./bin/lbnode demo
 
 # Each test target can also be run alone. Use make -k to see the failures of all of them.
-test: test-short test-smoke ## run the short tests of every package and a few end-to-end tests
+test: test-short test-lbkube test-smoke ## run the short tests of every package and a few end-to-end tests
 test-full: test-race test-race-serial test-e2e test-e2e-portable ## run all tests, with the race detector
 
 # These packages test with real timers and are sensitive to CPU contention, so they run one at a time under the race detector.
@@ -40,11 +44,15 @@ except = $$($(GO) list ./... | grep -vxF "$$($(GO) list $(1))")
 test-short:
 	$(GOTEST) $(TESTFLAGS) -short -p 3 -timeout 10m $(call except,./test/e2e)
 
+test-lbkube:
+	cd lbkube && $(GOTEST) $(TESTFLAGS) -timeout 10m ./...
+
 test-smoke: build
 	$(GOTEST) $(TESTFLAGS) -short -parallel 3 -timeout 10m ./test/e2e -e2e.bin '$(CURDIR)/bin'
 
 test-race:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m $(call except,./test/e2e $(SERIAL))
+	cd lbkube && CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m ./controller
 
 test-race-serial:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 1 -timeout 20m $(SERIAL)
@@ -70,6 +78,8 @@ crowd: ## simulate 100,000 attendees on 300 BigBlueButton servers (see docs/bigb
 lint: ## check formatting and run static analysis, including on tests
 	$(GO) vet ./...
 	$(TOOL) golangci-lint run ./...
+	$(GO) vet -C lbkube ./...
+	linter=$$($(TOOL) -n golangci-lint) && cd lbkube && "$$linter" run ./...
 
 fmt:
 	$(TOOL) gofumpt -w .

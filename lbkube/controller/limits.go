@@ -1,0 +1,39 @@
+package controller
+
+import (
+	"context"
+	"reflect"
+	"time"
+
+	"github.com/lbnode/lbnode/lbkube/translate"
+)
+
+const limitsInterval = 10 * time.Second
+
+// followLimits polls the limits of the source until ctx is done. It calls synced after each successful read.
+func (c *Controller) followLimits(ctx context.Context, synced func()) {
+	for failing := false; ; {
+		pause := limitsInterval
+		source, err := c.cfg.Cluster.Sources().Get(ctx, c.cfg.Translate.Source)
+		if err != nil {
+			if pause = probeRetry; !failing && ctx.Err() == nil {
+				c.cfg.Logger.Warn("cannot read the source from lbnode; retrying", "source", c.cfg.Translate.Source, "error", err)
+			}
+		} else {
+			c.limits.Store(&translate.Limits{Hosts: source.Hosts, Ports: source.Ports})
+			signal(c.wake)
+			synced()
+		}
+		if failing = err != nil; !sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+// config returns the settings for a translation, and reports whether the limits have changed since the last call.
+func (c *Controller) config() (cfg translate.Config, changed bool) {
+	cfg = c.cfg.Translate
+	cfg.Limits = *c.limits.Load()
+	changed, c.appliedLimits = !reflect.DeepEqual(cfg.Limits, c.appliedLimits), cfg.Limits
+	return cfg, changed
+}

@@ -1,0 +1,160 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/lbnode/lbnode/lbkube/translate"
+)
+
+const (
+	probeRetry = time.Second
+	crdRetry   = 10 * time.Second
+)
+
+// watch feeds the objects of a resource to the controller until ctx is done. It calls synced at least once, after the
+// first complete list, or when the API server reports that an optional resource is not installed.
+func (c *Controller) watch(ctx context.Context, r *resource, synced func()) {
+	if !c.awaitResource(ctx, r, synced) {
+		return
+	}
+	source := cache.NewFilteredListWatchFromClient(r.client, r.plural, metav1.NamespaceAll, func(o *metav1.ListOptions) { o.FieldSelector = r.fieldSelector })
+	_, informer := cache.NewInformerWithOptions(cache.InformerOptions{
+		ObjectType: r.sample,
+		ListerWatcher: &cache.ListWatch{
+			ListWithContextFunc: withRetries(c, r, source.ListWithContext), WatchFuncWithContext: withRetries(c, r, source.WatchWithContext),
+		},
+		Transform: func(item any) (any, error) {
+			if o, ok := item.(translate.Object); ok {
+				trim(o)
+			}
+			return item, nil
+		},
+		Handler: cache.ResourceEventHandlerFuncs{
+			AddFunc:    func(item any) { c.put(item.(translate.Object)) },
+			UpdateFunc: func(_, item any) { c.put(item.(translate.Object)) },
+			DeleteFunc: func(item any) {
+				missing, fromList := item.(cache.DeletedFinalStateUnknown)
+				if fromList {
+					item = missing.Obj
+				}
+				if o, ok := item.(translate.Object); ok {
+					c.enqueue(translate.RefOf(o), change{missing: fromList})
+				}
+			},
+		},
+	})
+	go func() {
+		if cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
+			synced()
+		}
+	}()
+	informer.RunWithContext(ctx)
+}
+
+// withRetries wraps a list or watch request. The wrapper records the outcome, and repeats the request every second while
+// the API server is unreachable. client-go's own backoff would leave endpoints stale for up to a minute after an outage.
+func withRetries[T any](c *Controller, r *resource, request func(context.Context, metav1.ListOptions) (T, error)) func(context.Context, metav1.ListOptions) (T, error) {
+	return func(ctx context.Context, o metav1.ListOptions) (T, error) {
+		for {
+			out, err := request(ctx, o)
+			if !apierrors.IsInvalid(err) { // an API server without streaming lists rejects the first watch
+				c.recordAccess(ctx, r, err)
+			}
+			if _, unreachable := errors.AsType[*url.Error](err); !unreachable || !sleep(ctx, probeRetry) {
+				return out, err
+			}
+		}
+	}
+}
+
+// awaitResource waits until the API server serves a resource. It reports false if ctx is done first.
+func (c *Controller) awaitResource(ctx context.Context, r *resource, synced func()) bool {
+	for reported := false; ; {
+		err := r.client.Get().Resource(r.plural).Param("limit", "1").Timeout(requestTimeout).Do(ctx).Error()
+		if err == nil {
+			return true
+		}
+		pause := probeRetry
+		if apierrors.IsNotFound(err) && r.group == gatewayv1.GroupName {
+			if !reported {
+				c.cfg.Logger.Info("a Gateway API resource is not installed in version v1; lbkube will use it once it is", "resource", r.plural)
+			}
+			synced()
+			err, pause, reported = nil, crdRetry, true
+		}
+		if c.recordAccess(ctx, r, err); !sleep(ctx, pause) {
+			return false
+		}
+	}
+}
+
+// recordAccess records the outcome of a request for a resource, and tells the cluster whether any resource is failing.
+func (c *Controller) recordAccess(ctx context.Context, r *resource, err error) {
+	if ctx.Err() != nil || apierrors.IsResourceExpired(err) || apierrors.IsGone(err) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wasFailing := len(c.failing) > 0
+	if delete(c.failing, r.plural); err != nil {
+		c.failing[r.plural] = fmt.Errorf("cannot read %s from the Kubernetes API server: %w", r.plural, err)
+	}
+	switch {
+	case err != nil && !wasFailing:
+		c.cfg.Logger.Warn("cannot read from the Kubernetes API server; lbnode keeps its configuration", "resource", r.plural, "error", err)
+	case wasFailing && len(c.failing) == 0:
+		c.cfg.Logger.Info("the Kubernetes API server can be read again")
+	}
+	c.sink.Fail(c.failure())
+}
+
+// failure returns the error of one failing resource, or nil. The caller must hold c.mu.
+func (c *Controller) failure() error {
+	if len(c.failing) == 0 {
+		return nil
+	}
+	return c.failing[slices.Min(slices.Collect(maps.Keys(c.failing)))]
+}
+
+// sameInput reports whether two versions of an object have the same translation, such as after a status update.
+func sameInput(a, b translate.Object) bool {
+	if a == nil || b == nil || a.GetUID() != b.GetUID() || a.GetGeneration() != b.GetGeneration() ||
+		!maps.Equal(a.GetLabels(), b.GetLabels()) || !maps.Equal(a.GetAnnotations(), b.GetAnnotations()) {
+		return false
+	}
+	equal := equality.Semantic.DeepEqual
+	switch a := a.(type) {
+	case *corev1.Service:
+		return equal(a.Spec, b.(*corev1.Service).Spec) && equal(a.Status.LoadBalancer, b.(*corev1.Service).Status.LoadBalancer)
+	case *corev1.Secret:
+		return equal(a.Data, b.(*corev1.Secret).Data)
+	case *corev1.Node:
+		return equal(a.Status.Addresses, b.(*corev1.Node).Status.Addresses)
+	case *networkingv1.IngressClass:
+		return equal(a.Spec, b.(*networkingv1.IngressClass).Spec)
+	}
+	return true // for the remaining kinds, the generation covers the spec
+}
+
+// sleep waits for d and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,79 @@
+package translate_test
+
+import (
+	"testing"
+
+	"github.com/lbnode/lbnode/lbkube/translate"
+)
+
+func loadBalancer(name, spec string) string {
+	return object("Service", name, `spec: {type: LoadBalancer, loadBalancerClass: lbnode.io/lbkube, `+spec+`}`)
+}
+
+func TestLoadBalancer(t *testing.T) {
+	const port = `ports: [{port: 80}]`
+	classless := object("Service", "a/s", `spec: {type: LoadBalancer, `+port+`}`)
+	const adopted = "status: {loadBalancer: {ingress: [{ip: 192.0.2.7}]}}\n"
+	const shared = `, annotations: {metallb.universe.tf/allow-shared-ip: k}`
+	runCases(t, "", []testCase{
+		{name: "ports", manifests: loadBalancer("a/s", `sessionAffinity: ClientIP, ports: [{port: 53}, {port: 53, protocol: UDP}, {port: 9, protocol: SCTP}]`), want: `
+			loadbalancer:a:s vip {address:ipv4}
+			loadbalancer:a:s stream {protocol:tcp,address:vip:a-s-ipv4,port:53,backend_pool:a-s-53,algorithm:ip_hash}
+			loadbalancer:a:s stream {protocol:udp,...
+			Service a/s event port 9 has the unsupported protocol SCTP...
+			Service a/s address 192.0.2.1 Proxy`},
+		{name: "no class", manifests: classless, want: `!...`},
+		{name: "default class", manifests: classless, configure: func(c *translate.Config) { c.DefaultLoadBalancer = true }, want: `... stream ...`},
+		{name: "dual stack", manifests: loadBalancer(`a/s, annotations: {metallb.io/loadBalancerIPs: "2001:db8::1"}`, `ipFamilies: [IPv4, IPv6], `+port), want: `
+			... vip {address:ipv4}
+			... stream {protocol:tcp,address:vip:a-s-ipv6,...
+			Service a/s address 2001:db8::1 Proxy`},
+		{name: "adoption", manifests: loadBalancer("a/s", port) + adopted, want: "... vip {address:192.0.2.7}\nService a/s address 192.0.2.7 Proxy"},
+		{name: "request beats adoption", manifests: loadBalancer("a/s", `loadBalancerIP: 192.0.2.8, `+port) + adopted, want: `... vip {address:192.0.2.8}`},
+		{name: "sharing", manifests: loadBalancer("a/s"+shared, port) + loadBalancer("a/t"+shared, `ports: [{port: 80}, {port: 81}]`) + adopted, want: `
+			loadbalancer:a:s vip {address:192.0.2.7}
+			loadbalancer:a:t stream {protocol:tcp,address:vip:shared-k,port:81,...
+			!loadbalancer:a:t stream ...port:80,...
+			Service a/t event Service a/s already uses port 80...`},
+		{name: "source ranges", manifests: loadBalancer("a/s", `loadBalancerSourceRanges: [" 10.1.2.3/8"], `+port), want: `...access:{allow:[10.0.0.0/8]}}`},
+		{name: "invalid range fails closed", manifests: loadBalancer(`a/s, annotations: {service.beta.kubernetes.io/load-balancer-source-ranges: "@office"}`, port), want: `
+			!... stream ...
+			Service a/s event the Service is not served: ...`},
+		{name: "PROXY protocol", manifests: loadBalancer(`a/s, annotations: {lbnode.io/proxy-protocol: v2}`, port), want: `service:a:s pool {...proxy_protocol:v2}`},
+	})
+}
+
+func TestLoadBalancer_adoptsBeforeAllocating(t *testing.T) {
+	r := translate.Translate(config(), load(t, gatewayBase()+loadBalancer("a/new", `ports: [{port: 80}]`)+
+		loadBalancer("a/old", `ports: [{port: 80}]`)+"status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}"))
+	if got, want := r.Groups[0].Name, "loadbalancer:a:old"; got != want {
+		t.Errorf("the first group is %s, want %s", got, want)
+	}
+}
+
+func TestEndpoints(t *testing.T) {
+	common := loadBalancer("a/s", `healthCheckNodePort: 31000, ports: [{name: web, port: 80, nodePort: 30080}]`) +
+		object("Node", "n1", `status: {addresses: [{type: Hostname, address: n1}, {type: InternalIP, address: 192.0.2.11}]}`) +
+		object("Node", `n2, labels: {node.kubernetes.io/exclude-from-external-load-balancers: ""}`, `status: {addresses: [{type: InternalIP, address: 192.0.2.12}]}`) +
+		object("EndpointSlice", "a/unused, labels: {kubernetes.io/service-name: other}", "ports: [{name: web, port: 1}]\nendpoints: [{addresses: [10.0.0.9]}]") +
+		object("EndpointSlice", "a/s-1, labels: {kubernetes.io/service-name: s}", `ports: [{name: other, port: 1}, {name: web, port: 8080}]
+endpoints:
+- {addresses: [10.0.0.1]}
+- {addresses: [10.0.0.2], conditions: {ready: false, serving: true, terminating: true}}
+- {addresses: [10.0.0.3], conditions: {ready: false, serving: false, terminating: true}}
+- {addresses: [10.0.0.4], conditions: {ready: false}}`)
+	runCases(t, common, []testCase{
+		{name: "pods", want: `
+			endpoints:a:s-1 backend {address:10.0.0.1:8080,pool:a-s-80}
+			endpoints:a:s-1 backend {address:10.0.0.2:8080,pool:a-s-80,backup:true}
+			!...10.0.0.3...
+			!...10.0.0.4...
+			!endpoints:a:unused ...
+			!...192.0.2.11...`},
+		{name: "nodes", configure: func(c *translate.Config) { c.NodePorts = true }, want: `
+			service:a:s backend {address:192.0.2.11:30080,pool:a-s-80}
+			service:a:s pool {health:{type:http,path:/healthz,statuses:200,port:31000},on_empty:fail,initial:down}
+			!...192.0.2.12...
+			!endpoints:...`},
+	})
+}

@@ -1,0 +1,198 @@
+package translate
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// poolOptions are the pool settings that depend on the object that uses a Service. Each combination gets its own pool.
+type poolOptions struct {
+	udp           bool
+	protocol      string // see api.Pool
+	tls           bool
+	proxyProtocol string
+	sticky        api.StickyInput
+}
+
+// pool is a port of a Service that is in use.
+type pool struct {
+	poolOptions
+	id       string
+	portName string
+	nodePort int32
+	// healthPort is the node port that reports whether a node has local endpoints, or 0.
+	healthPort int32
+}
+
+// usePort returns the ID of the pool for a port of a Service, and adds the pool to the result. The port is identified
+// by name if name is set, and otherwise by number.
+func (t *translation) usePort(service Ref, number int32, name string, opts poolOptions) (string, *fault) {
+	svc, ok := t.objects.Get(service).(*corev1.Service)
+	if !ok {
+		return "", newFault(gatewayv1.RouteReasonBackendNotFound, service.String()+" does not exist")
+	}
+	if svc.Spec.Type == corev1.ServiceTypeExternalName {
+		return "", newFault(gatewayv1.RouteReasonUnsupportedValue, service.String()+" has the unsupported type ExternalName; use a Service with an EndpointSlice")
+	}
+	protocol := corev1.ProtocolTCP
+	if opts.udp {
+		protocol = corev1.ProtocolUDP
+	}
+	i := slices.IndexFunc(svc.Spec.Ports, func(p corev1.ServicePort) bool {
+		return cmp.Or(p.Protocol, corev1.ProtocolTCP) == protocol && (name == "" && p.Port == number || name != "" && p.Name == name)
+	})
+	if i < 0 {
+		return "", newFault(gatewayv1.RouteReasonBackendNotFound, fmt.Sprintf("%s has no %s port %s", service, protocol, cmp.Or(name, strconv.Itoa(int(number)))))
+	}
+	port := svc.Spec.Ports[i]
+	if t.cfg.NodePorts && port.NodePort == 0 {
+		return "", newFault(gatewayv1.RouteReasonUnsupportedValue, service.String()+" has no node port, which --backends nodes requires; set its type to NodePort")
+	}
+	if valueOr(port.AppProtocol, "") == "kubernetes.io/h2c" && !opts.tls {
+		opts.protocol = "h2c"
+	}
+	p := pool{poolOptions: opts, portName: port.Name}
+	if t.cfg.NodePorts {
+		p.nodePort, p.healthPort = port.NodePort, svc.Spec.HealthCheckNodePort
+	}
+	p.id = t.cfg.id(fmt.Sprintf("%s-%s-%d", service.Namespace, service.Name, port.Port), service.String(), fmt.Sprint(port.Port, opts))
+	t.pools[service] = appendNew(t.pools[service], p)
+	return p.id, nil
+}
+
+func (p pool) input() api.PoolInput {
+	// Kubernetes has already checked that an endpoint is ready. The health check only detects pods that die unnoticed.
+	in := api.PoolInput{
+		ID: p.id, Protocol: p.protocol, ProxyProtocol: p.proxyProtocol, Initial: "up", OnEmpty: "fail",
+		Health: &api.HealthCheckInput{Type: "tcp", Interval: "5s"},
+	}
+	switch {
+	case p.healthPort != 0 && !p.tls && p.protocol == "": // kube-proxy's health port speaks only plain HTTP/1.1
+		in.Initial = "down"
+		in.Health = &api.HealthCheckInput{Type: "http", Port: int(p.healthPort), Path: "/healthz", Statuses: "200", SkipProxyHeader: p.proxyProtocol != ""}
+	case p.udp:
+		in.Health = &api.HealthCheckInput{Type: "none"}
+	}
+	if p.tls {
+		// ingress-nginx does not verify the certificates of pods either, unless proxy-ssl-verify is set.
+		in.TLS = &api.BackendTLS{SkipVerify: true}
+	}
+	if p.sticky.Cookie != "" {
+		in.Sticky = &p.sticky
+	}
+	return in
+}
+
+// addServices adds a group with the pools of each Service that is in use.
+func (t *translation) addServices() {
+	nodes := t.nodeAddresses()
+	for _, service := range slices.SortedFunc(maps.Keys(t.pools), func(a, b Ref) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	}) {
+		g := &Group{Name: service.group()}
+		slices.SortFunc(t.pools[service], func(a, b pool) int { return cmp.Compare(a.id, b.id) })
+		for _, p := range t.pools[service] {
+			g.Pools = append(g.Pools, p.input())
+			for _, node := range nodes {
+				g.Backends = append(g.Backends, t.cfg.backend(p, node.name, netip.AddrPortFrom(node.ip, uint16(p.nodePort))))
+			}
+		}
+		t.Services = append(t.Services, g)
+	}
+}
+
+type nodeAddress struct {
+	name string
+	ip   netip.Addr
+}
+
+// nodeAddresses returns the nodes that receive traffic at node ports. A node that is not ready stays in the list,
+// because readiness also changes when only the node's connection to the API server fails.
+func (t *translation) nodeAddresses() []nodeAddress {
+	if !t.cfg.NodePorts {
+		return nil
+	}
+	var out []nodeAddress
+	for _, node := range All[*corev1.Node](t.objects) {
+		if _, excluded := node.Labels[corev1.LabelNodeExcludeBalancers]; excluded {
+			continue
+		}
+		for _, a := range node.Status.Addresses {
+			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Type == corev1.NodeInternalIP {
+				out = append(out, nodeAddress{node.Name, ip})
+				break
+			}
+		}
+	}
+	return out
+}
+
+func (c *Config) backend(p pool, name string, addr netip.AddrPort) api.BackendInput {
+	b := api.BackendInput{ID: c.id(name, p.id, name, addr.String()), Pool: p.id, Address: addr.String()}
+	if p.tls {
+		b.Address = "https://" + b.Address
+	}
+	return b
+}
+
+// EndpointsGroup returns the name of the group for an EndpointSlice.
+func EndpointsGroup(slice Ref) string { return groupName("endpoints", slice.Namespace, slice.Name) }
+
+func serviceOf(slice *discoveryv1.EndpointSlice) Ref {
+	return Ref{"Service", slice.Namespace, slice.Labels[discoveryv1.LabelServiceName]}
+}
+
+// SamePools reports whether r and other translate an EndpointSlice in the same way.
+func (r *Result) SamePools(other *Result, slice *discoveryv1.EndpointSlice) bool {
+	return slices.Equal(r.pools[serviceOf(slice)], other.pools[serviceOf(slice)])
+}
+
+// Endpoints returns the group with the backends of an EndpointSlice, or nil if the slice's Service is not in use.
+//
+// As in kube-proxy, an endpoint that is terminating but still serving gets traffic only if no endpoint is ready.
+func (r *Result) Endpoints(slice *discoveryv1.EndpointSlice) *Group {
+	pools := r.pools[serviceOf(slice)]
+	if len(pools) == 0 || r.cfg.NodePorts || slice.AddressType == discoveryv1.AddressTypeFQDN {
+		return nil
+	}
+	g := &Group{Name: EndpointsGroup(RefOf(slice))}
+	for _, p := range pools {
+		i := slices.IndexFunc(slice.Ports, func(port discoveryv1.EndpointPort) bool {
+			return valueOr(port.Name, "") == p.portName && port.Port != nil
+		})
+		if i < 0 {
+			continue
+		}
+		for _, e := range slice.Endpoints {
+			ready := valueOr(e.Conditions.Ready, true)
+			if len(e.Addresses) == 0 || !ready && (!valueOr(e.Conditions.Serving, true) || !valueOr(e.Conditions.Terminating, false)) {
+				continue
+			}
+			ip, err := netip.ParseAddr(e.Addresses[0])
+			if err != nil {
+				g.Error = fmt.Sprintf("the endpoint address %q is not an IP address", e.Addresses[0])
+				continue
+			}
+			name := serviceOf(slice).Name
+			if e.TargetRef != nil {
+				name = cmp.Or(e.TargetRef.Name, name)
+			}
+			b := r.cfg.backend(p, name, netip.AddrPortFrom(ip, uint16(*slice.Ports[i].Port)))
+			b.Backup = !ready
+			g.Backends = append(g.Backends, b)
+		}
+	}
+	slices.SortStableFunc(g.Backends, func(a, b api.BackendInput) int { return cmp.Compare(a.ID, b.ID) })
+	g.Backends = slices.CompactFunc(g.Backends, func(a, b api.BackendInput) bool { return a.ID == b.ID })
+	return g
+}

@@ -1,0 +1,108 @@
+package translate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// Config holds the settings that affect a translation.
+type Config struct {
+	// Source is the ID of the lbnode source that owns the objects.
+	Source string
+	Limits Limits
+	// Controller is the controller name in the GatewayClasses and IngressClasses to serve.
+	Controller string
+	// LoadBalancerClass is the loadBalancerClass of the Services to serve.
+	LoadBalancerClass string
+	// DefaultLoadBalancer also serves the Services of type LoadBalancer that have no class.
+	DefaultLoadBalancer bool
+	// NodePorts sends traffic to the node ports of a Service instead of to its pods.
+	NodePorts bool
+	// IngressAddress is the IP address for all Ingresses. If it is empty, the cluster allocates an address.
+	IngressAddress string
+}
+
+// Result is the outcome of a translation. It must not be modified.
+type Result struct {
+	// Services lists the groups that hold pools. To avoid failed requests, write these groups first, then the
+	// groups that [Result.Endpoints] returns, and then Groups.
+	Services []*Group
+	// Groups lists the remaining groups. Each group follows the groups that it refers to.
+	Groups []*Group
+	// Statuses holds the status of each object that lbkube is responsible for.
+	Statuses map[Ref]*Status
+
+	cfg   *Config
+	pools map[Ref][]pool // keyed by Service
+}
+
+// translation holds the working state of one call of Translate.
+type translation struct {
+	*Result
+	objects  *Objects
+	grants   grants
+	gateways map[Ref]*gateway
+	secrets  map[Ref]string // the certificate ID of each Secret that has a group
+	claimed  map[string]Ref // the owner of each port and server name that a stream uses
+}
+
+// Translate converts objects to groups and statuses. It ignores EndpointSlices; see [Result.Endpoints].
+func Translate(cfg Config, objects *Objects) *Result {
+	t := newTranslation(cfg, objects)
+	t.addGateways()
+	t.addRoutes()
+	t.addLoadBalancers()
+	t.addIngresses(t.servedIngresses())
+	t.addServices()
+	slices.SortStableFunc(t.Groups, func(a, b *Group) int { return a.writeOrder() - b.writeOrder() })
+	return t.Result
+}
+
+// writeOrder returns a group's rank in [Result.Groups]. Groups that name an address precede the groups that need one
+// allocated. Otherwise the cluster could allocate an address that a Service still has from its previous load balancer.
+func (g *Group) writeOrder() int {
+	switch {
+	case len(g.Certificates) > 0:
+		return 0
+	case slices.ContainsFunc(g.VIPs, func(v api.VIPInput) bool { return strings.ContainsAny(v.Address, ".:") }):
+		return 1
+	}
+	return 2
+}
+
+func newTranslation(cfg Config, objects *Objects) *translation {
+	return &translation{
+		Result:  &Result{Statuses: map[Ref]*Status{}, cfg: &cfg, pools: map[Ref][]pool{}},
+		objects: objects, grants: indexGrants(objects), gateways: map[Ref]*gateway{}, secrets: map[Ref]string{}, claimed: map[string]Ref{},
+	}
+}
+
+// claim reserves key for owner, unless the key is taken. It returns the object that holds the key, and reports
+// whether this call reserved the key.
+func (t *translation) claim(key string, owner Ref) (holder Ref, ok bool) {
+	if holder, taken := t.claimed[key]; taken {
+		return holder, false
+	}
+	t.claimed[key] = owner
+	return owner, true
+}
+
+// appendNew appends v to list unless the list already contains v.
+func appendNew[T comparable](list []T, v T) []T {
+	if slices.Contains(list, v) {
+		return list
+	}
+	return append(list, v)
+}
+
+// summarize joins problems into one message that fits into a Kubernetes event.
+func summarize(problems []string) string {
+	const limit = 1000
+	text := strings.Join(problems, "; ")
+	if len(text) > limit {
+		return strings.ToValidUTF8(text[:limit], "") + "..."
+	}
+	return text
+}
