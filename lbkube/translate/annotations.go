@@ -54,7 +54,8 @@ func (t *translation) readAnnotations(o *networkingv1.Ingress) *ingress {
 	for _, name := range slices.Sorted(maps.Keys(in.unread)) {
 		switch {
 		case tuningAnnotation.MatchString(name):
-		case guardAnnotation.MatchString(name):
+		case slices.Contains([]string{"enable-modsecurity=false", "enable-owasp-core-rules=false", "proxy-ssl-verify=off"}, name+"="+in.unread[name]): // the guard is turned off
+		case guardAnnotation.MatchString(name) && name != "limit-whitelist": // ignoring an exemption grants no access
 			in.block("the annotation %s may restrict access and is not supported; replace or remove it", name)
 		default:
 			in.warn("the annotation %s is ignored", name)

@@ -60,6 +60,7 @@ func TestIngress(t *testing.T) {
 		{name: "passthrough", manifests: with("ssl-passthrough", "true", "allowlist-source-range", "10.0.0.0/8"), want: `
 			... stream {address:vip:k8s-ingress-address,port:443,sni:[a.test],backend_pool:a-web-80,access:{allow:[10.0.0.0/8]}}`},
 		{name: "unknown annotation", manifests: with("app-root", "/x"), want: "...backend_pool:...\nIngress a/i event the annotation app-root is ignored"},
+		{name: "harmless guards", manifests: with("enable-modsecurity", "false", "limit-whitelist", "10.0.0.0/8"), want: "... backend_pool:...\nIngress a/i event the annotation limit-whitelist is ignored"},
 		{name: "canary", manifests: with("canary", "true"), want: "!... route ...\nIngress a/i event the Ingress is not served: canary..."},
 	})
 }
