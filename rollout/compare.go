@@ -172,7 +172,7 @@ func (t *healthTest) observe(sum *traffic, health [2]Health) {
 		return
 	}
 	t.intervals++
-	t.shared = t.shared || old > t.oldFailed || sum.failureRate(oldVersion) >= outageRate
+	t.shared = t.shared || old > t.oldFailed || !health[oldVersion].usable() || sum.failureRate(oldVersion) >= outageRate
 }
 
 func (t *healthTest) worse() bool { return t.intervals >= unhealthyIntervals && !t.shared }

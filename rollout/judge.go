@@ -27,6 +27,9 @@ type Health struct {
 	Problems []string // one phrase for each unhealthy backend
 }
 
+// usable reports whether the version has a healthy backend.
+func (h Health) usable() bool { return len(h.Problems) < h.Backends }
+
 // Judge decides the course of one rollout. It is not safe for concurrent use.
 type Judge struct {
 	total    traffic
@@ -64,11 +67,13 @@ func (j *Judge) Observe(r *state.RolloutSpec, in Interval) *state.RolloutUpdate 
 		return j.awaitHealth(r, in)
 	}
 	j.record(in)
-	if why := j.regression(); why != "" {
+	switch why := j.regression(); {
+	case why != "" && in.Health[oldVersion].usable():
 		return &state.RolloutUpdate{State: state.RolloutAborted, Reason: why}
-	}
-	if r.State == state.RolloutPaused {
+	case r.State == state.RolloutPaused:
 		return nil
+	case why != "":
+		return &state.RolloutUpdate{State: state.RolloutPaused, Reason: why + "; there is no healthy old backend to roll back to"}
 	}
 	return j.finishStep(r)
 }

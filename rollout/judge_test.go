@@ -15,6 +15,7 @@ func TestJudge_decisions(t *testing.T) {
 	failing := []upstream.Sample{{Requests: [2]uint64{95, 5}, Failures: [2]uint64{0, 5}}}
 	outage := []upstream.Sample{{Requests: [2]uint64{100, 0}, Failures: [2]uint64{60, 0}}}
 	ejected := [2]Health{newVersion: {Backends: 1, Problems: []string{"node n1 ejected the backend"}}}
+	down := Health{Backends: 1, Problems: []string{"the backend is down"}}
 	waiting := state.RolloutProgress{State: state.RolloutWaiting}
 	running := state.RolloutProgress{State: state.RolloutRunning, CurrentStep: 1}
 	for name, c := range map[string]struct {
@@ -31,10 +32,12 @@ func TestJudge_decisions(t *testing.T) {
 		"no traffic is not success":   {running, Interval{}, 30, state.RolloutPaused, "served 0 of the 20 requests"},
 		"an ejection aborts":          {running, Interval{Samples: busy, Health: ejected}, 3, state.RolloutAborted, "ejected"},
 		"a shared outage only pauses": {running, Interval{Samples: outage, Health: ejected}, 30, state.RolloutPaused, "ejected"},
+		"no rollback to dead servers": {running, Interval{Samples: failing, Health: [2]Health{oldVersion: down}}, 1, state.RolloutPaused, "no healthy old backend"},
+		"an earlier outage is shared": {running, Interval{Health: [2]Health{down, down}}, 30, state.RolloutPaused, "is down"},
 		"a paused rollout can abort":  {state.RolloutProgress{State: state.RolloutPaused, CurrentStep: 1}, Interval{Samples: failing}, 1, state.RolloutAborted, "failed 5 of 5"},
 	} {
 		r := &state.RolloutSpec{Steps: []int{5}, Step: state.Duration(10 * time.Second), Timeout: state.Duration(20 * time.Second), MinRequests: 20, RolloutProgress: c.from}
-		c.in.Duration = time.Second
+		c.in.Duration, c.in.Health[oldVersion].Backends = time.Second, 1
 		var u *state.RolloutUpdate
 		seconds := 0
 		for j := NewJudge(); u == nil && seconds < 100; seconds++ {

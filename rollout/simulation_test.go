@@ -75,7 +75,7 @@ func (s scenario) run(rng *rand.Rand) (last *state.RolloutUpdate, seconds int) {
 	r.Steps, r.State, r.CurrentStep = []int{5, 25, 50}, state.RolloutRunning, 1
 	j := NewJudge()
 	for second := 1; ; second++ {
-		u := j.Observe(r, Interval{Duration: time.Second, Samples: []upstream.Sample{s.sample(rng, second, float64(r.Share())/100)}})
+		u := j.Observe(r, Interval{Duration: time.Second, Health: [2]Health{{Backends: 1}, {Backends: 1}}, Samples: []upstream.Sample{s.sample(rng, second, float64(r.Share())/100)}})
 		if u != nil && u.State != state.RolloutRunning {
 			return u, second
 		} else if u != nil {
