@@ -30,6 +30,10 @@ type Backend struct {
 	// When the backend disappeared from DNS, or null.
 	MissingSince *time.Time `json:"missing_since"`
 
+	// The unfinished rollout whose new version includes the backend, or empty. Such a backend gets the rollout's share of
+	// the requests, although its admin_state is init until the promotion.
+	Rollout string `json:"rollout"`
+
 	BBB BackendBBB `json:"bbb"`
 	// The number of BigBlueButton secrets that are set. The secrets are never shown.
 	BBBSecrets int `json:"bbb_secrets" min:"0"`

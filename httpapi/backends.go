@@ -15,7 +15,7 @@ func backends() resource {
 		kind: state.KindBackend, path: "/backends", read: viewer(), write: scopedOperator(), config: true,
 		filter: filterBackends, filters: []string{paramPool, paramTag, paramAdminState, paramNodeState},
 		readOnly: readOnlyFields("node_state", "draining", "drained", "verdict", "verdict_text", "admin_since", "state_since", "routable",
-			"reasons", "latency_ms", "in_flight", "meetings", "attendees", "bbb_version", "bbb_api_version", "state_index", "admin_index", "gen", "bbb_secrets", "source", "missing_since"),
+			"reasons", "latency_ms", "in_flight", "meetings", "attendees", "bbb_version", "bbb_api_version", "state_index", "admin_index", "gen", "bbb_secrets", "source", "missing_since", "rollout"),
 		object:    func(c *converter, o state.Object) any { return c.backend(o.(*state.Backend)) },
 		fromSpec:  func(s state.Spec) any { return backendFromSpec(s.(*state.BackendSpec)) },
 		endpoints: backendEndpoints,
@@ -79,7 +79,7 @@ func (c *converter) backend(b *state.Backend) api.Backend {
 	standing.Spare = c.poolHealth(b.Pool).usable
 	out := backendFromSpec(&b.BackendSpec)
 	out.NodeState, out.Draining, out.Drained, out.Verdict, out.VerdictText = string(b.NodeState()), b.Draining(), b.Drained, string(b.Verdict), b.VerdictText
-	out.AdminSince, out.StateSince = b.AdminSince.UTC(), b.StateSince.UTC()
+	out.AdminSince, out.StateSince, out.Rollout = b.AdminSince.UTC(), b.StateSince.UTC(), b.Canary.Rollout
 	out.Routable, out.Reasons, out.LatencyMS, out.InFlight, out.Meetings, out.Attendees = standing.Routable(), reasonsResponse(standing.Reasons()), ms(latency), inFlight, rt.Meetings, rt.Attendees
 	out.BBBVersion, out.BBBAPIVersion = rt.BBBVersion, rt.BBBAPIVersion
 	out.Owner = b.OwnedBy()

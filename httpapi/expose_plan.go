@@ -301,7 +301,9 @@ func (p *sitePlan) planBackends() error {
 	}
 	for b := range p.v.PoolBackends(p.id) {
 		switch {
-		case listed[b.ID], b.AdminState == state.AdminDecommissioned, isDiscovered(p.v, b):
+		case listed[b.ID] && b.Replaced:
+			p.push(api.OpPatch, state.KindBackend, b.ID, fields{"admin_state": state.AdminReady}, "/backends")
+		case listed[b.ID], b.AdminState == state.AdminDecommissioned, isDiscovered(p.v, b), b.Canary.Rollout != "":
 		case ownsBackend(p.id, b):
 			p.push(api.OpDelete, state.KindBackend, b.ID, nil, "/backends")
 		default:

@@ -57,8 +57,10 @@ func backendChecks(v *state.View, site string) []api.SiteCheck {
 	for b := range v.PoolBackends(site) {
 		k := api.SiteCheck{Kind: "backend", Subject: b.Address, State: api.CheckOK, Message: "healthy"}
 		switch {
-		case !ok || b.AdminState == state.AdminDecommissioned:
+		case !ok || b.AdminState == state.AdminDecommissioned || b.Replaced:
 			continue
+		case b.Canary.Rollout != "":
+			k.Message = "the new version in rollout " + b.Canary.Rollout
 		case b.AdminState != state.AdminReady:
 			k.State, k.Message = api.CheckWarning, fmt.Sprintf("disabled. To use it, run `lbctl enable backend %s`.", b.ID)
 		case pool.Health.Type == state.CheckNone:

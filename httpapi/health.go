@@ -36,6 +36,9 @@ func getHealth(c *call) (response, error) {
 	for s := range v.Sources() {
 		f.Sources = append(f.Sources, sourceProblems(v, s.ID, f.Now)...)
 	}
+	for r := range v.ActiveRollouts() {
+		f.Rollouts = append(f.Rollouts, rolloutResponse(r))
+	}
 	f.Impaired = c.s.cfg.VIPs.Impaired()
 	f.Labels = backendLabels(v)
 	out := diagnose.Of(f)

@@ -98,7 +98,7 @@ AuthInput:
 Backend:
   type: object
   description: A destination server, with its configuration, its health, and the reasons why it is or is not routable.
-  required: [address, admin_index, admin_since, admin_state, attendees, backup, bbb, bbb_api_version, bbb_secrets, bbb_version, create_index, drain, drained, draining, gen, id, in_flight, latency_ms, load_factor, max_connections, meetings, missing_since, modify_index, node_state, owner, pool, reasons, routable, source, state_index, state_since, tags, verdict, verdict_text, weight]
+  required: [address, admin_index, admin_since, admin_state, attendees, backup, bbb, bbb_api_version, bbb_secrets, bbb_version, create_index, drain, drained, draining, gen, id, in_flight, latency_ms, load_factor, max_connections, meetings, missing_since, modify_index, node_state, owner, pool, reasons, rollout, routable, source, state_index, state_since, tags, verdict, verdict_text, weight]
   additionalProperties: false
   properties:
     address: {type: string, example: '10.0.1.15:8080', description: 'The server''s address, as host:port or http(s)://host[:port][/base].'}
@@ -128,6 +128,7 @@ Backend:
     owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     pool: {$ref: '#/components/schemas/ObjectID'}
     reasons: {type: array, items: {$ref: '#/components/schemas/Reason'}, description: Why the backend is or is not routable.}
+    rollout: {type: string, description: 'The unfinished rollout whose new version includes the backend, or empty. Such a backend gets the rollout''s share of the requests, although its admin_state is init until the promotion.'}
     routable: {type: boolean, description: Whether the responding node sends new requests to the backend.}
     source: {type: string, description: The DNS name through which the backend was discovered. Empty if an operator added it.}
     state_index: {type: integer, format: int64, minimum: 0, description: The log index at which the health verdict last changed or a drain finished.}

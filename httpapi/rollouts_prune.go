@@ -28,15 +28,30 @@ func (d *planner) keepsDeployed(b *state.Backend) bool {
 	return false
 }
 
-// listsOnlyReplaced reports whether the document lists backends of a pool that a rollout has replaced, and leaves the
-// pool without another enabled backend.
+// wasDeployed reports whether a backend's address is the new version of any rollout of its pool.
+func wasDeployed(v *state.View, b *state.Backend) bool {
+	own, ownErr := state.ParseAddress(b.Address)
+	isBackend := func(listed state.RolloutBackend) bool {
+		a, err := state.ParseAddress(listed.Address)
+		return err == nil && ownErr == nil && a == own
+	}
+	for o := range v.All(state.KindRollout) {
+		if r := o.(*state.Rollout); r.Pool == b.Pool && slices.ContainsFunc(r.Backends, isBackend) {
+			return true
+		}
+	}
+	return false
+}
+
+// listsOnlyReplaced reports whether the document lists backends of a pool that a rollout has taken out of service, and
+// leaves the pool without another enabled backend.
 func (d *planner) listsOnlyReplaced(pool string) (replaced bool) {
 	for b := range d.v.PoolBackends(pool) {
 		if d.wanted[string(state.KindBackend)+"/"+b.ID] {
 			if b.AdminState == state.AdminReady && !b.Backup {
 				return false
 			}
-			replaced = replaced || b.Replaced
+			replaced = replaced || b.Replaced || wasDeployed(d.v, b)
 		}
 	}
 	return replaced && !slices.ContainsFunc(d.ops, func(op state.Op) bool {

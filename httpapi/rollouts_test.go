@@ -118,7 +118,7 @@ func TestRollouts_rollback(t *testing.T) {
 		r := h.wantRollout("r1", "promoted 100%: stopped ready")
 		index := map[string]uint64{"start": r.CreateIndex, "step": step.ModifyIndex, "promotion": r.ModifyIndex}[change]
 		h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", index), "").want(http.StatusOK)
-		h.wantRollout("r1", "promoted 100%: ready decommissioned")
+		h.wantRollout("r1", "aborted 0%: ready decommissioned")
 	}
 }
 
@@ -132,10 +132,11 @@ func TestRollouts_tag(t *testing.T) {
 	h.do(http.MethodPost, "/rollouts/r1/abort", "").want(http.StatusOK)
 	h.wantRollout("r1", "aborted 0%: ready init")
 	h.do(http.MethodPost, "/rollouts", `{"id":"r2","pool":"web","tag":"v2"}`).want(http.StatusCreated)
+	h.voteAllUp()
 	h.do(http.MethodPost, "/rollouts/r2/promote", "").want(http.StatusOK)
 	r := h.wantRollout("r2", "promoted 100%: stopped ready")
 	h.do(http.MethodPost, fmt.Sprintf("/history/%d/rollback", r.ModifyIndex), "").want(http.StatusOK)
-	h.wantRollout("r2", "promoted 100%: ready init")
+	h.wantRollout("r2", "aborted 0%: ready init")
 }
 
 func TestRollouts_operatorChangePauses(t *testing.T) {
@@ -206,5 +207,5 @@ func TestRollouts_rollbackToStoppedServers(t *testing.T) {
 	path := fmt.Sprintf("/history/%d/rollback", h.wantRollout("r1", "promoted 100%: stopped ready").ModifyIndex)
 	h.do(http.MethodPost, path, "").problem(http.StatusConflict, api.CodeInUse)
 	h.do(http.MethodPost, path+"?force=true", "").want(http.StatusOK)
-	h.wantRollout("r1", "promoted 100%: ready decommissioned")
+	h.wantRollout("r1", "aborted 0%: ready decommissioned")
 }

@@ -75,6 +75,9 @@ type Canary struct {
 	Rollout string `json:"rollout"`
 	Share   int    `json:"share"` // percentage of the pool's traffic that the new version gets
 	Added   bool   `json:"added"` // the rollout registered the backend, so an abort removes it
+	// Stopped and Replaced record the backend's state before the rollout, which an abort restores.
+	Stopped  bool `json:"stopped,omitzero"`
+	Replaced bool `json:"replaced,omitzero"`
 }
 
 // EffectiveAdminState returns the admin state that applies to traffic. It is ready for a backend that a rollout

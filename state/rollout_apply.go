@@ -14,6 +14,8 @@ type RolloutUpdate struct {
 	State  RolloutState `json:"state"`
 	Resume bool         `json:"resume,omitempty"` // with running: never begin a step
 	Reason string       `json:"reason"`
+	// Undo changes only the outcome of a finished rollout. The other operations of the rollback switch the backends.
+	Undo bool `json:"undo,omitempty"`
 }
 
 // Op returns the operation that applies the update. If ifMatch is not zero, the rollout must have that modify_index.
@@ -24,12 +26,11 @@ func (u RolloutUpdate) Op(id string, ifMatch uint64) Op {
 
 // rolloutOp applies an operation on a rollout. The argument old is nil if the rollout does not exist.
 func (a *applier) rolloutOp(op Op, old Object) (OpResult, *Refusal) {
-	a.changesRollout = true
 	res := OpResult{Kind: op.Kind, ID: op.ID, ModifyIndex: a.index}
 	r, exists := old.(*Rollout)
 	switch {
 	case op.Verb == VerbCreate && !exists:
-		res.Effect = EffectCreated
+		res.Effect, a.changesRollout = EffectCreated, true
 		return res, a.startRollout(op)
 	case op.Verb == VerbCreate:
 		return res, &Refusal{Code: CodeExists, Message: fmt.Sprintf("rollout %q already exists; choose another id", op.ID)}
@@ -48,16 +49,30 @@ func (a *applier) rolloutOp(op Op, old Object) (OpResult, *Refusal) {
 		return res, nil
 	}
 	res.Effect = EffectUpdated
+	if u.Undo && u.State.Finished() && r.State.Finished() {
+		s := r.RolloutSpec
+		s.State, s.Reason = u.State, u.Reason
+		a.store(&s, r)
+		return res, nil
+	}
+	a.changesRollout = true
 	return res, a.updateRollout(r, u)
 }
 
 func (a *applier) updateRollout(r *Rollout, u RolloutUpdate) *Refusal {
-	if r.State.Finished() {
-		return &Refusal{Code: CodeInUse, Message: fmt.Sprintf("rollout %q is already %s; start a new rollout, or roll back change %d", r.ID, r.State, r.ModifyIndex)}
+	if r.State == RolloutAborted {
+		return &Refusal{Code: CodeInUse, Message: fmt.Sprintf("rollout %q is already aborted; start a new rollout", r.ID)}
+	}
+	if r.State == RolloutPromoted {
+		return &Refusal{Code: CodeInUse, Message: fmt.Sprintf("rollout %q is already promoted; start a new rollout, or roll back change %d", r.ID, r.ModifyIndex)}
 	}
 	next := RolloutProgress{State: u.State, CurrentStep: r.CurrentStep, Reason: u.Reason}
 	switch u.State {
-	case RolloutPaused, RolloutAborted:
+	case RolloutPaused:
+	case RolloutAborted:
+		if old, _ := a.versions(&r.RolloutSpec); len(old) == 0 && r.CurrentStep > 0 {
+			return &Refusal{Code: CodeInUse, Message: fmt.Sprintf("rollout %q cannot be aborted, because pool %q has no enabled backend of the old version; enable an old backend first, or promote the rollout", r.ID, r.Pool)}
+		}
 	case RolloutPromoted:
 		if refusal := a.checkPromotion(r); refusal != nil {
 			return refusal
@@ -129,6 +144,9 @@ func (a *applier) updateCanary(b *Backend, s *RolloutSpec) {
 	case s.State != RolloutAborted || b.AdminState == AdminDecommissioned:
 	case b.Canary.Added:
 		a.setAdminState(b.BackendSpec, AdminDecommissioned)
+	case b.Canary.Stopped:
+		a.setAdminState(b.BackendSpec, AdminStopped)
+		a.editStatus(b.ID, func(st *BackendStatus) { st.Replaced = b.Canary.Replaced })
 	default:
 		a.setAdminState(b.BackendSpec, AdminInit)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // startRollout creates a rollout and registers its backends without giving them traffic.
@@ -44,6 +45,8 @@ func (s *RolloutSpec) invalid(pointer, message string) *Refusal {
 func (a *applier) checkRolloutPool(s *RolloutSpec) *Refusal {
 	p, ok := a.t.get(KindPool, s.Pool).(*Pool)
 	switch {
+	case !ok && a.t.get(KindPool, SitePrefix+s.Pool) != nil:
+		return s.invalid("/pool", fmt.Sprintf("there is no pool %q; the pool of that site is %q", s.Pool, SitePrefix+s.Pool))
 	case !ok:
 		return s.invalid("/pool", fmt.Sprintf("there is no pool %q; add it first", s.Pool))
 	case p.Owner != nil:
@@ -94,13 +97,13 @@ func (a *applier) enlistAddresses(s *RolloutSpec) *Refusal {
 	}
 	for i, want := range s.Backends {
 		at, key := fmt.Sprintf("/backends/%d/address", i), addressKey(want.Address)
-		spec := BackendSpec{ID: FoundID(s.Pool, want.Address), Address: want.Address, Pool: s.Pool, Weight: 1, LoadFactor: 1}
+		spec := BackendSpec{ID: a.deployedID(s.Pool, want.Address), Address: want.Address, Pool: s.Pool, Weight: 1, LoadFactor: 1}
 		b := registered[key]
 		switch {
 		case listed[key]:
 			return s.invalid(at, "is listed twice")
 		case b == nil && (CheckID(spec.ID) != "" || a.t.get(KindBackend, spec.ID) != nil):
-			spec.ID = fmt.Sprintf("backend-%d-%d", a.index, i)
+			spec.ID = fmt.Sprintf("%s%d-%d", cmp.Or(a.siteBackendPrefix(s.Pool), "backend-"), a.index, i)
 			if a.t.get(KindBackend, spec.ID) != nil {
 				return s.invalid(at, fmt.Sprintf("the id %q for this backend is taken; try again", spec.ID))
 			}
@@ -121,10 +124,37 @@ func (a *applier) enlistAddresses(s *RolloutSpec) *Refusal {
 	return nil
 }
 
-// enlist stores a backend of the new version.
+// deployedID returns the preferred id for a backend that a rollout registers.
+func (a *applier) deployedID(pool, address string) string {
+	id := FoundID(pool, address)
+	if prefix := a.siteBackendPrefix(pool); prefix != "" {
+		return prefix + strings.TrimPrefix(id, pool+"-")
+	}
+	return id
+}
+
+// siteBackendPrefix returns the id prefix by which POST /expose recognizes the backends that it may replace and remove.
+// It returns "" if the pool does not belong to a site.
+func (a *applier) siteBackendPrefix(pool string) string {
+	if strings.HasPrefix(pool, SitePrefix) && a.t.get(KindFrontend, pool) != nil {
+		return pool + "_"
+	}
+	return ""
+}
+
+// enlist stores a backend of the new version. It discards the health verdict of a registered backend, because the verdict
+// may describe the process that listened on the address before the new version.
 func (a *applier) enlist(spec BackendSpec, mark Canary) {
+	if was, ok := a.t.get(KindBackend, spec.ID).(*Backend); ok {
+		mark.Stopped, mark.Replaced = was.AdminState == AdminStopped, was.Replaced
+	}
 	a.setAdminState(spec, AdminInit)
-	a.editStatus(spec.ID, func(st *BackendStatus) { st.Canary = mark })
+	a.editStatus(spec.ID, func(st *BackendStatus) {
+		st.Canary = mark
+		st.Gen, st.Verdict, st.VerdictText = a.index, VerdictUnknown, ""
+		st.StateSince, st.StateIndex = a.at, a.index
+	})
+	a.state = true
 }
 
 // checkVersions rejects a rollout that has nothing to compare with, or that would leave requests without a backend.

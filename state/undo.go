@@ -21,7 +21,7 @@ func Undo(v *View, ch *Change, force bool) Undoing {
 	r.plan = newUndoPlan(v)
 	r.plan.force = force
 	r.run()
-	r.removeDeployed()
+	r.undoRollouts()
 	return Undoing{Ops: r.plan.ops, Changed: r.changed, Kept: r.kept}
 }
 
