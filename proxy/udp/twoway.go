@@ -62,6 +62,7 @@ func (s *session) runTwoWay() result {
 				r.reason = "backend_down"
 			}
 			o.Kind, o.Status = kind, proxy.StatusRelayed
+			o.Unanswered, o.Client = kind == upstream.IdleTimeout, s.exchange.Sender
 			s.attempt.End(o)
 			return r
 		}

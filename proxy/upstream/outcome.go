@@ -95,6 +95,10 @@ type Outcome struct {
 	At        time.Time     // end time, with a monotonic reading; zero means now
 	Shard     int           // selects the counter shard; see stats.Outcome
 	Client    Client        // set only during a rollout
+
+	// Unanswered reports that a UDP session ended without its expected responses. A rollout counts that as a failure, but
+	// the backend's health does not.
+	Unanswered bool
 }
 
 // Failed reports whether the outcome counts against the backend: it was unreachable, closed the connection, sent

@@ -84,7 +84,7 @@ func (u *Upstream) sample(o *Outcome) {
 		version = NewVersion
 	}
 	switch {
-	case o.Failed() && o.Kind != Raced || o.Kind == TotalTimeout:
+	case o.Failed() && o.Kind != Raced || o.Kind == TotalTimeout || o.Unanswered:
 		s.addFailure(version, o.Client)
 	case o.Status != 0:
 		s.successes[version].Add(1)
