@@ -229,7 +229,11 @@ func (a *app) printApplyResult(out api.ApplyResult) error {
 		return err
 	}
 	for _, ref := range out.Kept {
-		fmt.Fprintf(a.stdout, "kept %s: it still has backends that are not listed\n", sanitize(ref))
+		why := "it still has backends that are not listed"
+		if strings.HasPrefix(ref, "backend/") {
+			why = "a rollout has disabled the listed backends of its pool; update the addresses in the file"
+		}
+		fmt.Fprintf(a.stdout, "kept %s: %s\n", sanitize(ref), why)
 	}
 	for _, name := range out.MissingSecrets {
 		fmt.Fprintf(a.stdout, "missing secret: %s\n", sanitize(name))

@@ -65,6 +65,9 @@ func printBlock(a *app, b api.Backend) {
 	fmt.Fprintf(w, "  Host:\t %s\n", sanitize(b.Address))
 	fmt.Fprintf(w, "  Settings:\t %s\n", settings(b))
 	fmt.Fprintf(w, "  NodeState:\t %s\t  AdminState:\t %s\n", sanitize(b.NodeState), sanitize(b.AdminState))
+	if b.Rollout != "" {
+		fmt.Fprintf(w, "  Rollout:\t canary in %s\n", sanitize(b.Rollout))
+	}
 	fmt.Fprintf(w, "  MC/AC/R:\t %s\n", meetings(b))
 	fmt.Fprintf(w, "  LoadFactor:\t %s\n", strconv.FormatFloat(b.LoadFactor, 'f', -1, 64))
 	fmt.Fprintf(w, "  Latency:\t %s\n", latency(b.LatencyMS))
@@ -131,7 +134,7 @@ func backendColumns(a *app) []column[api.Backend] {
 		{head: "ADDRESS", cell: func(b api.Backend) string { return b.Address }},
 		{head: "POOL", cell: func(b api.Backend) string { return b.Pool }},
 		{head: "WEIGHT", cell: func(b api.Backend) string { return strconv.Itoa(b.Weight) + backupText(b) }},
-		{head: "ADMIN", cell: func(b api.Backend) string { return b.AdminState }},
+		{head: "ADMIN", cell: adminState},
 		{head: "STATE", cell: nodeState},
 		{head: "ROUTABLE", cell: routableText},
 		{head: "IN-FLIGHT", cell: func(b api.Backend) string { return strconv.FormatInt(b.InFlight, 10) }},
@@ -187,7 +190,7 @@ func describeBackend(a *app, b api.Backend) {
 	facts := []fact{
 		{"Backend", b.ID},
 		{"Host", b.Address},
-		{"State", fmt.Sprintf("%s since %s (admin state: %s): %s", nodeState(b), stamp(b.StateSince), b.AdminState, routable)},
+		{"State", fmt.Sprintf("%s since %s (admin state: %s): %s", nodeState(b), stamp(b.StateSince), adminState(b), routable)},
 		{"Verdict", verdictText(b)},
 		{"In flight", count(int(b.InFlight), "request")},
 		{"Latency", measured},

@@ -55,8 +55,10 @@ the new version was promoted, 1 if it was rolled back, and 7 if the rollout is u
 			return usagef("%s: --step and --timeout must be at least 1s", cmd.CommandPath())
 		}
 		in.Pool, in.Step, in.Timeout, in.MinRequests = args[0], step.String(), timeout.String(), minRequests
-		for _, address := range splitCommas(args[1:]) {
-			in.Backends = append(in.Backends, api.RolloutBackend{Address: address})
+		if in.Tag == "" {
+			for _, address := range splitCommas(args[1:]) {
+				in.Backends = append(in.Backends, api.RolloutBackend{Address: address})
+			}
 		}
 		return a.deploy(cmd, in, *wait)
 	}

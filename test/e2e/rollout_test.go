@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -190,5 +191,60 @@ func TestRollout_streamsAndHashing(t *testing.T) {
 	})
 	if r.State != api.RolloutPromoted || len(streamed) != 2 {
 		t.Errorf("rollout = %+v, and the stream reached %v; want a promotion, and both versions", r, streamed)
+	}
+}
+
+func TestRollout_tag(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	c.serve(1)
+	n, next := c.nodes[0], newBackend(t, "next")
+	n.must(201, http.MethodPost, "/backends", fmt.Sprintf(`{"id":"next","address":%q,"pool":"web","tags":["v2"],"admin_state":"init"}`, next.addr))
+	ctl{t: t}.run(0, "--api", n.api, "deploy", "web", "--tag", "v2")
+	if a, err := n.get("/"); err != nil || a.header.Get(backendHeader) != next.id {
+		t.Errorf("GET / = %s, error %v; want a response from the tagged backend", a, err)
+	}
+}
+
+// A version that never responds to datagrams is rolled back.
+func TestRollout_silentUDPVersion(t *testing.T) {
+	t.Parallel()
+	var servers [2]net.PacketConn
+	for i := range servers {
+		s, err := net.ListenPacket("udp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.Close() })
+		servers[i] = s
+	}
+	echo, silent := servers[0], servers[1]
+	go func() {
+		for buf := make([]byte, 16); ; {
+			size, from, err := echo.ReadFrom(buf)
+			if err != nil {
+				return
+			}
+			_, _ = echo.WriteTo(buf[:size], from)
+		}
+	}()
+	n, port := newCluster(t, 1).nodes[0], netip.MustParseAddrPort(testenv.Addr(t))
+	n.must(2, http.MethodPut, "/pools/dns", `{"health":{"type":"none"}}`)
+	n.must(201, http.MethodPost, "/backends", fmt.Sprintf(`{"address":%q,"pool":"dns"}`, echo.LocalAddr()))
+	n.must(2, http.MethodPut, "/streams/dns", fmt.Sprintf(`{"protocol":"udp","address":"%s","port":%d,"backend_pool":"dns","responses":1,"timeouts":{"idle":"1s"}}`, port.Addr(), port.Port()))
+	n.must(201, http.MethodPost, "/rollouts", api.RolloutInput{ID: "r1", Pool: "dns", Backends: []api.RolloutBackend{{Address: silent.LocalAddr().String()}}, Steps: []int{10}, Step: "1m"})
+	r := n.awaitRollout("r1", func(r api.Rollout) bool {
+		for range 10 {
+			conn, err := net.Dial("udp", port.String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = conn.Write([]byte("query"))
+			conn.Close()
+		}
+		return r.Finished()
+	})
+	if r.State != api.RolloutAborted || !strings.Contains(r.Reason, "the new version failed") {
+		t.Errorf("rollout = %+v, want it aborted because of failures", r)
 	}
 }
