@@ -34,7 +34,7 @@ func versionsOf(v *state.View, r *state.Rollout) rolloutVersions {
 		case state.RolloutPromoted:
 			old = b.Replaced && b.ModifyIndex == r.ModifyIndex
 		case state.RolloutAborted:
-			old = old && b.ModifyIndex < r.ModifyIndex
+			old = old && b.ModifyIndex <= r.ModifyIndex
 		default:
 		}
 		if old {

@@ -227,6 +227,8 @@ func dashboardRollouts(t *testing.T) {
 	p.see("main", "promoted", "replaced", "!Abort")
 	p.see(".versions", old.addr, "0 % 100 %")
 	p.do("Roll back", "Undid change")
+	p.see("main", "aborted")
+	p.see(".versions", old.addr, "100 % 0 %")
 	n.shows("/backends/b1", `"admin_state":"ready"`)
 
 	n.must(2, http.MethodPost, "/rollouts", cdp{"id": "stopped", "pool": "web", "backends": []cdp{{"address": freeAddr(t)}}})
@@ -241,7 +243,7 @@ func dashboardRollouts(t *testing.T) {
 	p.follow(`[data-key="Versions"] .failures`, "pool=web&backend="+url.QueryEscape(faulty)+"&outcome=failed,retried")
 	p.see(".requests", "500", "/cart")
 	p.visit("rollouts")
-	p.see(".grid", "broken", "stopped", "promoted")
+	p.see(".grid", "broken", "stopped", "aborted")
 	p.audit()
 
 	n.must(2, http.MethodPost, "/rollouts", cdp{"id": "last", "pool": "web", "backends": []cdp{{"address": freeAddr(t)}}})
