@@ -287,6 +287,12 @@ func (l *lab) measure(ctx context.Context, r *running, w workload, round int, wa
 // measureIdleCPU measures the CPU time that each proxy uses without traffic, for example for timers, health checks and
 // consensus.
 func (l *lab) measureIdleCPU(ctx context.Context, res *results) error {
+	const settle = 5 * time.Second // excludes the work of starting up
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(settle):
+	}
 	length := 5 * l.cfg.Time
 	before := map[string]time.Duration{}
 	for _, r := range l.up {
