@@ -1,5 +1,5 @@
 // Command lbagent runs on a backend server, registers it with an lbnode cluster and reports its load. The
-// implementation is in package cmd/lbagent/agent.
+// implementation is in package cmd/lbagent/agent. The commands for containers are in package cmd/lbagent/docker.
 package main
 
 import (
@@ -37,6 +37,9 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	if len(args) == 1 && (args[0] == "version" || args[0] == "--version") {
 		fmt.Fprintln(stdout, "lbagent", buildinfo.Version())
 		return exitOK
+	}
+	if len(args) > 0 && (args[0] == agent.CommandDocker || args[0] == agent.CommandStop || args[0] == agent.CommandDrain) {
+		return runContainers(ctx, args, environ, stdout, stderr)
 	}
 	cfg, err := agent.Load(args, environ, stdout)
 	if errors.Is(err, flag.ErrHelp) {

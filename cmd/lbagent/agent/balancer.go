@@ -51,17 +51,25 @@ type native struct {
 
 // newClient returns the HTTP client for either lbnode's or b3scale's API.
 func newClient(cfg Config, token, version string) (*client.Client, error) {
+	cc, err := clientConfig(cfg, token, version)
+	if err != nil {
+		return nil, err
+	}
+	cc.Local, cc.Timeout = true, callTimeout
+	return client.New(cc)
+}
+
+func clientConfig(cfg Config, token, version string) (client.Config, error) {
 	cc := client.DefaultConfig()
 	cc.URLs, cc.Token, cc.UserAgent = cfg.API, token, "lbagent/"+version
-	cc.Local, cc.Timeout = true, callTimeout
 	if cfg.CAFile != "" {
 		pool, err := textfile.Authorities(cfg.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("--ca-file: %w", err)
+			return cc, fmt.Errorf("--ca-file: %w", err)
 		}
 		cc.Transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}
 	}
-	return client.New(cc)
+	return cc, nil
 }
 
 func (n *native) ref() string {

@@ -58,6 +58,24 @@ func Load(args, environ []string, out io.Writer) (Config, error) {
 	fs.SetOutput(io.Discard)
 	c.flags(fs)
 	env := variables(environ)
+	if err := applyVariables(fs, env); err != nil {
+		return c, err
+	}
+	if err := fs.Parse(args); err != nil {
+		if errors.Is(err, flag.ErrHelp) {
+			usage(out, fs)
+		}
+		return c, err
+	}
+	if fs.NArg() > 0 {
+		return c, fmt.Errorf("unexpected argument %q; see lbagent --help", fs.Arg(0))
+	}
+	c.Warnings = repeatedFlags(fs, args)
+	return c, c.complete(env)
+}
+
+// applyVariables sets each flag that has an environment variable.
+func applyVariables(fs *flag.FlagSet, env map[string]string) error {
 	var errs []error
 	fs.VisitAll(func(f *flag.Flag) {
 		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
@@ -72,20 +90,7 @@ func Load(args, environ []string, out io.Writer) (Config, error) {
 			}
 		}
 	})
-	if err := errors.Join(errs...); err != nil {
-		return c, err
-	}
-	if err := fs.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			usage(out, fs)
-		}
-		return c, err
-	}
-	if fs.NArg() > 0 {
-		return c, fmt.Errorf("unexpected argument %q; see lbagent --help", fs.Arg(0))
-	}
-	c.Warnings = repeatedFlags(fs, args)
-	return c, c.complete(env)
+	return errors.Join(errs...)
 }
 
 // givenValues is a flag.Value that collects the distinct values of a flag.
@@ -182,6 +187,11 @@ func usage(w io.Writer, fs *flag.FlagSet) {
 lbagent runs on a backend server of an lbnode cluster. It registers the server, reports its load, and drains it before
 it stops. SIGTERM starts the drain, and a second SIGTERM stops the agent immediately.
 
+Commands for containers, each with its own --help:
+  lbagent docker   turn the labels of Docker or Podman containers into routes, pools and backends
+  lbagent stop     drain a container, and then stop it
+  lbagent drain    take a container out of service and wait for its requests to finish
+
 Each flag also has an environment variable, such as LBAGENT_API for --api. Flags take precedence. LBAGENT_TOKEN holds a token.
 B3SCALE_API_URL, B3SCALE_API_ACCESS_TOKEN, B3SCALE_LOAD_FACTOR and BBB_CONFIG are used if the LBAGENT_ variables are unset.
 
@@ -189,6 +199,10 @@ Exit codes: 0 stopped (and drained, if required), 1 other error, 2 usage, 7 the 
 
 Flags:
 `)
+	printFlags(w, fs)
+}
+
+func printFlags(w io.Writer, fs *flag.FlagSet) {
 	fs.VisitAll(func(f *flag.Flag) {
 		if len(f.Name) == 1 {
 			return

@@ -1,0 +1,256 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/httpapi/apitest"
+)
+
+// lab is a mock engine and an admin API with an in-memory store and the source "d".
+type lab struct {
+	*mockEngine
+	cfg  Config
+	busy atomic.Bool // whether the backends have requests in flight
+}
+
+func newLab(t *testing.T, podman bool) *lab {
+	t.Helper()
+	l := &lab{mockEngine: newMockEngine(t, podman)}
+	srv, err := httpapi.New(apitest.NewConfig(apitest.NewStore(), apitest.NewFake()))
+	l.must(err)
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("wait") != api.WaitIdle {
+			srv.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"reached":%t}`, !l.busy.Load())
+	}))
+	t.Cleanup(web.Close)
+	cc := client.DefaultConfig()
+	cc.URLs = []string{web.URL}
+	c, err := client.New(cc)
+	l.must(err)
+	_, err = c.Issuers().Put(t.Context(), "le", api.IssuerInput{Directory: "local"}, client.Write{})
+	l.must(err)
+	_, err = c.Sources().Put(t.Context(), "d", api.SourceInput{Hosts: []string{"*.test"}, Ports: []string{"5432"}, Uses: []string{"issuer/le"}}, client.Write{})
+	l.must(err)
+	l.cfg = Config{Client: c, Logger: slog.New(slog.DiscardHandler), Socket: l.socket, Source: "d", Name: "h1", Advertise: "10.0.1.15"}
+	return l
+}
+
+func (l *lab) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// run runs an Agent until stop is called or the test ends.
+func (l *lab) run() (stop func()) {
+	ctx, cancel := context.WithCancel(l.t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := NewAgent(l.cfg).Run(ctx); err != nil {
+			l.t.Error(err)
+		}
+	})
+	stop = func() { cancel(); wg.Wait() }
+	l.t.Cleanup(stop)
+	return stop
+}
+
+// await waits until describe returns a text that satisfies holds.
+func (l *lab) await(want string, describe func() string, holds func(got, want string) bool) {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), 25*time.Second) // shorter than refreshEvery, which would hide a missed event
+	defer cancel()
+	for got := describe(); !holds(got, want); got = describe() {
+		if !sleep(ctx, 5*time.Millisecond) {
+			l.t.Fatalf("got %q, want %q; the source reports %q", got, want, l.problems())
+		}
+	}
+}
+
+func equal(a, b string) bool { return a == b }
+
+// backends returns the ports of the enabled backends.
+func (l *lab) backends() string {
+	list, err := l.cfg.Client.Backends().List(l.t.Context())
+	l.must(err)
+	var ports []string
+	for _, b := range list {
+		if b.AdminState == "ready" {
+			ports = append(ports, strings.TrimPrefix(b.Address, "10.0.1.15:"))
+		}
+	}
+	slices.Sort(ports)
+	return strings.Join(ports, " ")
+}
+
+func (l *lab) problems() string {
+	s, err := l.cfg.Client.Sources().Get(l.t.Context(), "d")
+	l.must(err)
+	return strings.Join(s.Problems, "\n")
+}
+
+// objects returns the objects that the groups declare.
+func (l *lab) objects() string {
+	groups, err := l.cfg.Client.Groups(l.t.Context(), "d", "")
+	l.must(err)
+	var all []string
+	for _, g := range groups {
+		all = append(all, g.Objects...)
+	}
+	return strings.Join(all, " ")
+}
+
+func (l *lab) serves(ports string) { l.t.Helper(); l.await(ports, l.backends, equal) }
+func (l *lab) reports(text string) { l.t.Helper(); l.await(text, l.problems, strings.Contains) }
+
+// at returns c as it is after a start that has published its port as hostPort.
+func at(c container, hostPort string) container {
+	c.State.Status, c.State.StartedAt = stateRunning, time.Now()
+	c.NetworkSettings.Ports = map[string][]binding{"80/tcp": {{"0.0.0.0", hostPort}}}
+	return c
+}
+
+func TestAgent_lifecycle(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web, db := at(newContainer("web", shopHost), "1"), at(newContainer("db", "lbnode.stream.port=5432"), "2")
+	l.put(web, "")
+	l.put(newContainer("plain"), "")
+	l.put(newContainer("job", shopHost, composeOneOff+"=True"), "")
+	l.run()
+	l.serves("1")
+
+	l.send(web, "kill", "1") // SIGHUP
+	l.put(db, "start")
+	l.serves("1 2")
+	l.send(web, "kill", "15") // Docker still lists the container as running
+	l.serves("2")
+	l.put(db, "destroy")
+	l.await("route/d-shop.test", l.objects, func(got, want string) bool { return strings.Contains(got, want) && !strings.Contains(got, "stream") })
+
+	l.put(at(web, "3"), "start")
+	l.serves("3")
+	l.put(web, "destroy")
+	l.await("certificate/d-shop.test", l.objects, equal)
+}
+
+func TestAgent_podmanStopsWithoutEvent(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, true)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	l.run()
+	l.serves("1")
+	web.State.Status = stateStopping
+	l.put(web, "")
+	l.serves("")
+}
+
+func TestAgent_engineFailureRemovesNothing(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	for _, port := range []string{"1", "2", "3"} {
+		l.put(at(newContainer("web"+port+"x", shopHost), port), "")
+	}
+	l.run()
+	l.serves("1 2 3")
+	l.kill()
+	l.reports("container engine")
+	l.serves("1 2 3")
+	l.forget()
+	l.start()
+	l.reports("held back")
+	l.serves("1 2 3")
+}
+
+func TestAgent_accessRulesFailClosed(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	l.put(at(newContainer("other", "lbnode.host=other.test"), "9"), "")
+	open := at(newContainer("web", shopHost), "1")
+	l.put(open, "")
+	stop := l.run()
+	l.serves("1 9")
+
+	// While the open route is in effect, its pool must not include a container with access rules.
+	guarded := at(newContainer("guarded", shopHost, "lbnode.route.access.allow=10.0.0.0/8"), "2")
+	l.put(guarded, "start")
+	l.reports("different route")
+	route, err := l.cfg.Client.Routes().Get(t.Context(), "d-shop.test")
+	l.must(err)
+	b, err := l.cfg.Client.Backends().Get(t.Context(), "10.0.1.15:2")
+	if l.must(err); b.Pool == route.BackendPool {
+		t.Errorf("the open route forwards to the guarded container in pool %s", b.Pool)
+	}
+	l.put(guarded, "destroy")
+	l.serves("1 9")
+
+	// While the agent is down, a container with a rule that only the cluster rejects takes over the name and the port.
+	stop()
+	rejected := at(newContainer("web2", shopHost, "lbnode.route.access.allow=10.0.0.0/99"), "1")
+	rejected.Name = open.Name
+	l.put(rejected, "")
+	l.run()
+	l.reports("10.0.0.0/99")
+	l.serves("9")
+}
+
+func TestDrainer(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	l.put(newContainer("plain"), "")
+	l.run()
+	l.serves("1")
+	d := Drainer{Config: l.cfg, Out: io.Discard}
+	l.mu.Lock()
+	l.onStop = func() {
+		if l.busy.Load() || l.backends() != "" {
+			t.Error("the container was stopped before it was drained")
+		}
+	}
+	l.mu.Unlock()
+
+	l.must(d.Stop(t.Context(), "web"))
+	if c, _ := l.find("web"); c.running() {
+		t.Error("the container is still running")
+	}
+	l.put(at(web, "2"), "start")
+	l.serves("2")
+
+	l.busy.Store(true)
+	if err := d.Stop(t.Context(), "web"); !errors.Is(err, ErrNotIdle) {
+		t.Errorf("with a request in flight, Stop returned %v", err)
+	}
+	l.busy.Store(false)
+	l.must(d.Drain(t.Context(), web.ID))
+	if c, _ := l.find("web"); !c.running() || l.backends() != "" {
+		t.Errorf("after Drain, the container is %s and the enabled backends are %q", c.State.Status, l.backends())
+	}
+	for name, want := range map[string]string{"absent": "no such container", "plain": "no lbnode labels"} {
+		if err := d.Stop(t.Context(), name); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Stop(%q) = %v, want %q", name, err, want)
+		}
+	}
+}

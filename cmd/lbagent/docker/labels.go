@@ -1,0 +1,154 @@
+package docker
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+const (
+	labelPrefix = "lbnode."
+	labelHost   = "lbnode.host"
+	labelPool   = "lbnode.pool"
+	labelPort   = "lbnode.port"
+	labelScheme = "lbnode.scheme"
+	labelHTTPS  = "lbnode.https"
+	labelIssuer = "lbnode.issuer"
+
+	composeProject = "com.docker.compose.project"
+	composeService = "com.docker.compose.service"
+	composeOneOff  = "com.docker.compose.oneoff"
+
+	noIssuer = "none" // the value of labelIssuer for a host that an existing certificate covers
+)
+
+// service is the parsed form of a container's labels.
+type service struct {
+	hosts                      []string
+	pool, port, scheme, issuer string
+	plainHTTP                  bool
+
+	objects struct {
+		Route   *api.RouteInput  `json:"route"`
+		Stream  *api.StreamInput `json:"stream"`
+		Pool    api.PoolInput    `json:"pool"`
+		Backend api.BackendInput `json:"backend"`
+	}
+}
+
+// isOurs reports whether a label is meant for lbnode. It ignores case and surrounding space, so that a mistyped access
+// rule is reported instead of skipped.
+func isOurs(label string) bool {
+	return strings.HasPrefix(strings.ToLower(strings.TrimSpace(label)), labelPrefix)
+}
+
+// optsIn reports whether the agent manages a container with these labels. The containers of "docker compose run" inherit
+// their service's labels, but do not serve its traffic.
+func optsIn(labels map[string]string) bool {
+	return !strings.EqualFold(labels[composeOneOff], "true") && slices.ContainsFunc(slices.Collect(maps.Keys(labels)), isOurs)
+}
+
+// parseLabels parses a container's labels. Its errors never quote the value of a field, which may be a secret.
+func parseLabels(labels map[string]string) (*service, error) {
+	s := &service{}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(labels)), func(name string) bool { return !isOurs(name) })
+	for i, name := range names {
+		overlaps := func(outer string) bool { return strings.Count(outer, ".") > 1 && strings.HasPrefix(name, outer+".") }
+		if j := slices.IndexFunc(names[:i], overlaps); j >= 0 {
+			return nil, fmt.Errorf("label %s: overlaps the label %s; use only one of them", name, names[j])
+		}
+		if err := s.set(name, strings.TrimSpace(labels[name])); err != nil {
+			return nil, fmt.Errorf("label %s: %w", name, err)
+		}
+	}
+	return s, s.check()
+}
+
+func (s *service) set(name, value string) (err error) {
+	if value == "" { // often an unset variable; an empty allow list would admit every client
+		return errEmpty
+	}
+	switch name {
+	case labelHost:
+		s.hosts, err = splitList(strings.ToLower(value))
+		for i, host := range s.hosts {
+			if s.hosts[i] = strings.TrimSuffix(host, "."); strings.ContainsAny(host, "/: ") {
+				return errors.New("must be host names without a scheme, port or path, separated by commas")
+			}
+		}
+	case labelPool:
+		s.pool = value
+	case labelIssuer:
+		s.issuer = value
+	case labelPort:
+		n, err := strconv.ParseUint(value, 10, 16)
+		if err != nil || n == 0 {
+			return errors.New("must be a port number from 1 to 65535")
+		}
+		s.port = strconv.FormatUint(n, 10)
+	case labelScheme:
+		if s.scheme = value; value != "http" && value != "https" {
+			return errors.New("must be http or https")
+		}
+	case labelHTTPS:
+		https, err := strconv.ParseBool(value)
+		if err != nil {
+			return errNotBool
+		}
+		s.plainHTTP = !https
+	default:
+		path := strings.Split(strings.TrimPrefix(name, labelPrefix), ".")
+		if len(path) < 2 || !slices.Contains([]string{"route", "pool", "backend", "stream"}, path[0]) {
+			return errors.New("is unknown; use lbnode.host, .pool, .port, .scheme, .https or .issuer, or a field below lbnode.route, .pool, .backend or .stream")
+		}
+		return setField(reflect.ValueOf(&s.objects).Elem(), path, value)
+	}
+	return err
+}
+
+// check rejects labels that would have no effect, and fields that the agent derives itself.
+func (s *service) check() error {
+	o := &s.objects
+	switch {
+	case len(s.hosts) == 0 && o.Route != nil:
+		return fmt.Errorf("the labels below lbnode.route need a host; add the label %s", labelHost)
+	case len(s.hosts) == 0 && s.pool == "" && o.Stream == nil:
+		return fmt.Errorf("the container has lbnode labels but nothing to serve; add %s, %s or lbnode.stream.port", labelHost, labelPool)
+	case o.Stream != nil && o.Stream.Port == 0:
+		return errors.New("the labels below lbnode.stream need a port; add the label lbnode.stream.port")
+	case o.Stream != nil && len(s.hosts) > 0:
+		return fmt.Errorf("a container cannot have both a site and a stream; remove %s or the labels below lbnode.stream", labelHost)
+	}
+	route, stream := valueOf(o.Route), valueOf(o.Stream)
+	for _, f := range []struct{ name, value string }{
+		{"route.id", route.ID},
+		{"route.backend_pool", route.BackendPool},
+		{"route.match.host", route.Match.Host},
+		{"route.match.hosts", strings.Join(route.Match.Hosts, ",")},
+		{"stream.id", stream.ID},
+		{"stream.backend_pool", stream.BackendPool},
+		{"pool.id", o.Pool.ID},
+		{"backend.id", o.Backend.ID},
+		{"backend.address", o.Backend.Address},
+		{"backend.pool", o.Backend.Pool},
+	} {
+		if f.value != "" {
+			return fmt.Errorf("label %s%s: is set by the agent; remove the label", labelPrefix, f.name)
+		}
+	}
+	return nil
+}
+
+// valueOf returns *p, or the zero value if p is nil.
+func valueOf[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}

@@ -1,0 +1,200 @@
+package docker
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/sourcesync"
+)
+
+// settings are the inputs of the translation that do not come from the containers.
+type settings struct {
+	source, writer string
+	advertise      string
+	issuer         string // the default issuer; empty if the source may use none
+}
+
+// groupName returns the name of a container's group. The name includes the container's ID, because a group that the
+// cluster rejects keeps its previous objects, and those must never apply to a new container with stricter labels.
+func (s settings) groupName(c container) string {
+	return s.writer + ":" + c.Name[:min(len(c.Name), 128)] + ":" + c.shortID()
+}
+
+// translate returns the group of each container, by group name.
+//
+// A container that is not ready declares no backend, so its route stays and responds with 503. A stopped container gives
+// up the objects that a running container declares, so that its old labels do not block the new labels.
+func translate(containers []container, s settings) map[string]sourcesync.Group {
+	groups := make(map[string]sourcesync.Group, len(containers))
+	declared := map[string]bool{}
+	for _, running := range []bool{true, false} {
+		for _, c := range containers {
+			if c.running() != running {
+				continue
+			}
+			b := builder{settings: s, declared: declared, running: running}
+			group := sourcesync.Group{Objects: &b.objects}
+			if err := cmp.Or(b.build(c), b.err); err != nil {
+				group = sourcesync.Group{Objects: &api.GroupObjects{}, Error: err.Error()}
+			}
+			groups[s.groupName(c)] = group
+		}
+	}
+	return groups
+}
+
+// builder collects the objects of one container.
+type builder struct {
+	settings
+	running  bool
+	declared map[string]bool // the objects of the host's running containers, as kind/id
+	objects  api.GroupObjects
+	err      error // the first encoding error
+}
+
+func (b *builder) build(c container) error {
+	s, err := parseLabels(c.Config.Labels)
+	if err != nil {
+		return err
+	}
+	issuer := cmp.Or(s.issuer, b.issuer)
+	if len(s.hosts) > 0 && !s.plainHTTP && issuer == "" {
+		return fmt.Errorf("source %q has no issuer for HTTPS; run `lbctl set source %s --uses issuer/ID`, or set the label %s to false", b.source, b.source, labelHTTPS)
+	}
+	pool, stream := s.objects.Pool, s.objects.Stream
+	pool.ID = poolID(s, c.Config.Labels)
+	if c.running() {
+		backend := s.objects.Backend
+		backend.ID, backend.Pool = makeID(b.writer+"-"+c.Name, "-"+c.shortID()), pool.ID
+		if backend.Address, err = c.address(b.advertise, s.port, s.protocol()); err != nil {
+			return err
+		}
+		if s.scheme == "https" {
+			backend.Address = "https://" + backend.Address
+		}
+		if c.ready() {
+			add(b, &b.objects.Backends, "backend/"+backend.ID, backend)
+		}
+	}
+	// A container that only joins a pool must not conflict with the containers that configure the pool.
+	if hasLabelBelow(c.Config.Labels, labelPool) {
+		add(b, &b.objects.Pools, "pool/"+pool.ID, pool)
+	}
+	if stream != nil {
+		stream.ID = makeID(b.source+"-"+s.streamName(), "")
+		if len(stream.Split) == 0 {
+			stream.BackendPool = pool.ID
+		}
+		add(b, &b.objects.Streams, "stream/"+stream.ID, stream)
+	}
+	for _, host := range s.hosts {
+		b.addRoute(valueOf(s.objects.Route), host, pool.ID)
+		if !s.plainHTTP {
+			b.addHTTPS(host, issuer)
+		}
+	}
+	return nil
+}
+
+// addRoute declares the route for one host. The route's ID depends only on the requests that it matches, so containers
+// that claim the same requests in different ways have a visible conflict.
+func (b *builder) addRoute(route api.RouteInput, host, pool string) {
+	route.ID = makeID(b.source+"-"+host, matchSuffix(route))
+	route.Match.Host = host
+	if len(route.Split) == 0 && route.Respond == nil {
+		route.BackendPool = pool
+	}
+	add(b, &b.objects.Routes, "route/"+route.ID, route)
+}
+
+// addHTTPS declares the redirect to HTTPS and the certificate for one host.
+func (b *builder) addHTTPS(host, issuer string) {
+	id, hosts := makeID(b.source+"-"+host, ""), []string{host}
+	add(b, &b.objects.Frontends, "frontend/"+id, api.FrontendInput{ID: id, Hosts: hosts, HTTPS: &api.HTTPSInput{Redirect: true}})
+	if issuer != noIssuer {
+		add(b, &b.objects.Certificates, "certificate/"+id, api.CertificateInput{ID: id, Names: hosts, Issuers: []string{issuer}})
+	}
+}
+
+// add appends an object to a list of the builder's group. ref identifies the object as kind/id.
+func add[T any](b *builder, list *[]json.RawMessage, ref string, object T) {
+	if b.running {
+		b.declared[ref] = true
+	} else if b.declared[ref] {
+		return
+	}
+	raw, err := json.Marshal(object)
+	*list, b.err = append(*list, raw), cmp.Or(b.err, err)
+}
+
+func hasLabelBelow(labels map[string]string, prefix string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(labels)), func(name string) bool { return strings.HasPrefix(name, prefix+".") })
+}
+
+// poolID returns the ID of a container's pool.
+//
+// The ID ends with a hash of the container's access rules, if it has any. When routes conflict, the older route stays in
+// effect, and a shared pool would let that route forward requests that the new container's rules forbid.
+func poolID(s *service, labels map[string]string) string {
+	route, stream := valueOf(s.objects.Route), valueOf(s.objects.Stream)
+	name := s.pool
+	switch {
+	case name != "":
+	case labels[composeProject] != "" && labels[composeService] != "":
+		name = labels[composeProject] + "." + labels[composeService]
+	case len(s.hosts) > 0:
+		name = slices.Min(s.hosts) + matchSuffix(route)
+	default:
+		name = s.streamName()
+	}
+	route.Match.Path, route.Match.PathType = "", ""
+	rules := api.RouteInput{Match: route.Match, Listeners: route.Listeners, Auth: route.Auth, Access: cmp.Or(route.Access, stream.Access)}
+	return makeID(name, hashSuffix(rules))
+}
+
+func (s *service) protocol() string { return cmp.Or(valueOf(s.objects.Stream).Protocol, api.StreamTCP) }
+
+// streamName returns a name that depends only on the connections that the service's stream accepts.
+func (s *service) streamName() string {
+	stream := s.objects.Stream
+	return s.protocol() + "-" + strconv.Itoa(stream.Port) + hashSuffix(api.StreamInput{Address: stream.Address, SNI: stream.SNI, ALPN: stream.ALPN})
+}
+
+func matchSuffix(route api.RouteInput) string {
+	return hashSuffix(api.RouteInput{Match: route.Match, Listeners: route.Listeners})
+}
+
+// hashSuffix returns a hyphen and a short hash of v's JSON form, or "" if v encodes like the zero value.
+func hashSuffix[T api.RouteInput | api.StreamInput | string](v T) string {
+	var zero T
+	raw, _ := json.Marshal(v) // the callers set only strings, booleans and collections of them, which always encode
+	if empty, _ := json.Marshal(zero); string(raw) == string(empty) {
+		return ""
+	}
+	sum := sha256.Sum256(raw)
+	return fmt.Sprintf("-%x", sum[:5])
+}
+
+// makeID returns a valid object ID that consists of name and suffix. If name must be changed or shortened, a hash keeps
+// different names distinct.
+func makeID(name, suffix string) string {
+	const longest = 63
+	id := strings.TrimLeft(strings.Map(func(r rune) rune {
+		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || strings.ContainsRune("._-", r) {
+			return r
+		}
+		return '_'
+	}, strings.ToLower(name)), "._-")
+	if id == name && len(id+suffix) <= longest {
+		return id + suffix
+	}
+	suffix = hashSuffix(name) + suffix
+	return cmp.Or(id[:min(len(id), longest-len(suffix))], "x") + suffix
+}
