@@ -11,11 +11,13 @@ description: |
   agent for the backend servers of an lbnode cluster
   It registers the server, reports its load to the cluster, and drains it
   before the host shuts down. It detects BigBlueButton servers automatically.
+  On a Docker or Podman host, it turns container labels into routes.
 depends: [passwd]
 recommends: [ca-certificates]
 contents:
   - {src: "${BIN}/lbagent", dst: /usr/bin/lbagent, expand: true, file_info: {mode: 0755}}
   - {src: "${SHARE}/lbagent.service", dst: /usr/lib/systemd/system/lbagent.service, expand: true}
+  - {src: "${SHARE}/lbagent-docker.service", dst: /usr/lib/systemd/system/lbagent-docker.service, expand: true}
   - {src: packaging/lbagent/env, dst: /etc/lbagent/env, type: config|noreplace, file_info: {mode: 0644}}
   - {src: "${SHARE}/man/lbagent.8.gz", dst: /usr/share/man/man8/lbagent.8.gz, expand: true}
   - {src: "${SHARE}/completions/bash/lbagent", dst: /usr/share/bash-completion/completions/lbagent, expand: true}
