@@ -70,6 +70,21 @@ func TestContainers(t *testing.T) {
 	h2.must(http.MethodPost, "/containers/shop-b/restart", nil)
 	l.reaches("shop.example.org", "shop-a", "shop-b")
 
+	// A replacement with access rules is never reached through the old route, and its rules apply once the old container stops.
+	h2.run("blog-private", published(3005), "lbnode.host=blog.example.org", "lbnode.route.access.allow=192.0.2.0/24")
+	l.prints("conflict", "show", "groups", "docker")
+	h1.must(http.MethodDelete, "/containers/blog?force=1", nil)
+	eventually(t, time.Minute, "the new rules apply", func() error {
+		a, err := exchange(l.web, http.MethodGet, "https://blog.example.org/", nil)
+		if string(a.body) == "blog-private" {
+			t.Fatal("the container with access rules served a forbidden client")
+		}
+		if a.status != http.StatusForbidden {
+			return fmt.Errorf("got %v: %w", a, err)
+		}
+		return nil
+	})
+
 	h1.run("typo", published(3002), "lbnode.host=admin.example.org", "lbnode.https=false", "lbnode.route.access.alow=10.0.0.0/8")
 	h2.run("invalid", published(3002), "lbnode.host=admin.example.org", "lbnode.https=false", "lbnode.route.access.allow=10.0.0.0/99")
 	l.prints(`there is no field "alow"`, "show", "source", "docker")
