@@ -1,7 +1,7 @@
-// Command image builds a container image from scratch, without a daemon. The image contains lbnode, lbctl, the root CA
-// certificates and a user, and works with Docker, Podman, containerd and skopeo.
+// Command image builds a container image from scratch, without a daemon. The image contains lbnode and lbctl, or
+// lbkube, along with the root CA certificates and a user. It works with Docker, Podman, containerd and skopeo.
 //
-//	image -arch ARCH -bin DIR -version VERSION -licences FILE -out FILE
+//	image [-program lbkube] -arch ARCH -bin DIR -version VERSION -licences FILE -out FILE
 //
 // SOURCE_DATE_EPOCH sets the image's creation time.
 package main
@@ -34,6 +34,7 @@ func main() {
 
 func run(args []string) error {
 	fs := flag.NewFlagSet("image", flag.ContinueOnError)
+	program := fs.String("program", "lbnode", "program that the image runs: lbnode or lbkube")
 	arch := fs.String("arch", "amd64", "CPU architecture of the programs")
 	bin := fs.String("bin", "bin", "directory of the programs")
 	version := fs.String("version", "dev", "version of the programs, used as the image tag")
@@ -42,12 +43,12 @@ func run(args []string) error {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	files, err := content(*bin, *licences)
+	files, err := content(*program, *bin, *licences)
 	if err != nil {
 		return err
 	}
 	seconds, _ := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
-	image := image{arch: *arch, version: *version, created: time.Unix(seconds, 0).UTC(), files: files}
+	image := image{program: *program, arch: *arch, version: *version, created: time.Unix(seconds, 0).UTC(), files: files}
 	f, err := os.Create(*out)
 	if err != nil {
 		return err
@@ -60,12 +61,10 @@ func run(args []string) error {
 }
 
 // content returns the files to put in the container image.
-func content(bin, licences string) ([]file, error) {
+func content(program, bin, licences string) ([]file, error) {
 	files := []file{
 		{name: "etc/", mode: 0o755},
 		{name: "etc/group", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:\nlbnode:x:%d:\n", user)},
-		{name: strings.TrimPrefix(defaults, "/"), mode: 0o644, data: []byte("proxy-addr: [0.0.0.0:8080]\n")},
-		{name: "etc/lbnode/", mode: 0o755},
 		{name: "etc/passwd", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:0:root:/:/\nlbnode:x:%d:%d:lbnode:%s:/\n", user, user, dataDir)},
 		{name: "etc/ssl/", mode: 0o755},
 		{name: "etc/ssl/certs/", mode: 0o755},
@@ -74,7 +73,17 @@ func content(bin, licences string) ([]file, error) {
 		{name: "usr/", mode: 0o755},
 		{name: "usr/bin/", mode: 0o755},
 	}
-	for _, p := range []string{"lbctl", "lbnode"} {
+	programs := []string{program}
+	if program == "lbnode" {
+		programs = append(programs, "lbctl")
+		files = append(files,
+			file{name: strings.TrimPrefix(defaults, "/"), mode: 0o644, data: []byte("proxy-addr: [0.0.0.0:8080]\n")},
+			file{name: "etc/lbnode/", mode: 0o755},
+			file{name: "var/", mode: 0o755}, file{name: "var/lib/", mode: 0o755},
+			file{name: strings.TrimPrefix(dataDir, "/") + "/", mode: 0o700, owner: user},
+		)
+	}
+	for _, p := range programs {
 		b, err := os.ReadFile(filepath.Join(bin, p))
 		if err != nil {
 			return nil, err
@@ -88,8 +97,6 @@ func content(bin, licences string) ([]file, error) {
 	return append(files,
 		file{name: "usr/share/", mode: 0o755}, file{name: "usr/share/doc/", mode: 0o755}, file{name: "usr/share/doc/lbnode/", mode: 0o755},
 		file{name: "usr/share/doc/lbnode/copyright", mode: 0o644, data: text},
-		file{name: "var/", mode: 0o755}, file{name: "var/lib/", mode: 0o755},
-		file{name: strings.TrimPrefix(dataDir, "/") + "/", mode: 0o700, owner: user},
 	), nil
 }
 

@@ -23,6 +23,7 @@ type file struct {
 
 // image is a single-layer image for one architecture.
 type image struct {
+	program       string // the entry point, which also names the image
 	arch, version string
 	created       time.Time
 	files         []file
@@ -101,26 +102,31 @@ func (i image) write(w io.Writer) error {
 
 // tag returns the version as a valid image tag.
 func (i image) tag() string  { return strings.ReplaceAll(i.version, "+", "-") }
-func (i image) name() string { return "lbnode:" + i.tag() }
+func (i image) name() string { return i.program + ":" + i.tag() }
 
 // config returns the image configuration. It has no Cmd, because flags there would override environment variables and
 // disappear as soon as the user passes an argument.
 func (i image) config(layer string) map[string]any {
 	created := i.created.Format(time.RFC3339)
+	process := map[string]any{
+		"User":       fmt.Sprintf("%d:%d", user, user),
+		"Env":        []string{"PATH=/usr/bin"},
+		"Entrypoint": []string{"/usr/bin/" + i.program},
+		"StopSignal": "SIGTERM",
+		"Labels": map[string]string{
+			"org.opencontainers.image.title": i.program, "org.opencontainers.image.version": i.version, "org.opencontainers.image.created": created,
+			"org.opencontainers.image.source": "https://github.com/lbnode/lbnode", "org.opencontainers.image.licenses": "Apache-2.0",
+		},
+	}
+	if i.program == "lbnode" {
+		process["Env"] = []string{"PATH=/usr/bin", "LBNODE_DATA_DIR=" + dataDir, "LBNODE_CONFIG=" + defaults}
+		process["ExposedPorts"] = map[string]any{"8080/tcp": struct{}{}}
+		process["Volumes"] = map[string]any{dataDir: struct{}{}}
+		process["WorkingDir"] = dataDir
+	}
 	return map[string]any{
 		"created": created, "architecture": i.arch, "os": "linux",
-		"config": map[string]any{
-			"User": fmt.Sprintf("%d:%d", user, user),
-			"Env":  []string{"PATH=/usr/bin", "LBNODE_DATA_DIR=" + dataDir, "LBNODE_CONFIG=" + defaults},
-
-			"Entrypoint":   []string{"/usr/bin/lbnode"},
-			"ExposedPorts": map[string]any{"8080/tcp": struct{}{}}, "Volumes": map[string]any{dataDir: struct{}{}},
-			"WorkingDir": dataDir, "StopSignal": "SIGTERM",
-			"Labels": map[string]string{
-				"org.opencontainers.image.title": "lbnode", "org.opencontainers.image.version": i.version, "org.opencontainers.image.created": created,
-				"org.opencontainers.image.source": "https://github.com/lbnode/lbnode", "org.opencontainers.image.licenses": "Apache-2.0",
-			},
-		},
+		"config":  process,
 		"rootfs":  map[string]any{"type": "layers", "diff_ids": []string{layer}},
 		"history": []map[string]string{{"created": created, "created_by": "packaging/image"}},
 	}

@@ -1,6 +1,8 @@
 // Command licences prints the licenses of lbnode and of all linked code, which must accompany every copy.
 //
-//	licences PACKAGE…
+//	licences [-C DIR] PACKAGE…
+//
+// With -C, the packages belong to the module in DIR.
 package main
 
 import (
@@ -61,7 +63,11 @@ func run(w io.Writer, packages []string) error {
 }
 
 func list(packages []string) ([]linked, error) {
-	cmd := exec.Command("go", append([]string{"list", "-deps", "-json=Dir,Standard,Module"}, packages...)...)
+	var dirFlag []string // The go command accepts -C only as its first flag.
+	if len(packages) > 2 && packages[0] == "-C" {
+		dirFlag, packages = packages[:2], packages[2:]
+	}
+	cmd := exec.Command("go", slices.Concat([]string{"list"}, dirFlag, []string{"-deps", "-json=Dir,Standard,Module"}, packages)...)
 	cmd.Env = append(os.Environ(), "GOOS=linux")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -76,7 +82,7 @@ func list(packages []string) ([]linked, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		if p.Standard || p.Module.Path != module {
+		if p.Standard || !strings.HasPrefix(p.Module.Path+"/", module+"/") {
 			all = append(all, p)
 		}
 	}
