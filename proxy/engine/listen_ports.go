@@ -103,7 +103,12 @@ func (e *Engine) startAccepting(b *binding) {
 
 // serve starts serving an admitted connection according to its port's protocol.
 func (e *Engine) serve(raw net.Conn, l *loop, a arrival) {
-	switch a.port.settings.Load().Protocol {
+	settings := a.port.settings.Load()
+	protocol := settings.Protocol
+	if len(settings.StreamAddrs) > 0 && settings.StreamAddrs[addrPortOf(raw.LocalAddr()).Addr()] {
+		protocol = ports.TCP
+	}
+	switch protocol {
 	case ports.HTTPS:
 		e.wg.Go(func() { e.handshake(raw, l, a) })
 	case ports.TCP, ports.TLS:

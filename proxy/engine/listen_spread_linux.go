@@ -59,7 +59,13 @@ func (ln *listener) serve(fd int32, a arrival) {
 		to, ln.next = e.loops[ln.next], (ln.next+1)%len(e.loops)
 	}
 	var s *streamClient
-	protocol := a.port.settings.Load().Protocol
+	settings := a.port.settings.Load()
+	protocol := settings.Protocol
+	if len(settings.StreamAddrs) > 0 {
+		if _, local := socketAddrs(fd); settings.StreamAddrs[local.Addr()] {
+			protocol = ports.TCP
+		}
+	}
 	if protocol == ports.TCP {
 		s = e.routeAtOnce(fd, a)
 	}

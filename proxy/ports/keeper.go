@@ -113,7 +113,7 @@ func (k *Keeper) Update(v *state.View) {
 	}
 	wants := Wants(v)
 	same := slices.EqualFunc(wants, k.wants, func(a, b Want) bool {
-		return a.Owner == b.Owner && a.Version == b.Version && a.listener == b.listener
+		return a.Owner == b.Owner && a.Version == b.Version && a.listener == b.listener && a.exclusive == b.exclusive
 	})
 	if k.gen, k.wants = v.ConfigGen, wants; !same {
 		k.reconcile()

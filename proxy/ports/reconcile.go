@@ -134,7 +134,12 @@ type outcome struct {
 func (k *Keeper) openSocket(s Socket, wants []Want) (out outcome) {
 	for _, w := range wants {
 		protocol, ok := s.Protocol.merge(w.Protocol)
-		if !ok || s.Fixed && protocol != s.Protocol {
+		if w.exclusive && isWildcard(s.Addr) && (s.Protocol == HTTP || s.Protocol == HTTPS) {
+			if s.StreamAddrs == nil {
+				s.StreamAddrs = map[netip.Addr]bool{}
+			}
+			protocol, s.StreamAddrs[w.Addr.Addr()] = s.Protocol, true
+		} else if !ok || s.Fixed && protocol != s.Protocol {
 			out.rejected = append(out.rejected, w)
 			continue
 		}

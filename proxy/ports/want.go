@@ -42,6 +42,9 @@ type Want struct {
 	ProxyFrom []string // addresses and CIDR blocks of the peers that send a PROXY protocol header
 
 	listener *state.Listener // nil if the owner is not a listener
+	// exclusive reports whether the owner is a stream that takes its address over from an HTTP or HTTPS socket on all
+	// addresses.
+	exclusive bool
 }
 
 // Wants returns the ports that the objects in v need. If two entries cannot share a socket, the earlier entry takes
@@ -88,6 +91,8 @@ type Socket struct {
 	HTTP3     bool           // the node's own settings enable HTTP/3 for all hosts of this HTTPS socket
 	ProxyFrom []netip.Prefix // peers that send a PROXY protocol header, in addition to those in the node's settings
 	Listeners *Listeners     // nil if no listener uses the socket
+	// StreamAddrs lists the local addresses on which an HTTP or HTTPS socket serves only streams.
+	StreamAddrs map[netip.Addr]bool
 }
 
 // HostPort returns the socket's address in the form that net.Listen accepts.
