@@ -13,7 +13,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
 .PHONY: all build run cross soak crowd lint fmt fuzz docs packages release bench clean
-.PHONY: lbkube test-lbkube
+.PHONY: lbkube test-lbkube conformance
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
 
@@ -71,6 +71,9 @@ soak: ## inject network, disk, process and membership faults into in-process and
 	@echo "SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED)"
 	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$((2*$(SOAK_SECONDS)+900))s -run '^TestSoak' ./cluster ./health
 	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+2400))s -run '^TestSoak' ./test/e2e
+
+conformance: ## run the Gateway API conformance suite and other tests of lbkube against a real Kubernetes API server; needs root
+	GO=$(GO) scripts/conformance $(CONFORMANCEFLAGS)
 
 crowd: ## simulate 100,000 attendees on 300 BigBlueButton servers (see docs/bigbluebutton/setup.md)
 	$(GO) test -count=1 -v -timeout 15m -run '^TestCrowd' ./test/e2e -e2e.crowd=100000

@@ -158,7 +158,7 @@ func (l *lab) startAPIServer() (err error) {
 // installLbkube follows the steps of docs/guides/kubernetes.md.
 func (l *lab) installLbkube() error {
 	ctx := context.Background()
-	if _, err := lbctl("add", "source", "k8s", "--hosts", "*", "--addresses", vipRange, "--ports", "1-65535"); err != nil {
+	if _, err := lbctl("add", "source", "k8s", "--host", "*", "--addresses", vipRange, "--ports", "1-65535"); err != nil {
 		return err
 	}
 	token, err := lbctl("token", "create", "lbkube", "--source", "k8s")

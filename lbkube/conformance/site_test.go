@@ -47,7 +47,14 @@ func newSite(t *testing.T) site {
 		}
 		check(t, env.client.Delete(context.Background(), ns))
 	})
-	return site{t, ns.Name}
+	s := site{t, ns.Name}
+	// The suite needs a source without limits, and the other tests use the limits from the guide. lbnode accepts the
+	// narrower limits once the suite's objects are gone.
+	s.await("the source's limits", func() error {
+		_, err := lbctl("set", "source", "k8s", "--host", "*.example.org", "--ports", "80,443,5000-5999")
+		return err
+	})
+	return s
 }
 
 func (s site) apply(manifest string) {
@@ -119,7 +126,7 @@ kind: Gateway
 metadata: {name: web}
 spec:
   gatewayClassName: lbnode
-  listeners: [{name: http, protocol: HTTP, port: 80}]
+  listeners: [{name: http, protocol: HTTP, port: 80, hostname: "*.example.org"}]
 `)
 	var g gatewayv1.Gateway
 	s.await("the Gateway", func() error {
