@@ -144,7 +144,7 @@ func checkExport(s *site, config apitest.Configuration) {
 
 		other, doc := newSite(s.t, 2), apitest.DocOf(json.RawMessage(document))
 		for _, o := range config.Objects {
-			if o.Kind == state.KindToken { // tokens are not part of an export
+			if o.Kind == state.KindToken || o.Kind == state.KindSource { // tokens are not part of an export, and may refer to a source
 				other.write(o, o.Body.String())
 			}
 		}

@@ -59,6 +59,8 @@ func TestSecrets_neverLeak(t *testing.T) {
 	})
 	s.writeAgain()
 	s.addSite(servers.HTTP)
+	s.addRollout(servers.HTTP)
+	s.addGroup()
 	s.callEveryEndpoint()
 	s.writeMistakes(servers.HTTP)
 	s.deleteAndRollBack()
@@ -241,7 +243,7 @@ func (s *leakSearch) watch() {
 			s.seen[lines.Text()] = "an event for " + role
 			reached = strings.Contains(lines.Text(), `"`+last.Description+`"`)
 		}
-		if _ = resp.Body.Close(); !reached && role != "nobody" {
+		if _ = resp.Body.Close(); !reached && role != "nobody" && role != "source" {
 			s.t.Errorf("the watch of %s ended early with status %d: %v", role, resp.StatusCode, lines.Err())
 		}
 	}
@@ -297,6 +299,29 @@ func (s *leakSearch) addSite(backend string) {
 	s.ok(http.MethodPatch, "/routes/site-a.localhost", accounts)
 }
 
+func (s *leakSearch) addRollout(backend string) {
+	s.ok(http.MethodPut, "/pools/deployed", `{}`)
+	s.ok(http.MethodPost, "/rollouts", fmt.Sprintf(`{"id":"r","pool":"deployed","backends":[{"address":%q}]}`, backend))
+}
+
+// addGroup adds a source with a token, and writes a group that contains an API key.
+func (s *leakSearch) addGroup() {
+	s.ok(http.MethodPut, "/sources/apps", `{"hosts":["b.localhost"]}`)
+	var made api.TokenSecret
+	if err := json.Unmarshal([]byte(s.ok(http.MethodPost, "/tokens", `{"id":"source","source":"apps"}`)), &made); err != nil {
+		s.t.Fatal(err)
+	}
+	s.tokens["source"] = made.Text
+	var writer api.Writer
+	if err := json.Unmarshal([]byte(s.ok(http.MethodPut, "/sources/apps/writers/w", `{"holder":"h","ttl":"1m"}`)), &writer); err != nil {
+		s.t.Fatal(err)
+	}
+	key := strings.Repeat("9a0b1c", 10) + "abcd"
+	s.markers.add(key, "an API key in a group")
+	route := fmt.Sprintf(`{"id":"owned","match":{"host":"b.localhost"},"backend_pool":"owned","auth":{"keys":{"keys":[{"name":"b","hash":%q}]}}}`, state.KeyHashPrefix+key)
+	s.ok(http.MethodPut, "/sources/apps/groups/g", fmt.Sprintf(`{"writer":"w","epoch":%d,"objects":{"routes":[%s]}}`, writer.Epoch, route))
+}
+
 func (s *leakSearch) read(path string) {
 	succeeded := path == "/meetings/{id}" // this path cannot return 200, because the test creates no meeting
 	for _, target := range s.targets(path) {
@@ -336,6 +361,12 @@ func (s *leakSearch) targets(path string) (out []string) {
 		out = []string{path + "?kind=route&id=route-0", path + "?kind=site&id=a.localhost"}
 	case "/expose/{host}":
 		out = []string{"/expose/a.localhost"}
+	case "/rollouts/{id}":
+		out = []string{"/rollouts/r"}
+	case "/sources/{id}/groups":
+		out = append(out, "/sources/apps/groups")
+	case "/sources/{id}/groups/{name}":
+		out = []string{"/sources/apps/groups/g"}
 	case "/issuers/{id}/root":
 		out = append(out, "/issuers/local/root")
 	case "/backends/health":
