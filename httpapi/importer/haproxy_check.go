@@ -12,10 +12,10 @@ import (
 
 // checkOption returns the option line that selects the protocol of a backend's health check, or an empty line if the
 // check only connects. The last such line wins.
-func (b *proxy) checkOption() (last line) {
-	for _, l := range slices.Concat(b.inherited, b.lines) {
+func (p *proxy) checkOption() (last line) {
+	for _, l := range slices.Concat(p.inherited, p.lines) {
 		name := l.word(1)
-		if l.words[0] == "option" && b.options[name].words != nil && (strings.HasSuffix(name, "-check") || strings.HasSuffix(name, "chk")) {
+		if l.words[0] == "option" && p.options[name].words != nil && (strings.HasSuffix(name, "-check") || strings.HasSuffix(name, "chk")) {
 			last = l
 		}
 	}

@@ -239,16 +239,16 @@ func (f *tcpFrontend) backendRules(b *proxy) (out []streamRule) {
 }
 
 // subset returns a backend with the settings of b and some of its servers.
-func (b *proxy) subset(name string, servers []line) *proxy {
-	if b.subsets[name] == nil {
-		part := *b
-		part.name, part.servers, part.pool, part.subsets = b.name+"-"+name, servers, "", nil
-		if b.subsets == nil {
-			b.subsets = map[string]*proxy{}
+func (p *proxy) subset(name string, servers []line) *proxy {
+	if p.subsets[name] == nil {
+		part := *p
+		part.name, part.servers, part.pool, part.subsets = p.name+"-"+name, servers, "", nil
+		if p.subsets == nil {
+			p.subsets = map[string]*proxy{}
 		}
-		b.subsets[name] = &part
+		p.subsets[name] = &part
 	}
-	return b.subsets[name]
+	return p.subsets[name]
 }
 
 // target returns the destination for the connections that a backend balances.

@@ -37,7 +37,7 @@ func (n *node) awaitRollout(id string, want func(api.Rollout) bool) (r api.Rollo
 	eventually(n.t, 2*time.Minute, "rollout "+id+" advances", func() error {
 		a, err := n.call(http.MethodGet, "/rollouts/"+id, nil)
 		if err != nil || a.status != http.StatusOK {
-			return fmt.Errorf("GET = %s, error %v", a, err) //nolint:errorlint // err may be nil
+			return fmt.Errorf("GET = %s, error %v", a, err)
 		}
 		if a.decode(n.t, &r); !want(r) {
 			return fmt.Errorf("GET = %s", a)
