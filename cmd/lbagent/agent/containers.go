@@ -39,8 +39,8 @@ func (c *ContainerConfig) flags(command string, fs *flag.FlagSet) {
 	names := []string{"api", "ca-file", "log-level", "log-format"}
 	fs.StringVar(&c.TokenFile, "token-file", "", "`FILE` with a token that is bound to a source")
 	fs.StringVar(&c.Socket, "socket", "", "`PATH` of the Unix socket of Docker or Podman (default: from DOCKER_HOST, or "+defaultSocket+")")
-	fs.StringVar(&c.Source, "source", "", "`ID` of the source (default: the source that the token is bound to)")
 	if command == CommandDocker {
+		fs.StringVar(&c.Source, "source", "", "`ID` of the source (default: the source that the token is bound to)")
 		fs.StringVar(&c.Advertise, "advertise", "", "IP `ADDRESS` or host name at which the nodes reach this host's published ports (required)")
 		fs.StringVar(&c.Name, "name", "", "`NAME` of this host, which must be unique within the source (default: the host name)")
 		fs.StringVar(&c.Issuer, "issuer", "", "`ID` of the issuer for certificates (default: the first issuer that the source may use)")

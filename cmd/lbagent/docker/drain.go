@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +18,7 @@ import (
 const (
 	waitStep     = 2 * time.Second // the duration of one wait call, which must stay below the client's timeout
 	pollPause    = 50 * time.Millisecond
+	releasePause = 200 * time.Millisecond
 	releaseLimit = 10 * time.Second // how long Stop waits for the agent to remove a stopped container's backend
 )
 
@@ -29,14 +32,6 @@ type Drainer struct {
 	Out     io.Writer     // receives a line for each completed step
 }
 
-// target is a container and its objects in the cluster.
-type target struct {
-	container
-	source, group string
-	backend       string // empty if the container has no backend
-	disabled      bool   // this process has disabled the backend
-}
-
 // Drain disables a container's backend and waits until no node has a request in flight to it. The container returns to
 // service when it is restarted.
 func (d Drainer) Drain(ctx context.Context, name string) error {
@@ -45,7 +40,7 @@ func (d Drainer) Drain(ctx context.Context, name string) error {
 		return err
 	}
 	defer e.close()
-	_, err = d.drain(ctx, e, name)
+	_, _, err = d.drain(ctx, e, name)
 	return err
 }
 
@@ -56,98 +51,96 @@ func (d Drainer) Stop(ctx context.Context, name string) error {
 		return err
 	}
 	defer e.close()
-	t, err := d.drain(ctx, e, name)
+	c, backends, err := d.drain(ctx, e, name)
 	if err != nil {
 		return err
 	}
-	if err := e.stop(ctx, t.ID); err != nil {
+	if err := e.stop(ctx, c.ID); err != nil {
 		return fmt.Errorf("the container is drained, but stopping it failed: %w", err)
 	}
-	fmt.Fprintf(d.Out, "%s is stopped\n", t.Name)
-	if !t.disabled {
-		return nil
-	}
-	if err := d.release(ctx, t); err != nil {
-		d.Logger.Warn("the backend may stay disabled when the container starts again; check that `lbagent docker` is running, and use `lbctl enable`", "backend", t.backend, "error", err)
+	fmt.Fprintf(d.Out, "%s is stopped\n", c.Name)
+	for _, b := range backends {
+		if err := d.release(ctx, b); err != nil {
+			d.Logger.Warn("the backend may stay disabled when the container starts again; check that `lbagent docker` is running, and use `lbctl enable`", "backend", b.ID, "error", err)
+		}
 	}
 	return nil
 }
 
-func (d Drainer) drain(ctx context.Context, e *engine, name string) (target, error) {
-	t, err := d.find(ctx, e, name)
+// drain drains the container with the given name or ID. It returns the container's backends as they were before the
+// drain, including a backend that the agent has already removed but that still has requests in flight.
+func (d Drainer) drain(ctx context.Context, e *engine, name string) (container, []api.Backend, error) {
+	c, err := e.inspect(ctx, name)
 	if err != nil {
-		return t, err
+		return c, nil, err
 	}
-	if t.backend == "" {
-		fmt.Fprintf(d.Out, "%s has no backend in source %s, so there is nothing to drain\n", t.Name, t.source)
-		return t, nil
+	if !optsIn(c.Config.Labels) {
+		return c, nil, errors.New("the container has no lbnode labels; if it serves a backend that was added by hand, use `lbctl drain`")
 	}
-	b, err := d.Client.Backends().Get(ctx, t.backend)
-	if err == nil && b.AdminState == "ready" {
-		b, err = d.Client.Disable(ctx, t.backend, client.Write{})
-		t.disabled = true
+	backends, err := d.Client.Backends().List(ctx)
+	if err != nil {
+		return c, nil, fmt.Errorf("list the backends: %w", err)
 	}
-	for deadline := time.Now().Add(d.Timeout); err == nil; sleep(ctx, pollPause) {
-		var res api.WaitResult
-		res, err = d.Client.Wait(ctx, t.backend, api.WaitIdle, b.ModifyIndex, min(waitStep, max(time.Until(deadline), pollPause)))
-		if res.Reached {
-			break
+	backends = slices.DeleteFunc(backends, func(b api.Backend) bool { return b.Owner == "" || !strings.HasSuffix(b.ID, "-"+c.shortID()) })
+	if len(backends) == 0 {
+		fmt.Fprintf(d.Out, "%s has no backend, so there is nothing to drain\n", c.Name)
+	}
+	for _, b := range backends {
+		if err := d.drainBackend(ctx, b); err != nil && !errors.Is(err, client.ErrNotFound) { // the cluster removes a backend only after it has drained
+			return c, nil, err
 		}
-		if err == nil && time.Now().After(deadline) {
-			return t, fmt.Errorf("%w with %d requests in flight and %d nodes unconfirmed; the container is still running but gets no new requests, so repeat the command or run `lbctl enable %s`",
-				ErrNotIdle, res.InFlight, len(res.Unconfirmed), t.backend)
-		}
+		fmt.Fprintf(d.Out, "%s is drained (backend %s)\n", c.Name, b.ID)
 	}
-	if err != nil && !errors.Is(err, client.ErrNotFound) { // the cluster removes a backend only after it has drained
-		return t, fmt.Errorf("drain backend %s: %w", t.backend, err)
-	}
-	fmt.Fprintf(d.Out, "%s is drained (backend %s)\n", t.Name, t.backend)
-	return t, nil
+	return c, backends, nil
 }
 
-// find looks up a container by its name or ID, and then its group and backend.
-func (d Drainer) find(ctx context.Context, e *engine, name string) (t target, err error) {
-	if t.container, err = e.inspect(ctx, name); err != nil {
-		return t, err
-	}
-	if !optsIn(t.Config.Labels) {
-		return t, errors.New("the container has no lbnode labels; if it serves a backend that was added by hand, use `lbctl drain`")
-	}
-	if t.source, err = d.sourceID(ctx); err != nil {
-		return t, err
-	}
-	groups, err := d.Client.Groups(ctx, t.source, "")
-	if err != nil {
-		return t, fmt.Errorf("source %q: %w", t.source, err)
-	}
-	for _, g := range groups {
-		for _, ref := range g.Objects {
-			if id, ok := strings.CutPrefix(ref, "backend/"); ok && strings.HasSuffix(g.Name, ":"+t.shortID()) {
-				t.group, t.backend = g.Name, id
-			}
+// drainBackend disables a backend and waits until it is idle. It moves sticky sessions to other backends, because they
+// would otherwise keep sending requests to the disabled backend.
+func (d Drainer) drainBackend(ctx context.Context, b api.Backend) error {
+	if b.AdminState != "decommissioned" {
+		resp, err := d.Client.Do(ctx, client.Request{Method: http.MethodPost, Path: client.Path("backends", b.ID, "disable"), Query: url.Values{"sticky": {api.DrainRelease}}})
+		if err != nil {
+			return fmt.Errorf("disable backend %s: %w", b.ID, err)
+		}
+		if b, err = client.Decode[api.Backend](resp); err != nil {
+			return err
 		}
 	}
-	return t, nil
+	advice := fmt.Sprintf("the container is still running but gets no new requests, so repeat the command or run `lbctl enable %s`", b.ID)
+	for deadline := time.Now().Add(d.Timeout); ; sleep(ctx, pollPause) {
+		res, err := d.Client.Wait(ctx, b.ID, api.WaitIdle, b.ModifyIndex, min(waitStep, max(time.Until(deadline), pollPause)))
+		switch {
+		case err != nil:
+			return fmt.Errorf("wait for the drain: %w; %s", err, advice)
+		case res.Reached:
+			return nil
+		case res.Backend != nil && res.Backend.AdminState == "ready":
+			return fmt.Errorf("backend %s was enabled during the drain, so the container is still in service", b.ID)
+		case time.Now().After(deadline):
+			return fmt.Errorf("%w (requests in flight: %d, unconfirmed nodes: %d); %s", ErrNotIdle, res.InFlight, len(res.Unconfirmed), advice)
+		}
+	}
 }
 
 // release waits until the agent has removed a stopped container's backend, so that the next start gets an enabled
-// backend. A backend that was disabled with an operator's token outlives its group until it is enabled.
-func (d Drainer) release(ctx context.Context, t target) error {
+// backend. A backend that was disabled with an operator's token outlives its group, so release enables the backend if it
+// was enabled before the drain.
+func (d Drainer) release(ctx context.Context, before api.Backend) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseLimit)
 	defer cancel()
 	for {
-		g, err := d.Client.Group(ctx, t.source, t.group)
-		if err != nil && !errors.Is(err, client.ErrNotFound) {
+		groups, err := d.Client.Groups(ctx, before.Owner, "")
+		if err != nil {
 			return err
 		}
-		if !slices.Contains(g.Objects, "backend/"+t.backend) {
+		if !slices.ContainsFunc(groups, func(g api.Group) bool { return slices.Contains(g.Objects, "backend/"+before.ID) }) {
 			break
 		}
-		sleep(ctx, pollPause)
+		sleep(ctx, releasePause)
 	}
-	b, err := d.Client.Backends().Get(ctx, t.backend)
-	if err == nil && b.AdminState == "stopped" {
-		_, err = d.Client.Enable(ctx, t.backend, client.Write{})
+	b, err := d.Client.Backends().Get(ctx, before.ID)
+	if err == nil && b.AdminState == "stopped" && before.AdminState == "ready" {
+		_, err = d.Client.Enable(ctx, b.ID, client.Write{})
 	}
 	if errors.Is(err, client.ErrNotFound) {
 		return nil
