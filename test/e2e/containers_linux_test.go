@@ -90,7 +90,7 @@ func TestContainers(t *testing.T) {
 	l.prints(`there is no field "alow"`, "show", "source", "docker")
 	l.prints("10.0.0.0/99", "show", "groups", "docker")
 	l.prints("docker", "status")
-	if a, err := exchange(l.web, http.MethodGet, "http://admin.example.org/", nil); err != nil || a.status != http.StatusNotFound {
+	if a, err := exchange(l.web, http.MethodGet, "http://admin.example.org/", nil); err != nil || a.status != http.StatusServiceUnavailable {
 		t.Errorf("the site with invalid access rules responds with %v, %v", a, err)
 	}
 

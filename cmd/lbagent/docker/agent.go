@@ -29,9 +29,9 @@ type Config struct {
 	Client *client.Client
 	Logger *slog.Logger
 	Socket string // the path of the engine's Unix socket
-	Source string // the source's ID; empty selects the source that the client's token is bound to
 
 	// Only an Agent uses these fields.
+	Source    string // the source's ID; empty selects the source that the client's token is bound to
 	Name      string // the writer's name, which must be unique among the hosts
 	Advertise string // the IP address or host name at which the nodes reach this host
 	Issuer    string // the default issuer; empty selects the first issuer that the source may use
@@ -59,14 +59,15 @@ type Agent struct {
 	cfg      Config
 	settings settings
 	syncer   *sourcesync.Syncer
-	issuers  chan string // the default issuer, whenever the source has been read
+	issuers  chan string   // the default issuer, whenever the source has been read
+	verdicts chan struct{} // signals that the cluster has accepted or rejected a group
 	tracker  tracker
 	failure  string // the engine error that was logged last
 }
 
 // NewAgent returns an Agent. It does nothing until [Agent.Run] is called.
 func NewAgent(cfg Config) *Agent {
-	return &Agent{cfg: cfg, issuers: make(chan string), tracker: newTracker(cfg.Logger)}
+	return &Agent{cfg: cfg, issuers: make(chan string), verdicts: make(chan struct{}, 1), tracker: newTracker(cfg.Logger)}
 }
 
 // Run follows the engine until ctx is done, and retries while the engine or the cluster is unavailable. The containers
@@ -120,12 +121,22 @@ func (a *Agent) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, g := range groups {
-		a.tracker.remember(g.Name, time.Now())
+	backends, err := a.cfg.Client.Backends().List(ctx)
+	if err != nil {
+		return err
 	}
+	a.tracker.remember(groups, backends, time.Now())
 	// With a fixed holder, a restarted agent takes the lease at once, and a second host with the same name has to wait.
-	a.syncer = sourcesync.New(sourcesync.Config{Client: a.cfg.Client, Source: id, Writer: a.cfg.Name, Holder: a.cfg.Advertise, Logger: a.cfg.Logger})
+	a.syncer = sourcesync.New(sourcesync.Config{Client: a.cfg.Client, Source: id, Writer: a.cfg.Name, Holder: a.cfg.Advertise, Logger: a.cfg.Logger, OnStatus: a.onStatus})
 	return nil
+}
+
+// onStatus wakes [Agent.follow] when the status of a group may change the group's guard.
+func (a *Agent) onStatus(string, sourcesync.Status) {
+	select {
+	case a.verdicts <- struct{}{}:
+	default:
+	}
 }
 
 // defaultIssuer returns the issuer for containers that name none. It returns "" if the source has no way to get a
@@ -182,14 +193,21 @@ func (a *Agent) follow(ctx context.Context) error {
 		poll = time.Tick(podmanPoll)
 	}
 	a.tracker.invalidate()
-	for first := true; ; first = false {
-		if err := a.tracker.refresh(ctx, e); err != nil {
-			return cmp.Or(context.Cause(ctx), err)
+	for first, stale := true, true; ; first = false {
+		if stale {
+			if err := a.tracker.refresh(ctx, e); err != nil {
+				return cmp.Or(context.Cause(ctx), err)
+			}
 		}
 		a.publish()
 		if a.failure = ""; first {
 			a.cfg.Logger.Info("following the container engine", "socket", a.cfg.Socket, "source", a.settings.source)
 		}
+		var recheck <-chan time.Time
+		if a.tracker.awaitsEvent {
+			recheck = time.After(removalWait)
+		}
+		stale = true
 		select {
 		case ev := <-events:
 			a.tracker.note(ev)
@@ -199,6 +217,9 @@ func (a *Agent) follow(ctx context.Context) error {
 		case <-refresh.C:
 			a.tracker.invalidate()
 		case <-poll:
+		case <-recheck:
+		case <-a.verdicts:
+			stale = false
 		case a.settings.issuer = <-a.issuers:
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -207,7 +228,7 @@ func (a *Agent) follow(ctx context.Context) error {
 }
 
 func (a *Agent) publish() {
-	groups, deleted := a.tracker.groups(a.settings, time.Now())
+	groups, deleted := a.tracker.groups(a.settings, a.syncer.Status, time.Now())
 	a.syncer.Replace(groups)
 	for _, name := range deleted {
 		a.syncer.Delete(name)

@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
+	"github.com/lbnode/lbnode/sourcesync"
 )
 
 // lab is a mock engine and an admin API with an in-memory store and the source "d".
@@ -252,5 +253,126 @@ func TestDrainer(t *testing.T) {
 		if err := d.Stop(t.Context(), name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Stop(%q) = %v, want %q", name, err, want)
 		}
+	}
+}
+
+func (l *lab) addNetwork(id string) {
+	l.t.Helper()
+	_, err := l.cfg.Client.Networks().Put(l.t.Context(), id, api.NetworkInput{Addresses: []string{"10.0.0.0/8"}}, client.Write{})
+	l.must(err)
+	_, err = l.cfg.Client.Sources().Put(l.t.Context(), "d", api.SourceInput{Hosts: []string{"*.test"}, Uses: []string{"issuer/le", "network/" + id}}, client.Write{})
+	l.must(err)
+}
+
+// The hold on mass removals must not leave a route that forwards to another container.
+func TestAgent_reusedPortEndsHold(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	for _, port := range []string{"1", "2", "3"} {
+		l.put(at(newContainer("web"+port+"x", shopHost), port), "")
+	}
+	stop := l.run()
+	l.serves("1 2 3")
+	stop()
+	l.forget()
+	l.put(at(newContainer("private"), "2"), "")
+	l.run()
+	l.reports("held back")
+	l.serves("1 3")
+}
+
+func TestAgent_renameKeepsDrain(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	stop := l.run()
+	l.serves("1")
+	l.must(Drainer{Config: l.cfg, Out: io.Discard}.Drain(t.Context(), "web"))
+	l.forget()
+	web.Name = "old"
+	l.put(web, "rename")
+	l.put(at(newContainer("new", shopHost), "2"), "start")
+	l.serves("2")
+	stop()
+	l.put(at(newContainer("third", shopHost), "3"), "")
+	l.run()
+	l.serves("2 3")
+}
+
+// The engine may drop a container from its list before it sends the event for the removal.
+func TestTracker_lateRemovalEventKeepsCertificate(t *testing.T) {
+	t.Parallel()
+	web, s, now := newContainer("web", shopHost), testSettings(), time.Now()
+	tr := newTracker(slog.New(slog.DiscardHandler))
+	check := func(when string, want int) {
+		t.Helper()
+		wanted, _ := tr.groups(s, func(string) (sourcesync.Status, bool) { return sourcesync.Status{}, false }, now)
+		if got := valueOf(wanted[s.groupName(web)].Objects).Certificates; len(got) != want {
+			t.Errorf("%s, the certificates are %s, want %d", when, got, want)
+		}
+	}
+	tr.containers[web.ID] = &tracked{container: web}
+	check("while the container is listed", 1)
+	clear(tr.containers)
+	check("before the event", 1)
+	destroy := event{Action: "destroy"}
+	destroy.Actor.ID = web.ID
+	tr.note(destroy)
+	now = now.Add(time.Minute)
+	check("after the event", 1)
+	now = now.Add(keepCertificates)
+	check("an hour later", 0)
+}
+
+func TestDrainer_movesStickySessions(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	l.put(at(newContainer("web", shopHost, "lbnode.pool.sticky.cookie=session"), "1"), "")
+	l.run()
+	l.serves("1")
+	l.must(Drainer{Config: l.cfg, Out: io.Discard}.Drain(t.Context(), "web"))
+	b, err := l.cfg.Client.Backends().Get(t.Context(), "10.0.1.15:1")
+	if l.must(err); b.Drain.Sticky != api.DrainRelease {
+		t.Errorf("the drain's sticky setting is %q, want %q", b.Drain.Sticky, api.DrainRelease)
+	}
+}
+
+// The agent removes an unhealthy container's backend, but the backend may still have requests in flight.
+func TestDrainer_waitsForRemovedBackend(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	l.run()
+	l.serves("1")
+	web.State.Health.Status = "unhealthy"
+	l.put(web, "health_status: unhealthy")
+	l.serves("")
+	l.busy.Store(true)
+	if err := (Drainer{Config: l.cfg, Out: io.Discard}).Drain(t.Context(), "web"); !errors.Is(err, ErrNotIdle) {
+		t.Errorf("with a request in flight, Drain returned %v", err)
+	}
+}
+
+func TestAgent_restartKeepsRetiredCertificates(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	stop := l.run()
+	l.serves("1")
+	l.put(web, "destroy")
+	l.await("certificate/d-shop.test", l.objects, equal)
+	stop()
+	db := at(newContainer("db", "lbnode.pool=db"), "2")
+	l.put(db, "")
+	l.run()
+	l.serves("2")
+	l.put(db, "destroy")
+	l.serves("")
+	l.await("certificate/d-shop.test", l.objects, equal)
+	if problems := l.problems(); problems != "" {
+		t.Errorf("the source reports %s", problems)
 	}
 }

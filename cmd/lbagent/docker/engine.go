@@ -92,7 +92,11 @@ type summary struct {
 	ID     string
 	State  string
 	Labels map[string]string
+	Ports  []publishedPort
 }
+
+// publishedPort is a port in a [summary]. PublicPort is the host's port, or 0 if the port is not published.
+type publishedPort struct{ PublicPort int }
 
 // list returns all containers, including stopped containers.
 func (e *engine) list(ctx context.Context) ([]summary, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,9 @@ const (
 
 	noIssuer = "none" // the value of labelIssuer for a host that an existing certificate covers
 )
+
+// misspelledRule matches the name of a label that restricts access, regardless of the spelling of its prefix.
+var misspelledRule = regexp.MustCompile(`(?i)^[^.]*\.?(route|stream)[._-](access|auth|listeners|match)([._-]|$)`)
 
 // service is the parsed form of a container's labels.
 type service struct {
@@ -57,6 +61,11 @@ func optsIn(labels map[string]string) bool {
 // parseLabels parses a container's labels. Its errors never quote the value of a field, which may be a secret.
 func parseLabels(labels map[string]string) (*service, error) {
 	s := &service{}
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		if !isOurs(name) && misspelledRule.MatchString(name) {
+			return nil, fmt.Errorf("label %s: looks like an access rule, but does not start with %q; correct the name", name, labelPrefix)
+		}
+	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(labels)), func(name string) bool { return !isOurs(name) })
 	for i, name := range names {
 		overlaps := func(outer string) bool { return strings.Count(outer, ".") > 1 && strings.HasPrefix(name, outer+".") }
@@ -76,12 +85,7 @@ func (s *service) set(name, value string) (err error) {
 	}
 	switch name {
 	case labelHost:
-		s.hosts, err = splitList(strings.ToLower(value))
-		for i, host := range s.hosts {
-			if s.hosts[i] = strings.TrimSuffix(host, "."); strings.ContainsAny(host, "/: ") {
-				return errors.New("must be host names without a scheme, port or path, separated by commas")
-			}
-		}
+		s.hosts, err = parseHosts(value)
 	case labelPool:
 		s.pool = value
 	case labelIssuer:
@@ -110,6 +114,16 @@ func (s *service) set(name, value string) (err error) {
 		return setField(reflect.ValueOf(&s.objects).Elem(), path, value)
 	}
 	return err
+}
+
+func parseHosts(value string) ([]string, error) {
+	hosts, err := splitList(strings.ToLower(value))
+	for i, host := range hosts {
+		if hosts[i] = strings.TrimSuffix(host, "."); strings.ContainsAny(host, "/: ") {
+			return nil, errors.New("must be host names without a scheme, port or path, separated by commas")
+		}
+	}
+	return hosts, err
 }
 
 // check rejects labels that would have no effect, and fields that the agent derives itself.

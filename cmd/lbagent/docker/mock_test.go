@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -64,7 +65,13 @@ func (m *mockEngine) list(w http.ResponseWriter, _ *http.Request) {
 	defer m.mu.Unlock()
 	list := []summary{}
 	for _, c := range m.containers {
-		list = append(list, summary{c.ID, c.State.Status, c.Config.Labels})
+		s := summary{ID: c.ID, State: c.State.Status, Labels: c.Config.Labels}
+		for _, b := range c.NetworkSettings.Ports["80/tcp"] {
+			if port, err := strconv.Atoi(b.HostPort); err == nil && c.running() {
+				s.Ports = append(s.Ports, publishedPort{port})
+			}
+		}
+		list = append(list, s)
 	}
 	_ = json.NewEncoder(w).Encode(list)
 }

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +23,11 @@ const (
 	keepCertificates = time.Hour
 	// survivalTime is how long after its stop timeout a container that has ignored its stop signal returns to service.
 	survivalTime = time.Minute
+	// removalWait is how long the group of a missing container waits for the event that reports the container's removal.
+	// The engine may drop a container from its list before it sends that event.
+	removalWait = time.Second
+
+	certificateRef = "certificate/" // the prefix of a certificate among a group's objects
 )
 
 // tracker holds the agent's knowledge of the containers between two lists.
@@ -29,6 +36,9 @@ type tracker struct {
 	containers map[string]*tracked // the containers that opt in, by ID
 	removed    map[string]bool     // the short IDs of containers whose removal an event has reported
 	published  map[string]*publication
+	ports      map[string]bool // the host ports that the listed containers use
+
+	awaitsEvent bool // a group is within its removalWait
 }
 
 type tracked struct {
@@ -42,17 +52,37 @@ type tracked struct {
 type publication struct {
 	group   sourcesync.Group
 	seen    time.Time // when the group's container was last in the list
+	missing time.Time // when the group's container was first missing from the list
+	port    string    // the host port of the group's backend; empty if the group has no backend
 	retired bool      // the container is gone, and the group has only certificates
+	// inherited lists the certificates, as kind/id, of a group that an earlier run of the agent has retired.
+	inherited []string
 }
 
 func newTracker(log *slog.Logger) tracker {
 	return tracker{log: log, containers: map[string]*tracked{}, removed: map[string]bool{}, published: map[string]*publication{}}
 }
 
-// remember records a group that an earlier run of the agent has written.
-func (t *tracker) remember(name string, now time.Time) {
-	t.published[name] = &publication{group: sourcesync.Group{Objects: &api.GroupObjects{}}, seen: now}
+// remember records the groups that an earlier run of the agent has written.
+func (t *tracker) remember(groups []api.Group, backends []api.Backend, now time.Time) {
+	ports := make(map[string]string, len(backends))
+	for _, b := range backends {
+		ports["backend/"+b.ID] = portOf(b.Address)
+	}
+	for _, g := range groups {
+		// The group's content is unknown, so the group cannot be written again during a removalWait.
+		p := &publication{group: sourcesync.Group{Objects: &api.GroupObjects{}}, seen: now, missing: now.Add(-removalWait)}
+		for _, ref := range g.Objects {
+			p.port = cmp.Or(p.port, ports[ref])
+		}
+		if len(g.Objects) > 0 && !slices.ContainsFunc(g.Objects, func(ref string) bool { return !strings.HasPrefix(ref, certificateRef) }) {
+			p.retired, p.inherited = true, g.Objects
+		}
+		t.published[g.Name] = p
+	}
 }
+
+func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 
 // invalidate makes the next refresh inspect every container.
 func (t *tracker) invalidate() {
@@ -79,8 +109,11 @@ func (t *tracker) refresh(ctx context.Context, e *engine) error {
 	if err != nil {
 		return err
 	}
-	next := make(map[string]*tracked, len(t.containers))
+	next, ports := make(map[string]*tracked, len(t.containers)), map[string]bool{}
 	for _, s := range list {
+		for _, p := range s.Ports {
+			ports[strconv.Itoa(p.PublicPort)] = true
+		}
 		if !optsIn(s.Labels) {
 			continue
 		}
@@ -107,9 +140,11 @@ func (t *tracker) refresh(ctx context.Context, e *engine) error {
 				c.container, c.listed, c.current = details, s.State, true
 			}
 		}
-		next[s.ID] = c
+		if next[s.ID] = c; c.running() && c.HostConfig.NetworkMode == "host" {
+			ports[strings.TrimSpace(c.Config.Labels[labelPort])] = true
+		}
 	}
-	t.containers = next
+	t.containers, t.ports = next, ports
 	return nil
 }
 
@@ -125,52 +160,89 @@ func (c *tracked) stopping(now time.Time) bool {
 	return false
 }
 
-// groups returns the complete list of wanted groups, and the groups whose containers are known to be gone. A container
-// that is merely missing from the list is in neither result, so that the cluster can hold back a mass removal.
-func (t *tracker) groups(s settings, now time.Time) (wanted map[string]sourcesync.Group, deleted []string) {
+// snapshots returns the containers in the form in which they are translated.
+func (t *tracker) snapshots(s settings, now time.Time) []container {
+	serving := map[string]string{} // the names of the groups that have a backend, by the container's short ID
+	for name, p := range t.published {
+		if _, id := s.splitGroupName(name); p.port != "" {
+			serving[id] = name
+		}
+	}
 	containers := make([]container, 0, len(t.containers))
-	names, ids := map[string]bool{}, map[string]bool{}
 	for _, c := range t.containers {
 		snapshot := c.container
 		if c.running() && c.stopping(now) {
 			snapshot.State.Status = stateStopping
 		}
+		// A renamed container keeps its backend until it stops. A new backend would be enabled even if the container has
+		// been drained, and would get no traffic before its first health check.
+		if name, ok := serving[c.shortID()]; ok && snapshot.ready() && name != s.groupName(snapshot) {
+			snapshot.Name, _ = s.splitGroupName(name)
+		}
 		containers = append(containers, snapshot)
+	}
+	return containers
+}
+
+// groups returns the complete list of wanted groups, and the groups whose containers are known to be gone. A container
+// that is merely missing from the list is in neither result, so that the cluster can hold back a mass removal.
+func (t *tracker) groups(s settings, status statusFunc, now time.Time) (wanted map[string]sourcesync.Group, deleted []string) {
+	containers := t.snapshots(s, now)
+	wanted = translate(containers, s)
+	t.addGuards(wanted, containers, s, status)
+	for name, g := range wanted {
+		t.logChange(name, g)
+		p := &publication{group: g, seen: now}
+		for _, raw := range g.Objects.Backends {
+			p.port = portOf(decode[api.BackendInput](raw).Address)
+		}
+		t.published[name] = p
+	}
+	return wanted, t.retire(wanted, s, now)
+}
+
+// retire handles the published groups that wanted lacks. It adds the groups that must stay for now to wanted, and returns
+// the names of the groups to delete.
+func (t *tracker) retire(wanted map[string]sourcesync.Group, s settings, now time.Time) (deleted []string) {
+	names, ids, inUse := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, c := range t.containers {
 		names[c.Name], ids[c.shortID()] = true, true
 	}
-	wanted = translate(containers, s)
-	inUse := map[string]bool{}
-	for name, g := range wanted {
+	for _, g := range wanted {
 		for _, raw := range g.Objects.Certificates {
-			inUse[certificateID(raw)] = true
+			inUse[decode[api.CertificateInput](raw).ID] = true
 		}
-		t.logChange(name, g)
-		t.published[name] = &publication{group: g, seen: now}
 	}
+	t.awaitsEvent = false
 	for name, p := range t.published {
 		if _, exists := wanted[name]; exists {
 			continue
 		}
-		containerName, id, _ := strings.Cut(strings.TrimPrefix(name, s.writer+":"), ":")
-		gone := p.retired || t.removed[id] || names[containerName] || ids[id] // removed, replaced or renamed
-		certificates := slices.DeleteFunc(slices.Clone(p.group.Objects.Certificates), func(raw json.RawMessage) bool { return inUse[certificateID(raw)] })
+		containerName, id := s.splitGroupName(name)
+		// If another container has taken the port, the group's route would forward requests to that container.
+		replaced := names[containerName] || p.port != "" && t.ports[p.port]
+		gone := p.retired || t.removed[id] || replaced || ids[id] // a listed ID means that the container was renamed
+		certificates := slices.DeleteFunc(slices.Clone(p.group.Objects.Certificates), func(raw json.RawMessage) bool { return inUse[decode[api.CertificateInput](raw).ID] })
 		expired := now.Sub(p.seen) > keepCertificates
-		switch {
+		switch p.missing = cmp.Or(p.missing, now); {
 		case gone && !expired && len(certificates) > 0:
-			p.retired, wanted[name] = true, sourcesync.Group{Objects: &api.GroupObjects{Certificates: certificates}}
+			p.retired, p.port, wanted[name] = true, "", sourcesync.Group{Objects: &api.GroupObjects{Certificates: certificates}}
+		case !expired && len(p.inherited) > 0 && !slices.ContainsFunc(p.inherited, func(ref string) bool { return inUse[strings.TrimPrefix(ref, certificateRef)] }):
+			wanted[name] = sourcesync.Group{} // a group without objects keeps its content
 		case gone || expired:
 			deleted = append(deleted, name)
 			delete(t.published, name)
+		case now.Sub(p.missing) < removalWait:
+			t.awaitsEvent, wanted[name] = true, p.group
 		}
 	}
 	maps.DeleteFunc(t.removed, func(id string, _ bool) bool { return !ids[id] })
-	return wanted, deleted
+	return deleted
 }
 
-func certificateID(raw json.RawMessage) string {
-	var c api.CertificateInput
-	_ = json.Unmarshal(raw, &c) // translate has encoded raw from the same type
-	return c.ID
+func decode[T api.CertificateInput | api.BackendInput](raw json.RawMessage) (object T) {
+	_ = json.Unmarshal(raw, &object) // translate has encoded raw from the same type
+	return object
 }
 
 func (t *tracker) logChange(name string, g sourcesync.Group) {

@@ -27,6 +27,12 @@ func (s settings) groupName(c container) string {
 	return s.writer + ":" + c.Name[:min(len(c.Name), 128)] + ":" + c.shortID()
 }
 
+// splitGroupName returns the container's name and short ID in the name of a group or guard.
+func (s settings) splitGroupName(name string) (containerName, id string) {
+	containerName, id, _ = strings.Cut(strings.TrimPrefix(name, s.writer+":"), ":")
+	return containerName, strings.TrimSuffix(id, guardSuffix)
+}
+
 // translate returns the group of each container, by group name.
 //
 // A container that is not ready declares no backend, so its route stays and responds with 503. A stopped container gives
@@ -156,6 +162,9 @@ func poolID(s *service, labels map[string]string) string {
 	}
 	route.Match.Path, route.Match.PathType = "", ""
 	rules := api.RouteInput{Match: route.Match, Listeners: route.Listeners, Auth: route.Auth, Access: cmp.Or(route.Access, stream.Access)}
+	if stream.Address != "" { // like a route's listeners, a stream's address decides who can connect
+		rules.Listeners = []string{stream.Address}
+	}
 	return makeID(name, hashSuffix(rules))
 }
 

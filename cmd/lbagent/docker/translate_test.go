@@ -56,6 +56,7 @@ func TestTranslate(t *testing.T) {
 		"two hosts":     {labels: []string{"lbnode.host=b.test, a.test"}, want: `'host':'b.test'},'backend_pool':'a.test'.*'host':'a.test'`},
 		"wildcard":      {labels: []string{"lbnode.host=*.shop.test"}, want: `'id':'d-_.shop.test-\w{10}'`},
 		"plain HTTP":    {labels: []string{shopHost, "lbnode.https=false"}, omit: "frontends|certificates"},
+		"other proxy":   {labels: []string{shopHost, "traefik.http.routers.route.auth=x"}, want: "backends"},
 		"own issuer":    {labels: []string{shopHost, "lbnode.issuer=local"}, want: `'issuers':\['local'\]`},
 		"no issuer":     {labels: []string{shopHost, "lbnode.issuer=none"}, want: "frontends", omit: "certificates"},
 		"compose":       {labels: []string{shopHost, composeProject + "=shop", composeService + "=web"}, want: `'backend_pool':'shop.web'`},
@@ -100,6 +101,9 @@ func TestTranslate_badLabels(t *testing.T) {
 		"lbnode.rout.access.allow=10.0.0.0/8":                                "is unknown",
 		"LBNODE.route.access.allow=10.0.0.0/8":                               "is unknown",
 		"lbnode.frontend.access.allow=10.0.0.0/8":                            "is unknown",
+		"lbnod.route.access.allow=10.0.0.0/8":                                "looks like an access rule",
+		"lbnode_route_auth_forward_pool=login":                               "looks like an access rule",
+		"route.access.allow=10.0.0.0/8":                                      "looks like an access rule",
 		"lbnode.route={}":                                                    "is unknown",
 		"lbnode.route.access.alow=10.0.0.0/8":                                `no field "alow"; use one of allow, deny`,
 		"lbnode.route.access.allow.0=10.0.0.0/8":                             `no field "0"`,
@@ -154,6 +158,7 @@ func TestTranslate_accessRulesSeparatePools(t *testing.T) {
 		shopHost + "|lbnode.route.listeners=internal",
 		shopHost + "|lbnode.route.auth.forward.pool=login",
 		"lbnode.stream.port=22|lbnode.stream.access.deny=::1",
+		"lbnode.stream.port=22|lbnode.stream.address=10.0.0.5",
 	} {
 		c := newContainer("web", append(strings.Split(labels, "|"), "lbnode.pool=shop")...)
 		var b api.BackendInput

@@ -1,0 +1,64 @@
+package docker
+
+import (
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/sourcesync"
+)
+
+// guardSuffix turns the name of a container's group into the name of its guard.
+//
+// A guard is a group whose routes respond with 503. A container has a guard while its access rules cannot be applied.
+// Without the guard, a broader route, such as a wildcard host or a shorter path, would serve the same requests to anyone.
+const guardSuffix = ":guard"
+
+// accessWords matches the name of a label that is probably meant to restrict access, even if part of the name is misspelled.
+var accessWords = regexp.MustCompile(`(?i)acces|allow|deny|auth|basic|users|keys|jwt|forward|clients|listener`)
+
+// statusFunc returns the cluster's response to the newest content of a group.
+type statusFunc func(name string) (sourcesync.Status, bool)
+
+// addGuards adds a guard to wanted for each container whose labels the agent or the cluster has rejected.
+func (t *tracker) addGuards(wanted map[string]sourcesync.Group, containers []container, s settings, status statusFunc) {
+	for _, c := range containers {
+		name := s.groupName(c)
+		st, _ := status(name)
+		undecided := !st.Written && t.published[name+guardSuffix] != nil // the guard stays until the cluster accepts the group
+		if wanted[name].Error == "" && st.Err == nil && !undecided {
+			continue
+		}
+		if objects := guard(c.Config.Labels, s); len(objects.Routes) > 0 {
+			wanted[name+guardSuffix] = sourcesync.Group{Objects: &objects}
+		}
+	}
+}
+
+// guard returns the routes that block the hosts and the path of a container whose labels may restrict access.
+func guard(labels map[string]string, s settings) api.GroupObjects {
+	b := builder{settings: s}
+	hosts, err := parseHosts(labels[labelHost])
+	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(labels)), mayRestrictAccess) {
+		return b.objects
+	}
+	route := api.RouteInput{Respond: &api.RespondInput{Status: http.StatusServiceUnavailable}}
+	route.Match.Path = strings.TrimSpace(labels["lbnode.route.match.path"])
+	route.Match.PathType = strings.TrimSpace(labels["lbnode.route.match.path_type"])
+	suffix := matchSuffix(route)
+	for _, host := range hosts {
+		// Among routes with the same match, the lowest ID wins. An underscore sorts after the hyphen in the IDs of other
+		// containers' routes, so a guard never blocks a valid container for the same host and path.
+		route.ID, route.Match.Host = makeID(s.source+"_guard-"+host, suffix), host
+		add(&b, &b.objects.Routes, "route/"+route.ID, route)
+	}
+	return b.objects
+}
+
+// mayRestrictAccess reports whether a label, which may be misspelled, could be meant to restrict access.
+func mayRestrictAccess(label string) bool {
+	return (isOurs(label) || misspelledRule.MatchString(label)) && accessWords.MatchString(label)
+}
