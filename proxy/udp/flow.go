@@ -3,7 +3,9 @@ package udp
 import (
 	"bytes"
 	"net/netip"
+	"sync"
 
+	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -19,126 +21,125 @@ type flowKey struct {
 	local  netip.Addr
 }
 
-// flow holds the datagrams that a client has sent to one local address, until a session forwards them.
+// flow passes the datagrams that a client sends to one local address to the client's current session.
 type flow struct {
 	flowKey
 	port *port
-	wake chan struct{} // signaled when a datagram is queued, cut is set, or the backend has responded
 
-	// Server.mu guards the fields below.
-	queue   [][]byte
-	queued  int           // memory used by queue, in bytes
-	stats   *stats.Handle // the counters of the current session's stream
-	backend string        // id of the current session's backend, or ""
-	cut     bool          // Server.CutOff has been called for the current session's backend
+	// mu guards the fields below and the session. Lock mu before Server.mu, and release it with flow.unlock.
+	mu      sync.Mutex
+	session *session
+	waiting bool     // the session is blocked in await, and only await may resume or end it
+	queue   [][]byte // datagrams that arrived while the session was waiting
+	queued  int      // memory used by queue, in bytes
+	removed bool     // the flow is no longer in port.flows
 }
 
-// dispatch queues a copy of a datagram, and starts a flow if the client has none. Only readLoop calls it.
-func (p *port) dispatch(k flowKey, datagram []byte) {
-	s := p.server
-	s.mu.Lock()
-	f := p.flows[k]
-	if f != nil {
-		f.push(datagram)
-	}
-	s.mu.Unlock()
-	if f != nil {
-		return
-	}
-	// Admit the session before starting a goroutine, so that the stream's limit also bounds the number of goroutines.
-	f = &flow{flowKey: k, port: p, wake: make(chan struct{}, 1)}
-	first := f.admit()
-	if first == nil {
-		return
-	}
-	s.mu.Lock()
-	p.flows[k] = f
-	f.push(datagram)
-	s.mu.Unlock()
-	s.wg.Go(func() { f.run(first) })
-}
-
-// run runs sessions until a session ends and leaves no datagram in the queue.
-func (f *flow) run(s *session) {
+// lockFlow returns the locked flow for k, and creates the flow if there is none.
+func (p *port) lockFlow(k flowKey) *flow {
 	for {
-		if s != nil {
-			s.run()
+		p.server.mu.Lock()
+		f := p.flows[k]
+		if f == nil {
+			f = &flow{flowKey: k, port: p}
+			p.flows[k] = f
+			p.server.wg.Add(1)
 		}
-		if s == nil || !s.consumed {
-			f.pop() // drop the rejected datagram
+		p.server.mu.Unlock()
+		f.mu.Lock()
+		if !f.removed {
+			return f
 		}
-		if f.removeIfDone() {
-			return
-		}
-		s = f.admit()
+		f.mu.Unlock()
 	}
 }
 
-// removeIfDone removes the flow from its port if the queue is empty or the port is closed, and reports whether it did.
-func (f *flow) removeIfDone() bool {
-	s := f.port.server
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(f.queue) > 0 && f.port.ctx.Err() == nil {
-		return false
+// unlock finishes the flow's outstanding work and releases f.mu. It forwards the queued datagrams, ends a session that
+// cannot continue, and removes the flow from its port if no session is left.
+func (f *flow) unlock() {
+	defer f.mu.Unlock()
+	server, closed := f.port.server, f.port.ctx.Err() != nil
+	for !f.waiting && len(f.queue) > 0 {
+		if datagram := f.pop(); !closed {
+			f.forward(datagram)
+		}
 	}
-	s.queued -= f.queued
-	delete(f.port.flows, f.flowKey)
-	return true
+	if s := f.session; s != nil && !f.waiting && (closed || s.oneWay() && server.stopped.Load()) {
+		s.expire()
+	}
+	if f.session == nil && !f.removed {
+		f.removed = true
+		server.mu.Lock()
+		delete(f.port.flows, f.flowKey)
+		server.mu.Unlock()
+		server.wg.Done()
+	}
 }
 
-// push queues a copy of a datagram, or counts it as dropped if the queue is full. The caller holds Server.mu.
+// forward passes a datagram to the flow's session, and starts a session if there is none. It does not retain datagram.
+func (f *flow) forward(datagram []byte) {
+	s := f.session
+	switch {
+	case f.waiting:
+		f.push(datagram)
+		return
+	case s != nil && !s.oneWay():
+		s.countIn(datagram)
+		s.send(datagram)
+		return
+	}
+	m := f.port.match(f.flowKey)
+	// End a one-way session when its stream changes, so that the new settings also apply to a client that never pauses.
+	if s != nil && (m == nil || m.Stream.Spec != s.spec) {
+		s.expire()
+	}
+	if f.session == nil && !f.admit(m) {
+		return
+	}
+	s = f.session
+	s.pending = datagram
+	if s.oneWay() {
+		s.routeOneWay(m)
+	} else {
+		s.nextBackend(upstream.OK)
+	}
+}
+
+// await calls wait on a new goroutine without holding the flow's lock, and then calls the returned function with the
+// lock held.
+func (s *session) await(wait func() (resume func())) {
+	s.waiting, s.pending = true, bytes.Clone(s.pending)
+	go func() {
+		resume := wait()
+		s.mu.Lock()
+		defer s.unlock()
+		s.waiting = false
+		resume()
+	}()
+}
+
+// push queues a copy of a datagram, or counts it as dropped if the queue is full.
 func (f *flow) push(datagram []byte) {
 	s, size := f.port.server, len(datagram)+queueOverhead
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if f.queued+size > maxFlowQueue || s.queued+size > maxServerQueue {
-		f.stats.Count(stats.QueueFull)
+		f.session.counters.Count(stats.QueueFull)
 		return
 	}
 	f.queue = append(f.queue, bytes.Clone(datagram))
 	f.queued += size
 	s.queued += size
-	f.wakeUp()
 }
 
-// pop removes and returns the oldest datagram. It returns false if the queue is empty.
-func (f *flow) pop() ([]byte, bool) {
-	s := f.port.server
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(f.queue) == 0 {
-		return nil, false
-	}
-	datagram := f.queue[0]
+// pop removes and returns the oldest datagram in the queue, which must not be empty.
+func (f *flow) pop() []byte {
+	s, datagram := f.port.server, f.queue[0]
 	f.queue[0] = nil
 	f.queue = f.queue[1:]
 	f.queued -= len(datagram) + queueOverhead
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.queued -= len(datagram) + queueOverhead
-	return datagram, true
-}
-
-// pending reports whether the queue holds a datagram.
-func (f *flow) pending() bool {
-	f.port.server.mu.Lock()
-	defer f.port.server.mu.Unlock()
-	return len(f.queue) > 0
-}
-
-// setBackend records the backend of the current session for [Server.CutOff].
-func (f *flow) setBackend(id string) {
-	f.port.server.mu.Lock()
-	defer f.port.server.mu.Unlock()
-	f.backend, f.cut = id, false
-}
-
-func (f *flow) isCut() bool {
-	f.port.server.mu.Lock()
-	defer f.port.server.mu.Unlock()
-	return f.cut
-}
-
-func (f *flow) wakeUp() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	return datagram
 }

@@ -1,6 +1,7 @@
 package udp
 
 import (
+	"bytes"
 	"errors"
 	"net"
 	"sync"
@@ -21,68 +22,44 @@ const (
 	avoidTime = time.Second
 )
 
-// runOneWay picks a backend for each datagram. The session ends when its stream changes, so that the new
-// settings also apply to a client that never pauses.
-func (s *session) runOneWay() result {
-	server, r := s.port.server, relayed(upstream.OK)
-	for {
-		if !s.pending() {
-			if s.wait(server.stopping) || s.pending() && s.port.ctx.Err() == nil {
-				continue
-			}
-			return r
-		}
-		m := s.port.match(s.flowKey)
-		if m == nil || m.Stream.Spec != s.spec && s.consumed {
-			return r
-		}
-		datagram, _ := s.take()
-		if refusal := s.sendOneWay(m, datagram); refusal != nil {
-			return refused(refusal)
-		}
+// routeOneWay picks a backend for the pending datagram, and sends the datagram.
+func (s *session) routeOneWay(m *route.StreamMatch) {
+	s.countIn(s.pending)
+	*s.picker = proxy.Exchange{}
+	if refusal := s.proxy.RouteDatagram(s.picker, m); refusal != nil {
+		s.giveUp(refusal)
+		return
 	}
+	s.nextBackend(upstream.OK)
 }
 
-// sendOneWay picks a backend and sends one datagram to it. It returns a Refusal if the datagram was probably lost.
-func (s *session) sendOneWay(m *route.StreamMatch, datagram []byte) *proxy.Refusal {
-	var x proxy.Exchange
-	if refusal := s.proxy.RouteDatagram(&x, m); refusal != nil {
-		return refusal
+// sendOneWay sends the pending datagram to the selected backend, or tries the next backend if the send fails.
+func (s *session) sendOneWay(shared *sharedSocket) {
+	if err := s.checkLoop(shared.socket); err != nil {
+		s.failAttempt(err, upstream.Outcome{})
+		return
 	}
-	var avoided *sharedSocket
-	var payload []byte
-	refusal := s.tryBackends(&x, upstream.OK, func() error {
-		for {
-			socket, err := s.port.server.shared.get(s.backendAddress(), s.dial)
-			if err == nil {
-				err = s.checkLoop(socket.conn)
-			}
-			if err != nil {
-				return err
-			}
-			out := s.withHeader(datagram)
-			if f := socket.failure.Load(); f != nil && time.Since(f.at) < avoidTime {
-				avoided, payload = socket, out
-				return f.err
-			}
-			if err := socket.write(out); s.countDropped(err) {
-				return nil
-			} else if !errors.Is(err, net.ErrClosed) { // the shared socket was just closed because of its age, so open a new one
-				return err
-			}
-		}
-	})
-	if refusal == nil {
-		s.attempt.End(upstream.Outcome{Status: proxy.StatusRelayed, Duration: -1, BytesIn: uint64(len(datagram))})
-	} else if avoided != nil { // no other backend is left, so try the backend that recently failed
-		_ = avoided.write(payload) // ignore the error, because the datagram is already reported as failed
+	out := s.withHeader(s.pending)
+	if f := shared.failure.Load(); f != nil && time.Since(f.at) < avoidTime {
+		s.avoided, s.avoidedPayload = shared, bytes.Clone(out)
+		s.failAttempt(f.err, upstream.Outcome{})
+		return
 	}
-	return refusal
+	switch err := shared.socket.write(out); {
+	case err == nil || s.countDropped(err):
+		s.attempt.End(upstream.Outcome{Status: proxy.StatusRelayed, Duration: -1, BytesIn: uint64(len(s.pending))})
+		s.err, s.pending, s.avoided, s.avoidedPayload = nil, nil, nil, nil
+	case errors.Is(err, net.ErrClosed): // the shared socket was just closed because of its age, so open a new one
+		s.connect()
+	default:
+		shared.failure.Store(&writeFailure{err, time.Now()})
+		s.failAttempt(err, upstream.Outcome{})
+	}
 }
 
 // sharedSocket is a socket that sends the one-way datagrams of all sessions to one backend.
 type sharedSocket struct {
-	conn    *net.UDPConn
+	socket  *socket
 	expiry  *time.Timer
 	failure atomic.Pointer[writeFailure]
 }
@@ -92,49 +69,38 @@ type writeFailure struct {
 	at  time.Time
 }
 
-func (s *sharedSocket) write(datagram []byte) error {
-	_, err := s.conn.Write(datagram)
-	if _, dropped := dropKind(err); err != nil && !dropped {
-		s.failure.Store(&writeFailure{err, time.Now()})
-	}
-	return err
-}
-
 // sharedSockets holds a sharedSocket for each backend address. The zero value is ready to use.
 type sharedSockets struct {
 	mu     sync.Mutex
 	byAddr map[string]*sharedSocket
 }
 
-// get returns the socket for address, and calls dial if there is none.
-func (ss *sharedSockets) get(address string, dial func() (*net.UDPConn, error)) (*sharedSocket, error) {
+// get returns the socket for address, or nil if there is none.
+func (ss *sharedSockets) get(address string) *sharedSocket {
 	ss.mu.Lock()
-	s := ss.byAddr[address]
-	ss.mu.Unlock()
-	if s != nil {
-		return s, nil
-	}
-	conn, err := dial()
-	if err != nil {
-		return nil, err
-	}
+	defer ss.mu.Unlock()
+	return ss.byAddr[address]
+}
+
+// add takes ownership of a new socket, and returns the shared socket for address.
+func (ss *sharedSockets) add(address string, socket *socket) *sharedSocket {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if s := ss.byAddr[address]; s != nil { // another session dialed at the same time
-		conn.Close()
-		return s, nil
+		socket.close()
+		return s
 	}
 	if ss.byAddr == nil {
 		ss.byAddr = map[string]*sharedSocket{}
 	}
-	s = &sharedSocket{conn: conn, expiry: time.AfterFunc(sharedLifetime, func() {
+	s := &sharedSocket{socket: socket, expiry: time.AfterFunc(sharedLifetime, func() {
 		ss.mu.Lock()
 		defer ss.mu.Unlock()
 		delete(ss.byAddr, address)
-		conn.Close()
+		socket.close()
 	})}
 	ss.byAddr[address] = s
-	return s, nil
+	return s
 }
 
 func (ss *sharedSockets) close() {
@@ -142,7 +108,7 @@ func (ss *sharedSockets) close() {
 	defer ss.mu.Unlock()
 	for _, s := range ss.byAddr {
 		s.expiry.Stop()
-		s.conn.Close()
+		s.socket.close()
 	}
 	clear(ss.byAddr)
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
-	"os"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,25 +16,39 @@ import (
 	"golang.org/x/net/ipv6"
 
 	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 const (
 	maxDatagram = 64 << 10
-	// socketBuffer is the receive buffer that each port requests, to absorb bursts. The kernel may grant less.
+	maxControl  = 128 // bytes for the control messages of one datagram
+	// socketBuffer is the size of the receive and send buffers that each port requests, to absorb bursts. The kernel may grant less.
 	socketBuffer = 4 << 20
 	// readRetry is the delay after a failed read from a port.
 	readRetry = 100 * time.Millisecond
 )
 
+// handler receives a datagram with its control messages and its sender, or a read error. A socket makes one call at a
+// time. The handler must not retain the slices.
+type handler func(datagram, oob []byte, from netip.AddrPort, err error)
+
+// remoteAddr returns the address that conn is connected to, or the zero value if conn is not connected.
+func remoteAddr(conn *net.UDPConn) netip.AddrPort {
+	addr, _ := conn.RemoteAddr().(*net.UDPAddr)
+	return addr.AddrPort()
+}
+
 // port is a socket that receives datagrams from clients.
 type port struct {
-	server *Server
-	conn   *net.UDPConn
-	addr   netip.AddrPort
-	ctx    context.Context // canceled when the port is closed
-	cancel context.CancelFunc
-	routes atomic.Pointer[portRoutes]
-	flows  map[flowKey]*flow // guarded by Server.mu
+	server  *Server
+	socket  *socket
+	addr    netip.AddrPort
+	ctx     context.Context // canceled when the port is closed
+	cancel  context.CancelFunc
+	stop    sync.Once
+	routes  atomic.Pointer[portRoutes]
+	flows   map[flowKey]*flow // guarded by Server.mu
+	failing bool              // the last read failed
 }
 
 // portRoutes caches the streams of one port for a routing table.
@@ -42,8 +58,9 @@ type portRoutes struct {
 	addrs   []netip.Addr    // the local address of each stream; the zero Addr matches all addresses
 }
 
+// newPort starts reading from conn. It takes ownership of conn, even if it returns an error.
 func newPort(s *Server, conn *net.UDPConn) (*port, error) {
-	p := &port{server: s, conn: conn, addr: conn.LocalAddr().(*net.UDPAddr).AddrPort(), flows: map[flowKey]*flow{}}
+	p := &port{server: s, addr: conn.LocalAddr().(*net.UDPAddr).AddrPort(), flows: map[flowKey]*flow{}}
 	var err error
 	switch ip := p.addr.Addr(); {
 	case !ip.IsUnspecified():
@@ -53,38 +70,67 @@ func newPort(s *Server, conn *net.UDPConn) (*port, error) {
 		err = ipv6.NewPacketConn(conn).SetControlMessage(ipv6.FlagDst, true)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the destination address of datagrams (%w); set the stream's address", err)
+		return nil, errors.Join(fmt.Errorf("cannot read the destination address of datagrams (%w); set the stream's address", err), conn.Close())
 	}
-	_ = conn.SetReadBuffer(socketBuffer) // ignore the error, because the default buffer size is sufficient
+	// Ignore the errors, because the default buffer sizes are sufficient.
+	_, _ = conn.SetReadBuffer(socketBuffer), conn.SetWriteBuffer(socketBuffer)
+	if p.socket, err = s.poller.adopt(conn); err != nil {
+		return nil, err
+	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	if err := p.socket.startReading(p.receive); err != nil {
+		p.cancel()
+		p.socket.close()
+		return nil, err
+	}
+	s.wg.Add(1)
 	return p, nil
 }
 
-func (p *port) close() {
-	p.cancel()
-	p.conn.Close()
+// stopReading stops reading from clients. Datagrams that have already been read are still forwarded.
+func (p *port) stopReading() {
+	p.stop.Do(func() {
+		p.socket.stopReading()
+		p.server.wg.Done()
+	})
 }
 
-// readLoop queues the datagrams of clients until the port is closed or the server shuts down.
-func (p *port) readLoop() {
-	buf, oob := make([]byte, maxDatagram), make([]byte, 128)
-	for failing := false; ; {
-		n, oobn, _, client, err := p.conn.ReadMsgUDPAddrPort(buf, oob)
-		switch {
-		case errors.Is(err, net.ErrClosed), errors.Is(err, os.ErrDeadlineExceeded):
-			return
-		case err != nil:
-			if !failing {
-				p.server.cfg.Logger.Warn("cannot read from a UDP port; retrying", "addr", p.addr.String(), "error", err)
-			}
-			time.Sleep(readRetry)
-		default:
-			if local := p.destination(oob[:oobn]); local.IsValid() && !local.IsMulticast() {
-				p.dispatch(flowKey{netip.AddrPortFrom(client.Addr().Unmap(), client.Port()), local}, buf[:n])
-			}
+// close closes the port and ends its sessions.
+func (p *port) close() {
+	p.stopReading()
+	p.cancel()
+	p.socket.close()
+	p.endSessions(nil)
+}
+
+// endSessions ends the sessions that cannot continue (see flow.unlock). If cut is not nil, endSessions also cuts off
+// the connected sessions for which cut returns true.
+func (p *port) endSessions(cut func(*session) bool) {
+	p.server.mu.Lock()
+	flows := slices.Collect(maps.Values(p.flows))
+	p.server.mu.Unlock()
+	for _, f := range flows {
+		f.mu.Lock()
+		if s := f.session; cut != nil && s != nil && s.link != nil && cut(s) {
+			s.endTwoWay(upstream.DrainClosed)
 		}
-		failing = err != nil
+		f.unlock()
 	}
+}
+
+// receive is the handler of the port's socket.
+func (p *port) receive(datagram, oob []byte, client netip.AddrPort, err error) {
+	if err != nil {
+		if !p.failing {
+			p.server.cfg.Logger.Warn("cannot read from a UDP port; retrying", "addr", p.addr.String(), "error", err)
+		}
+		time.Sleep(readRetry)
+	} else if local := p.destination(oob); local.IsValid() && !local.IsMulticast() {
+		f := p.lockFlow(flowKey{netip.AddrPortFrom(client.Addr().Unmap(), client.Port()), local})
+		f.forward(datagram)
+		f.unlock()
+	}
+	p.failing = err != nil
 }
 
 // destination returns the local address that a datagram was sent to, given its control messages. It returns the zero

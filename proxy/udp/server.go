@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
@@ -35,13 +37,15 @@ type Config struct {
 
 // Server serves the UDP streams of a node. It is safe for concurrent use.
 type Server struct {
-	cfg      Config
-	dial     func(ctx context.Context, network, address string) (net.Conn, error)
-	shared   sharedSockets
-	stopping chan struct{} // closed by Shutdown
-	wg       sync.WaitGroup
+	cfg     Config
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	shared  sharedSockets
+	stopped atomic.Bool    // set by Shutdown
+	wg      sync.WaitGroup // counts the flows, and the ports that are being read
+	poller  *poller        // created with the first port, and never changed afterwards
+	release sync.Once      // closes the poller and the shared sockets
 
-	mu     sync.Mutex // guards the fields below, port.flows, and the queue and session state of each flow
+	mu     sync.Mutex // guards the fields below and port.flows
 	ports  map[netip.AddrPort]*port
 	queued int // memory used by the queues of all flows, in bytes
 }
@@ -50,18 +54,24 @@ type Server struct {
 func New(cfg Config) *Server {
 	up := cfg.Proxy.Upstream()
 	dial := up.Names.Dialer(&net.Dialer{Control: up.Files.Control(func() {})})
-	return &Server{cfg: cfg, dial: dial, stopping: make(chan struct{}), ports: map[netip.AddrPort]*port{}}
+	return &Server{cfg: cfg, dial: dial, ports: map[netip.AddrPort]*port{}}
 }
 
 // OpenPort implements [ports.Engine]. It prefers an inherited socket to binding a new one.
 func (s *Server) OpenPort(socket ports.Socket) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped() {
+	if s.stopped.Load() {
 		return errStopped
 	}
 	if s.ports[socket.Addr] != nil {
 		return nil
+	}
+	if s.poller == nil {
+		var err error
+		if s.poller, err = newPoller(s.cfg.Proxy.Upstream().Files.Check); err != nil {
+			return err
+		}
 	}
 	conn, err := s.cfg.Listen.ListenUDP(socket.HostPort())
 	if err != nil {
@@ -69,10 +79,9 @@ func (s *Server) OpenPort(socket ports.Socket) error {
 	}
 	p, err := newPort(s, conn)
 	if err != nil {
-		return errors.Join(err, conn.Close())
+		return err
 	}
 	s.ports[socket.Addr] = p
-	s.wg.Go(p.readLoop)
 	return nil
 }
 
@@ -92,7 +101,7 @@ func (s *Server) Sockets() (files []*os.File, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.ports {
-		f, err := p.conn.File()
+		f, err := p.socket.file()
 		if err != nil {
 			for _, f := range files {
 				f.Close()
@@ -106,31 +115,26 @@ func (s *Server) Sockets() (files []*os.File, err error) {
 
 // CutOff ends the sessions that use a backend. The next datagram of each client starts a new session.
 func (s *Server) CutOff(backendID string) {
+	for _, p := range s.openPorts() {
+		p.endSessions(func(s *session) bool { return s.attempt.Upstream.ID() == backendID })
+	}
+}
+
+func (s *Server) openPorts() []*port {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.ports {
-		for _, f := range p.flows {
-			if f.backend == backendID {
-				f.cut = true
-				f.wakeUp()
-			}
-		}
-	}
+	return slices.Collect(maps.Values(s.ports))
 }
 
 // Shutdown stops reading from clients, and forwards the responses of open sessions until the sessions end or ctx is
 // done. It then closes all sockets. Unread datagrams remain available to a process that has inherited the ports.
 func (s *Server) Shutdown(ctx context.Context) {
-	s.mu.Lock()
-	if !s.stopped() {
-		close(s.stopping)
+	s.stopped.Store(true)
+	open := s.openPorts()
+	for _, p := range open {
+		p.stopReading()
+		p.endSessions(nil)
 	}
-	var open []*port
-	for _, p := range s.ports {
-		_ = p.conn.SetReadDeadline(time.Unix(1, 0)) // fails only if the socket is closed, which also stops the reader
-		open = append(open, p)
-	}
-	s.mu.Unlock()
 	closeAll := sync.OnceFunc(func() {
 		for _, p := range open {
 			p.close()
@@ -139,14 +143,10 @@ func (s *Server) Shutdown(ctx context.Context) {
 	defer context.AfterFunc(ctx, closeAll)()
 	s.wg.Wait()
 	closeAll()
-	s.shared.close()
-}
-
-func (s *Server) stopped() bool {
-	select {
-	case <-s.stopping:
-		return true
-	default:
-		return false
-	}
+	s.release.Do(func() {
+		s.shared.close()
+		if s.poller != nil {
+			s.poller.close()
+		}
+	})
 }

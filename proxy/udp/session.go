@@ -5,17 +5,17 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
 
 // session is a series of UDP datagrams from one client address. Limits, metrics and the access log treat a session as
-// one connection. Only the goroutine that runs flow.run may modify the non-atomic fields.
+// one connection. The flow's lock guards all fields.
 type session struct {
 	*flow
 	proxy    *proxy.Proxy
@@ -24,13 +24,24 @@ type session struct {
 	conn     proxy.StreamConn
 	exchange proxy.Exchange
 	start    time.Time
-	consumed bool // the session has taken at least one datagram from the queue
-
-	attempt  upstream.Attempt // the most recently selected backend
-	err      error            // the most recent error from a backend
+	active   time.Duration // time from start to the last datagram in either direction
+	idle     *time.Timer
 	bytesIn  uint64
-	bytesOut atomic.Uint64
-	active   atomic.Int64 // time of the last datagram in either direction, in nanoseconds since start
+	bytesOut uint64
+
+	picker  *proxy.Exchange  // selects backends; a one-way session resets it for each datagram
+	attempt upstream.Attempt // the most recently selected backend
+	err     error            // the most recent error from a backend
+	pending []byte           // the datagram that started the backend selection, or nil
+
+	// Two-way sessions use the fields below.
+	link   *link    // nil while the session selects a backend
+	replay [][]byte // datagrams to resend to the next backend
+	source []byte   // the control message for responses
+
+	// One-way sessions use the fields below.
+	avoided        *sharedSocket // a socket that was skipped for the pending datagram because of a recent failure
+	avoidedPayload []byte
 }
 
 // result describes how a session ended.
@@ -51,99 +62,156 @@ func relayed(k upstream.Kind) result {
 	return r
 }
 
-// admit starts a session for the client. It returns nil if no stream listens on the local address, or if an access list
-// or a connection limit rejects the client.
-func (f *flow) admit() *session {
+// admit starts a session for the client. It returns false if m is nil because no stream listens on the local address,
+// or if an access list or a connection limit rejects the client.
+func (f *flow) admit(m *route.StreamMatch) bool {
 	server := f.port.server
-	p, m := server.cfg.Proxy, f.port.match(f.flowKey)
+	p := server.cfg.Proxy
 	if m == nil {
 		p.Stats().Total().Count(proxy.RefuseNoStream.Kind)
-		return nil
+		return false
 	}
 	s := &session{flow: f, proxy: p, spec: m.Stream.Spec, counters: m.Target.Stats(), start: time.Now()}
 	p.Stats().Total().Begin(0)
 	var refusal *proxy.Refusal
 	if s.conn, refusal = p.BeginStream(&s.exchange, m); refusal != nil {
 		s.finish(refused(refusal))
-		return nil
+		return false
 	}
 	if !server.cfg.Limit.AcquireSession() {
 		s.finish(refused(proxy.RefuseNodeFull))
-		return nil
+		return false
 	}
-	server.mu.Lock()
-	defer server.mu.Unlock()
-	f.stats = s.counters
-	return s
+	if s.oneWay() {
+		s.picker = new(proxy.Exchange)
+	} else {
+		s.picker, s.source = &s.exchange, f.port.sourceControl(f.local)
+	}
+	s.idle = time.AfterFunc(time.Duration(s.spec.Timeouts.Idle), s.checkIdle)
+	f.session = s
+	return true
 }
 
-// run forwards datagrams until the session ends, and then releases the session's resources.
-func (s *session) run() {
-	var r result
-	if s.spec.Responses == 0 {
-		r = s.runOneWay()
-	} else {
-		r = s.runTwoWay()
+func (s *session) oneWay() bool { return s.spec.Responses == 0 }
+
+// countIn records a datagram from the client.
+func (s *session) countIn(datagram []byte) {
+	s.bytesIn += uint64(len(datagram))
+	s.counters.AddBytes(0, uint64(len(datagram)), 0)
+	s.active = time.Since(s.start)
+}
+
+// checkIdle ends the session if its idle timeout has expired, and restarts the timer otherwise.
+func (s *session) checkIdle() {
+	s.mu.Lock()
+	defer s.unlock()
+	timeout := time.Duration(s.spec.Timeouts.Idle)
+	switch left := timeout + s.active - time.Since(s.start); {
+	case s.flow.session != s:
+	case s.waiting:
+		s.idle.Reset(timeout)
+	case left > 0:
+		s.idle.Reset(left)
+	default:
+		s.expire()
 	}
+}
+
+// expire ends a session that will get no more datagrams from its client. The session must not be waiting.
+func (s *session) expire() {
+	switch {
+	case s.oneWay():
+		s.end(relayed(upstream.OK))
+	case s.link.received < s.expected():
+		// A missing response does not count against the backend's health, because servers ignore malformed datagrams.
+		s.endTwoWay(upstream.IdleTimeout)
+	default:
+		s.endTwoWay(upstream.OK)
+	}
+}
+
+// end releases the resources of an admitted session that has no attempt in progress.
+func (s *session) end(r result) {
+	s.flow.session = nil
+	s.idle.Stop()
 	s.port.server.cfg.Limit.ReleaseSession()
 	s.finish(r)
 }
 
-// take removes the next datagram from the queue and counts it as received. It returns false if the queue is empty.
-func (s *session) take() ([]byte, bool) {
-	datagram, ok := s.pop()
-	if ok {
-		s.consumed = true
-		s.bytesIn += uint64(len(datagram))
-		s.counters.AddBytes(0, uint64(len(datagram)), 0)
-		s.touch()
+// nextBackend selects a backend and connects to it, or ends the session if no backend or retry is left. failed is the
+// kind of the previous attempt's failure, or OK for the first attempt.
+func (s *session) nextBackend(failed upstream.Kind) {
+	if failed != upstream.OK && !s.picker.Retry(failed, true) {
+		s.giveUp(proxy.RefusalOf(failed))
+		return
 	}
-	return datagram, ok
+	a, refusal := s.picker.Next(nil)
+	if refusal == nil || refusal.Kind != stats.QueueFull {
+		s.selected(a, refusal, failed)
+		return
+	}
+	s.await(func() func() { // all backends are at their limit, so wait in the pool's queue
+		a, refusal := s.picker.AwaitNext(s.port.ctx)
+		return func() { s.selected(a, refusal, failed) }
+	})
 }
 
-func (s *session) touch() { s.active.Store(int64(time.Since(s.start))) }
-
-// wait blocks until the session may have work to do, such as a queued datagram. It returns false if the idle timeout
-// has expired, the listening socket is closed, or the stop channel is closed.
-func (s *session) wait(stop <-chan struct{}) bool {
-	left := func() time.Duration {
-		return time.Duration(s.spec.Timeouts.Idle) + time.Duration(s.active.Load()) - time.Since(s.start)
-	}
-	select {
-	case <-s.wake:
-		return true
-	case <-time.After(left()):
-		return left() > 0
-	case <-s.port.ctx.Done():
-	case <-stop:
-	}
-	return false
-}
-
-// tryBackends selects one backend after another and calls try for each, until try returns nil or no retries are left.
-// After a success, the caller must end s.attempt. To continue after a backend has failed, pass the kind of that failure
-// as failed. Otherwise, pass OK.
-func (s *session) tryBackends(x *proxy.Exchange, failed upstream.Kind, try func() error) *proxy.Refusal {
-	for failed == upstream.OK || x.Retry(failed, true) {
-		a, refusal := x.AwaitNext(s.port.ctx)
-		if refusal != nil && failed == upstream.OK {
-			return refusal
-		} else if refusal != nil {
-			break
-		}
+// selected continues nextBackend with the result of the backend selection.
+func (s *session) selected(a upstream.Attempt, refusal *proxy.Refusal, failed upstream.Kind) {
+	switch {
+	case refusal == nil:
 		s.attempt = a
-		err := try()
-		if err == nil {
-			s.err = nil
-			return nil
-		}
-		failed = s.failAttempt(err, upstream.Outcome{})
+		s.connect()
+	case failed == upstream.OK:
+		s.giveUp(refusal)
+	default:
+		s.giveUp(proxy.RefusalOf(failed))
 	}
-	return proxy.RefusalOf(failed)
 }
 
-// failAttempt records that the selected backend is unreachable, and returns the kind of the failure.
-func (s *session) failAttempt(err error, o upstream.Outcome) upstream.Kind {
+// giveUp ends a session that found no usable backend.
+func (s *session) giveUp(refusal *proxy.Refusal) {
+	if s.avoided != nil { // no other backend is left, so try the backend that recently failed
+		_ = s.avoided.socket.write(s.avoidedPayload) // ignore the error, because the datagram is reported as failed anyway
+	}
+	s.end(refused(refusal))
+}
+
+// connect gets a socket for the selected backend, and sends the session's outstanding datagrams.
+func (s *session) connect() {
+	server, address := s.port.server, s.backendAddress()
+	if s.oneWay() {
+		if shared := server.shared.get(address); shared != nil {
+			s.sendOneWay(shared)
+			return
+		}
+	}
+	// Leave host names, zones and unspecified addresses to package net.
+	addr, err := netip.ParseAddrPort(address)
+	if ip := addr.Addr().Unmap(); err == nil && ip.Zone() == "" && !ip.IsUnspecified() {
+		s.connected(server.poller.dial(netip.AddrPortFrom(ip, addr.Port())))
+		return
+	}
+	s.await(func() func() {
+		socket, err := s.resolveAndDial(address)
+		return func() { s.connected(socket, err) }
+	})
+}
+
+// connected continues connect with the result of the dial.
+func (s *session) connected(socket *socket, err error) {
+	switch {
+	case err != nil:
+		s.failAttempt(err, upstream.Outcome{})
+	case s.oneWay():
+		s.sendOneWay(s.port.server.shared.add(s.backendAddress(), socket))
+	default:
+		s.startTwoWay(socket)
+	}
+}
+
+// failAttempt records that the selected backend is unreachable, and tries the next backend.
+func (s *session) failAttempt(err error, o upstream.Outcome) {
 	s.err, o.Err, o.Kind, o.Client = err, err, upstream.DialKind(err), s.exchange.Sender
 	// With same_port, the client chooses the backend's port, so a closed port must not count against the backend's health.
 	if s.spec.SamePort || s.port.ctx.Err() != nil {
@@ -151,7 +219,7 @@ func (s *session) failAttempt(err error, o upstream.Outcome) upstream.Kind {
 	} else {
 		s.attempt.End(o)
 	}
-	return o.Kind
+	s.nextBackend(o.Kind)
 }
 
 // backendAddress returns the host:port of the selected backend.
@@ -162,20 +230,20 @@ func (s *session) backendAddress() string {
 	return s.attempt.Endpoint.HostPort
 }
 
-// dial opens a UDP socket to the selected backend. It blocks only if the backend's host name must be resolved.
-func (s *session) dial() (*net.UDPConn, error) {
+// resolveAndDial opens a socket to address. It blocks while a host name is being resolved.
+func (s *session) resolveAndDial(address string) (*socket, error) {
 	ctx, cancel := context.WithTimeout(s.port.ctx, time.Duration(s.spec.Timeouts.Connect))
 	defer cancel()
-	conn, err := s.port.server.dial(ctx, "udp", s.backendAddress())
+	conn, err := s.port.server.dial(ctx, "udp", address)
 	if err != nil {
 		return nil, err
 	}
-	return conn.(*net.UDPConn), nil
+	return s.port.server.poller.adopt(conn.(*net.UDPConn))
 }
 
-// checkLoop returns an error if datagrams written to the backend socket conn would arrive at the same stream again.
-func (s *session) checkLoop(conn *net.UDPConn) error {
-	if s.conn.LoopsBack(s.local, conn.RemoteAddr().(*net.UDPAddr).AddrPort()) {
+// checkLoop returns an error if datagrams written to a backend socket would arrive at the same stream again.
+func (s *session) checkLoop(socket *socket) error {
+	if s.conn.LoopsBack(s.local, socket.remote) {
 		return proxy.ErrStreamLoop
 	}
 	return nil
@@ -198,7 +266,7 @@ func (s *session) withHeader(datagram []byte) []byte {
 func (s *session) finish(r result) {
 	o := stats.Outcome{Status: r.status, Kind: r.kind, Duration: -1}
 	s.conn.Finish(&s.exchange, o) // omit the byte counts, which were added to the stream's counters for each datagram
-	o.BytesIn, o.BytesOut = s.bytesIn, s.bytesOut.Load()
+	o.BytesIn, o.BytesOut = s.bytesIn, s.bytesOut
 	s.proxy.Stats().Total().Record(o)
 	recorder := s.proxy.Recorder()
 	if recorder.Ignores(0, r.kind, 0) {
@@ -208,7 +276,7 @@ func (s *session) finish(r result) {
 		Start: s.start, Duration: time.Since(s.start), Client: s.conn.Client, Proto: "UDP", Stream: s.spec.ID, Pool: s.exchange.Group.Pool,
 		Result: r.kind, Reason: r.reason, Attempts: s.exchange.Attempts(), BytesIn: o.BytesIn, BytesOut: o.BytesOut, FallbackFrom: s.exchange.FallbackFrom(),
 	}
-	if s.attempt.Upstream != nil && s.spec.Responses != 0 {
+	if s.attempt.Upstream != nil && !s.oneWay() {
 		e.Backend, e.Address = s.attempt.Upstream.ID(), s.backendAddress()
 	}
 	recorder.Record(&e, s.err)

@@ -126,7 +126,12 @@ func (l *lab) stream(id, members string) {
 // unless the datagram starts with "quiet". It sends two responses to "twice".
 func (l *lab) backend(id, pool string) *net.UDPConn {
 	l.t.Helper()
-	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(freeAddr(l.t)))
+	return l.backendAt(id, pool, freeAddr(l.t))
+}
+
+func (l *lab) backendAt(id, pool string, addr netip.AddrPort) *net.UDPConn {
+	l.t.Helper()
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(addr))
 	l.check(err)
 	l.t.Cleanup(func() { conn.Close() })
 	go func() {

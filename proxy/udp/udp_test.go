@@ -5,7 +5,10 @@ package udp
 import (
 	"encoding/binary"
 	"net"
+	"net/netip"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/lbnode/lbnode/internal/listen"
@@ -164,6 +167,67 @@ func TestSession_drainAndCutOff(t *testing.T) {
 	equal(t, "backend after CutOff", c.ask("hello"), "b")
 }
 
+// waitInQueue fills the only connection slot of backend a, and returns a second client whose session is in the pool's
+// queue with the datagrams "", "1" and "2".
+func waitInQueue(t *testing.T) client {
+	l := newLab(t, `,"max_connections":1,"queue":{"size":1,"timeout":"1m"}`, "")
+	l.backend("a", "p")
+	first, second := l.client(), l.client()
+	first.ask("hello")
+	for _, datagram := range []string{"", "1", "2"} {
+		second.send(datagram)
+	}
+	first.ask("not blocked") // the port is read in order, so the second client's datagrams have now been queued
+	return second
+}
+
+func TestSession_waitsInTheQueue(t *testing.T) {
+	c := waitInQueue(t)
+	c.server.CutOff("a")
+	equal(t, "responses", c.read()+","+c.read()+","+c.read(), "a ,a 1,a 2")
+}
+
+func TestServer_closePortEndsWaitingSessions(t *testing.T) {
+	c := waitInQueue(t)
+	c.server.ClosePort(c.socket())
+	c.server.Shutdown(t.Context())
+	equal(t, "ended sessions", len(c.entries), 2)
+	equal(t, "in-flight count", c.proxy.Set().InFlight("a"), 0)
+	equal(t, "room for sessions", c.room.Load(), 1000)
+}
+
+func TestSession_hostName(t *testing.T) {
+	for name, members := range map[string]string{"two-way": "", "one-way": `,"responses":0`} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, "", members)
+			port := freeAddr(t).Port()
+			l.backendAt("a", "p", netip.AddrPortFrom(netip.IPv4Unspecified(), port)) // localhost may resolve to IPv4 or IPv6
+			l.put(state.KindBackend, `{"id":"a","pool":"p","address":"localhost:%d"}`, port)
+			c := l.client()
+			for i := range 20 {
+				c.send(strconv.Itoa(i))
+			}
+			for i := range 20 {
+				equal(t, "datagram", next(t, l.received), "a "+strconv.Itoa(i))
+				if members == "" {
+					equal(t, "response", c.read(), "a "+strconv.Itoa(i))
+				}
+			}
+		})
+	}
+}
+
+func TestSession_ipv6Backend(t *testing.T) {
+	probe, err := net.ListenPacket("udp", "[::1]:0")
+	if err != nil {
+		t.Skip("IPv6 is not available:", err)
+	}
+	probe.Close()
+	l := newLab(t, "", "")
+	l.backendAt("a", "p", netip.AddrPortFrom(netip.IPv6Loopback(), freeAddr(t).Port()))
+	l.client().ask("hello")
+}
+
 func TestSession_proxyHeader(t *testing.T) {
 	l := newLab(t, `,"proxy_protocol":"v2"`, "")
 	l.backend("a", "p")
@@ -248,4 +312,28 @@ func TestServer_handsOverItsPorts(t *testing.T) {
 	c.send("waiting")
 	l.start(given)
 	equal(t, "response", c.read(), "a waiting")
+}
+
+// Responses, idle timers, the pool's queue, CutOff and Shutdown all end sessions from different goroutines. Each
+// session must be released exactly once.
+func TestServer_endsSessionsConcurrently(t *testing.T) {
+	l := newLab(t, `,"max_connections":2,"queue":{"size":2}`, `,"responses":1,"timeouts":{"idle":"100ms"}`)
+	l.backend("a", "p")
+	var senders sync.WaitGroup
+	for range 6 {
+		c := l.client()
+		senders.Go(func() {
+			for i := range 100 {
+				if _, err := c.conn.Write([]byte([]string{"query", "query", "quiet"}[i%3])); err != nil {
+					t.Error(err)
+				}
+				l.server.CutOff("a")
+			}
+		})
+	}
+	senders.Wait()
+	next(t, l.received)
+	l.server.Shutdown(t.Context())
+	equal(t, "in-flight count", l.proxy.Set().InFlight("a"), 0)
+	equal(t, "room for sessions", l.room.Load(), 1000)
 }
