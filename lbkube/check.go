@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/lbnode/lbnode/lbkube/controller"
 	"github.com/lbnode/lbnode/lbkube/translate"
@@ -38,12 +36,14 @@ func (p process) check(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		if err := controller.List(ctx, cfg, &objects, "Ingress", "Service", "Secret"); err != nil {
+		if err := controller.List(ctx, cfg, &objects, "IngressClass", "Ingress", "Service", "Secret"); err != nil {
 			return err
 		}
 	}
 	reports := translate.CheckIngresses(&objects, *class)
-	slices.SortFunc(reports, func(a, b translate.Report) int { return cmp.Compare(a.Ingress.String(), b.Ingress.String()) })
+	if len(reports) == 0 && *class != "" {
+		return usagef("no Ingress has the class %q; check the name, or omit --class", *class)
+	}
 	blocked, partial := 0, 0
 	for _, r := range reports {
 		switch {

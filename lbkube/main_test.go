@@ -19,6 +19,10 @@ items:
   kind: Ingress
   metadata: {namespace: a, name: root, annotations: {nginx.ingress.kubernetes.io/app-root: /x}}
   spec: {ingressClassName: nginx}
+- {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: a, name: classless}}
+- apiVersion: networking.k8s.io/v1
+  kind: IngressClass
+  metadata: {name: nginx, annotations: {ingressclass.kubernetes.io/is-default-class: "true"}}
 `
 	for _, tc := range []struct {
 		args, variable string
@@ -26,7 +30,8 @@ items:
 		want           string
 	}{
 		{args: "check -", code: exitFailed, want: "Ingress a/snippet would not be served:\n  error: the annotation server-snippet"},
-		{args: "check --class nginx -", want: "warning: the annotation app-root is ignored\nIngresses checked: 1."},
+		{args: "check --class nginx -", want: "warning: the annotation app-root is ignored\nIngresses checked: 2."},
+		{args: "check --class ngnix -", code: exitUsage, want: `no Ingress has the class "ngnix"`},
 		{args: "check absent.yaml", code: exitUsage, want: "read absent.yaml"},
 		{args: "--help", want: "--default-load-balancer"},
 		{args: "", code: exitUsage, want: "--api is required"},

@@ -24,7 +24,7 @@ rules:
     resources: [ingresses, ingressclasses]
     verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants]
+    resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes, referencegrants, backendtlspolicies]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [services/status]

@@ -65,6 +65,7 @@ type Controller struct {
 	resources map[string]*resource // keyed by kind
 	sink      groupSink
 	statuses  *statusWriter
+	closer    closer
 	ready     atomic.Bool
 	limits    atomic.Pointer[translate.Limits]
 	wake      chan struct{}
@@ -97,9 +98,16 @@ func New(cfg Config) (*Controller, error) {
 	c.statuses = newStatusWriter(byKind, c.groupState, cfg.Logger)
 	c.sink = sourcesync.New(sourcesync.Config{
 		Client: cfg.Cluster, Source: cfg.Translate.Source, Writer: "lbkube", Holder: cfg.Holder, Logger: cfg.Logger,
-		OnStatus: func(name string, _ sourcesync.Status) { c.statuses.groupChanged(name) }, OnLease: c.statuses.setActive,
+		OnStatus: c.groupChanged, OnLease: c.statuses.setActive,
 	})
 	return c, nil
+}
+
+func (c *Controller) groupChanged(name string, st sourcesync.Status) {
+	c.statuses.groupChanged(name)
+	if st.Err != nil || c.closer.isClosing(name) {
+		signal(c.wake)
+	}
 }
 
 // Ready reports whether the controller has read and translated all objects once.
@@ -219,6 +227,7 @@ func (c *Controller) apply(changes map[translate.Ref]change) {
 		c.setGroups(c.result.Groups, previousGroups)
 		for name := range previousGroups {
 			if c.groups[name] == nil {
+				c.closer.forget(name)
 				removed = append(removed, name)
 			}
 		}
@@ -235,6 +244,7 @@ func (c *Controller) apply(changes map[translate.Ref]change) {
 	} else {
 		c.statuses.refresh(changes)
 	}
+	c.closer.advance(c.sink)
 }
 
 func (c *Controller) setGroups(groups []*translate.Group, previous map[string]*translate.Group) {
@@ -252,6 +262,7 @@ func (c *Controller) setGroup(g, previous *translate.Group) {
 		c.cfg.Logger.Warn("cannot translate an object completely", "group", g.Name, "error", g.Error)
 	}
 	c.sink.Set(g.Name, encode(g))
+	c.closer.track(g)
 }
 
 // setEndpoints translates the given EndpointSlices, and returns the names of the groups that are no longer needed.
@@ -277,6 +288,7 @@ func (c *Controller) replaceAll() {
 	all := make(map[string]sourcesync.Group, len(c.groups)+len(c.endpoints))
 	for _, g := range slices.AppendSeq(slices.Collect(maps.Values(c.groups)), maps.Values(c.endpoints)) {
 		all[g.Name] = encode(g)
+		c.closer.track(g)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

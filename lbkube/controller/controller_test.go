@@ -133,7 +133,7 @@ func TestApply(t *testing.T) {
 	}{
 		{
 			name: "first list", put: class + serviceManifest("x") + serviceManifest("z") + sliceManifest("x", "10.0.0.1") + sliceManifest("z", "10.0.0.2") + ingressManifest(1, "x"),
-			want: "set service:a:x, set endpoints:a:x-1, set ingress, set ingress:a:i:_, replace 4", retranslates: true,
+			want: "set service:a:x, set endpoints:a:x-1, set ingress, set ingress-https, set ingress:a:i:_, replace 5", retranslates: true,
 		},
 		{name: "changed pod", put: sliceManifest("x", "10.0.0.3"), want: "set endpoints:a:x-1"},
 		{name: "pod of an unused Service", put: sliceManifest("z", "10.0.0.4")},
@@ -183,7 +183,7 @@ func TestRun(t *testing.T) {
 		i := slices.IndexFunc(resources(), func(res *resource) bool { return res.plural == path.Base(r.URL.Path) })
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/sources/k8s"):
-			io.WriteString(w, `{"ports":["80"]}`)
+			io.WriteString(w, `{"addresses":["192.0.2.0/24"],"ports":["80"]}`)
 		case r.Method != http.MethodGet:
 			body, _ := io.ReadAll(r.Body)
 			writes <- r.Method + " " + r.URL.Path + " " + string(body)

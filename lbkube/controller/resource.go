@@ -45,6 +45,7 @@ func resources() []*resource {
 		{group: gatewayv1.GroupName, plural: "tcproutes", sample: &gatewayv1.TCPRoute{}},
 		{group: gatewayv1.GroupName, plural: "udproutes", sample: &gatewayv1.UDPRoute{}},
 		{group: gatewayv1.GroupName, plural: "referencegrants", sample: &gatewayv1.ReferenceGrant{}},
+		{group: gatewayv1.GroupName, plural: "backendtlspolicies", sample: &gatewayv1.BackendTLSPolicy{}},
 	}
 }
 

@@ -28,6 +28,9 @@ const (
 )
 
 func (c *Controller) groupState(name string) translate.GroupState {
+	if c.closer.isClosing(name) {
+		return translate.GroupState{}
+	}
 	st, _ := c.sink.Status(name) // an unknown group has the zero status
 	state := translate.GroupState{Serving: st.Serving, Addresses: st.Group.Addresses}
 	if waiting := slices.Concat(st.Group.Waiting, st.Group.Conflicts); st.Written && len(waiting) > 0 {

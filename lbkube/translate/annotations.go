@@ -21,16 +21,17 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 
 var (
 	// guardAnnotation matches the annotations that may restrict access. An Ingress is not served if one of them is not translated.
-	guardAnnotation = regexp.MustCompile(`snippet|^auth-|whitelist|allowlist|denylist|blacklist|modsecurity|owasp|^satisfy|^proxy-ssl-|^limit-(connections|rps|rpm)|^global-rate-limit`)
+	guardAnnotation = regexp.MustCompile(`(?i)snippet|^auth-|global-auth|whitelist|allowlist|denylist|blacklist|modsecurity|owasp|^satisfy|^proxy-ssl-|^limit-(connections|rps|rpm)|^global-rate-limit`)
 	// tuningAnnotation matches the annotations that tune nginx and have no meaning in lbnode.
 	tuningAnnotation = regexp.MustCompile(`buffer|^proxy-max-temp-file-size$|^proxy-http-version$|^proxy-send-timeout$|^auth-(cache|keepalive)`)
-	// foreignGuard matches the annotations with which other ingress controllers restrict access.
-	foreignGuard = regexp.MustCompile(`^(ingress\.kubernetes\.io|nginx\.(org|com)|haproxy\.org|haproxy-ingress\.github\.io|traefik\.ingress\.kubernetes\.io)/.*(auth|jwt|snippet|(white|allow|deny|black)-?list|middlewares)`)
+	// foreignGuard matches the annotations with which other ingress controllers restrict access, and source ranges with a wrong prefix.
+	foreignGuard = regexp.MustCompile(`^(ingress\.kubernetes\.io|nginx\.(org|com)|haproxy\.org|haproxy-ingress\.github\.io|(traefik|alb)\.ingress\.kubernetes\.io|konghq\.com|k8s\.apisix\.apache\.org)/` +
+		`.*(auth|jwt|snippet|(white|allow|deny|black|block)-?list|middlewares|plugin|policies|inbound-cidrs)|list-source-range$`)
 )
 
 // readAnnotations translates the ingress-nginx annotations of an Ingress, and reports the ones that it cannot translate.
 func (t *translation) readAnnotations(o *networkingv1.Ingress) *ingress {
-	in := &ingress{Ingress: o, Report: Report{Ingress: RefOf(o)}, unread: map[string]string{}}
+	in := &ingress{Ingress: o, Report: Report{Ingress: RefOf(o)}, unread: map[string]string{}, paths: pathsByHost(o.Spec)}
 	for _, key := range slices.Sorted(maps.Keys(o.Annotations)) {
 		if name, ok := strings.CutPrefix(key, nginxPrefix); ok {
 			in.unread[name] = strings.TrimSpace(o.Annotations[key])
@@ -39,7 +40,10 @@ func (t *translation) readAnnotations(o *networkingv1.Ingress) *ingress {
 		}
 	}
 	in.rewriteTarget = in.take("rewrite-target")
-	in.regex = in.flag("use-regex", false) || in.rewriteTarget != ""
+	in.regex = in.flag("use-regex", false)
+	for _, paths := range in.paths {
+		in.regex = in.regex || slices.ContainsFunc(paths, in.rewrites)
+	}
 	in.sslRedirect, in.forceSSL = in.flag("ssl-redirect", true), in.flag("force-ssl-redirect", false)
 	in.passthrough = in.flag("ssl-passthrough", false)
 	if in.canary = in.flag("canary", false); in.canary {
@@ -54,13 +58,14 @@ func (t *translation) readAnnotations(o *networkingv1.Ingress) *ingress {
 	for _, name := range slices.Sorted(maps.Keys(in.unread)) {
 		switch {
 		case tuningAnnotation.MatchString(name):
-		case slices.Contains([]string{"enable-modsecurity=false", "enable-owasp-core-rules=false", "proxy-ssl-verify=off"}, name+"="+in.unread[name]): // the guard is turned off
+		case slices.Contains([]string{"enable-modsecurity=false", "enable-owasp-core-rules=false", "enable-global-auth=false", "proxy-ssl-verify=off"}, name+"="+in.unread[name]): // the guard is turned off
 		case guardAnnotation.MatchString(name) && name != "limit-whitelist": // ignoring an exemption grants no access
 			in.block("the annotation %s may restrict access and is not supported; replace or remove it", name)
 		default:
 			in.warn("the annotation %s is ignored", name)
 		}
 	}
+	in.guarded = len(in.Report.Blockers) > 0 || in.template.Auth != nil || restricts(in.template.Access)
 	return in
 }
 

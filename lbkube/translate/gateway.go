@@ -80,7 +80,7 @@ func (t *translation) addGateway(gw *gatewayv1.Gateway, classFault *fault) {
 		g.rejected = cmp.Or(g.rejected, newFault(gatewayv1.GatewayReasonListenersNotValid, "no listener is valid; see the conditions of the listeners"))
 	}
 
-	group := &Group{Name: g.ref.group(), VIPs: g.vips}
+	group := &Group{Name: g.ref.group(), VIPs: g.vips, restrictive: gw.Spec.TLS != nil && gw.Spec.TLS.Frontend != nil}
 	var problems, groups []string
 	if g.rejected != nil {
 		problems = append(problems, g.rejected.message)

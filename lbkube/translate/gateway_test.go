@@ -236,3 +236,16 @@ func BenchmarkTranslate(b *testing.B) {
 		translate.Translate(config(), objects)
 	}
 }
+
+func TestBackendTLSPolicy(t *testing.T) {
+	policy := func(name, target string) string {
+		return object("BackendTLSPolicy", name, `spec: {targetRefs: [{group: "", kind: Service, `+target+`}]}`)
+	}
+	const refused, served = "... route ...respond:{status:500,...\n!...backend_pool...\nHTTPRoute a/r parent gw ResolvedRefs=False/UnsupportedProtocol", "...backend_pool:a-web-80}"
+	runCases(t, gatewayBase()+object("HTTPRoute", "a/r", `spec: {parentRefs: [{name: gw}], rules: [{`+toWeb+`}]}`), []testCase{
+		{name: "Service", manifests: policy("a/p", "name: web"), want: refused},
+		{name: "port", manifests: policy("a/p", "name: web, sectionName: web"), want: refused},
+		{name: "another port", manifests: policy("a/p", "name: web, sectionName: dns"), want: served},
+		{name: "another namespace", manifests: policy("b/p", "name: web"), want: served},
+	})
+}

@@ -1,11 +1,13 @@
 package translate
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -24,6 +26,31 @@ type Group struct {
 	Streams      []api.StreamInput
 	// Error describes the parts of the Kubernetes object that could not be translated.
 	Error string
+
+	unguarded bool // whether the group belongs to an Ingress without access rules
+	// restrictive reports whether the group may deny requests that its previous form allowed.
+	restrictive bool
+	// shields reports whether another route could serve the group's requests without access rules if the group were empty.
+	shields bool
+}
+
+// Fallbacks returns the forms to try, in order, if the cluster rejects the group. They serve no traffic. The result is
+// empty if the group's previous form may stay in effect.
+func (g *Group) Fallbacks() []*Group {
+	if !g.restrictive {
+		return nil
+	}
+	closed := &Group{Name: g.Name}
+	for _, vip := range g.VIPs {
+		closed.VIPs = append(closed.VIPs, api.VIPInput{ID: vip.ID}) // a virtual IP without an address keeps the current address
+	}
+	for _, r := range g.Routes {
+		closed.Routes = append(closed.Routes, errorRoute(r, http.StatusServiceUnavailable))
+	}
+	if g.shields {
+		return []*Group{closed}
+	}
+	return []*Group{closed, {Name: g.Name}}
 }
 
 // Encode returns the group's objects in the form that the admin API accepts.
@@ -61,7 +88,9 @@ func validate[T api.RouteInput | api.PoolInput | api.BackendInput](in T, kind st
 	return nil
 }
 
-func validateRoute(in api.RouteInput) error { return validate(in, state.KindRoute) }
+func validateRoute(in api.RouteInput) error {
+	return cmp.Or(validate(in, state.KindRoute), checkExpressions(in))
+}
 
 // Limits on the length of names in the cluster.
 const (

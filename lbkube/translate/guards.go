@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,6 +39,11 @@ func (in *ingress) readAccess() {
 	if in.unread["satisfy"] == "all" {
 		in.take("satisfy")
 	}
+}
+
+// restricts reports whether an access list rejects any client. The Ingresses of cert-manager allow all addresses.
+func restricts(a *api.AccessInput) bool {
+	return a != nil && (a.Deny != nil || !slices.Contains(a.Allow, "0.0.0.0/0") || !slices.Contains(a.Allow, "::/0"))
 }
 
 func (t *translation) readAuth(in *ingress) {
@@ -108,13 +114,21 @@ func (t *translation) forwardAuth(in *ingress) *api.ForwardAuthInput {
 		}
 		return auth
 	}
+	if !t.cfg.allowsBackend(u.Hostname()) { // otherwise, the author of an Ingress could make the nodes request any URL
+		in.block("auth-url: %s is not among the backend addresses of the lbnode source %q; use NAME.NAMESPACE.svc, or add the host to the source", u.Hostname(), t.cfg.Source)
+	}
+	in.authHost = u.Hostname()
 	origin := u.Scheme + "://" + u.Host
 	auth.Pool = t.cfg.id("k8s-auth-"+u.Hostname(), origin)
 	backend := api.BackendInput{ID: auth.Pool, Pool: auth.Pool, Address: origin}
 	if err := validate(backend, state.KindBackend); err != nil {
 		in.block("auth-url: %s", err)
 	}
-	in.authService = Group{Pools: []api.PoolInput{{ID: auth.Pool, Initial: "up", Health: &api.HealthCheckInput{Type: "none"}}}, Backends: []api.BackendInput{backend}}
+	// The backend has its own group. If the cluster rejects its address, the routes still take effect and deny requests.
+	in.authService = &Group{
+		Name:  groupName("auth", auth.Pool),
+		Pools: []api.PoolInput{{ID: auth.Pool, Initial: "up", Health: &api.HealthCheckInput{Type: "none"}}}, Backends: []api.BackendInput{backend},
+	}
 	return auth
 }
 

@@ -18,6 +18,8 @@ func ingress(name, path string, annotations ...string) string {
 		`spec: {ingressClassName: lb, rules: [{host: a.test, http: {paths: [{path: '`+path+`', pathType: Prefix, backend: {service: {name: web, port: {name: web}}}}]}}]}`)
 }
 
+var office = []string{"whitelist-source-range", "10.0.0.0/8"}
+
 func ingressBase() string {
 	return object("IngressClass", "lb", `spec: {controller: lbnode.io/lbkube}`) + service("a/web") + service("auth/sso") +
 		object("Secret", "a/users", `stringData: {auth: "# users\nann:$2y$05$`+strings.Repeat(".", 53)+`\n"}`) +
@@ -32,7 +34,7 @@ func TestIngress(t *testing.T) {
 	fallback := object("Ingress", "a/i", `spec: {defaultBackend: {service: {name: web, port: {number: 80}}}}`)
 	runCases(t, ingressBase(), []testCase{
 		{name: "plain", manifests: with("proxy-buffer-size", "8k"), want: `
-			ingress listener {address:vip:k8s-ingress-address,port:443,protocol:https}
+			ingress-https listener {address:vip:k8s-ingress-address,port:443,protocol:https}
 			ingress:a:i:a.test route {match:{host:a.test,path:/},listeners:[k8s-ingress-http,k8s-ingress-https],backend_pool:a-web-80}
 			Ingress a/i address 192.0.2.1
 			!... event ...`},
@@ -43,6 +45,10 @@ func TestIngress(t *testing.T) {
 		{name: "TLS", manifests: secure(with()), want: "secret:a:cert certificate ...\n...backend_pool:a-web-80,redirect:{status:308,scheme:https}}"},
 		{name: "TLS without a redirect", manifests: secure(with("ssl-redirect", "false")), want: "!...redirect...\n... route ..."},
 		{name: "rewrite", manifests: ingress("a/i", "/x(/|$)(.*)", "rewrite-target", "/$2a$3"), want: `...path:(?is:/x(/|$)(.*))(.*),path_type:regex},...replacement:/${2}a,...`},
+		{name: "rewrite to the same path", manifests: with("rewrite-target", "/"), want: "... route {match:{host:a.test,path:/},...\n!...rewrite..."},
+		{name: "TLS of another Ingress", manifests: secure(with()) + ingress("a/j", "/j"), want: "ingress:a:j:a.test route ...redirect:{status:308,..."},
+		{name: "TLS without hosts", manifests: strings.Replace(secure(with()), "hosts: [a.test], ", "", 1), want: "...redirect:{status:308,..."},
+		{name: "ACME challenge", manifests: secure(ingress("a/i", "/.well-known/acme-challenge/x")), want: "!...redirect...\n... route ..."},
 		{name: "limits", manifests: with("proxy-body-size", "8M", "limit-rps", "2", "proxy-read-timeout", "90"), want: `
 			... timeouts:{idle:1m30s,upgraded_idle:1m30s},rate_limit:{requests_per_second:2,burst:10,per:client_ip,status:503},max_body:8388608}`},
 		{name: "backend settings", manifests: with("backend-protocol", "GRPCS", "affinity", "cookie", "session-cookie-max-age", "60"), want: `
@@ -55,7 +61,8 @@ func TestIngress(t *testing.T) {
 		{name: "forward auth", manifests: with("auth-url", "http://sso.auth.svc.cluster.local/check", "auth-signin", "https://$host/start?rd=$escaped_request_uri", "auth-response-headers", "X-User"), want: `
 			... auth:{forward:{pool:auth-sso-80,path:/check,copy_headers:[X-User],sign_in_url:/start?rd={url}}}}`},
 		{name: "external forward auth", manifests: with("auth-url", "https://sso.test/check", "auth-signin", "https://sso.test/start"), want: `
-			ingress:a:i:a.test backend {address:https://sso.test,pool:k8s-auth-sso.test}
+			auth:k8s-auth-sso.test... backend {address:https://sso.test,pool:k8s-auth-sso.test}
+			!ingress:... backend ...
 			... sign_in_url:https://sso.test/start?rd={url}}}}`},
 		{name: "passthrough", manifests: with("ssl-passthrough", "true", "allowlist-source-range", "10.0.0.0/8"), want: `
 			... stream {address:vip:k8s-ingress-address,port:443,sni:[a.test],backend_pool:a-web-80,access:{allow:[10.0.0.0/8]}}`},
@@ -70,8 +77,15 @@ func TestIngress_failsClosed(t *testing.T) {
 		ingress:a:i:a.test route {match:{host:a.test,...respond:{status:503,...
 		!...backend_pool...
 		Ingress a/i event the Ingress is not served: ...`
+	podsOnly := func(c *translate.Config) { c.Limits.Backends = []string{"10.244.0.0/16"} }
 	cases := []testCase{
-		{name: "invalid regex", manifests: ingress("a/i", "/admin(?!/public)", "use-regex", "true"), want: want + "\n...path:(?is:/admin)(.*),..."},
+		{name: "invalid regex", manifests: ingress("a/i", "/admin(?!/public)", "use-regex", "true"), want: want + "\n...path:(?is:/admin)(.*)..."},
+		{name: "oversized regex", manifests: ingress("a/i", "/a{1,1000}b{1,1000}", "use-regex", "true"), want: want + "\n!... route ...1000..."},
+		{name: "pattern without use-regex", manifests: ingress("a/i", "/admin/.*", office...), want: want},
+		{name: "no prefix", manifests: strings.Replace(ingress("a/i", "/", office...), "nginx.ingress.kubernetes.io/", "", 1), want: want},
+		{name: "unlisted auth host", manifests: ingress("a/i", "/", "auth-url", "https://sso.test/"), configure: podsOnly, want: want + "\n!auth:..."},
+		{name: "unlisted auth address", manifests: ingress("a/i", "/", "auth-url", "http://192.0.2.1/"), configure: podsOnly, want: want + "\n!auth:..."},
+		{name: "Kong", manifests: strings.Replace(ingress("a/i", "/", "plugins", "key-auth"), "nginx.ingress.kubernetes.io", "konghq.com", 1), want: want},
 		{name: "another controller", manifests: strings.Replace(ingress("a/i", "/", "router.middlewares", "login"), "nginx.", "traefik.", 1), want: want},
 	}
 	for _, annotations := range [][]string{
@@ -92,6 +106,7 @@ func TestIngress_failsClosed(t *testing.T) {
 		{"auth-url", "http://gone.auth.svc/check"},
 		{"auth-url", "https://sso.test/", "auth-method", "POST"},
 		{"proxy-ssl-verify", "on"},
+		{"enable-global-auth", "true"},
 		{"proxy-body-size", "big"},
 		{"rewrite-target", "/$uri"},
 	} {
@@ -100,21 +115,61 @@ func TestIngress_failsClosed(t *testing.T) {
 	runCases(t, ingressBase(), cases)
 }
 
-// TestIngress_regexDoesNotShadowPrefix checks that a catch-all regex does not take the requests for a guarded prefix.
-// Among regex routes, lbnode prefers the longest expression.
-func TestIngress_regexDoesNotShadowPrefix(t *testing.T) {
-	r := translate.Translate(config(), load(t, ingressBase()+ingress("a/all", "/(.*)", "use-regex", "true")+ingress("a/admin", "/admin/", "whitelist-source-range", "10.0.0.0/8")))
-	for path, want := range map[string]string{"/admin": "admin", "/admin/x": "admin", "/administer": "all", "/ADMIN": "all", "/": "all"} {
-		got, longest := "", 0
-		for _, g := range r.Groups {
-			for _, route := range g.Routes {
-				if m := route.Match; m.PathType == "regex" && len(m.Path) > longest && regexp.MustCompile("^(?:"+m.Path+")$").MatchString(path) {
-					got, longest = strings.Split(g.Name, ":")[2], len(m.Path)
+func TestIngress_sharedHost(t *testing.T) {
+	secure := func(namespace, manifest string) string {
+		return tlsSecret(t, namespace+"/cert") + strings.Replace(manifest, "spec: {", "spec: {tls: [{secretName: cert}], ", 1)
+	}
+	const noStream = "!... stream ...\n"
+	runCases(t, ingressBase()+service("b/web"), []testCase{
+		{name: "same path", manifests: ingress("a/i", "/x") + ingress("b/i", "/x/", office...), want: "Ingress b/i event the older Ingress a/i also has the path ...\n!Ingress a/i event ..."},
+		{name: "passthrough takes a host", manifests: ingress("a/i", "/") + ingress("b/i", "/x", "ssl-passthrough", "true"), want: noStream + "Ingress b/i event ...would take a.test from the older Ingress a/i..."},
+		{name: "passthrough skips a guard", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("a/j", "/admin", office...), want: noStream + "Ingress a/i event ...access rules of Ingress a/j..."},
+		{name: "passthrough keeps its host", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("b/i", "/admin", office...), want: "ingress:a:i:a.test stream ..."},
+		{name: "passthrough and cert-manager", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("a/j", "/x", "whitelist-source-range", "0.0.0.0/0,::/0"), want: "ingress:a:i:a.test stream ..."},
+		{name: "second certificate", manifests: secure("a", ingress("a/i", "/")) + secure("b", ingress("b/i", "/x")), want: "secret:a:cert ...\n!secret:b:cert ...\nIngress b/i event Secret b/cert is not used..."},
+		{name: "certificate for another host", manifests: secure("b", strings.Replace(ingress("b/i", "/"), "a.test", "b.test", 1)), want: "!secret:...\n... route ..."},
+		// If the root became a regex before /admin did, it would briefly take the requests for /admin.
+		{name: "root stays a prefix", manifests: ingress("a/i", "/") + ingress("a/j", "/x.*", "use-regex", "true"), want: "ingress:a:i:a.test route {match:{host:a.test,path:/},..."},
+	})
+}
+
+// TestIngress_guardCoversPath checks that an open catch-all Ingress does not take the requests for a guarded path.
+func TestIngress_guardCoversPath(t *testing.T) {
+	guard := func(path, pathType string, annotations ...string) string {
+		return strings.Replace(ingress("a/guard", path, append(annotations, office...)...), "Prefix", pathType, 1)
+	}
+	for _, tc := range []struct{ guard, guarded, open string }{
+		{guard("/admin/", "Prefix"), "/admin /admin/x", "/administer /ADMIN /"},
+		{guard("/admin", "ImplementationSpecific"), "/admin /admin/x /admin.php", "/adm /"},
+		{guard("/admin/*", "ImplementationSpecific"), "/admin/x", "/"},
+		{guard("/admin.*", "Exact", "use-regex", "true"), "/admin/x", "/"},
+		{guard("/a(?!/public)", "Prefix", "use-regex", "true"), "/a/x", "/"},
+		{guard("/admins?(/|$)(?!x)", "Prefix", "use-regex", "true"), "/admin /admins/", "/"},
+		{guard("/admin(?!x)|/debug", "Prefix", "use-regex", "true"), "/admin /debug", ""},
+	} {
+		r := translate.Translate(config(), load(t, ingressBase()+ingress("a/all", "/(.*)", "use-regex", "true")+tc.guard))
+		if got := r.Groups[len(r.Groups)-1].Name; got != "ingress:a:all:a.test" {
+			t.Errorf("the last group is %s, want the open Ingress", got)
+		}
+		for want, paths := range map[string]string{"guard": tc.guarded, "all": tc.open} {
+			for path := range strings.FieldsSeq(paths) {
+				if got := ingressFor(r, path); got != want {
+					t.Errorf("%s goes to Ingress %q, want %q, with:\n%s", path, got, want, tc.guard)
 				}
 			}
 		}
-		if got != want {
-			t.Errorf("%s goes to Ingress %q, want %q", path, got, want)
+	}
+}
+
+// ingressFor returns the name of the Ingress with the longest regex that matches a path, which is lbnode's choice.
+func ingressFor(r *translate.Result, path string) (name string) {
+	longest := 0
+	for _, g := range r.Groups {
+		for _, route := range g.Routes {
+			if m := route.Match; m.PathType == "regex" && len(m.Path) > longest && regexp.MustCompile("^(?:"+m.Path+")$").MatchString(path) {
+				name, longest = strings.Split(g.Name, ":")[2], len(m.Path)
+			}
 		}
 	}
+	return name
 }

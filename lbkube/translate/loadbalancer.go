@@ -13,6 +13,8 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
+const proxyProtocolAnnotation = "lbnode.io/proxy-protocol"
+
 // serviceAnnotation returns the value of a Service annotation, under lbkube's name or one of MetalLB's names.
 func serviceAnnotation(svc *corev1.Service, name, metalLB string) string {
 	a := svc.Annotations
@@ -39,19 +41,12 @@ func parseRanges(entries []string) ([]string, error) {
 	return out, nil
 }
 
-func familyOf(ip netip.Addr) corev1.IPFamily {
-	if ip.Is4() {
-		return corev1.IPv4Protocol
-	}
-	return corev1.IPv6Protocol
-}
-
 // loadBalancer is a Service of type LoadBalancer that lbkube serves.
 type loadBalancer struct {
 	*corev1.Service
-	vips      []string // the ID of the virtual IP for each of the families
-	families  []corev1.IPFamily
-	requested map[corev1.IPFamily]string
+	key       string     // the sharing key, if any
+	addresses []*address // one for each IP family
+	problems  []string
 	invalid   error // why the Service cannot be served at all
 }
 
@@ -63,71 +58,51 @@ func (t *translation) addLoadBalancers() {
 			services = append(services, t.newLoadBalancer(svc))
 		}
 	}
-	// Services that share a virtual IP must declare the same address for it. A requested address takes precedence over
-	// the address in a Service's status, which may come from the previous load balancer.
-	addresses := map[string]string{}
-	for _, lb := range services {
-		for i, family := range lb.families {
-			addresses[lb.vips[i]] = cmp.Or(addresses[lb.vips[i]], lb.requested[family])
-		}
-	}
-	for _, lb := range services {
-		for _, in := range lb.Status.LoadBalancer.Ingress {
-			if ip, err := netip.ParseAddr(in.IP); err == nil && slices.Contains(lb.families, familyOf(ip)) {
-				id := lb.vips[slices.Index(lb.families, familyOf(ip))]
-				addresses[id] = cmp.Or(addresses[id], ip.String())
+	t.assignAddresses(services)
+	// A Service that joins a shared address must not take a port from the Services that already have the address.
+	for _, joining := range []bool{false, true} {
+		for _, lb := range services {
+			if slices.ContainsFunc(lb.addresses, func(a *address) bool { return !a.settled() }) == joining {
+				t.addLoadBalancer(lb)
 			}
 		}
 	}
-	for _, lb := range services {
-		t.addLoadBalancer(lb, addresses)
-	}
 }
 
-func (t *translation) newLoadBalancer(svc *corev1.Service) *loadBalancer {
-	lb := &loadBalancer{Service: svc, families: svc.Spec.IPFamilies, requested: map[corev1.IPFamily]string{}}
-	if len(lb.families) == 0 {
-		lb.families = []corev1.IPFamily{corev1.IPv4Protocol}
-	}
-	for _, text := range splitList(cmp.Or(serviceAnnotation(svc, "addresses", "loadBalancerIPs"), svc.Spec.LoadBalancerIP)) {
-		if ip, err := netip.ParseAddr(text); err == nil && slices.Contains(lb.families, familyOf(ip)) {
-			lb.requested[familyOf(ip)] = ip.String()
-		} else {
-			lb.invalid = fmt.Errorf("the requested address %q is not an IP address in one of the Service's ipFamilies", text)
-		}
-	}
-	key := serviceAnnotation(svc, "share-address", "allow-shared-ip")
-	for _, family := range lb.families {
-		id := t.cfg.objectID(RefOf(svc), string(family))
-		if key != "" {
-			id = t.cfg.id("shared-"+key, key, string(family))
-		}
-		lb.vips = append(lb.vips, id)
-	}
-	return lb
-}
-
-func (t *translation) addLoadBalancer(lb *loadBalancer, addresses map[string]string) {
+func (t *translation) addLoadBalancer(lb *loadBalancer) {
 	g := &Group{Name: groupName("loadbalancer", lb.Namespace, lb.Name)}
-	for i, id := range lb.vips {
-		family := lb.families[i]
-		if want := lb.requested[family]; want != "" && want != addresses[id] {
-			lb.invalid = fmt.Errorf("an older Service with the same sharing key has the address %s; request that address or change the key", addresses[id])
+	problems := t.addServiceStreams(lb, g)
+	for _, a := range lb.addresses {
+		if !a.borrowed && (lb.invalid == nil || a.settled()) {
+			g.VIPs = append(g.VIPs, api.VIPInput{ID: a.vip, Address: cmp.Or(a.ip, strings.ToLower(string(a.family)))})
 		}
-		g.VIPs = append(g.VIPs, api.VIPInput{ID: id, Address: cmp.Or(addresses[id], strings.ToLower(string(family)))})
 	}
-	g.Error = summarize(t.addServiceStreams(lb, g))
+	problems = append(problems, lb.problems...)
+	g.Error = summarize(problems)
+	g.restrictive = slices.ContainsFunc(g.Streams, func(s api.StreamInput) bool { return s.Access != nil }) || lb.invalid != nil
 	t.Groups = append(t.Groups, g)
 	t.setStatus(lb.Service, []string{g.Name}, func(o Object, states States) {
 		if s := states(g.Name); s.Serving && len(g.Streams) > 0 {
 			status := &o.(*corev1.Service).Status.LoadBalancer
 			status.Ingress = nil
-			for _, id := range lb.vips {
+			for _, a := range lb.addresses {
 				// With the default mode, kube-proxy on the node that holds the address would intercept the traffic.
-				status.Ingress = append(status.Ingress, corev1.LoadBalancerIngress{IP: s.Addresses[id], IPMode: new(corev1.LoadBalancerIPModeProxy)})
+				status.Ingress = append(status.Ingress, corev1.LoadBalancerIngress{IP: cmp.Or(a.ip, s.Addresses[a.vip]), IPMode: new(corev1.LoadBalancerIPModeProxy)})
 			}
 		}
-	}).Warning = g.Error
+	}).Warning = summarize(append(problems, lb.ignoredSettings()...))
+}
+
+// ignoredSettings describes the settings of a Service that have a different effect with MetalLB.
+func (lb *loadBalancer) ignoredSettings() (warnings []string) {
+	if lb.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal && lb.Annotations[proxyProtocolAnnotation] == "" {
+		warnings = append(warnings, "externalTrafficPolicy Local does not preserve client addresses, so the pods see an lbnode node; if they check addresses, set the annotation "+proxyProtocolAnnotation)
+	}
+	pool := cmp.Or(lb.Annotations["metallb.io/address-pool"], lb.Annotations["metallb.universe.tf/address-pool"])
+	if pool != "" && slices.ContainsFunc(lb.addresses, func(a *address) bool { return a.requested == "" }) {
+		warnings = append(warnings, "MetalLB's address-pool is ignored; to choose the address, set the annotation lbnode.io/addresses")
+	}
+	return warnings
 }
 
 // addServiceStreams adds a stream to g for each port and address of a Service, and returns the problems it finds.
@@ -142,7 +117,7 @@ func (t *translation) addServiceStreams(lb *loadBalancer, g *Group) (problems []
 	} else if allow != nil {
 		template.Access = &api.AccessInput{Allow: allow}
 	}
-	proxyProtocol := lb.Annotations["lbnode.io/proxy-protocol"]
+	proxyProtocol := lb.Annotations[proxyProtocolAnnotation]
 	if !slices.Contains([]string{"", "v1", "v2"}, proxyProtocol) {
 		lb.invalid = fmt.Errorf("the annotation lbnode.io/proxy-protocol must be v1 or v2, got %q", proxyProtocol)
 	}
@@ -172,12 +147,15 @@ func (t *translation) addServiceStreams(lb *loadBalancer, g *Group) (problems []
 			problems = appendNew(problems, f.message)
 			continue
 		}
-		for i, vip := range lb.vips {
-			if holder, ok := t.claim(vip+"/"+s.Protocol+"/"+number, ref); !ok {
+		for _, a := range lb.addresses {
+			if holder, ok := t.claim(a.vip+"/"+s.Protocol+"/"+number, ref); !ok {
 				problems = appendNew(problems, fmt.Sprintf("%s already uses port %s on the shared address; change the port or the sharing key", holder, number))
 				continue
 			}
-			s.ID, s.Address = t.cfg.objectID(ref, s.Protocol, number, string(lb.families[i])), "vip:"+vip
+			s.ID, s.Address = t.cfg.objectID(ref, s.Protocol, number, string(a.family)), "vip:"+a.vip
+			if a.borrowed {
+				s.Address = a.ip
+			}
 			g.Streams = append(g.Streams, s)
 		}
 	}

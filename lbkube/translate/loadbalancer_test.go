@@ -1,6 +1,7 @@
 package translate_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/lbkube/translate"
@@ -15,6 +16,7 @@ func TestLoadBalancer(t *testing.T) {
 	classless := object("Service", "a/s", `spec: {type: LoadBalancer, `+port+`}`)
 	const adopted = "status: {loadBalancer: {ingress: [{ip: 192.0.2.7}]}}\n"
 	const shared = `, annotations: {metallb.universe.tf/allow-shared-ip: k}`
+	onlyIPv4 := func(c *translate.Config) { c.Limits.Addresses = []string{"192.0.2.1-192.0.2.9"} }
 	runCases(t, "", []testCase{
 		{name: "ports", manifests: loadBalancer("a/s", `sessionAffinity: ClientIP, ports: [{port: 53}, {port: 53, protocol: UDP}, {port: 9, protocol: SCTP}]`), want: `
 			loadbalancer:a:s vip {address:ipv4}
@@ -32,9 +34,34 @@ func TestLoadBalancer(t *testing.T) {
 		{name: "request beats adoption", manifests: loadBalancer("a/s", `loadBalancerIP: 192.0.2.8, `+port) + adopted, want: `... vip {address:192.0.2.8}`},
 		{name: "sharing", manifests: loadBalancer("a/s"+shared, port) + loadBalancer("a/t"+shared, `ports: [{port: 80}, {port: 81}]`) + adopted, want: `
 			loadbalancer:a:s vip {address:192.0.2.7}
-			loadbalancer:a:t stream {protocol:tcp,address:vip:shared-k,port:81,...
-			!loadbalancer:a:t stream ...port:80,...
-			Service a/t event Service a/s already uses port 80...`},
+			loadbalancer:a:t stream {protocol:tcp,address:vip:shared-k,port:80,...
+			!loadbalancer:a:s stream ...
+			Service a/s event Service a/t already uses port 80...`},
+		{name: "one key with two addresses", manifests: loadBalancer("a/s"+shared, port) + adopted + loadBalancer("a/t"+shared, port) + strings.Replace(adopted, ".7", ".8", 1) +
+			loadBalancer("a/u"+shared, `loadBalancerIP: 192.0.2.9, `+port), want: `
+			Service a/s address 192.0.2.7 Proxy
+			Service a/t address 192.0.2.8 Proxy
+			Service a/u address 192.0.2.9 Proxy
+			!... event ...`},
+		{name: "changed key", manifests: loadBalancer("a/s"+shared, port) + adopted + loadBalancer("a/t", `ports: [{port: 81}]`) + adopted, want: `
+			loadbalancer:a:s vip {address:192.0.2.7}
+			!loadbalancer:a:t vip ...
+			loadbalancer:a:t stream {protocol:tcp,address:192.0.2.7,port:81,...
+			Service a/t address 192.0.2.7 Proxy`},
+		{name: "taken address", manifests: loadBalancer("a/s", `loadBalancerIP: 192.0.2.7, `+port) + loadBalancer("b/s", port) + adopted, want: `
+			!loadbalancer:a:s vip ...
+			Service a/s event the Service is not served: Service b/s has the address 192.0.2.7...
+			Service b/s address 192.0.2.7 Proxy`},
+		{name: "address outside the range", configure: onlyIPv4, manifests: loadBalancer("a/s", `loadBalancerIP: 192.0.2.10, loadBalancerSourceRanges: [10.0.0.0/8], `+port) + adopted, want: `
+			... vip {address:192.0.2.7}
+			... stream ...access:{allow:[10.0.0.0/8]}}
+			Service a/s event the Service keeps the address 192.0.2.7: 192.0.2.10 is not among the addresses ...`},
+		{name: "missing family", configure: onlyIPv4, manifests: loadBalancer("a/s", `ipFamilies: [IPv4, IPv6], `+port), want: `
+			!... vip {address:ipv6}
+			Service a/s address 192.0.2.1 Proxy
+			Service a/s event ... has no IPv6 addresses...`},
+		{name: "ignored settings", manifests: loadBalancer(`a/s, annotations: {metallb.io/address-pool: private}`, `externalTrafficPolicy: Local, `+port), want: `
+			Service a/s event externalTrafficPolicy Local does not preserve ... address-pool is ignored...`},
 		{name: "source ranges", manifests: loadBalancer("a/s", `loadBalancerSourceRanges: [" 10.1.2.3/8"], `+port), want: `...access:{allow:[10.0.0.0/8]}}`},
 		{name: "invalid range fails closed", manifests: loadBalancer(`a/s, annotations: {service.beta.kubernetes.io/load-balancer-source-ranges: "@office"}`, port), want: `
 			!... stream ...
@@ -48,6 +75,18 @@ func TestLoadBalancer_adoptsBeforeAllocating(t *testing.T) {
 		loadBalancer("a/old", `ports: [{port: 80}]`)+"status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}"))
 	if got, want := r.Groups[0].Name, "loadbalancer:a:old"; got != want {
 		t.Errorf("the first group is %s, want %s", got, want)
+	}
+}
+
+// TestLoadBalancer_keepsVIP checks that a status update does not replace the virtual IP, which would interrupt traffic.
+func TestLoadBalancer_keepsVIP(t *testing.T) {
+	for _, name := range []string{"a/s", "a/s, annotations: {lbnode.io/share-address: k}"} {
+		manifest := loadBalancer(name, `ports: [{port: 80}]`)
+		before := translate.Translate(config(), load(t, manifest)).Groups[0].VIPs[0]
+		after := translate.Translate(config(), load(t, manifest+"status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}")).Groups[0].VIPs[0]
+		if before.ID != after.ID {
+			t.Errorf("%s: the ID changed from %s to %s", name, before.ID, after.ID)
+		}
 	}
 }
 

@@ -120,6 +120,7 @@ func (t *translation) addRoute(o Object, parents []gatewayv1.ParentReference, ho
 			problems = append([]string{r.unresolved.message}, problems...)
 		}
 		r.group.Error = summarize(problems)
+		r.group.restrictive = r.group.restrictive || len(r.problems) > 0 // an unsupported filter may be an access rule
 		t.Groups, groups = append(t.Groups, r.group), append(groups, r.group.Name)
 	}
 	// A route without parents also gets a status, which removes the entries that lbkube wrote earlier.

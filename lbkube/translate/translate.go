@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
 	"github.com/lbnode/lbnode/api"
 )
 
@@ -41,11 +43,12 @@ type Result struct {
 // translation holds the working state of one call of Translate.
 type translation struct {
 	*Result
-	objects  *Objects
-	grants   grants
-	gateways map[Ref]*gateway
-	secrets  map[Ref]string // the certificate ID of each Secret that has a group
-	claimed  map[string]Ref // the owner of each port and server name that a stream uses
+	objects     *Objects
+	grants      grants
+	tlsPolicies map[string][]*gatewayv1.BackendTLSPolicy // keyed by namespace
+	gateways    map[Ref]*gateway
+	secrets     map[Ref]string // the certificate ID of each Secret that has a group
+	claimed     map[string]Ref // the first user of each path, port, server name or ID that objects compete for
 }
 
 // Translate converts objects to groups and statuses. It ignores EndpointSlices; see [Result.Endpoints].
@@ -62,12 +65,15 @@ func Translate(cfg Config, objects *Objects) *Result {
 
 // writeOrder returns a group's rank in [Result.Groups]. Groups that name an address precede the groups that need one
 // allocated. Otherwise the cluster could allocate an address that a Service still has from its previous load balancer.
+// Ingresses without access rules come last, so that they never get the requests for a guarded path that is still missing.
 func (g *Group) writeOrder() int {
 	switch {
 	case len(g.Certificates) > 0:
 		return 0
 	case slices.ContainsFunc(g.VIPs, func(v api.VIPInput) bool { return strings.ContainsAny(v.Address, ".:") }):
 		return 1
+	case g.unguarded:
+		return 3
 	}
 	return 2
 }
@@ -75,7 +81,8 @@ func (g *Group) writeOrder() int {
 func newTranslation(cfg Config, objects *Objects) *translation {
 	return &translation{
 		Result:  &Result{Statuses: map[Ref]*Status{}, cfg: &cfg, pools: map[Ref][]pool{}},
-		objects: objects, grants: indexGrants(objects), gateways: map[Ref]*gateway{}, secrets: map[Ref]string{}, claimed: map[string]Ref{},
+		objects: objects, grants: byNamespace[*gatewayv1.ReferenceGrant](objects), tlsPolicies: byNamespace[*gatewayv1.BackendTLSPolicy](objects),
+		gateways: map[Ref]*gateway{}, secrets: map[Ref]string{}, claimed: map[string]Ref{},
 	}
 }
 

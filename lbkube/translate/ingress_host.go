@@ -1,0 +1,113 @@
+package translate
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// ingressHost holds the state that all Ingresses for one host share.
+type ingressHost struct {
+	name      string
+	ingresses []*ingress      // oldest first
+	regex     bool            // whether some path needs a regular expression
+	secure    map[string]bool // the namespaces in which an Ingress enables TLS for the host
+	secret    Ref             // the certificate of the oldest Ingress that has one for the host
+}
+
+func (t *translation) joinHost(h *ingressHost, in *ingress) {
+	if in.canary {
+		return
+	}
+	h.ingresses = append(h.ingresses, in)
+	h.regex = h.regex || in.regex || slices.ContainsFunc(in.paths[h.name], in.guardsPartialSegment)
+	for _, tls := range in.Spec.TLS {
+		names := slices.Concat(tls.Hosts, t.objects.keyPairs[Ref{"Secret", in.Namespace, tls.SecretName}].names)
+		if h.name != "" && slices.ContainsFunc(names, func(name string) bool { return covers(name, h.name) }) {
+			h.secure[in.Namespace] = true
+		}
+	}
+}
+
+// claimPath warns if an older Ingress has the same host and path, because that Ingress gets the requests.
+func (t *translation) claimPath(in *ingress, m api.MatchInput, p ingressPath) {
+	if in.canary || p.isDefault() {
+		return
+	}
+	if m.PathType == "" {
+		m.Path = strings.TrimRight(m.Path, "/")
+	}
+	if holder, _ := t.claim(fmt.Sprintf("path %q %q %q", m.Host, m.PathType, m.Path), in.Report.Ingress); holder != in.Report.Ingress {
+		in.warn("the older %s also has the path %s%s, and its backend and access rules apply instead; remove one of the paths", holder, m.Host, p.Path)
+	}
+}
+
+// checkPassthrough blocks an Ingress with ssl-passthrough if it must not take all HTTPS connections for the host.
+func (h *ingressHost) checkPassthrough(in *ingress) {
+	older := true
+	for _, other := range h.ingresses {
+		switch {
+		case other == in:
+			older = false
+		case other.Namespace != in.Namespace:
+			if older {
+				in.block("ssl-passthrough would take %s from the older %s; use another host", h.name, other.Report.Ingress)
+			}
+		case other.guarded && (other.template.Access == nil || other.template.Auth != nil || !reflect.DeepEqual(other.template.Access, in.template.Access)):
+			in.block("ssl-passthrough would skip the access rules of %s; use another host", other.Report.Ingress)
+		}
+	}
+}
+
+// addIngressCertificates adds the certificates of an Ingress to the result, and returns the names of their groups.
+func (t *translation) addIngressCertificates(in *ingress, hosts map[string]*ingressHost) (groups []string) {
+	for _, tls := range in.Spec.TLS {
+		if tls.SecretName == "" || in.passthrough {
+			continue
+		}
+		secret := Ref{"Secret", in.Namespace, tls.SecretName}
+		names := t.objects.keyPairs[secret].names
+		if len(names) > 0 && !in.needsCertificate(tls, names, hosts) {
+			in.warn("%s is not used, because each host of this Ingress is missing from the certificate or has a certificate from an older Ingress in another namespace", secret)
+			continue
+		}
+		if _, err := t.useSecret(secret); err != nil {
+			in.warn("%s", err)
+			continue
+		}
+		groups = append(groups, secret.group())
+		for host := range in.paths {
+			if h := hosts[host]; h.secret == (Ref{}) && slices.ContainsFunc(names, func(name string) bool { return certifies(name, host) }) {
+				h.secret = secret
+			}
+		}
+	}
+	return groups
+}
+
+// needsCertificate reports whether a certificate with the given names serves a host of the Ingress for which no other
+// namespace has a certificate. lbnode presents the matching certificate that expires last, so an unneeded certificate
+// could replace the certificate of another site.
+func (in *ingress) needsCertificate(tls networkingv1.IngressTLS, names []string, hosts map[string]*ingressHost) bool {
+	needs := func(host string) bool {
+		taken := hosts[host] != nil && hosts[host].secret != Ref{} && hosts[host].secret.Namespace != in.Namespace
+		return !taken && slices.ContainsFunc(names, func(name string) bool { return overlaps(strings.ToLower(name), host) })
+	}
+	for host := range in.paths {
+		if needs(host) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(tls.Hosts, needs)
+}
+
+// certifies reports whether a name in a certificate is valid for a host. A wildcard stands for exactly one label.
+func certifies(name, host string) bool {
+	_, parent, _ := strings.Cut(host, ".")
+	return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent)
+}
