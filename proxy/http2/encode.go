@@ -119,7 +119,8 @@ func (e *Encoder) Field(dst []byte, id http1.ID, name, value []byte) []byte {
 	switch {
 	case id == http1.SetCookie || id == http1.Authorization || id == http1.WWWAuthenticate:
 		first = 0x10 // sensitive, so intermediaries must never index it (RFC 7541 §7.1.3)
-	case id == http1.ContentLength || id == http1.ContentRange || cost > min(maxIndexed, e.limit):
+	case id == http1.ContentLength || id == http1.ContentRange || id == http1.XRequestID: // these values rarely repeat
+	case cost > min(maxIndexed, e.limit):
 	default:
 		if e.sent == nil {
 			e.sent = new(sentLines)
@@ -166,8 +167,12 @@ func (e *Encoder) matches(id uint32, name, value []byte) bool {
 
 // appendName appends a header name, as a static table index if possible and otherwise as a lower-case literal.
 func appendName(dst []byte, first byte, mask uint32, id http1.ID, name []byte) []byte {
-	if id == http1.ContentLength { // a fast path, because nearly every response has this header
+	switch id {
+	case http1.ContentLength: // a fast path, because nearly every response has this header
 		return appendInt(dst, first, mask, staticLength)
+	case http1.XRequestID: // a fast path, because every request to a backend has this header
+		const lower = "x-request-id"
+		return append(append(dst, first, byte(len(lower))), lower...)
 	}
 	at := len(dst)
 	dst = append(dst, name...)

@@ -31,11 +31,11 @@ func classify(name, value []byte) kind {
 		return classifyPseudo(name, value)
 	}
 	for _, c := range name {
-		if c-'A' < 26 {
+		if !validInName[c] {
 			return kindMalformed
 		}
 	}
-	if !http1.ValidName(name) || !http1.ValidValue(value) {
+	if !http1.ValidValue(value) {
 		return kindMalformed
 	}
 	switch id := http1.Identify(name); id {
@@ -58,6 +58,15 @@ func classify(name, value []byte) kind {
 	}
 	return kindPlain
 }
+
+// validInName holds the bytes that an HTTP/2 header name may contain: token characters other than uppercase letters
+// (RFC 9113 §8.2.1).
+var validInName = func() (valid [256]bool) {
+	for c := range valid {
+		valid[c] = http1.ValidName([]byte{byte(c)}) && (c < 'A' || c > 'Z')
+	}
+	return valid
+}()
 
 // classifyPseudo is like classify, but for pseudo-headers. It only rules out spaces and control characters, which could
 // change the structure of the request line. Package http1 validates that line later.

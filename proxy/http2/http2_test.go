@@ -272,6 +272,7 @@ func FuzzDecode(f *testing.F) {
 // FuzzEncode checks that x/net can decode the encoder's output.
 func FuzzEncode(f *testing.F) {
 	f.Add("Server", "x", uint32(4096))
+	f.Add("X-Request-Id", "0123456789abcdef", uint32(4096))
 	f.Add("set-cookie", strings.Repeat("y", 3000), uint32(10))
 	f.Fuzz(func(t *testing.T, name, value string, size uint32) {
 		if !http1.ValidName(name) || !http1.ValidValue(value) {
