@@ -39,8 +39,19 @@ func parseHop(s string) (netip.Addr, bool) {
 // X-Forwarded-* header, and spellings with underscores or dots, which CGI-style backends treat as dashes.
 func isForwardingHeader(name string, id http1.ID) bool {
 	const prefix = "X-Forwarded-"
-	return id >= http1.Forwarded && id <= http1.XRealIP || isCertHeader(name) || sameCGIName(name, fieldRealIP) ||
-		len(name) >= len(prefix) && sameCGIName(name[:len(prefix)], prefix)
+	switch {
+	case id >= http1.Forwarded && id <= http1.XRealIP:
+		return true
+	case name == "":
+		return false
+	}
+	switch dashed(name[0]) { // the first letter rules out most headers
+	case 'c':
+		return isCertHeader(name)
+	case 'x':
+		return sameCGIName(name, fieldRealIP) || len(name) >= len(prefix) && sameCGIName(name[:len(prefix)], prefix)
+	}
+	return false
 }
 
 // fieldRealIP is the shortest forwarding header name that contains a dash, and so can be spoofed with underscores or
