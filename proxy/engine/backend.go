@@ -42,7 +42,9 @@ func (l *loop) allocBackend() *backendConn {
 
 // reset clears the state of a closed connection for reuse.
 func (bc *backendConn) reset() {
-	*bc = backendConn{loop: bc.loop, sock: sock{io: &bc.loop.poller, fd: -1, timer: timer{fire: bc.timer.fire}}}
+	l, fire := bc.loop, bc.timer.fire
+	*bc = backendConn{} // filled in place, which avoids copying a struct literal
+	bc.loop, bc.io, bc.fd, bc.timer.fire = l, &l.poller, -1, fire
 }
 
 // handleIdleTimeout closes a connection that has been idle for too long, or keeps it open to measure the backend's own
@@ -145,7 +147,7 @@ func (bc *backendConn) handleEvent(ev uint32) {
 		if ev&(evOut|evErr|evHup) == 0 {
 			return
 		}
-		if errno := socketError(bc.fd); errno != 0 {
+		if errno := connectError(bc.fd, ev); errno != 0 {
 			e.handleConnectError(upstream.ConnectFailed, fmt.Errorf("connect: %w", errno))
 			return
 		}

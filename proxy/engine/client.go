@@ -72,7 +72,9 @@ func (l *loop) allocClient() *client {
 
 // reset clears the state of a closed connection for reuse.
 func (c *client) reset() {
-	*c = client{loop: c.loop, sock: sock{io: &c.loop.poller, fd: -1, timer: timer{fire: c.timer.fire}}}
+	l, fire := c.loop, c.timer.fire
+	*c = client{} // filled in place, which avoids copying a struct literal
+	c.loop, c.io, c.fd, c.timer.fire = l, &l.poller, -1, fire
 }
 
 // connection returns c, or the underlying connection if c is an HTTP/2 stream.

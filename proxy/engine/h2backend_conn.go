@@ -71,7 +71,7 @@ func (h *backendH2) handleEvent(ev uint32) {
 		if ev&(evOut|evErr|evHup) == 0 {
 			return
 		}
-		if errno := socketError(bc.fd); errno != 0 {
+		if errno := connectError(bc.fd, ev); errno != 0 {
 			h.close(upstream.ConnectFailed, errno)
 			return
 		}

@@ -61,10 +61,8 @@ func (ln *listener) serve(fd int32, a arrival) {
 	var s *streamClient
 	settings := a.port.settings.Load()
 	protocol := settings.Protocol
-	if len(settings.StreamAddrs) > 0 {
-		if _, local := socketAddrs(fd); settings.StreamAddrs[local.Addr()] {
-			protocol = ports.TCP
-		}
+	if len(settings.StreamAddrs) > 0 && settings.StreamAddrs[socketLocalAddr(fd).Addr()] {
+		protocol = ports.TCP
 	}
 	if protocol == ports.TCP {
 		s = e.routeAtOnce(fd, a)
@@ -92,7 +90,7 @@ func (l *loop) addAccepted(h connHandle, a arrival, s *streamClient) {
 // routeAtOnce routes a connection to a stream without reading from the client. It returns nil if the port needs the
 // client's first bytes, or if no plain TCP stream matches.
 func (e *Engine) routeAtOnce(fd int32, a arrival) *streamClient {
-	_, local := socketAddrs(fd)
+	local := socketLocalAddr(fd)
 	if p := e.cfg.Proxy.StreamPort(local); a.proxy || p == nil || p.Inspects {
 		return nil
 	}

@@ -76,7 +76,11 @@ func probePeer(fd int32) {
 	}
 }
 
-func socketError(fd int32) syscall.Errno {
+// connectError returns the result of a non-blocking connect, given the epoll events that reported its completion.
+func connectError(fd int32, events uint32) syscall.Errno {
+	if events&(evErr|evHup) == 0 {
+		return 0
+	}
 	v, err := syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_ERROR)
 	if err != nil {
 		return syscall.EIO
@@ -115,15 +119,20 @@ func epollWait(ep int32, evs []syscall.EpollEvent) int {
 
 // socketAddrs returns the remote and local addresses of a socket. An unknown address is the zero value.
 func socketAddrs(fd int32) (peer, local netip.AddrPort) {
+	return socketName(syscall.SYS_GETPEERNAME, fd), socketLocalAddr(fd)
+}
+
+// socketLocalAddr returns the local address of a socket, or the zero value if the address is unknown.
+func socketLocalAddr(fd int32) netip.AddrPort { return socketName(syscall.SYS_GETSOCKNAME, fd) }
+
+// socketName calls getpeername or getsockname. It returns the zero value if the call fails.
+func socketName(call uintptr, fd int32) netip.AddrPort {
 	var sa syscall.RawSockaddrAny
-	get := func(call uintptr) netip.AddrPort {
-		n := uint32(unsafe.Sizeof(sa))
-		if _, _, e := syscall.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(&sa)), uintptr(unsafe.Pointer(&n))); e != 0 {
-			return netip.AddrPort{}
-		}
-		return addrPort(&sa)
+	n := uint32(unsafe.Sizeof(sa))
+	if _, _, e := syscall.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(&sa)), uintptr(unsafe.Pointer(&n))); e != 0 {
+		return netip.AddrPort{}
 	}
-	return get(syscall.SYS_GETPEERNAME), get(syscall.SYS_GETSOCKNAME)
+	return addrPort(&sa)
 }
 
 func addrPort(sa *syscall.RawSockaddrAny) netip.AddrPort {
