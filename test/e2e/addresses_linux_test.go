@@ -185,6 +185,19 @@ func (c *cluster) holding(not string) *node {
 	return c.holderOf("web", func(name string) bool { return name != not })
 }
 
+// moveVIP moves the virtual IP "web" to another node. It waits for that node to become eligible, because each node first
+// probes the network for a duplicate address.
+func (n *node) moveVIP(to *node) {
+	n.t.Helper()
+	eventually(n.t, 20*time.Second, to.name+" accepts the virtual IP", func() error {
+		a, err := n.call(http.MethodPost, "/vips/web/move", `{"to":`+strconv.Quote(to.name)+`}`)
+		if err == nil && a.status != http.StatusOK {
+			err = fmt.Errorf("the move returned %s", a)
+		}
+		return err
+	})
+}
+
 // holds waits until the named node holds the virtual address. An empty name matches any node.
 func (c *cluster) holds(vip, node string) *node {
 	c.t.Helper()

@@ -242,7 +242,7 @@ func TestHTTP3_virtualIP(t *testing.T) {
 	connect("8443")
 	wantReset(t, old)
 
-	holder.must(200, http.MethodPost, "/vips/web/move", `{"to":`+strconv.Quote(c.except(holder)[0].name)+`}`)
+	holder.moveVIP(c.except(holder)[0])
 	holder.term(formTime)
 	connect("443")
 	connect("8443")

@@ -88,6 +88,6 @@ func TestVIP_moveClosesKeepAlives(t *testing.T) {
 	if err := servedBy(holder); err != nil {
 		t.Fatal(err)
 	}
-	holder.must(http.StatusOK, http.MethodPost, "/vips/web/move", fmt.Sprintf(`{"to":%q}`, next.name))
+	holder.moveVIP(next)
 	eventually(t, formTime, "the client reconnects to "+next.name, func() error { return servedBy(next) })
 }

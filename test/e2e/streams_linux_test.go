@@ -181,7 +181,7 @@ func TestStream_survivesMove(t *testing.T) {
 	other := c.except(holder)[0]
 	conn := connect(holder)
 	defer conn.Close()
-	holder.must(200, http.MethodPost, "/vips/web/move", `{"to":`+strconv.Quote(other.name)+`}`)
+	holder.moveVIP(other)
 	connect(other).Close()
 	if err := servedBy(holder, conn); err != nil {
 		t.Errorf("the connection did not survive the move: %v", err)

@@ -205,7 +205,7 @@ func TestUDP_virtualIP(t *testing.T) {
 	}
 	holder := c.holding("")
 	responds()
-	holder.must(200, http.MethodPost, "/vips/web/move", `{"to":`+strconv.Quote(c.except(holder)[0].name)+`}`)
+	holder.moveVIP(c.except(holder)[0])
 	holder.term(formTime)
 	responds()
 }
