@@ -131,7 +131,7 @@ func (a *Agent) start(ctx context.Context) error {
 	return nil
 }
 
-// onStatus wakes [Agent.follow] when the status of a group may change the group's guard.
+// onStatus wakes [Agent.follow] when the status of a group changes, because guards and restarts depend on the status.
 func (a *Agent) onStatus(string, sourcesync.Status) {
 	select {
 	case a.verdicts <- struct{}{}:

@@ -376,3 +376,23 @@ func TestAgent_restartKeepsRetiredCertificates(t *testing.T) {
 		t.Errorf("the source reports %s", problems)
 	}
 }
+
+// A restart can be so fast that the agent never sees the stopped container. The backend must still be removed once,
+// because the removal ends a drain.
+func TestAgent_fastRestartReplacesBackend(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	l.run()
+	l.serves("1")
+	adminIndex := func() string {
+		b, err := l.cfg.Client.Backends().Get(t.Context(), "10.0.1.15:1")
+		l.must(err)
+		return fmt.Sprint(b.AdminIndex)
+	}
+	before := adminIndex()
+	l.put(at(web, "1"), "start")
+	l.await(before, adminIndex, func(got, old string) bool { return got != old })
+	l.serves("1")
+}

@@ -46,6 +46,10 @@ type tracked struct {
 	listed  string               // the container's state in the last list
 	current bool                 // no event has arrived since the container was inspected
 	signals map[string]time.Time // when each signal was last sent to the container
+
+	// restarted reports that the container has started again, and that the cluster may still have its previous backend.
+	// That backend must be removed first, because the removal ends a drain.
+	restarted bool
 }
 
 // publication is a group that the cluster may have.
@@ -137,6 +141,7 @@ func (t *tracker) refresh(ctx context.Context, e *engine) error {
 				}
 				c.State.Status = s.State
 			default:
+				c.restarted = c.restarted || known && !details.State.StartedAt.Equal(c.State.StartedAt)
 				c.container, c.listed, c.current = details, s.State, true
 			}
 		}
@@ -161,7 +166,7 @@ func (c *tracked) stopping(now time.Time) bool {
 }
 
 // snapshots returns the containers in the form in which they are translated.
-func (t *tracker) snapshots(s settings, now time.Time) []container {
+func (t *tracker) snapshots(s settings, status statusFunc, now time.Time) []container {
 	serving := map[string]string{} // the names of the groups that have a backend, by the container's short ID
 	for name, p := range t.published {
 		if _, id := s.splitGroupName(name); p.port != "" {
@@ -170,8 +175,12 @@ func (t *tracker) snapshots(s settings, now time.Time) []container {
 	}
 	containers := make([]container, 0, len(t.containers))
 	for _, c := range t.containers {
+		if _, hasBackend := serving[c.shortID()]; c.restarted && !hasBackend {
+			st, exists := status(s.groupName(c.container))
+			c.restarted = exists && !st.Written && st.Err == nil
+		}
 		snapshot := c.container
-		if c.running() && c.stopping(now) {
+		if c.running() && (c.restarted || c.stopping(now)) {
 			snapshot.State.Status = stateStopping
 		}
 		// A renamed container keeps its backend until it stops. A new backend would be enabled even if the container has
@@ -187,7 +196,7 @@ func (t *tracker) snapshots(s settings, now time.Time) []container {
 // groups returns the complete list of wanted groups, and the groups whose containers are known to be gone. A container
 // that is merely missing from the list is in neither result, so that the cluster can hold back a mass removal.
 func (t *tracker) groups(s settings, status statusFunc, now time.Time) (wanted map[string]sourcesync.Group, deleted []string) {
-	containers := t.snapshots(s, now)
+	containers := t.snapshots(s, status, now)
 	wanted = translate(containers, s)
 	t.addGuards(wanted, containers, s, status)
 	for name, g := range wanted {
