@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
+
+// exitNoChange is the exit code of lbctl set if the object already has the given values.
+const exitNoChange = 64
 
 var web = &http.Client{
 	Timeout:       10 * time.Second,
@@ -52,6 +56,9 @@ func newSite(t *testing.T) site {
 	// narrower limits once the suite's objects are gone.
 	s.await("the source's limits", func() error {
 		_, err := lbctl("set", "source", "k8s", "--host", "*.example.org", "--ports", "80,443,5000-5999")
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNoChange {
+			return nil
+		}
 		return err
 	})
 	return s
