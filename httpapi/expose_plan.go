@@ -62,6 +62,9 @@ func planSite(v *state.View, in api.ExposeInput, own api.Served, now time.Time, 
 	if err := p.findSite(); err != nil {
 		return nil, err
 	}
+	if err := p.checkSources(); err != nil {
+		return nil, err
+	}
 	if err := p.checkOtherRoutes(); err != nil {
 		return nil, err
 	}
@@ -187,6 +190,16 @@ func (p *sitePlan) findSite() error {
 	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute} {
 		if p.v.Get(k, p.id) != nil {
 			return inUse(string(k)+"/"+p.id, "the site needs the ID %q, but a %s already has it; delete that %s first", p.id, k, k)
+		}
+	}
+	return nil
+}
+
+// checkSources rejects a site if a source owns an object with the site's ID, because the source would get the site's traffic.
+func (p *sitePlan) checkSources() error {
+	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute, state.KindPool, state.KindCertificate} {
+		if o := p.v.Get(k, p.id); o != nil && o.Stamps().Owner != nil {
+			return inUse(string(k)+"/"+p.id, "the site needs %s %q, which belongs to source %q; remove it on the source's platform first", k, p.id, o.Stamps().OwnedBy())
 		}
 	}
 	return nil

@@ -67,7 +67,7 @@ func (c *call) sourceDeletion(op *state.Op) error {
 func sourceResponse(v *state.View, s *state.Source, now time.Time) api.Source {
 	out := api.Source{
 		ID: s.ID, Description: s.Description, Hosts: orEmptyList(s.Hosts), Addresses: orEmptyList(s.Addresses), Ports: orEmptyList(s.Ports), Uses: orEmptyList(s.Uses),
-		MaxObjects: s.MaxObjects, ExpireAfter: s.ExpireAfter.String(), Objects: v.OwnedObjects(s.ID), Groups: v.GroupCount(s.ID),
+		BackendAddresses: orEmptyList(s.BackendAddresses), MaxObjects: s.MaxObjects, ExpireAfter: s.ExpireAfter.String(), Objects: v.OwnedObjects(s.ID), Groups: v.GroupCount(s.ID),
 		Writers: []api.Writer{}, Problems: []string{}, CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,
 	}
 	for w := range v.Writers(s.ID) {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/entry/tlsstore"
@@ -273,6 +274,18 @@ func (p *groupPlan) addressTaken(address string) bool {
 // checkChanged runs the checks that state.Apply cannot make on the objects that the write changes. The view next results
 // from the write.
 func (p *groupPlan) checkChanged(next *state.View) error {
+	nodes := sync.OnceValue(func() *nodeSockets { return p.c.nodeSockets(p.v, next) })
+	reachedBackend := sync.OnceValue(func() string { // a new port or address may belong to an existing backend
+		for b := range next.Backends() {
+			if b.OwnedBy() != p.source.ID {
+				continue
+			}
+			if why := nodes().checkBackend(b); why != "" {
+				return why
+			}
+		}
+		return ""
+	})
 	for i, op := range p.ops {
 		o := next.Get(op.Kind, op.ID)
 		if o.Stamps().ModifyIndex != next.Index {
@@ -282,15 +295,24 @@ func (p *groupPlan) checkChanged(next *state.View) error {
 			return &failure{status: http.StatusConflict, code: api.CodeOwned, detail: detail, errs: []api.FieldError{{Pointer: p.value[i] + pointer, Message: "must be another value"}}}
 		}
 		switch o := o.(type) {
-		case *state.VIP:
-			if err := p.c.checkNotNodeAddress(o.Address); err != nil {
+		case *state.Backend:
+			if why := nodes().checkBackend(o); why != "" {
+				return taken("/address", why)
+			}
+		case *state.VIP, *state.Listener, *state.Stream:
+			if err := p.c.checkNotNodeAddress(state.LocalAddress(o)); err != nil {
 				return taken("/address", fieldErrors(err)[0].Message)
 			}
-		case *state.Listener, *state.Stream:
-			for _, own := range p.c.s.cfg.Listeners() {
+			if port := nodes().adminPort(o); port != 0 {
+				return taken("/port", fmt.Sprintf("port %d is used by the nodes' own settings", port))
+			}
+			for _, own := range p.c.fixedPorts(p.v) {
 				if state.TakesPort(o, own) {
 					return taken("/port", fmt.Sprintf("port %d is used by the nodes' own settings", own.Port()))
 				}
+			}
+			if why := reachedBackend(); why != "" {
+				return taken("", why)
 			}
 		case *state.Certificate:
 			if name, rival := p.certificateRival(o); rival != nil {

@@ -184,8 +184,8 @@ func TestSources_limits(t *testing.T) {
 		{`"pools":[{"id":"gone"}]`, 409, "reserved for the operator"},
 		{`"pools":[{"id":"p","fallback":"ops"}]`, 403, "add pool/ops"},
 		{`"pools":[{"id":"p","tls":{"client_certificate":"ops"}}]`, 403, "add certificate/ops"},
-		{`"backends":[{"id":"b","address":"h:1","pool":"ops"}]`, 403, "add pool/ops"},
-		{`"backends":[{"id":"b","address":"h:1"}]`, 409, "reserved for the operator"},
+		{`"backends":[{"id":"b","address":"10.1.0.1:1","pool":"ops"}]`, 403, "add pool/ops"},
+		{`"backends":[{"id":"b","address":"10.1.0.1:1"}]`, 409, "reserved for the operator"},
 		{`"frontends":[{"id":"other","hosts":["a.apps.example"]}]`, 409, "belongs to source"},
 		{`"vips":[{"id":"v","address":"10.0.0.9"}]`, 403, "not among the addresses"},
 		{`"vips":[{"id":"v","address":"10.0.0.200"}]`, 409, "vip/ops"},
@@ -211,8 +211,8 @@ func TestSources_limits(t *testing.T) {
 	l.wantOwned("pool/p route/r certificate/c")
 	l.do("PATCH", "/sources/s", `{"hosts":["b.apps.example"]}`).problem(409, api.CodeInUse)
 	l.do("PATCH", "/sources/s", `{"uses":["pool/ops"],"max_objects":4}`).want(200)
-	l.put("h", `"backends":[{"id":"b","address":"h:1","pool":"ops"}]`)
-	l.put("h", `"backends":[{"id":"next","address":"h:2","pool":"ops"}]`)
+	l.put("h", `"backends":[{"id":"b","address":"10.1.0.1:1","pool":"ops"}]`)
+	l.put("h", `"backends":[{"id":"next","address":"10.1.0.1:2","pool":"ops"}]`)
 	l.try("i", `"pools":[{"id":"more"}]`).problem(403, api.CodeForbidden)
 }
 

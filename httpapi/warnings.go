@@ -113,6 +113,7 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 		if c.r.Method == http.MethodPut {
 			a.checkDroppedFields(r)
 		}
+		a.checkSources(after.Get(r.kind, r.id))
 		switch o := after.Get(r.kind, r.id).(type) {
 		case *state.Route:
 			a.route(o)

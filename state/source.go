@@ -33,6 +33,10 @@ type SourceSpec struct {
 	Uses        []string `json:"uses"`      // objects of other owners that the source may refer to, as kind/id
 	MaxObjects  int      `json:"max_objects"`
 	ExpireAfter Duration `json:"expire_after"` // silence after which a writer's groups are removed; 0 means never
+
+	// BackendAddresses limits the hosts of backends, with entries as in Addresses and Hosts. An empty list allows all
+	// global unicast IP addresses, which include private addresses.
+	BackendAddresses []string `json:"backend_addresses,omitempty"`
 }
 
 // Source is a stored source.
@@ -61,11 +65,17 @@ func (s *Source) Spec() Spec { spec := s.SourceSpec; return &spec }
 // Normalize implements [Spec].
 func (s *SourceSpec) Normalize() {
 	s.Description = strings.TrimSpace(s.Description)
-	hosts := make([]string, len(s.Hosts))
-	for i, h := range s.Hosts {
-		hosts[i] = strings.TrimSuffix(strings.ToLower(strings.TrimSpace(h)), ".")
+	hostSet := func(list []string) []string {
+		hosts := make([]string, len(list))
+		for i, h := range list {
+			hosts[i] = strings.TrimSuffix(strings.ToLower(strings.TrimSpace(h)), ".")
+		}
+		return sortedSet(hosts)
 	}
-	s.Hosts, s.Addresses, s.Ports, s.Uses = sortedSet(hosts), sortedSet(s.Addresses), sortedSet(s.Ports), sortedSet(s.Uses)
+	s.Hosts, s.Addresses, s.Ports, s.Uses = hostSet(s.Hosts), sortedSet(s.Addresses), sortedSet(s.Ports), sortedSet(s.Uses)
+	if s.BackendAddresses = hostSet(s.BackendAddresses); len(s.BackendAddresses) == 0 {
+		s.BackendAddresses = nil
+	}
 	setDefault(&s.MaxObjects, defaultMaxObjects)
 }
 
@@ -92,6 +102,7 @@ func (s *SourceSpec) Validate() []FieldError {
 		_, _, ok := addressRange(entry)
 		return ok
 	})
+	list("/backend_addresses", s.BackendAddresses, "an IP address, a CIDR block, a range, a host name or a wildcard such as *.example.com", validBackendEntry)
 	list("/ports", s.Ports, "a port or a range such as 5000-5999", func(entry string) bool {
 		_, _, ok := portRange(entry)
 		return ok
@@ -109,7 +120,10 @@ func (s *SourceSpec) Validate() []FieldError {
 
 // Lists implements [Listed].
 func (s *SourceSpec) Lists() map[string][]string {
-	return map[string][]string{"/hosts": slices.Clone(s.Hosts), "/addresses": slices.Clone(s.Addresses), "/ports": slices.Clone(s.Ports), "/uses": slices.Clone(s.Uses)}
+	return map[string][]string{
+		"/hosts": slices.Clone(s.Hosts), "/addresses": slices.Clone(s.Addresses), "/ports": slices.Clone(s.Ports), "/uses": slices.Clone(s.Uses),
+		"/backend_addresses": slices.Clone(s.BackendAddresses),
+	}
 }
 
 func (s *SourceSpec) stored(_ *applier, stamp Stamp, old Object) Object {

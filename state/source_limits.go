@@ -20,9 +20,14 @@ func (s *SourceSpec) allowsHost(host string) bool {
 
 func (s *SourceSpec) allowsAddress(address string) bool {
 	ip, err := netip.ParseAddr(address)
-	return err == nil && slices.ContainsFunc(s.Addresses, func(entry string) bool {
-		first, last, _ := addressRange(entry)
-		return first.Compare(ip) <= 0 && ip.Compare(last) <= 0
+	return err == nil && inRanges(s.Addresses, ip)
+}
+
+// inRanges reports whether ip is in any of the entries that [addressRange] accepts.
+func inRanges(entries []string, ip netip.Addr) bool {
+	return slices.ContainsFunc(entries, func(entry string) bool {
+		first, last, ok := addressRange(entry)
+		return ok && first.Compare(ip) <= 0 && ip.Compare(last) <= 0
 	})
 }
 
@@ -83,7 +88,7 @@ func claimedHosts(o Object) (at string, hosts []string) {
 
 // hostTerm reverses a host pattern, so that the index keys of all hosts below a wildcard share a prefix.
 func hostTerm(host string) string {
-	b := []byte(host)
+	b := []byte(bareHost(host))
 	slices.Reverse(b)
 	return string(b)
 }
@@ -118,6 +123,10 @@ func (a *applier) limitErrors(s *SourceSpec, o Object) []FieldError {
 		}
 		if len(o.Match.AllHosts()) == 0 && (len(o.Listeners) == 0 || slices.ContainsFunc(o.Listeners, foreign)) {
 			c.add("/match/host", "is required unless the route is bound only to listeners of source %q", s.ID)
+		}
+	case *Backend:
+		if at, err := ParseAddress(o.Address); err == nil && !s.allowsBackend(at.Host) {
+			c.add("/address", "source %q may not forward to %s; use another address, or add it to the source's backend_addresses", s.ID, at.Host)
 		}
 	case *VIP:
 		address(o.Address)
@@ -184,6 +193,9 @@ func reservedFields(spec Spec) []FieldError {
 		}
 	case *ListenerSpec: // the operator's routes also apply on this listener, and they trust the client's address
 		reserved("/proxy_protocol", len(s.ProxyProtocol) > 0)
+	case *StreamSpec:
+		reserved("/proxy_protocol", len(s.ProxyProtocolFrom) > 0) // the stream may share its socket with the operator's routes
+		reserved("/same_port", s.SamePort)                        // the stream would reach ports other than those of its backends
 	case *CertificateSpec:
 		reserved("/automatic", s.Automatic)
 	}
@@ -204,8 +216,11 @@ func (a *applier) checkRivals(s *SourceSpec, o Object) *Refusal {
 			return taken(at, "host "+h, rival)
 		}
 	}
-	if b, ok := o.(*Backend); ok && a.activeRollout(b.Pool) != nil {
-		return &Refusal{Code: CodeInUse, Message: fmt.Sprintf("pool %q has an unfinished rollout; try again after it has ended", b.Pool)}
+	if refusal := a.checkFrontendGuards(s, o); refusal != nil {
+		return refusal
+	}
+	if b, ok := o.(*Backend); ok {
+		return a.checkBackend(s, b)
 	}
 	own, ok := socketOf(o)
 	if !ok {
@@ -213,11 +228,29 @@ func (a *applier) checkRivals(s *SourceSpec, o Object) *Refusal {
 	}
 	for _, k := range []Kind{KindVIP, KindListener, KindStream} {
 		for rival := range a.t.all(k) {
-			if other, _ := socketOf(rival); rival.Stamps().OwnedBy() != s.ID && own.takesFrom(other) && !s.MayUse(rival) {
-				if k == KindVIP || o.Kind() == KindVIP {
+			other, _ := socketOf(rival)
+			if rival.Stamps().OwnedBy() == s.ID || !own.takesFrom(other) {
+				continue
+			}
+			l, isListener := o.(*Listener)
+			port := fmt.Sprintf("port %d", max(own.first, other.first))
+			switch {
+			case k == KindVIP || o.Kind() == KindVIP:
+				if !s.MayUse(rival) {
 					return taken("/address", "address "+own.address, rival)
 				}
-				return taken("/port", fmt.Sprintf("port %d", max(own.first, other.first)), rival)
+			case !isListener || len(l.Hosts) == 0: // o would take the traffic for all hosts, so uses does not help
+				refusal := taken("/port", port, rival)
+				refusal.Errors[0].Message = "must be another value, unless the address belongs to the source"
+				return refusal
+			case !s.MayUse(rival):
+				return taken("/port", port, rival)
+			default:
+				for _, h := range l.Hosts {
+					if rival := a.hostRival(s, h, false); rival != nil {
+						return taken("/hosts", "host "+h, rival)
+					}
+				}
 			}
 		}
 	}
@@ -227,10 +260,8 @@ func (a *applier) checkRivals(s *SourceSpec, o Object) *Refusal {
 // hostRival returns an object of another owner that the source would shadow by serving host, or nil. Certificates are
 // rivals only of other certificates.
 func (a *applier) hostRival(s *SourceSpec, host string, certificate bool) Object {
-	prefixes := []string{hostTerm(host) + "\x00"}
-	if suffix, wild := strings.CutPrefix(host, "*"); wild {
-		prefixes[0] = hostTerm(suffix)
-	}
+	host = bareHost(host)
+	prefixes := []string{hostPrefix(host)}
 	for i := range len(host) {
 		if wildcard := "*" + host[i:]; host[i] == '.' && s.Shadows(host, wildcard) {
 			prefixes = append(prefixes, hostTerm(wildcard)+"\x00")
@@ -260,7 +291,8 @@ type socket struct {
 	address     string // empty for all addresses
 	first, last int    // both 0 for a virtual IP
 	udp         bool
-	byName      bool // the stream takes only connections for its own server names, and trusts no PROXY header
+	byName      bool // the stream takes only connections for its own server names
+	opaque      bool // the stream does not wait for a ClientHello, and its protocol may let the server speak first
 }
 
 func socketOf(o Object) (socket, bool) {
@@ -271,9 +303,15 @@ func socketOf(o Object) (socket, bool) {
 		return socket{address: o.Address, first: o.Port, last: o.Port}, true
 	case *Stream:
 		first, last := o.Ports()
-		return socket{o.Address, first, last, o.Protocol == StreamUDP, len(o.SNI) > 0 && len(o.ProxyProtocolFrom) == 0}, true
+		return socket{o.Address, first, last, o.Protocol == StreamUDP, len(o.SNI) > 0, !o.MatchesHello() && !o.TerminateTLS}, true
 	}
 	return socket{}, false
+}
+
+// LocalAddress returns the IP address of a listener, stream or virtual IP, or "" if o has none.
+func LocalAddress(o Object) string {
+	own, _ := socketOf(o)
+	return own.address
 }
 
 // takesFrom reports whether s would get traffic that is meant for other. A socket on its own address takes nothing from
@@ -282,7 +320,7 @@ func (s socket) takesFrom(other socket) bool {
 	if s.first == 0 || other.first == 0 {
 		return s.address == other.address
 	}
-	return !s.byName && s.udp == other.udp && s.first <= other.last && other.first <= s.last && (s.address == "" || s.address == other.address)
+	return (!s.byName || other.opaque) && s.udp == other.udp && s.first <= other.last && other.first <= s.last && (s.address == "" || s.address == other.address)
 }
 
 // TakesPort reports whether a listener or stream would compete with a TCP socket that a node opens for its own

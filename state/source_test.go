@@ -47,7 +47,7 @@ func BenchmarkWriteGroup(b *testing.B) {
 				ops := []Op{{Verb: VerbPut, Kind: KindRoute, ID: pool, Value: fmt.Appendf(nil, `{"match":{"host":"%s.example"},"backend_pool":%[1]q}`, pool)}}
 				digests := []string{pool}
 				for _, n := range []int{first, 3, 4, 5, 6} {
-					ops = append(ops, Op{Verb: VerbPut, Kind: KindBackend, ID: fmt.Sprint(pool, "-", n), Value: fmt.Appendf(nil, `{"address":"h:%d","pool":%q}`, n, pool)})
+					ops = append(ops, Op{Verb: VerbPut, Kind: KindBackend, ID: fmt.Sprint(pool, "-", n), Value: fmt.Appendf(nil, `{"address":"10.1.0.1:%d","pool":%q}`, n, pool)})
 					digests = append(digests, fmt.Sprint(n))
 				}
 				apply(&SourceChange{Source: "s", Action: SourceWrite, Writer: "w", Epoch: epoch, Group: pool, Digests: digests}, ops...)

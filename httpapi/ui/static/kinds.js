@@ -101,7 +101,7 @@ export const kinds = {
     columns: [name('zone', 'Name', '25%'), state, text('text', 'Current addresses', '35%', 'wide mono'), text('detail', 'Points to', '100px')],
   },
   source: {
-    title: 'Sources', first: ['id', 'hosts', 'addresses', 'ports', 'uses'], none: 'A source lets a program, such as lbagent or lbkube, manage its own routes and backends.',
+    title: 'Sources', first: ['id', 'hosts', 'addresses', 'ports', 'backend_addresses', 'uses'], none: 'A source lets a program, such as lbagent or lbkube, manage its own routes and backends.',
     columns: [name('source', 'Source'), state, text('text', 'Hosts', '25%', 'wide mono'), figure('number', 'Objects', 'wide', (r) => count(r.number))],
   },
   token: {
