@@ -20,7 +20,7 @@ func (c *Controller) followLimits(ctx context.Context, synced func()) {
 				c.cfg.Logger.Warn("cannot read the source from lbnode; retrying", "source", c.cfg.Translate.Source, "error", err)
 			}
 		} else {
-			c.limits.Store(&translate.Limits{Hosts: source.Hosts, Addresses: source.Addresses, Ports: source.Ports})
+			c.limits.Store(&translate.Limits{Backends: source.BackendAddresses, Hosts: source.Hosts, Addresses: source.Addresses, Ports: source.Ports})
 			signal(c.wake)
 			synced()
 		}
