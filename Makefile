@@ -5,6 +5,8 @@ LDFLAGS := -s -w -X github.com/lbnode/lbnode/internal/buildinfo.version=$(VERSIO
 GO      ?= go
 TOOL    := $(GO) tool -modfile=tools/go.mod
 GOTEST  ?= $(GO) test
+# KUBETEST is GOTEST as seen from the directory lbkube.
+KUBETEST = $(patsubst scripts/%,../scripts/%,$(GOTEST))
 # Tests skip vet, because make lint runs it.
 TESTFLAGS := -count=1 -vet=off
 
@@ -45,14 +47,14 @@ test-short:
 	$(GOTEST) $(TESTFLAGS) -short -p 3 -timeout 10m $(call except,./test/e2e)
 
 test-lbkube:
-	cd lbkube && $(GOTEST) $(TESTFLAGS) -timeout 10m ./...
+	cd lbkube && $(KUBETEST) $(TESTFLAGS) -timeout 10m ./...
 
 test-smoke: build
 	$(GOTEST) $(TESTFLAGS) -short -parallel 3 -timeout 10m ./test/e2e -e2e.bin '$(CURDIR)/bin'
 
 test-race:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m $(call except,./test/e2e $(SERIAL))
-	cd lbkube && CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m ./controller
+	cd lbkube && CGO_ENABLED=1 $(KUBETEST) $(TESTFLAGS) -race -timeout 20m ./controller
 
 test-race-serial:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 1 -timeout 20m $(SERIAL)
