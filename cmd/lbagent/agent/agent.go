@@ -87,7 +87,7 @@ func readServer(cfg Config) (*Server, error) {
 }
 
 func newSource(cfg Config, bbb *Server, log *slog.Logger) Source {
-	web := &http.Client{Timeout: pollTimeout}
+	web := &http.Client{Timeout: pollTimeout, Transport: http.DefaultTransport.(*http.Transport).Clone()}
 	switch {
 	case cfg.LoadURL != "":
 		return urlSource{url: cfg.LoadURL, http: web}
