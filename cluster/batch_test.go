@@ -24,18 +24,37 @@ func (m *member) occupy() (waiting func() int, release func()) {
 	}, release
 }
 
+// threeStable starts three voters whose leader stays in office if a busy machine pauses the process for a second.
+func threeStable(t *testing.T) (all []*member) {
+	t.Helper()
+	for _, id := range []string{"a", "b", "c"} {
+		cfg := testConfig(t, id)
+		for _, d := range []*time.Duration{&cfg.Timing.Heartbeat, &cfg.Timing.Election, &cfg.Timing.Lease} {
+			*d += time.Second
+		}
+		if len(all) > 0 {
+			cfg.Join = []string{all[0].Advertise()}
+		}
+		m := start(t, cfg)
+		m.waitJoined()
+		all = append(all, m)
+	}
+	waitVoters(t, all, "a", "b", "c")
+	return all
+}
+
 func TestBatch_throughFollower(t *testing.T) {
-	all := three(t)
+	all := threeStable(t)
 	testBatch(t, all, others(all, leaderOf(t, all))[0])
 }
 
 func TestBatch_onLeader(t *testing.T) {
-	all := three(t)
+	all := threeStable(t)
 	testBatch(t, all, leaderOf(t, all))
 }
 
 func TestBatch_olderLeader(t *testing.T) {
-	all := three(t)
+	all := threeStable(t)
 	leader := leaderOf(t, all)
 	leader.mux.Handle(methodProposeBatch, nil)
 	testBatch(t, all, others(all, leader)[0])
