@@ -23,7 +23,7 @@ type Group struct {
 }
 
 // Declaration records that a group wants an object. The object's content is not kept, so that secrets are stored only
-// once. A declaration that is not in force therefore takes effect only when its group is written again.
+// once. A conflicting declaration therefore takes effect only when its group is written again.
 type Declaration struct {
 	Kind   Kind   `json:"kind"`
 	ID     string `json:"id"`
@@ -81,7 +81,7 @@ func (v *View) GroupCount(source string) int {
 	return n
 }
 
-// Conflicts returns the declarations of a group that are not in force.
+// Conflicts returns the declarations of a group that differ from the stored objects.
 func (v *View) Conflicts(g *Group) (out []Declaration) {
 	for _, d := range g.Objects {
 		if own := ownerOf(v.Get(d.Kind, d.ID)); own == nil || own.Source != g.Source || own.Digest != d.Digest {
@@ -211,7 +211,7 @@ func (a *applier) declareAll(s *SourceSpec, ch *SourceChange, ops []Op) *Refusal
 }
 
 // declare stores one object of a group and reports whether it did so. It leaves the object alone if a group, including
-// this group, still makes the declaration that is in force.
+// this group, still declares the stored version of the object.
 func (a *applier) declare(s *SourceSpec, op Op, own *Ownership) (bool, *Refusal) {
 	if !Ownable(op.Kind) || op.Verb != VerbPut || own.Digest == "" {
 		return false, &Refusal{Code: CodeInvalid, Message: fmt.Sprintf("a group cannot contain %s %q", op.Kind, op.ID)}
