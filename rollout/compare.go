@@ -154,7 +154,8 @@ const (
 )
 
 // healthTest detects new backends that are down or ejected. Such backends get no requests, so the other tests would
-// never learn about them. An outage is excused until it ends if the old version suffered during any part of it.
+// never learn about them. An outage is ignored if the old version was also failing during any part of it. A backend that
+// has no health verdict yet is not an outage.
 type healthTest struct {
 	started   bool
 	oldFailed int // the lowest number of unhealthy old backends so far
@@ -167,7 +168,7 @@ func (t *healthTest) observe(sum *traffic, health [2]Health) {
 	if !t.started || old < t.oldFailed {
 		t.started, t.oldFailed = true, old
 	}
-	if len(health[newVersion].Problems) == 0 {
+	if h := health[newVersion]; len(h.Problems) == h.Pending {
 		t.intervals, t.shared = 0, false
 		return
 	}

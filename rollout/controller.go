@@ -171,21 +171,30 @@ func observe(v *state.View, r *state.Rollout, byNode map[string]Samples) (in Int
 		}
 	}
 	old, next := v.Versions(r)
-	for version, backends := range [2][]*state.Backend{oldVersion: old, newVersion: next} {
-		h := &in.Health[version]
-		h.Backends = len(backends)
-		for _, b := range backends {
-			switch {
-			case !b.PassesChecks(pool):
-				h.Problems = append(h.Problems, describeVerdict(b))
-			case ejectedBy[b.ID] != "":
-				h.Problems = append(h.Problems, fmt.Sprintf("node %s ejected %s after consecutive failures", ejectedBy[b.ID], b.Address))
-			case version == newVersion && vetoedBy[b.ID] != "":
-				in.Unready = fmt.Sprintf("%s fails the health check from node %s", b.Address, vetoedBy[b.ID])
-			}
+	in.Health = [2]Health{oldVersion: healthOf(pool, old, ejectedBy), newVersion: healthOf(pool, next, ejectedBy)}
+	for _, b := range next {
+		if node := vetoedBy[b.ID]; node != "" {
+			in.Unready = fmt.Sprintf("%s fails the health check from node %s", b.Address, node)
 		}
 	}
 	return in
+}
+
+// healthOf describes the backends of one version. ejectedBy maps a backend's id to a node that has ejected the backend.
+func healthOf(pool *state.Pool, backends []*state.Backend, ejectedBy map[string]string) Health {
+	h := Health{Backends: len(backends)}
+	for _, b := range backends {
+		switch {
+		case !b.PassesChecks(pool):
+			h.Problems = append(h.Problems, describeVerdict(b))
+			if b.Verdict == state.VerdictUnknown {
+				h.Pending++
+			}
+		case ejectedBy[b.ID] != "":
+			h.Problems = append(h.Problems, fmt.Sprintf("node %s ejected %s after consecutive failures", ejectedBy[b.ID], b.Address))
+		}
+	}
+	return h
 }
 
 func describeVerdict(b *state.Backend) string {

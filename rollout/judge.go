@@ -24,7 +24,9 @@ type Interval struct {
 // Health describes the backends of one version.
 type Health struct {
 	Backends int
-	Problems []string // one phrase for each unhealthy backend
+	Problems []string // one phrase for each backend that is not known to be healthy
+	// Pending counts the backends in Problems that have no health verdict yet, for example after an address change.
+	Pending int
 }
 
 // usable reports whether the version has a healthy backend.

@@ -48,3 +48,24 @@ func TestJudge_decisions(t *testing.T) {
 		}
 	}
 }
+
+// A backend loses its health verdict when its address changes. That is not an outage, but a verdict of down is.
+func TestJudge_backendWithoutVerdict(t *testing.T) {
+	t.Parallel()
+	for verdict, want := range map[state.Verdict]state.RolloutState{state.VerdictUnknown: state.RolloutPaused, state.VerdictDown: state.RolloutAborted} {
+		pool := &state.Pool{}
+		pool.Health.Type = state.CheckHTTP
+		canary := &state.Backend{}
+		canary.Address, canary.Verdict = "10.0.0.2:80", verdict
+		in := Interval{Duration: time.Second, Health: [2]Health{oldVersion: {Backends: 1}, newVersion: healthOf(pool, []*state.Backend{canary}, nil)}}
+		r := &state.RolloutSpec{Steps: []int{5}, Step: state.Duration(10 * time.Second), Timeout: state.Duration(20 * time.Second)}
+		r.State, r.CurrentStep = state.RolloutRunning, 1
+		var u *state.RolloutUpdate
+		for j, seconds := NewJudge(), 0; u == nil && seconds < 100; seconds++ {
+			u = j.Observe(r, in)
+		}
+		if u == nil || u.State != want {
+			t.Errorf("verdict %s: got %+v, want %s", verdict, u, want)
+		}
+	}
+}
