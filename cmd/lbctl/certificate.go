@@ -129,11 +129,7 @@ func awaitCertificate(ctx context.Context, a *app, id string) error {
 			last[id] = firstOf(c.Progress, "waiting for the leader")
 		}
 		a.progress([]target{{id: id}}, last, a.now().Sub(began))
-		pause := time.NewTimer(a.pollPause)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if !sleep(ctx, a.pollPause) {
 			a.progress(nil, nil, 0)
 			a.notef("certificate %s has not been issued yet: %s; the order is still in progress, and `lbctl show certificate %s` shows its status", id, sanitize(firstOf(last[id], "no node responded")), id)
 			return errIncomplete

@@ -42,7 +42,7 @@ func (a *app) followRollout(ctx context.Context, r api.Rollout) error {
 		} else if errors.Is(err, client.ErrNotFound) || errors.Is(err, client.ErrUnauthorized) {
 			return err
 		}
-		if a.now().Sub(activeAt) > patience || !a.pauseBetweenPolls(ctx) {
+		if a.now().Sub(activeAt) > patience || !sleep(ctx, rolloutPollFactor*a.pollPause) {
 			a.progress(nil, nil, 0)
 			if ctx.Err() == nil {
 				a.report(err)
@@ -62,16 +62,6 @@ func (a *app) doWithin(ctx context.Context, r client.Request) (*client.Response,
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	return a.do(ctx, r)
-}
-
-// pauseBetweenPolls waits for the next poll. It returns false if ctx ends first.
-func (a *app) pauseBetweenPolls(ctx context.Context) bool {
-	select {
-	case <-time.After(rolloutPollFactor * a.pollPause):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // printRolloutProgress prints a rollout's state if it has changed, and updates the progress line on a terminal.
@@ -155,7 +145,7 @@ func (a *app) awaitDrains(ctx context.Context, r api.Rollout) (draining []api.Ba
 			}
 			a.progress([]target{{id: "drain"}}, map[string]string{"drain": count(len(draining), "backend") + " with requests in flight"}, 0)
 		}
-		if !a.pauseBetweenPolls(ctx) {
+		if !sleep(ctx, rolloutPollFactor*a.pollPause) {
 			if len(draining) > 0 {
 				return draining, nil
 			}

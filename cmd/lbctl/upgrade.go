@@ -36,11 +36,7 @@ not valid, nothing changes. Like lbctl node upgrade, this command starts the bin
 		Example: "  lbctl node reload\n  lbctl node reload n2", Args: wantArgs(0, 1, "[NODE]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				resp, err := a.get(cmd.Context(), "/cluster", nil)
-				if err != nil {
-					return err
-				}
-				c, err := client.Decode[api.Cluster](resp)
+				c, err := fetch[api.Cluster](cmd.Context(), a, "/cluster", nil)
 				if err != nil {
 					return err
 				}
@@ -74,6 +70,7 @@ func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeU
 	if err != nil {
 		return err
 	}
+	a.waitForLeader(ctx)
 	if a.output == formatJSON || a.output == formatYAML {
 		return a.emitDocument(resp.Body)
 	}
@@ -109,13 +106,28 @@ func (a *app) waitForRestart(ctx context.Context, before api.Node) (api.Node, er
 		case err != nil && !a.temporary(err) && ctx.Err() == nil:
 			return n, err
 		}
-		pause := time.NewTimer(a.pollPause)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if !sleep(ctx, a.pollPause) {
 			a.notef("node %s started a new process, which is not responding yet", sanitize(before.ID))
 			return n, errIncomplete
+		}
+	}
+}
+
+// electionWait limits how long a restart waits for the cluster to elect a leader.
+const electionWait = 10 * time.Second
+
+// waitForLeader waits until the cluster accepts changes again. A restarted leader responds before the next election has
+// finished. If no leader is elected, waitForLeader only prints a note, because the restart itself has succeeded.
+func (a *app) waitForLeader(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	for {
+		if c, err := fetch[api.Cluster](ctx, a, "/cluster", nil); err == nil && c.Healthy && !c.Stale {
+			return
+		}
+		if !sleep(ctx, a.pollPause) {
+			a.notef("the node has restarted, but the cluster has no leader yet; run `lbctl status` for details")
+			return
 		}
 	}
 }

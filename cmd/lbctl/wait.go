@@ -109,11 +109,7 @@ func (a *app) waitFor(ctx context.Context, n *resource, w wait, sent error) erro
 			}
 			return sent
 		}
-		pause := time.NewTimer(a.pollPause)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if !sleep(ctx, a.pollPause) {
 			a.progress(nil, nil, 0)
 			return a.incomplete(ctx, w.goal, pending, last)
 		}
@@ -256,4 +252,14 @@ func (a *app) incomplete(ctx context.Context, g goal, pending []target, last map
 			why, sanitize(t.label), reachedText(g), sanitize(firstOf(last[t.id], "no node responded")), next, t.id)
 	}
 	return errIncomplete
+}
+
+// sleep waits for d. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
