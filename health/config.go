@@ -72,11 +72,7 @@ type Config struct {
 
 	// Concurrency limits the number of concurrent probes. It must be between 1 and 65536.
 	Concurrency int
-	// ErrorRun is the number of consecutive 5xx responses to proxied requests after which this node stops using a
-	// backend, as it does after a failed connection. Zero disables the limit. If ErrorRun is set, the caller must also
-	// report successful responses to [Health.Passive].
-	ErrorRun int
-	Timing   Timing
+	Timing      Timing
 
 	// BBB checks a BigBlueButton server with a signed API call, and may block until ctx is done. Its errors must not
 	// contain secrets. If BBB is nil, such servers get a plain HTTP check.
@@ -154,9 +150,6 @@ func (c Config) Validate() error {
 	}
 	if c.Concurrency < 1 || c.Concurrency > 1<<16 {
 		return fmt.Errorf("health: config: Concurrency is %d, want 1 to %d", c.Concurrency, 1<<16)
-	}
-	if c.ErrorRun < 0 {
-		return fmt.Errorf("health: config: ErrorRun is %d, want 0 or more", c.ErrorRun)
 	}
 	return c.Timing.validate()
 }

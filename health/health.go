@@ -207,19 +207,18 @@ func (h *Health) shard(id string) *shard {
 	return h.shards[maphash.String(h.seed, id)%uint64(len(h.shards))]
 }
 
-// Passive reports the result of a proxied request. It is cheap enough to call for every failure, and ignores unknown
+// Passive reports a proxied request that got no response. It is cheap enough to call for every failure, and ignores unknown
 // backends.
 //
 //   - If connectFailed is true, this node vetoes the backend and probes it immediately. The failure also counts as one failed
 //     check. The veto ends when a later probe passes. If requests keep failing while probes pass, each further veto within
 //     a minute lasts longer, up to 30 s. If this node does not probe the backend, the veto lasts for the pool's interval,
 //     and doubles in the same way.
-//   - A status of 500 or above counts toward [Config.ErrorRun], which causes the same veto. A lower status resets the count.
-//   - With neither a failed connection nor a status, an established connection broke. The backend is probed soon.
+//   - Otherwise, an established connection broke. The backend is probed soon.
 //
 // err is shown to operators; use [Reason] to format it. Do not report requests that the client canceled.
-func (h *Health) Passive(backendID string, connectFailed bool, status int, err string) {
-	h.shard(backendID).passive(backendID, connectFailed, status, err)
+func (h *Health) Passive(backendID string, connectFailed bool, err string) {
+	h.shard(backendID).passive(backendID, connectFailed, err)
 }
 
 // watchMembers polls for changes in the membership and in this node's voting status, until Close.

@@ -40,7 +40,6 @@ func TestConfig_validate(t *testing.T) {
 		"Logger":            func(c *Config) { c.Logger = nil },
 		"Jitter":            func(c *Config) { c.Jitter = nil },
 		"Concurrency":       func(c *Config) { c.Concurrency = 0 },
-		"ErrorRun":          func(c *Config) { c.ErrorRun = -1 },
 		"Timing.Heartbeat":  func(c *Config) { c.Timing.Heartbeat = 0 },
 		"Timing.Fresh":      func(c *Config) { c.Timing.Fresh = time.Second },
 		"Timing.EntryBurst": func(c *Config) { c.Timing.EntryBurst = 0 },

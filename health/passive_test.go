@@ -13,7 +13,7 @@ func TestPassive_vetoUntilAProbePasses(t *testing.T) {
 		w.ops(backendOp(t, "a"))
 		after(time.Second)
 		before := n.probed("a")
-		n.Passive("a", true, 0, "connection refused")
+		n.Passive("a", true, "connection refused")
 		if got, want := n.veto("a"), "live traffic: connection refused"; got != want {
 			t.Fatalf("veto is %q at once, want %q", got, want)
 		}
@@ -33,7 +33,7 @@ func TestPassive_probeThatBeganBeforeDoesNotLift(t *testing.T) {
 		w.set(func(_, _ string) outcome { return outcome{ok: true, latency: 500 * time.Millisecond} })
 		w.ops(backendOp(t, "a"))
 		after(100 * time.Millisecond) // the first probe runs until 500 ms
-		n.Passive("a", true, 0, "connection refused")
+		n.Passive("a", true, "connection refused")
 		after(500 * time.Millisecond) // the first probe has passed, and the second is running
 		if n.veto("a") == "" {
 			t.Error("a probe that began before the failure lifted the veto")
@@ -52,7 +52,7 @@ func TestPassive_deadBackendGoesDownFast(t *testing.T) {
 		after(1100 * time.Millisecond)
 		w.set(refused)
 		for range 1000 {
-			w.nodes[0].Passive("a", true, 0, "connection refused")
+			w.nodes[0].Passive("a", true, "connection refused")
 		}
 		if told := locked(&w.nodes[0].mu, func() int { return w.nodes[0].told }); told != 1 {
 			t.Errorf("the overlay was told %d times, want once", told)
@@ -76,7 +76,7 @@ func TestPassive_vetoesInARowHoldLonger(t *testing.T) {
 		vetoes := 0
 		for begin := time.Now(); time.Since(begin) < 5*time.Minute; after(10 * time.Millisecond) {
 			if n.veto("a") == "" {
-				n.Passive("a", true, 0, "tls: handshake failure")
+				n.Passive("a", true, "tls: handshake failure")
 				vetoes++
 			}
 		}
@@ -84,7 +84,7 @@ func TestPassive_vetoesInARowHoldLonger(t *testing.T) {
 			t.Errorf("%d requests failed in five minutes, want a few at growing distances", vetoes)
 		}
 		after(10 * time.Minute)
-		n.Passive("a", true, 0, "x")
+		n.Passive("a", true, "x")
 		after(5 * time.Millisecond)
 		if n.veto("a") != "" {
 			t.Error("the first veto after ten good minutes holds on")
@@ -97,7 +97,7 @@ func TestPassive_withoutChecksTheVetoEndsByTime(t *testing.T) {
 		n := w.nodes[0]
 		w.ops(op(t, state.VerbPut, state.KindPool, "default", map[string]any{"id": "default", "health": map[string]any{"type": "none", "interval": "3s"}}))
 		w.ops(backendOp(t, "a"))
-		n.Passive("a", true, 0, "connection refused")
+		n.Passive("a", true, "connection refused")
 		after(2900 * time.Millisecond)
 		if n.veto("a") == "" {
 			t.Error("the veto ended before the interval")
@@ -106,7 +106,7 @@ func TestPassive_withoutChecksTheVetoEndsByTime(t *testing.T) {
 		if n.veto("a") != "" {
 			t.Error("the veto holds longer than the interval")
 		}
-		n.Passive("a", true, 0, "connection refused")
+		n.Passive("a", true, "connection refused")
 		after(5900 * time.Millisecond)
 		if n.veto("a") == "" {
 			t.Error("the second veto in a row is not longer")
@@ -114,31 +114,13 @@ func TestPassive_withoutChecksTheVetoEndsByTime(t *testing.T) {
 	})
 }
 
-func TestPassive_errorRun(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name     string
-		run      int
-		statuses []int
-		veto     bool
-	}{
-		{"off", 0, []int{500, 500, 500, 500}, false},
-		{"run", 3, []int{500, 503, 502}, true},
-		{"too short", 3, []int{500, 503}, false},
-		{"broken by a good answer", 3, []int{500, 503, 200, 502}, false},
-	} {
-		w := newWorld(t, 1, func(c *Config) { c.ErrorRun = tc.run })
-		w.set(func(_, _ string) outcome { return outcome{ok: true, latency: time.Hour} }) // no probe finishes during the test
-		w.ops(backendOp(t, "a"))
-		for _, s := range tc.statuses {
-			w.nodes[0].Passive("a", false, s, "")
+func TestPassive_ignoresUnknownBackends(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, w *world) {
+		w.nodes[0].Passive("unknown", true, "connection refused")
+		if got := w.nodes[0].veto("unknown"); got != "" {
+			t.Errorf("an unknown backend has the veto %q", got)
 		}
-		w.nodes[0].Passive("unknown", true, 0, "x")
-		if got := w.nodes[0].veto("a"); (got != "") != tc.veto {
-			t.Errorf("%s: veto is %q, want one: %v", tc.name, got, tc.veto)
-		}
-		w.close()
-	}
+	})
 }
 
 func TestPassive_brokenConnectionAsksForAProbe(t *testing.T) {
@@ -149,7 +131,7 @@ func TestPassive_brokenConnectionAsksForAProbe(t *testing.T) {
 		after(time.Second)
 		before := n.probed("a")
 		for range 100 {
-			n.Passive("a", false, 0, "connection reset by peer")
+			n.Passive("a", false, "connection reset by peer")
 		}
 		after(time.Second)
 		if got := n.probed("a"); got != before+1 {

@@ -321,7 +321,7 @@ func (s *shard) passiveTarget(id string) *target {
 }
 
 // passive implements [Health.Passive].
-func (s *shard) passive(id string, connectFailed bool, status int, why string) {
+func (s *shard) passive(id string, connectFailed bool, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.passiveTarget(id)
@@ -329,19 +329,7 @@ func (s *shard) passive(id string, connectFailed bool, status int, why string) {
 		return
 	}
 	now := time.Now()
-	switch {
-	case connectFailed:
-	case status >= 500:
-		if t.errorRun++; s.h.cfg.ErrorRun == 0 || t.errorRun < s.h.cfg.ErrorRun {
-			return
-		}
-		if why == "" {
-			why = "server errors in a row"
-		}
-	case status > 0:
-		t.errorRun = 0
-		return
-	default:
+	if !connectFailed {
 		// An established connection broke. That is no reason to stop using the backend, but it justifies an early
 		// probe.
 		if t.plan.probes && now.Sub(t.asked) >= minReprobeInterval {
@@ -350,7 +338,6 @@ func (s *shard) passive(id string, connectFailed bool, status int, why string) {
 		}
 		return
 	}
-	t.errorRun = 0
 	if t.passive { // the backend is already excluded; extending that would keep postponing the next probe
 		return
 	}

@@ -275,7 +275,7 @@ func TestCluster_nonVoterOnlyWatches(t *testing.T) {
 		if got := n4.probed("a"); got != 0 {
 			t.Errorf("%d probes by a non-voter", got)
 		}
-		n4.Passive("a", true, 0, "connection refused")
+		n4.Passive("a", true, "connection refused")
 		if got, want := n4.veto("a"), "live traffic: connection refused"; got != want {
 			t.Errorf("veto is %q, want %q", got, want)
 		}

@@ -37,7 +37,6 @@ type failureState struct {
 	vetoAt     time.Time // when failed requests last excluded the backend
 	holdUntil  time.Time // probes that start before this time do not end the exclusion
 	asked      time.Time // when a broken connection last triggered a probe
-	errorRun   int       // number of consecutive 5xx responses
 	sentVeto   string    // the reason for exclusion last reported to the proxy, or ""
 }
 

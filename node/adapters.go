@@ -105,12 +105,12 @@ func (e electorate) Voters() []string { return e.c.Voters() }
 
 func (e electorate) Live() []string { return e.c.Live() }
 
-// passiveObserver reports the results of proxied requests to the passive health checks.
+// passiveObserver reports the attempts that got no response to the passive health checks.
 type passiveObserver struct{ n *Node }
 
 func (p passiveObserver) Outcome(backendID string, o upstream.Outcome) {
-	if h := p.n.health; h != nil {
-		h.Passive(backendID, o.Kind == upstream.ConnectFailed || o.Kind == upstream.ConnectTimeout, o.Status, health.Reason(o.Err))
+	if h := p.n.health; h != nil && o.Status == 0 {
+		h.Passive(backendID, o.Kind == upstream.ConnectFailed || o.Kind == upstream.ConnectTimeout, health.Reason(o.Err))
 	}
 }
 

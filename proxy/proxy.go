@@ -26,8 +26,8 @@ import (
 // HeaderNode is the header that identifies the node that generated a response.
 const HeaderNode = reply.HeaderNode
 
-// Observer is notified of each attempt that fails because of the backend, and of the first success after such a
-// failure. It is called concurrently on the request path and must not block.
+// Observer is notified of each attempt that fails because of the backend. It is called concurrently on the request
+// path and must not block.
 type Observer interface {
 	Outcome(backendID string, o upstream.Outcome)
 }

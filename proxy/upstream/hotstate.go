@@ -24,8 +24,7 @@ type HotState struct {
 	latency  ewma
 	picks    atomic.Uint64 // number of times the balancer has picked this backend; see LoadNow
 	errors   atomic.Int32  // consecutive failures, if the pool ejects outliers
-	failed   atomic.Bool   // the last attempt that counted toward the backend's health was a failure
-	_        [cacheLine - 4*8 - 8]byte
+	_        [cacheLine - 4*8 - 4]byte
 }
 
 // hotStatePage is the number of HotStates per allocation, which fills one aligned 4 KiB page.

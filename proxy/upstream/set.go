@@ -21,8 +21,8 @@ import (
 type Config struct {
 	Logger *slog.Logger
 	Stats  *stats.Registry // counts attempts by backend id
-	// Observe, if not nil, is called for each failed attempt (see Outcome.Failed) and for the first success after a
-	// failure. It is called concurrently on the request path and must not block.
+	// Observe, if not nil, is called for each failed attempt (see Outcome.Failed). It is called concurrently on the
+	// request path and must not block.
 	Observe func(backendID string, o Outcome)
 	// Names caches the addresses of backend host names. If it is nil, every connection does its own lookup.
 	Names *resolve.Resolver

@@ -211,8 +211,8 @@ func (a Attempt) Prefetch(shard int, now time.Time) {
 	a.stats.Prefetch(shard, now)
 }
 
-// End finishes the attempt. It records latency and counters, notifies the observer of a failure or of the first success
-// after one, and decrements the in-flight count.
+// End finishes the attempt. It records latency and counters, notifies the observer of a failure, and decrements the
+// in-flight count.
 func (a Attempt) End(o Outcome) {
 	u := a.Upstream
 	var now time.Duration
@@ -233,13 +233,8 @@ func (a Attempt) End(o Outcome) {
 	a.stats.Add(stats.Outcome{
 		Status: o.Status, Kind: o.Kind.Stats(), Duration: o.Duration, BytesIn: o.BytesIn, BytesOut: o.BytesOut, End: o.At, Shard: o.Shard,
 	})
-	if observe := u.set.cfg.Observe; observe != nil {
-		failed := o.Failed()
-		neutral := !failed && o.Kind != OK
-		if failed || !neutral && u.failed.Load() {
-			u.failed.Store(failed)
-			observe(u.id, o)
-		}
+	if observe := u.set.cfg.Observe; observe != nil && o.Failed() {
+		observe(u.id, o)
 	}
 	flags := u.flags.Load()
 	if flags&bitWatched != 0 {

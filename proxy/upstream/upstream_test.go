@@ -231,7 +231,7 @@ func TestAttempt_observer(t *testing.T) {
 		}
 		a.End(o)
 	}
-	want := []string{"a connect_failed", "a ok", "a ok", "a ok"} // the last two entries are for the 503 response and the subsequent 404 response
+	want := []string{"a connect_failed", "a ok"} // the second entry is the 503 response
 	if len(seen) != len(want) {
 		t.Fatalf("observed %q, want %q", seen, want)
 	}
