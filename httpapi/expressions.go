@@ -8,14 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/internal/regexsize"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
-
-// maxExpressionSize is the maximum number of instructions in a compiled regular expression. Matching blocks an event
-// loop for a time proportional to this size times the input length. state.Apply does not enforce the limit, so stored
-// expressions remain valid.
-const maxExpressionSize = 3000
 
 // routeExpressions holds the fields of a route that may contain regular expressions.
 type routeExpressions struct {
@@ -36,7 +32,7 @@ func expressionsOf(v *state.View, id string) routeExpressions {
 	return e
 }
 
-// costlyExpression is a regular expression above maxExpressionSize.
+// costlyExpression is a regular expression above regexsize.Max.
 type costlyExpression struct {
 	pointer, text string
 	size          int
@@ -44,7 +40,7 @@ type costlyExpression struct {
 
 func (e costlyExpression) problem() string {
 	return fmt.Sprintf("is too expensive to evaluate: it compiles to %d instructions, and the limit is %d; use * or + instead of large repeat counts such as {1000}",
-		e.size, maxExpressionSize)
+		e.size, regexsize.Max)
 }
 
 // costly returns the expressions that exceed the limit, sorted by pointer.
@@ -54,7 +50,7 @@ func (e routeExpressions) costly() (out []costlyExpression) {
 		if err != nil {
 			return // an invalid expression is reported by Validate instead
 		}
-		if size := programSize(re); size > maxExpressionSize {
+		if size := regexsize.Of(re); size > regexsize.Max {
 			out = append(out, costlyExpression{pointer, text, size})
 		}
 	}
@@ -75,32 +71,7 @@ func (e routeExpressions) costly() (out []costlyExpression) {
 	return out
 }
 
-// programSize estimates the number of instructions that re compiles to. It avoids compiling re, which could take over
-// 100 MB of memory.
-func programSize(re *syntax.Regexp) int {
-	size := 0
-	for _, sub := range re.Sub {
-		size += programSize(sub)
-	}
-	switch re.Op {
-	case syntax.OpLiteral:
-		return len(re.Rune)
-	case syntax.OpConcat:
-		return size
-	case syntax.OpAlternate:
-		return size + len(re.Sub) - 1
-	case syntax.OpCapture:
-		return size + 2
-	case syntax.OpRepeat:
-		if re.Max < 0 {
-			return max(re.Min, 1)*size + 1
-		}
-		return re.Max*size + re.Max - re.Min
-	}
-	return size + 1
-}
-
-// checkExpressions rejects operations that add a regular expression larger than maxExpressionSize to a route. An
+// checkExpressions rejects operations that add a regular expression larger than regexsize.Max to a route. An
 // expression that the route already has is accepted. pointers[i] is the JSON pointer of ops[i] in the request body.
 func (c *call) checkExpressions(ops []state.Op, pointers []string) error {
 	v := c.s.cfg.Store.View()
@@ -133,7 +104,7 @@ func (c *call) checkExpressions(ops []state.Op, pointers []string) error {
 	return nil
 }
 
-// addCostlyExpressions warns about a route's regular expressions that exceed maxExpressionSize. Such a route was stored
+// addCostlyExpressions warns about a route's regular expressions that exceed regexsize.Max. Such a route was stored
 // before the limit existed.
 func (w *warnings) addCostlyExpressions(r *state.Route) {
 	for _, found := range (routeExpressions{r.Match, r.Rewrite}).costly() {

@@ -3,7 +3,7 @@ package httpapi
 import "github.com/lbnode/lbnode/state"
 
 // checkSources warns if a source can receive the traffic of an object that the operator has written. Sources are checked
-// against other owners only when they write, so an earlier object of a source stays in force.
+// against other owners only when they write, so an earlier object of a source stays in effect.
 func (a *adviser) checkSources(o state.Object) {
 	if o == nil || o.Stamps().Owner != nil || a.after.Len(state.KindSource) == 0 {
 		return

@@ -10,7 +10,7 @@ import (
 // Ownership marks an object that a source manages. It is immutable.
 type Ownership struct {
 	Source string `json:"source"`
-	// Digest identifies the declaration in force; see [Declaration]. It is empty for a pool that groups only refer to.
+	// Digest identifies the declaration in effect; see [Declaration]. It is empty for a pool that groups only refer to.
 	Digest string `json:"digest,omitempty"`
 	// Names lists the host names in an uploaded certificate, which Apply does not parse itself.
 	Names []string `json:"names,omitempty"`

@@ -6,10 +6,8 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/regexsize"
 )
-
-// maxInstructions is the admin API's limit on the size of a compiled regular expression.
-const maxInstructions = 3000
 
 // checkExpressions returns an error if the admin API could reject a route because a regular expression is too large.
 // The rejection would keep the route's whole group in its previous form, even if that form lacks an access rule.
@@ -26,26 +24,9 @@ func checkExpressions(in api.RouteInput) error {
 		}
 	}
 	for _, expr := range expressions {
-		if re, err := syntax.Parse(expr, syntax.Perl); err == nil && instructions(re) > maxInstructions {
-			return fmt.Errorf("a regular expression compiles to more than %d instructions; use * or + instead of large repeat counts", maxInstructions)
+		if re, err := syntax.Parse(expr, syntax.Perl); err == nil && regexsize.Of(re) > regexsize.Max {
+			return fmt.Errorf("a regular expression compiles to more than %d instructions; use * or + instead of large repeat counts", regexsize.Max)
 		}
 	}
 	return nil
-}
-
-// instructions returns an upper bound on the size of re after compilation.
-func instructions(re *syntax.Regexp) int {
-	n := 1
-	for _, sub := range re.Sub {
-		n += instructions(sub)
-	}
-	switch re.Op {
-	case syntax.OpLiteral:
-		return len(re.Rune)
-	case syntax.OpRepeat:
-		return n * max(re.Min, re.Max, 1)
-	case syntax.OpCapture, syntax.OpAlternate:
-		return n + len(re.Sub)
-	}
-	return n
 }
