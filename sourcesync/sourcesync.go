@@ -65,8 +65,8 @@ type Syncer struct {
 
 	mu       sync.Mutex
 	wanted   map[string]*entry
-	deleted  map[string]bool // groups whose deletion has not been written yet
-	queue    []string        // groups to compare with the cluster, in order
+	deleted  []string // groups whose deletion has not been written yet, in order
+	queue    []string // groups to compare with the cluster, in order
 	queued   map[string]bool
 	unserved map[string]*entry // written groups that the nodes do not serve yet
 	complete bool              // Replace has been called
@@ -88,7 +88,7 @@ func New(cfg Config) *Syncer {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Syncer{
 		cfg: cfg, wakeWriter: make(chan struct{}, 1), wakeLease: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1),
-		wanted: map[string]*entry{}, deleted: map[string]bool{}, queued: map[string]bool{}, unserved: map[string]*entry{},
+		wanted: map[string]*entry{}, queued: map[string]bool{}, unserved: map[string]*entry{},
 	}
 }
 
@@ -138,12 +138,16 @@ func (s *Syncer) set(name string, e *entry) {
 		return
 	}
 	s.wanted[name] = e
-	delete(s.deleted, name)
+	s.cancelDeletion(name)
 	delete(s.unserved, name)
 	if s.queued[name] && e.forwards() { // the new content may need the groups that were queued in the meantime
 		s.queued[name], s.queue = false, slices.DeleteFunc(s.queue, func(other string) bool { return other == name })
 	}
 	s.enqueue(name)
+}
+
+func (s *Syncer) cancelDeletion(name string) {
+	s.deleted = slices.DeleteFunc(s.deleted, func(other string) bool { return other == name })
 }
 
 func (s *Syncer) enqueue(name string) {
@@ -154,13 +158,13 @@ func (s *Syncer) enqueue(name string) {
 }
 
 // Delete removes a group that the platform has reported as deleted. The removal is not held back, but it waits for the
-// first call of [Syncer.Replace].
+// first call of [Syncer.Replace]. Groups are removed in the order of the calls.
 func (s *Syncer) Delete(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.wanted, name)
 	delete(s.unserved, name)
-	s.deleted[name] = true
+	s.deleted = append(s.deleted, name)
 	wake(s.wakeWriter)
 }
 

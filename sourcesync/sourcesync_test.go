@@ -146,3 +146,25 @@ func TestSyncer_failures(t *testing.T) {
 		t.Errorf("the corrected group still has the error %q", g.Error)
 	}
 }
+
+func TestSyncer_deletesInOrder(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	s, _ := l.start()
+	names, groups := strings.Fields("a b c d e f g h i j k l"), map[string]sourcesync.Group{}
+	for _, name := range names {
+		groups[name] = route(name, "")
+	}
+	s.Replace(groups)
+	l.awaitServing(s, "l")
+	for _, name := range names {
+		s.Delete(name)
+	}
+	l.eventually("the groups to be deleted", func() bool {
+		left := l.groups()
+		if !strings.HasSuffix(strings.Join(names, " "), left) {
+			t.Fatalf("the remaining groups are %q, want the deletions in the order of the calls", left)
+		}
+		return left == ""
+	})
+}

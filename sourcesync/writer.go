@@ -55,10 +55,8 @@ func (w *writer) next() (name string, e *entry, deleted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) == 0 {
-		for name := range s.deleted {
-			if s.complete {
-				return name, nil, true
-			}
+		if s.complete && len(s.deleted) > 0 {
+			return s.deleted[0], nil, true
 		}
 		return "", nil, false
 	}
@@ -185,7 +183,7 @@ func (w *writer) delete(ctx context.Context, name string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.deleted, name)
+	s.cancelDeletion(name)
 	return nil
 }
 
