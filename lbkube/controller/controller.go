@@ -225,12 +225,9 @@ func (c *Controller) apply(changes map[translate.Ref]change) {
 	removed := c.setEndpoints(changedSlices)
 	if stale {
 		c.setGroups(c.result.Groups, previousGroups)
-		for name := range previousGroups {
-			if c.groups[name] == nil {
-				c.closer.forget(name)
-				removed = append(removed, name)
-			}
-		}
+	}
+	if stale && previous != nil {
+		removed = slices.Concat(c.dropGroups(previous.Groups), removed, c.dropGroups(previous.Services))
 	}
 	if previous == nil || hasMissing(changes) {
 		c.replaceAll()
@@ -254,6 +251,17 @@ func (c *Controller) setGroups(groups []*translate.Group, previous map[string]*t
 	}
 }
 
+// dropGroups forgets the given groups that are no longer wanted, and returns their names in reverse order.
+func (c *Controller) dropGroups(groups []*translate.Group) (names []string) {
+	for _, g := range slices.Backward(groups) {
+		if c.groups[g.Name] == nil {
+			c.closer.forget(g.Name)
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
 func (c *Controller) setGroup(g, previous *translate.Group) {
 	if reflect.DeepEqual(g, previous) {
 		return
@@ -261,8 +269,8 @@ func (c *Controller) setGroup(g, previous *translate.Group) {
 	if g.Error != "" && (previous == nil || previous.Error != g.Error) {
 		c.cfg.Logger.Warn("cannot translate an object completely", "group", g.Name, "error", g.Error)
 	}
+	c.closer.track(c.sink, g)
 	c.sink.Set(g.Name, encode(g))
-	c.closer.track(g)
 }
 
 // setEndpoints translates the given EndpointSlices, and returns the names of the groups that are no longer needed.
@@ -288,7 +296,7 @@ func (c *Controller) replaceAll() {
 	all := make(map[string]sourcesync.Group, len(c.groups)+len(c.endpoints))
 	for _, g := range slices.AppendSeq(slices.Collect(maps.Values(c.groups)), maps.Values(c.endpoints)) {
 		all[g.Name] = encode(g)
-		c.closer.track(g)
+		c.closer.track(c.sink, g)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -123,7 +123,6 @@ func ingressManifest(generation int, service string) string {
 
 func TestApply(t *testing.T) {
 	c, sink := newController(t, http.NotFound)
-	const class = "---\n{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: lb}, spec: {controller: lb}}\n"
 	for _, step := range []struct {
 		name, put    string
 		gone         translate.Ref
@@ -132,8 +131,8 @@ func TestApply(t *testing.T) {
 		retranslates bool
 	}{
 		{
-			name: "first list", put: class + serviceManifest("x") + serviceManifest("z") + sliceManifest("x", "10.0.0.1") + sliceManifest("z", "10.0.0.2") + ingressManifest(1, "x"),
-			want: "set service:a:x, set endpoints:a:x-1, set ingress, set ingress-https, set ingress:a:i:_, replace 5", retranslates: true,
+			name: "first list", put: ingressClass + serviceManifest("x") + serviceManifest("z") + sliceManifest("x", "10.0.0.1") + sliceManifest("z", "10.0.0.2") + ingressManifest(1, "x"),
+			want: "set service:a:x, set endpoints:a:x-1, set ingress, set ingress-https, set ingress:_, replace 5", retranslates: true,
 		},
 		{name: "changed pod", put: sliceManifest("x", "10.0.0.3"), want: "set endpoints:a:x-1"},
 		{name: "pod of an unused Service", put: sliceManifest("z", "10.0.0.4")},
@@ -141,7 +140,7 @@ func TestApply(t *testing.T) {
 		{name: "unrelated Service", put: serviceManifest("other"), retranslates: true},
 		{
 			name: "new backend", put: ingressManifest(2, "z"), retranslates: true,
-			want: "set service:a:z, set endpoints:a:z-1, set ingress:a:i:_, delete endpoints:a:x-1, delete service:a:x",
+			want: "set service:a:z, set endpoints:a:z-1, set ingress:_, delete endpoints:a:x-1, delete service:a:x",
 		},
 		{name: "delete event", gone: translate.Ref{Kind: "EndpointSlice", Namespace: "a", Name: "z-1"}, want: "delete endpoints:a:z-1"},
 		{name: "missing from a list", gone: translate.Ref{Kind: "Ingress", Namespace: "a", Name: "i"}, missing: true, want: "replace 1", retranslates: true},

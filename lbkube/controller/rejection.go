@@ -3,6 +3,7 @@ package controller
 import (
 	"sync"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/lbkube/translate"
 )
 
@@ -15,23 +16,50 @@ type closer struct {
 }
 
 type guardedGroup struct {
-	wanted    *translate.Group
-	fallbacks []*translate.Group // the fallbacks that are left to try
-	closing   bool               // whether the sink holds a fallback instead of the wanted form
+	wanted *translate.Group
+	// accepted is the last form that the cluster is known to have accepted, and version is the version of that form.
+	accepted *translate.Group
+	version  string
+	tried    int  // the number of fallbacks that the sink has been given
+	closing  bool // whether the sink holds a fallback instead of the wanted form
+	closed   bool // whether the fallbacks are done, and the sink retries the wanted form
 }
 
-// track records g as the wanted form of a group.
-func (c *closer) track(g *translate.Group) {
-	fallbacks := g.Fallbacks()
+// track records g as the wanted form of a group. It must be called before g is passed to the sink.
+func (c *closer) track(sink groupSink, g *translate.Group) {
+	st, _ := sink.Status(g.Name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if delete(c.groups, g.Name); len(fallbacks) == 0 {
+	old := c.groups[g.Name]
+	if delete(c.groups, g.Name); !g.MayClose() {
 		return
+	}
+	next := &guardedGroup{wanted: g}
+	switch {
+	case old == nil:
+	case st.Written && !old.closing:
+		next.accepted, next.version = old.wanted, st.Group.Version
+	default:
+		next.accepted, next.version = old.accepted, old.version
 	}
 	if c.groups == nil {
 		c.groups = map[string]*guardedGroup{}
 	}
-	c.groups[g.Name] = &guardedGroup{wanted: g, fallbacks: fallbacks}
+	c.groups[g.Name] = next
+}
+
+// nextFallback returns the form to write after a rejection, or nil if there is none. current is the cluster's group.
+func (g *guardedGroup) nextFallback(current api.Group) *translate.Group {
+	if len(current.Objects) == 0 && len(g.wanted.Routes) == 0 { // nothing is served, and no other route can get the requests
+		return nil
+	}
+	if current.Version != g.version {
+		g.accepted = nil
+	}
+	if forms := g.wanted.Fallbacks(g.accepted); g.tried < len(forms) {
+		return forms[g.tried]
+	}
+	return nil
 }
 
 func (c *closer) forget(name string) {
@@ -52,13 +80,20 @@ func (c *closer) advance(sink groupSink) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, g := range c.groups {
-		switch st, _ := sink.Status(name); {
-		case st.Err != nil && len(st.Group.Objects) > 0 && len(g.fallbacks) > 0:
-			sink.Set(name, encode(g.fallbacks[0]))
-			g.fallbacks, g.closing = g.fallbacks[1:], true
-		case g.closing && (st.Written || st.Err != nil):
+		st, _ := sink.Status(name)
+		if settled := st.Err != nil || g.closing && st.Written; g.closed || !settled {
+			continue
+		}
+		var next *translate.Group
+		if st.Err != nil {
+			next = g.nextFallback(st.Group)
+		}
+		if next != nil {
+			g.tried, g.closing = g.tried+1, true
+			sink.Set(name, encode(next))
+		} else if g.closing {
+			g.closing, g.closed = false, true
 			sink.Set(name, encode(g.wanted))
-			delete(c.groups, name)
 		}
 	}
 }

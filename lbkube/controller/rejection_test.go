@@ -1,18 +1,16 @@
 package controller
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
-
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/lbkube/translate"
 	"github.com/lbnode/lbnode/sourcesync"
 )
 
@@ -28,50 +26,70 @@ func (s *rejectingSink) wanted() string {
 }
 
 func (s *rejectingSink) Status(name string) (sourcesync.Status, bool) {
-	if name != s.group {
-		return s.fakeSink.Status(name)
+	st, ok := s.fakeSink.Status(name)
+	if !ok || name != s.group {
+		return st, ok
 	}
-	if strings.Contains(s.wanted(), s.reject) {
-		return sourcesync.Status{Err: errors.New("rejected"), Group: api.Group{Objects: []string{"route/old"}}}, true
+	if s.reject != "" && s.wanted() != s.accepted && strings.Contains(s.wanted(), s.reject) {
+		return sourcesync.Status{Err: errors.New("rejected"), Group: api.Group{Version: s.accepted, Objects: []string{"route/old"}}}, true
 	}
 	s.accepted = s.wanted()
-	return s.fakeSink.Status(name)
+	st.Group.Version = s.accepted
+	return st, true
+}
+
+// outline returns the paths, pools, statuses, access rules and virtual IPs of the accepted form.
+func (s *rejectingSink) outline() string {
+	return strings.Join(regexp.MustCompile(`/[a-z]"|pool|503|access|a-s-ipv4`).FindAllString(s.accepted, -1), " ")
 }
 
 func TestApply_closesRejectedGroups(t *testing.T) {
-	base := "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: lb}, spec: {controller: lb}}\n" + serviceManifest("x")
-	open := ingressManifest(1, "x")
-	guarded := strings.Replace(open, "name: i,", "name: i, annotations: {nginx.ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/8},", 1)
-	service := strings.Replace(serviceManifest("s"), "spec: {", "spec: {type: LoadBalancer, loadBalancerIP: 192.0.2.9, loadBalancerSourceRanges: [10.0.0.0/8], ", 1)
-	const ingress = "ingress:a:i:_"
-	for _, tc := range []struct{ name, manifest, group, reject, want string }{
-		{"no access rule", open, ingress, "backend_pool", "previous"},
-		{"access rule", guarded, ingress, "backend_pool", `"status":503`},
-		{"rejected host", guarded, ingress, "match", "[]"},
-		{"rejected host with a second Ingress", guarded + strings.Replace(open, "name: i,", "name: j,", 1), ingress, "match", "previous"},
-		{"source ranges", service, "loadbalancer:a:s", "192.0.2.9", `[{"id":"a-s-ipv4`},
+	open, other := pathManifest("i", "/i", ""), pathManifest("j", "/j", "")
+	guarded, third := pathManifest("i", "/i", officeOnly), pathManifest("k", "/k", "")
+	service := strings.Replace(serviceManifest("s"), "spec: {", "spec: {type: LoadBalancer, loadBalancerIP: 192.0.2.9, ", 1)
+	const host = "ingress:a.test"
+	for _, tc := range []struct {
+		name, group, before, after string
+		restart                    bool // whether the controller restarts after the first form is written
+		reject, want               string
+	}{
+		{name: "new open path", before: open, after: open + other, reject: "match", want: "/i pool"},
+		{name: "new open path next to a guard", before: guarded, after: guarded + other, reject: "match", want: "/i pool access"},
+		{name: "new access rule", before: open, after: guarded, reject: "access", want: "/i 503"},
+		{name: "new access rule next to an open path", before: open + other, after: guarded + other, reject: "access", want: "/i 503 /j pool"},
+		{name: "new access rule after a restart", before: open + other, after: guarded + other, restart: true, reject: "access", want: "/i 503 /j pool"},
+		{name: "rejected host", before: open, after: guarded, reject: "match"},
+		{name: "rejected host with a second Ingress", before: open + other, after: guarded + other, reject: "match"},
+		{name: "deleted Ingress", before: open + other, after: open + third, reject: "match"},
+		{
+			name: "source ranges", group: "loadbalancer:a:s", before: service, after: strings.Replace(service, "spec: {", "spec: {loadBalancerSourceRanges: [10.0.0.0/8], ", 1),
+			reject: "192.0.2.9", want: "a-s-ipv4",
+		},
 	} {
-		c, fake := newController(t, http.NotFound)
-		sink := &rejectingSink{fakeSink: fake, group: tc.group, reject: tc.reject, accepted: "previous"}
-		c.sink = sink
-		var objects translate.Objects
-		if err := Decode(strings.NewReader(base+tc.manifest), &objects); err != nil {
-			t.Fatal(err)
-		}
-		for _, o := range slices.Concat(all[*corev1.Service](&objects), all[*networkingv1.Ingress](&objects), all[*networkingv1.IngressClass](&objects)) {
-			c.put(o)
-		}
-		for range 4 {
-			c.apply(c.takeChanges())
-			if c.groupState(tc.group).Serving {
-				t.Errorf("%s: the rejected group is reported as served", tc.name)
+		t.Run(tc.name, func(t *testing.T) {
+			c, fake := newController(t, http.NotFound)
+			sink := &rejectingSink{fakeSink: fake, group: cmp.Or(tc.group, host)}
+			c.sink = sink
+			base := ingressClass + serviceManifest("x")
+			replaceObjects(t, c, base+tc.before)
+			sink.Status(sink.group)
+			if sink.reject = tc.reject; tc.restart {
+				c, _ = newController(t, http.NotFound)
+				c.sink = sink
 			}
-		}
-		if !strings.Contains(sink.accepted, tc.want) || strings.Contains(sink.accepted, "backend_pool") {
-			t.Errorf("%s: the form in effect is %s, want %s and no pool", tc.name, sink.accepted, tc.want)
-		}
-		if c.groupState(tc.group).Rejected == "" {
-			t.Errorf("%s: the sink retries %s, want the rejected form", tc.name, sink.wanted())
-		}
+			replaceObjects(t, c, base+tc.after)
+			for range 5 {
+				if c.groupState(sink.group).Serving {
+					t.Error("the rejected group is reported as served")
+				}
+				c.apply(nil)
+			}
+			if got := strings.ReplaceAll(sink.outline(), `"`, ""); got != tc.want {
+				t.Errorf("the form in effect has %q, want %q: %s", got, tc.want, sink.accepted)
+			}
+			if c.groupState(sink.group).Rejected == "" {
+				t.Errorf("the sink retries %s, want the rejected form", sink.wanted())
+			}
+		})
 	}
 }

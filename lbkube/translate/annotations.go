@@ -40,6 +40,9 @@ func (t *translation) readAnnotations(o *networkingv1.Ingress) *ingress {
 		}
 	}
 	in.rewriteTarget = in.take("rewrite-target")
+	if strings.Contains(in.rewriteTarget, "?") {
+		in.block("rewrite-target cannot change the query; remove the ? and the text after it")
+	}
 	in.regex = in.flag("use-regex", false)
 	for _, paths := range in.paths {
 		in.regex = in.regex || slices.ContainsFunc(paths, in.rewrites)

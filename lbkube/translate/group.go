@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -27,30 +26,12 @@ type Group struct {
 	// Error describes the parts of the Kubernetes object that could not be translated.
 	Error string
 
-	unguarded bool // whether the group belongs to an Ingress without access rules
 	// restrictive reports whether the group may deny requests that its previous form allowed.
 	restrictive bool
-	// shields reports whether another route could serve the group's requests without access rules if the group were empty.
-	shields bool
-}
-
-// Fallbacks returns the forms to try, in order, if the cluster rejects the group. They serve no traffic. The result is
-// empty if the group's previous form may stay in effect.
-func (g *Group) Fallbacks() []*Group {
-	if !g.restrictive {
-		return nil
-	}
-	closed := &Group{Name: g.Name}
-	for _, vip := range g.VIPs {
-		closed.VIPs = append(closed.VIPs, api.VIPInput{ID: vip.ID}) // a virtual IP without an address keeps the current address
-	}
-	for _, r := range g.Routes {
-		closed.Routes = append(closed.Routes, errorRoute(r, http.StatusServiceUnavailable))
-	}
-	if g.shields {
-		return []*Group{closed}
-	}
-	return []*Group{closed, {Name: g.Name}}
+	// For the group of an Ingress host, ingresses lists the host's Ingresses, and guards holds the routes of those that
+	// have access rules, keyed by ID.
+	ingresses []Ref
+	guards    map[string]api.RouteInput
 }
 
 // Encode returns the group's objects in the form that the admin API accepts.

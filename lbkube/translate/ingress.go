@@ -136,7 +136,7 @@ func (t *translation) addIngresses(objects []*networkingv1.Ingress) []*ingress {
 		ingresses = append(ingresses, in)
 		for host := range in.paths {
 			if hosts[host] == nil {
-				hosts[host] = &ingressHost{name: host, secure: map[string]bool{}}
+				hosts[host] = newIngressHost(host)
 			}
 			t.joinHost(hosts[host], in)
 		}
@@ -144,28 +144,27 @@ func (t *translation) addIngresses(objects []*networkingv1.Ingress) []*ingress {
 	for _, in := range ingresses {
 		t.addIngress(in, hosts)
 	}
+	t.addIngressHosts(hosts)
 	return ingresses
 }
 
-// addIngress adds a group for each host of an Ingress. A host that another owner uses then cannot block changes to
-// the other hosts, such as a new access rule.
+// addIngress adds the routes of an Ingress to the groups of its hosts.
 func (t *translation) addIngress(in *ingress, hosts map[string]*ingressHost) {
 	names := append([]string{sharedIngressGroup, secureIngressGroup}, t.addIngressCertificates(in, hosts)...)
-	var groups []*Group
+	parts := map[*ingressHost]*Group{}
 	for _, host := range slices.Sorted(maps.Keys(in.paths)) {
 		if err := t.cfg.checkHost(host); err != nil {
 			in.warn("%s", err)
 			continue
 		}
-		g := &Group{Name: groupName("ingress", in.Namespace, in.Name, strings.Replace(cmp.Or(host, "*"), "*", "_", 1))}
-		g.unguarded, g.restrictive, g.shields = !in.guarded, in.guarded, len(hosts[host].ingresses) > 1
+		g := &Group{}
 		for _, p := range in.paths[host] {
 			g.Routes = append(g.Routes, t.ingressRoute(in, hosts[host], p))
 		}
 		if in.passthrough && len(g.Routes) > 0 {
 			t.addPassthrough(in, g, hosts[host])
 		}
-		groups = append(groups, g)
+		parts[hosts[host]] = g
 	}
 	if g := in.authService; g != nil && len(in.Report.Blockers) == 0 {
 		if _, first := t.claim(g.Name, in.Report.Ingress); first {
@@ -177,7 +176,7 @@ func (t *translation) addIngress(in *ingress, hosts map[string]*ingressHost) {
 	if len(in.Report.Blockers) > 0 {
 		problems = "the Ingress is not served: " + summarize(in.Report.Blockers)
 	}
-	for _, g := range groups {
+	for h, g := range parts {
 		if len(in.Report.Blockers) > 0 {
 			g.Streams, g.Error = nil, problems
 			for i, r := range g.Routes {
@@ -185,9 +184,11 @@ func (t *translation) addIngress(in *ingress, hosts map[string]*ingressHost) {
 			}
 		}
 		if !in.canary { // the routes of a canary would compete with the routes of its main Ingress
-			t.Groups, names = append(t.Groups, g), append(names, g.Name)
+			h.add(in, g)
+			names = append(names, h.group.Name)
 		}
 	}
+	slices.Sort(names)
 	vip := t.ingressID("address")
 	t.setStatus(in.Ingress, names, func(o Object, states States) {
 		if states.Of(names...).Serving {

@@ -1,7 +1,9 @@
 package translate
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,11 +15,48 @@ import (
 
 // ingressHost holds the state that all Ingresses for one host share.
 type ingressHost struct {
-	name      string
+	name string
+	// group holds the routes of all Ingresses for the host. The routes compete for requests, so they must change in a
+	// single write. Otherwise, an open route could briefly get the requests for a guarded path.
+	group     *Group
+	problems  []string        // the Ingresses that are not served, with the reasons
 	ingresses []*ingress      // oldest first
 	regex     bool            // whether some path needs a regular expression
 	secure    map[string]bool // the namespaces in which an Ingress enables TLS for the host
 	secret    Ref             // the certificate of the oldest Ingress that has one for the host
+}
+
+func newIngressHost(name string) *ingressHost {
+	group := &Group{Name: groupName("ingress", strings.Replace(cmp.Or(name, "*"), "*", "_", 1)), guards: map[string]api.RouteInput{}}
+	return &ingressHost{name: name, group: group, secure: map[string]bool{}}
+}
+
+// add adds the routes, streams and error that an Ingress has for the host to the host's group.
+func (h *ingressHost) add(in *ingress, part *Group) {
+	g := h.group
+	g.ingresses = append(g.ingresses, in.Report.Ingress)
+	g.Routes, g.Streams = append(g.Routes, part.Routes...), append(g.Streams, part.Streams...)
+	if part.Error != "" {
+		h.problems = append(h.problems, in.Report.Ingress.String()+": "+part.Error)
+	}
+	if in.guarded {
+		g.restrictive = true
+		for _, r := range part.Routes {
+			g.guards[r.ID] = r
+		}
+	}
+}
+
+// addIngressHosts adds the groups of the hosts to the result. A host precedes the wildcards that cover it, because they
+// would get its requests while its group is missing.
+func (t *translation) addIngressHosts(hosts map[string]*ingressHost) {
+	length := func(host string) int { return len(strings.TrimPrefix(host, "*")) }
+	for _, name := range slices.SortedFunc(maps.Keys(hosts), func(a, b string) int { return cmp.Or(length(b)-length(a), cmp.Compare(a, b)) }) {
+		if h := hosts[name]; len(h.group.ingresses) > 0 {
+			h.group.Error = summarize(h.problems)
+			t.Groups = append(t.Groups, h.group)
+		}
+	}
 }
 
 func (t *translation) joinHost(h *ingressHost, in *ingress) {

@@ -35,18 +35,18 @@ func TestIngress(t *testing.T) {
 	runCases(t, ingressBase(), []testCase{
 		{name: "plain", manifests: with("proxy-buffer-size", "8k"), want: `
 			ingress-https listener {address:vip:k8s-ingress-address,port:443,protocol:https}
-			ingress:a:i:a.test route {match:{host:a.test,path:/},listeners:[k8s-ingress-http,k8s-ingress-https],backend_pool:a-web-80}
+			ingress:a.test route {match:{host:a.test,path:/},listeners:[k8s-ingress-http,k8s-ingress-https],backend_pool:a-web-80}
 			Ingress a/i address 192.0.2.1
 			!... event ...`},
 		{name: "no class", manifests: fallback, want: `!Ingress ...`},
 		{name: "default class", manifests: fallback + object("IngressClass", `lb, annotations: {ingressclass.kubernetes.io/is-default-class: "true"}`, `spec: {controller: lbnode.io/lbkube}`), want: `
-			ingress:a:i:_ route {match:{path:/},...backend_pool:a-web-80}`},
+			ingress:_ route {match:{path:/},...backend_pool:a-web-80}`},
 		{name: "missing Service", manifests: ingress("b/i", "/"), want: "...respond:{status:503,...\nIngress b/i event Service b/web does not exist"},
 		{name: "TLS", manifests: secure(with()), want: "secret:a:cert certificate ...\n...backend_pool:a-web-80,redirect:{status:308,scheme:https}}"},
 		{name: "TLS without a redirect", manifests: secure(with("ssl-redirect", "false")), want: "!...redirect...\n... route ..."},
 		{name: "rewrite", manifests: ingress("a/i", "/x(/|$)(.*)", "rewrite-target", "/$2a$3"), want: `...path:(?is:/x(/|$)(.*))(.*),path_type:regex},...replacement:/${2}a,...`},
 		{name: "rewrite to the same path", manifests: with("rewrite-target", "/"), want: "... route {match:{host:a.test,path:/},...\n!...rewrite..."},
-		{name: "TLS of another Ingress", manifests: secure(with()) + ingress("a/j", "/j"), want: "ingress:a:j:a.test route ...redirect:{status:308,..."},
+		{name: "TLS of another Ingress", manifests: secure(with()) + ingress("a/j", "/j"), want: "ingress:a.test route ...path:/j},...redirect:{status:308,..."},
 		{name: "TLS without hosts", manifests: strings.Replace(secure(with()), "hosts: [a.test], ", "", 1), want: "...redirect:{status:308,..."},
 		{name: "ACME challenge", manifests: secure(ingress("a/i", "/.well-known/acme-challenge/x")), want: "!...redirect...\n... route ..."},
 		{name: "limits", manifests: with("proxy-body-size", "8M", "limit-rps", "2", "proxy-read-timeout", "90"), want: `
@@ -74,7 +74,7 @@ func TestIngress(t *testing.T) {
 
 func TestIngress_failsClosed(t *testing.T) {
 	const want = `
-		ingress:a:i:a.test route {match:{host:a.test,...respond:{status:503,...
+		ingress:a.test route {match:{host:a.test,...respond:{status:503,...
 		!...backend_pool...
 		Ingress a/i event the Ingress is not served: ...`
 	podsOnly := func(c *translate.Config) { c.Limits.Backends = []string{"10.244.0.0/16"} }
@@ -109,6 +109,7 @@ func TestIngress_failsClosed(t *testing.T) {
 		{"enable-global-auth", "true"},
 		{"proxy-body-size", "big"},
 		{"rewrite-target", "/$uri"},
+		{"rewrite-target", "/index.php?page=$1"},
 	} {
 		cases = append(cases, testCase{name: strings.Join(annotations, " "), manifests: ingress("a/i", "/", annotations...), want: want})
 	}
@@ -124,12 +125,11 @@ func TestIngress_sharedHost(t *testing.T) {
 		{name: "same path", manifests: ingress("a/i", "/x") + ingress("b/i", "/x/", office...), want: "Ingress b/i event the older Ingress a/i also has the path ...\n!Ingress a/i event ..."},
 		{name: "passthrough takes a host", manifests: ingress("a/i", "/") + ingress("b/i", "/x", "ssl-passthrough", "true"), want: noStream + "Ingress b/i event ...would take a.test from the older Ingress a/i..."},
 		{name: "passthrough skips a guard", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("a/j", "/admin", office...), want: noStream + "Ingress a/i event ...access rules of Ingress a/j..."},
-		{name: "passthrough keeps its host", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("b/i", "/admin", office...), want: "ingress:a:i:a.test stream ..."},
-		{name: "passthrough and cert-manager", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("a/j", "/x", "whitelist-source-range", "0.0.0.0/0,::/0"), want: "ingress:a:i:a.test stream ..."},
+		{name: "passthrough keeps its host", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("b/i", "/admin", office...), want: "ingress:a.test stream ..."},
+		{name: "passthrough and cert-manager", manifests: ingress("a/i", "/", "ssl-passthrough", "true") + ingress("a/j", "/x", "whitelist-source-range", "0.0.0.0/0,::/0"), want: "ingress:a.test stream ..."},
 		{name: "second certificate", manifests: secure("a", ingress("a/i", "/")) + secure("b", ingress("b/i", "/x")), want: "secret:a:cert ...\n!secret:b:cert ...\nIngress b/i event Secret b/cert is not used..."},
 		{name: "certificate for another host", manifests: secure("b", strings.Replace(ingress("b/i", "/"), "a.test", "b.test", 1)), want: "!secret:...\n... route ..."},
-		// If the root became a regex before /admin did, it would briefly take the requests for /admin.
-		{name: "root stays a prefix", manifests: ingress("a/i", "/") + ingress("a/j", "/x.*", "use-regex", "true"), want: "ingress:a:i:a.test route {match:{host:a.test,path:/},..."},
+		{name: "root stays a prefix", manifests: ingress("a/i", "/") + ingress("a/j", "/x.*", "use-regex", "true"), want: "ingress:a.test route {match:{host:a.test,path:/},..."},
 	})
 }
 
@@ -148,9 +148,6 @@ func TestIngress_guardCoversPath(t *testing.T) {
 		{guard("/admin(?!x)|/debug", "Prefix", "use-regex", "true"), "/admin /debug", ""},
 	} {
 		r := translate.Translate(config(), load(t, ingressBase()+ingress("a/all", "/(.*)", "use-regex", "true")+tc.guard))
-		if got := r.Groups[len(r.Groups)-1].Name; got != "ingress:a:all:a.test" {
-			t.Errorf("the last group is %s, want the open Ingress", got)
-		}
 		for want, paths := range map[string]string{"guard": tc.guarded, "all": tc.open} {
 			for path := range strings.FieldsSeq(paths) {
 				if got := ingressFor(r, path); got != want {
@@ -167,7 +164,7 @@ func ingressFor(r *translate.Result, path string) (name string) {
 	for _, g := range r.Groups {
 		for _, route := range g.Routes {
 			if m := route.Match; m.PathType == "regex" && len(m.Path) > longest && regexp.MustCompile("^(?:"+m.Path+")$").MatchString(path) {
-				name, longest = strings.Split(g.Name, ":")[2], len(m.Path)
+				name, longest = strings.TrimPrefix(strings.Split(route.ID, "-")[1], "a."), len(m.Path)
 			}
 		}
 	}

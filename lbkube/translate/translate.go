@@ -31,7 +31,7 @@ type Result struct {
 	// Services lists the groups that hold pools. To avoid failed requests, write these groups first, then the
 	// groups that [Result.Endpoints] returns, and then Groups.
 	Services []*Group
-	// Groups lists the remaining groups. Each group follows the groups that it refers to.
+	// Groups lists the remaining groups. Write them in this order, and remove them in the reverse order.
 	Groups []*Group
 	// Statuses holds the status of each object that lbkube is responsible for.
 	Statuses map[Ref]*Status
@@ -65,14 +65,15 @@ func Translate(cfg Config, objects *Objects) *Result {
 
 // writeOrder returns a group's rank in [Result.Groups]. Groups that name an address precede the groups that need one
 // allocated. Otherwise the cluster could allocate an address that a Service still has from its previous load balancer.
-// Ingresses without access rules come last, so that they never get the requests for a guarded path that is still missing.
+// Routes that deny requests precede the routes that would otherwise get those requests. Ingress hosts are already in
+// that order.
 func (g *Group) writeOrder() int {
 	switch {
 	case len(g.Certificates) > 0:
 		return 0
 	case slices.ContainsFunc(g.VIPs, func(v api.VIPInput) bool { return strings.ContainsAny(v.Address, ".:") }):
 		return 1
-	case g.unguarded:
+	case len(g.ingresses) > 0, len(g.Routes) > 0 && !g.restrictive:
 		return 3
 	}
 	return 2
