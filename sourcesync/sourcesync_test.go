@@ -151,12 +151,14 @@ func TestSyncer_deletesInOrder(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s, _ := l.start()
-	names, groups := strings.Fields("a b c d e f g h i j k l"), map[string]sourcesync.Group{}
-	for _, name := range names {
-		groups[name] = route(name, "")
+	var names []string
+	groups := map[string]sourcesync.Group{}
+	for i := range 200 { // enough groups for the test to see some intermediate states
+		name := fmt.Sprintf("g%03d", i)
+		names, groups[name] = append(names, name), route(name, "")
 	}
 	s.Replace(groups)
-	l.awaitServing(s, "l")
+	l.awaitServing(s, names[len(names)-1])
 	for _, name := range names {
 		s.Delete(name)
 	}
