@@ -7,6 +7,9 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
+// RefuseClient is the Refusal for a client that a stream's access list denies.
+var RefuseClient = refuseClient
+
 // RouteDatagram prepares x to pick a backend for a single datagram of a session that [Proxy.BeginStream] has admitted.
 // It updates no counters, so the caller must not call Finish on x.
 func (p *Proxy) RouteDatagram(x *Exchange, m *route.StreamMatch) *Refusal { return p.matchStream(x, m) }

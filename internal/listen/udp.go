@@ -4,15 +4,22 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/netip"
 	"os"
 	"slices"
 	"syscall"
 )
 
+// Controller gives access to a socket's descriptor. [syscall.RawConn] implements it.
+type Controller interface {
+	Control(f func(fd uintptr)) error
+}
+
 // ListenUDP returns the inherited UDP socket for addr, or binds a new socket if there is none. An address that is not on
 // this host is an error unless it is a virtual IP.
-func (c Config) ListenUDP(addr string) (*net.UDPConn, error) {
+//
+// overlapping lists the caller's own sockets that would otherwise conflict with addr, because they have the same port
+// and one of the two addresses is the wildcard. The kernel delivers each datagram to the most specific socket.
+func (c Config) ListenUDP(addr string, overlapping ...Controller) (*net.UDPConn, error) {
 	want, err := net.ResolveUDPAddr("udp", addr)
 	if err != nil {
 		return nil, err
@@ -20,20 +27,61 @@ func (c Config) ListenUDP(addr string) (*net.UDPConn, error) {
 	if conn := c.Given.takeUDP(want); conn != nil {
 		return conn, nil
 	}
-	conn, err := net.ListenUDP("udp", want)
-	ip, _ := netip.AddrFromSlice(want.IP) // the zero Addr stands for all addresses
-	if ip = ip.Unmap(); !errors.Is(err, syscall.EADDRNOTAVAIL) || c.Virtual == nil || !c.Virtual(ip) {
-		return conn, err
+	if len(overlapping) == 0 {
+		return c.bindUDP(want, false)
 	}
-	lc := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) (err error) {
-		controlErr := raw.Control(func(fd uintptr) { err = allowMissing(fd, ip) })
-		return errors.Join(controlErr, err)
+	// Share the port only while binding, so that no other process can bind it afterwards.
+	if err := setShared(overlapping, true); err != nil {
+		return nil, errors.Join(err, setShared(overlapping, false))
+	}
+	conn, err := c.bindUDP(want, true)
+	if err != nil {
+		return nil, errors.Join(err, setShared(overlapping, false))
+	}
+	raw, err := conn.SyscallConn()
+	if err == nil {
+		err = setShared([]Controller{raw}, false)
+	}
+	if err := errors.Join(err, setShared(overlapping, false)); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+func setShared(sockets []Controller, on bool) error {
+	var errs []error
+	for _, s := range sockets {
+		errs = append(errs, control(s, func(fd uintptr) error { return sharePort(fd, on) }))
+	}
+	return errors.Join(errs...)
+}
+
+func control(s Controller, f func(fd uintptr) error) (err error) {
+	controlErr := s.Control(func(fd uintptr) { err = f(fd) })
+	return errors.Join(controlErr, err)
+}
+
+func (c Config) bindUDP(addr *net.UDPAddr, shared bool) (*net.UDPConn, error) {
+	ip, missing := addr.AddrPort().Addr().Unmap().WithZone(""), false
+	lc := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		return control(raw, func(fd uintptr) (err error) {
+			if shared {
+				err = sharePort(fd, true)
+			}
+			if missing && err == nil {
+				err = allowMissing(fd, ip)
+			}
+			return err
+		})
 	}}
-	packets, err := lc.ListenPacket(context.Background(), "udp", addr)
+	conn, err := lc.ListenPacket(context.Background(), "udp", addr.String())
+	if missing = errors.Is(err, syscall.EADDRNOTAVAIL) && c.Virtual != nil && c.Virtual(ip); missing {
+		conn, err = lc.ListenPacket(context.Background(), "udp", addr.String())
+	}
 	if err != nil {
 		return nil, err
 	}
-	return packets.(*net.UDPConn), nil
+	return conn.(*net.UDPConn), nil
 }
 
 // addUDP adds a duplicate of f to s if f is a UDP socket, and reports whether it did.

@@ -73,11 +73,15 @@ func (k *Keeper) checkPermitted(w Want) error {
 
 // openGroup opens the sockets for all Wants with the same port. The kernel does not allow a wildcard socket alongside
 // sockets with specific addresses, so the Wants share the wildcard socket if any of them needs it.
+//
+// UDP streams are an exception. Their engine can bind overlapping addresses, so each address keeps its own socket and
+// its sessions when another stream is added or deleted.
 func (k *Keeper) openGroup(wildcard key, wants []Want) {
+	shareWildcard := slices.ContainsFunc(wants, func(w Want) bool { return w.Protocol != UDP })
 	var broad []Want
 	byAddr := map[netip.AddrPort][]Want{}
 	for _, w := range wants {
-		if isWildcard(w.Addr) {
+		if isWildcard(w.Addr) && shareWildcard {
 			broad = append(broad, w)
 		} else {
 			byAddr[w.Addr] = append(byAddr[w.Addr], w)

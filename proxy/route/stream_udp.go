@@ -2,6 +2,7 @@ package route
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"github.com/lbnode/lbnode/state"
@@ -20,3 +21,6 @@ func (t *Table) UDPStreams(port uint16) (out []*Stream) {
 	})
 	return out
 }
+
+// Admits reports whether the stream's access list allows the client.
+func (s *Stream) Admits(client netip.Addr) bool { return s.filter.Admits(client) }

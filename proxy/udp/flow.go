@@ -21,13 +21,16 @@ type flowKey struct {
 	local  netip.Addr
 }
 
+// clientIP returns the client's address in the form that access lists and limits use.
+func (k flowKey) clientIP() netip.Addr { return k.client.Addr().WithZone("") }
+
 // flow passes the datagrams that a client sends to one local address to the client's current session.
 type flow struct {
 	flowKey
-	port *port
 
 	// mu guards the fields below and the session. Lock mu before Server.mu, and release it with flow.unlock.
 	mu      sync.Mutex
+	port    *port // sends the responses; does not change while the session is waiting
 	session *session
 	waiting bool     // the session is blocked in await, and only await may resume or end it
 	queue   [][]byte // datagrams that arrived while the session was waiting
@@ -84,8 +87,10 @@ func (f *flow) forward(datagram []byte) {
 		f.push(datagram)
 		return
 	case s != nil && !s.oneWay():
-		s.countIn(datagram)
-		s.send(datagram)
+		if s.checkAccess() {
+			s.countIn(datagram)
+			s.send(datagram)
+		}
 		return
 	}
 	m := f.port.match(f.flowKey)

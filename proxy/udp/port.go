@@ -16,7 +16,6 @@ import (
 	"golang.org/x/net/ipv6"
 
 	"github.com/lbnode/lbnode/proxy/route"
-	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 const (
@@ -47,7 +46,7 @@ type port struct {
 	cancel  context.CancelFunc
 	stop    sync.Once
 	routes  atomic.Pointer[portRoutes]
-	flows   map[flowKey]*flow // guarded by Server.mu
+	flows   map[flowKey]*flow // shared by all ports with the same number; guarded by Server.mu
 	failing bool              // the last read failed
 }
 
@@ -59,8 +58,8 @@ type portRoutes struct {
 }
 
 // newPort starts reading from conn. It takes ownership of conn, even if it returns an error.
-func newPort(s *Server, conn *net.UDPConn) (*port, error) {
-	p := &port{server: s, addr: conn.LocalAddr().(*net.UDPAddr).AddrPort(), flows: map[flowKey]*flow{}}
+func newPort(s *Server, conn *net.UDPConn, flows map[flowKey]*flow) (*port, error) {
+	p := &port{server: s, addr: conn.LocalAddr().(*net.UDPAddr).AddrPort(), flows: flows}
 	var err error
 	switch ip := p.addr.Addr(); {
 	case !ip.IsUnspecified():
@@ -95,25 +94,31 @@ func (p *port) stopReading() {
 	})
 }
 
-// close closes the port and ends its sessions.
+// close closes the port. Its sessions end, unless another port also receives the datagrams for their local address.
 func (p *port) close() {
 	p.stopReading()
+	p.eachFlow(func(f *flow) {
+		if f.port != p || f.waiting || f.session == nil {
+			return
+		}
+		if other := p.server.portFor(f.local, p.addr.Port()); other != nil {
+			f.port, f.session.source = other, other.sourceControl(f.local)
+		}
+	})
 	p.cancel()
 	p.socket.close()
-	p.endSessions(nil)
+	p.eachFlow(func(*flow) {})
 }
 
-// endSessions ends the sessions that cannot continue (see flow.unlock). If cut is not nil, endSessions also cuts off
-// the connected sessions for which cut returns true.
-func (p *port) endSessions(cut func(*session) bool) {
+// eachFlow locks each flow with the port's number and passes it to visit. Unlocking the flow then ends a session that
+// cannot continue; see flow.unlock.
+func (p *port) eachFlow(visit func(*flow)) {
 	p.server.mu.Lock()
 	flows := slices.Collect(maps.Values(p.flows))
 	p.server.mu.Unlock()
 	for _, f := range flows {
 		f.mu.Lock()
-		if s := f.session; cut != nil && s != nil && s.link != nil && cut(s) {
-			s.endTwoWay(upstream.DrainClosed)
-		}
+		visit(f)
 		f.unlock()
 	}
 }
@@ -168,6 +173,15 @@ func (p *port) sourceControl(local netip.Addr) []byte {
 // match routes a flow with the current routing table. It returns nil if no stream has the flow's local address.
 func (p *port) match(k flowKey) *route.StreamMatch {
 	t := p.server.cfg.Proxy.Table()
+	if s := p.stream(t, k.local, ""); s != nil {
+		return t.MatchClient(s, k.clientIP())
+	}
+	return nil
+}
+
+// stream returns the stream in t that serves a local address, or nil if there is none. If several streams cover the
+// address, stream prefers the stream with the given id. t may be nil.
+func (p *port) stream(t *route.Table, local netip.Addr, id string) (first *route.Stream) {
 	if t == nil {
 		return nil
 	}
@@ -179,10 +193,14 @@ func (p *port) match(k flowKey) *route.StreamMatch {
 		}
 		p.routes.Store(r)
 	}
-	for i, addr := range r.addrs {
-		if !addr.IsValid() || addr == k.local {
-			return t.MatchClient(r.streams[i], k.client.Addr().WithZone(""))
+	for i, s := range r.streams {
+		switch addr := r.addrs[i]; {
+		case addr.IsValid() && addr != local:
+		case id == "" || s.Spec.ID == id:
+			return s
+		case first == nil:
+			first = s
 		}
 	}
-	return nil
+	return first
 }

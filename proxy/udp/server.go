@@ -1,6 +1,7 @@
 package udp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/ports"
+	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 var errStopped = errors.New("the node is shutting down")
@@ -46,15 +48,18 @@ type Server struct {
 	release sync.Once      // closes the poller and the shared sockets
 
 	mu     sync.Mutex // guards the fields below and port.flows
-	ports  map[netip.AddrPort]*port
+	ports  map[uint16]portGroup
 	queued int // memory used by the queues of all flows, in bytes
 }
+
+// portGroup holds the open ports that have the same number, by their address in [ports.Canonical] form.
+type portGroup map[netip.Addr]*port
 
 // New returns a Server without open ports.
 func New(cfg Config) *Server {
 	up := cfg.Proxy.Upstream()
 	dial := up.Names.Dialer(&net.Dialer{Control: up.Files.Control(func() {})})
-	return &Server{cfg: cfg, dial: dial, ports: map[netip.AddrPort]*port{}}
+	return &Server{cfg: cfg, dial: dial, ports: map[uint16]portGroup{}}
 }
 
 // OpenPort implements [ports.Engine]. It prefers an inherited socket to binding a new one.
@@ -64,7 +69,8 @@ func (s *Server) OpenPort(socket ports.Socket) error {
 	if s.stopped.Load() {
 		return errStopped
 	}
-	if s.ports[socket.Addr] != nil {
+	ip, group := socket.Addr.Addr(), s.ports[socket.Addr.Port()]
+	if group[ip] != nil {
 		return nil
 	}
 	if s.poller == nil {
@@ -73,23 +79,38 @@ func (s *Server) OpenPort(socket ports.Socket) error {
 			return err
 		}
 	}
-	conn, err := s.cfg.Listen.ListenUDP(socket.HostPort())
+	var overlapping []listen.Controller
+	flows := map[flowKey]*flow{}
+	for otherIP, other := range group {
+		flows = other.flows
+		if ip.IsUnspecified() || otherIP.IsUnspecified() {
+			overlapping = append(overlapping, other.socket)
+		}
+	}
+	conn, err := s.cfg.Listen.ListenUDP(socket.HostPort(), overlapping...)
 	if err != nil {
 		return err
 	}
-	p, err := newPort(s, conn)
+	p, err := newPort(s, conn, flows)
 	if err != nil {
 		return err
 	}
-	s.ports[socket.Addr] = p
+	if group == nil {
+		group = portGroup{}
+		s.ports[socket.Addr.Port()] = group
+	}
+	group[ip] = p
 	return nil
 }
 
-// ClosePort implements [ports.Engine]. The port's sessions end, because their responses need the port's socket.
+// ClosePort implements [ports.Engine]. A session ends if no other socket can send its responses.
 func (s *Server) ClosePort(socket ports.Socket) {
 	s.mu.Lock()
-	p := s.ports[socket.Addr]
-	delete(s.ports, socket.Addr)
+	group := s.ports[socket.Addr.Port()]
+	p := group[socket.Addr.Addr()]
+	if delete(group, socket.Addr.Addr()); len(group) == 0 {
+		delete(s.ports, socket.Addr.Port())
+	}
 	s.mu.Unlock()
 	if p != nil {
 		p.close()
@@ -100,12 +121,10 @@ func (s *Server) ClosePort(socket ports.Socket) {
 func (s *Server) Sockets() (files []*os.File, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.ports {
+	for _, p := range s.portsLocked() {
 		f, err := p.socket.file()
 		if err != nil {
-			for _, f := range files {
-				f.Close()
-			}
+			closeFiles(files)
 			return nil, fmt.Errorf("duplicate the socket of UDP port %d: %w", p.addr.Port(), err)
 		}
 		files = append(files, f)
@@ -113,17 +132,54 @@ func (s *Server) Sockets() (files []*os.File, err error) {
 	return files, nil
 }
 
+func closeFiles(files []*os.File) {
+	for _, f := range files {
+		f.Close()
+	}
+}
+
 // CutOff ends the sessions that use a backend. The next datagram of each client starts a new session.
 func (s *Server) CutOff(backendID string) {
+	s.eachFlow(func(f *flow) {
+		if s := f.session; s != nil && s.link != nil && s.attempt.Upstream.ID() == backendID {
+			s.endTwoWay(upstream.DrainClosed)
+		}
+	})
+}
+
+// eachFlow is like port.eachFlow, for the flows of all open ports.
+func (s *Server) eachFlow(visit func(*flow)) {
+	seen := map[uint16]bool{}
 	for _, p := range s.openPorts() {
-		p.endSessions(func(s *session) bool { return s.attempt.Upstream.ID() == backendID })
+		if !seen[p.addr.Port()] {
+			seen[p.addr.Port()] = true
+			p.eachFlow(visit)
+		}
 	}
+}
+
+// portFor returns the port that receives the datagrams for a local address. It returns nil if there is no such port,
+// or if the server is shutting down.
+func (s *Server) portFor(local netip.Addr, number uint16) *port {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped.Load() {
+		return nil
+	}
+	return cmp.Or(s.ports[number][local], s.ports[number][netip.IPv6Unspecified()])
 }
 
 func (s *Server) openPorts() []*port {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.ports))
+	return s.portsLocked()
+}
+
+func (s *Server) portsLocked() (all []*port) {
+	for _, group := range s.ports {
+		all = slices.AppendSeq(all, maps.Values(group))
+	}
+	return all
 }
 
 // Shutdown stops reading from clients, and forwards the responses of open sessions until the sessions end or ctx is
@@ -133,8 +189,8 @@ func (s *Server) Shutdown(ctx context.Context) {
 	open := s.openPorts()
 	for _, p := range open {
 		p.stopReading()
-		p.endSessions(nil)
 	}
+	s.eachFlow(func(*flow) {}) // ends the one-way sessions
 	closeAll := sync.OnceFunc(func() {
 		for _, p := range open {
 			p.close()

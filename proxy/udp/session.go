@@ -35,9 +35,10 @@ type session struct {
 	pending []byte           // the datagram that started the backend selection, or nil
 
 	// Two-way sessions use the fields below.
-	link   *link    // nil while the session selects a backend
-	replay [][]byte // datagrams to resend to the next backend
-	source []byte   // the control message for responses
+	link    *link        // nil while the session selects a backend
+	replay  [][]byte     // datagrams to resend to the next backend
+	source  []byte       // the control message for responses
+	checked *route.Table // the routing table that checkAccess last used
 
 	// One-way sessions use the fields below.
 	avoided        *sharedSocket // a socket that was skipped for the pending datagram because of a recent failure

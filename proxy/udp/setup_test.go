@@ -123,7 +123,8 @@ func (l *lab) stream(id, members string) {
 }
 
 // backend starts a backend and adds it to a pool. For each datagram, the backend sends its id and the datagram back,
-// unless the datagram starts with "quiet". It sends two responses to "twice".
+// unless the datagram starts with "quiet". It sends two responses to "twice", and responds to "source" with the
+// sender's address.
 func (l *lab) backend(id, pool string) *net.UDPConn {
 	l.t.Helper()
 	return l.backendAt(id, pool, freeAddr(l.t))
@@ -142,6 +143,10 @@ func (l *lab) backendAt(id, pool string, addr netip.AddrPort) *net.UDPConn {
 				return
 			}
 			in := string(buf[:n])
+			if in == "source" {
+				_, _ = conn.WriteToUDPAddrPort([]byte(from.String()), from) // a failed write shows up as a missing response in the test
+				continue
+			}
 			l.received <- id + " " + in
 			if in == "twice" {
 				_, _ = conn.WriteToUDPAddrPort([]byte(id+" first"), from) // a failed write shows up as a missing response in the test
@@ -195,6 +200,15 @@ func (c client) ask(datagram string) string {
 		c.t.Fatalf("the response to %.20q is %.20q (%d bytes)", datagram, echo, len(echo))
 	}
 	return id
+}
+
+// source returns the address from which the backend receives the client's datagrams.
+func (c client) source() netip.AddrPort {
+	c.t.Helper()
+	c.send("source")
+	addr, err := netip.ParseAddrPort(c.read())
+	c.check(err)
+	return addr
 }
 
 func next[T any](t *testing.T, c <-chan T) (v T) {

@@ -82,7 +82,9 @@ func (s *socket) stopReading() {
 	s.readMu.Lock()
 	defer s.readMu.Unlock()
 	s.handle = nil
-	_ = s.loop.control(syscall.EPOLL_CTL_DEL, s.fd) // fails only if the socket is not registered
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	_ = s.loop.control(syscall.EPOLL_CTL_DEL, s.fd) // fails only if the socket is closed or not registered
 }
 
 // read passes one batch of datagrams to the handler.
@@ -129,6 +131,17 @@ func (s *socket) writeTo(datagram, oob []byte, to netip.AddrPort) error {
 	if _, _, errno := syscall.RawSyscall(syscall.SYS_SENDMSG, uintptr(s.fd), uintptr(unsafe.Pointer(&h)), syscall.MSG_DONTWAIT); errno != 0 {
 		return os.NewSyscallError("write", errno)
 	}
+	return nil
+}
+
+// Control implements [listen.Controller].
+func (s *socket) Control(f func(fd uintptr)) error {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.fd < 0 {
+		return net.ErrClosed
+	}
+	f(uintptr(s.fd))
 	return nil
 }
 

@@ -83,6 +83,15 @@ func (s *socket) writeTo(datagram, oob []byte, to netip.AddrPort) error {
 	return err
 }
 
+// Control implements [listen.Controller].
+func (s *socket) Control(f func(fd uintptr)) error {
+	raw, err := s.conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return raw.Control(f)
+}
+
 // file returns a duplicate of the socket's descriptor.
 func (s *socket) file() (*os.File, error) { return s.conn.File() }
 

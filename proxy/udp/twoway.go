@@ -67,14 +67,36 @@ func (s *session) closeLink() upstream.Outcome {
 
 // endTwoWay ends a connected session for the reason kind.
 func (s *session) endTwoWay(kind upstream.Kind) {
-	o, r := s.closeLink(), relayed(kind)
+	r := relayed(kind)
 	if kind == upstream.DrainClosed && s.attempt.Upstream.Failing() {
 		r.reason = "backend_down"
 	}
+	s.endAttempt(kind)
+	s.end(r)
+}
+
+// endAttempt closes the session's link and records the attempt's outcome.
+func (s *session) endAttempt(kind upstream.Kind) {
+	o := s.closeLink()
 	o.Kind, o.Status = kind, proxy.StatusRelayed
 	o.Unanswered, o.Client = kind == upstream.IdleTimeout, s.exchange.Sender
 	s.attempt.End(o)
-	s.end(r)
+}
+
+// checkAccess reports whether a connected session may continue, and ends the session if an access list now denies its
+// client. If the session's stream has been deleted, the list of the stream that now serves the address applies.
+func (s *session) checkAccess() bool {
+	t := s.proxy.Table()
+	if t == s.checked {
+		return true
+	}
+	s.checked = t
+	if stream := s.port.stream(t, s.local, s.spec.ID); stream == nil || stream.Admits(s.conn.Client) {
+		return true
+	}
+	s.endAttempt(upstream.OK)
+	s.end(refused(proxy.RefuseClient))
+	return false
 }
 
 // failLink moves the session and its unanswered datagrams to another backend.
@@ -147,7 +169,9 @@ func (s *session) receive(l *link, datagram []byte, err error) {
 	switch {
 	case s.link != l: // the link was closed after the read
 	case err == nil:
-		s.respond(datagram)
+		if s.checkAccess() {
+			s.respond(datagram)
+		}
 	case !errors.Is(err, syscall.EMSGSIZE): // EMSGSIZE reports an ICMP message about the path's MTU, so the backend is still reachable
 		s.failLink(err)
 	}

@@ -4,6 +4,7 @@ package udp
 
 import (
 	"encoding/binary"
+	"log/slog"
 	"net"
 	"net/netip"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -336,4 +338,76 @@ func TestServer_endsSessionsConcurrently(t *testing.T) {
 	l.server.Shutdown(t.Context())
 	equal(t, "in-flight count", l.proxy.Set().InFlight("a"), 0)
 	equal(t, "room for sessions", l.room.Load(), 1000)
+}
+
+// A session ends with its next datagram in either direction once an access list denies its client.
+func TestSession_deniedLater(t *testing.T) {
+	l := newLab(t, "", "")
+	backend := l.backend("a", "p")
+	sender, listener, allowed := l.clientOf("127.0.0.8", "127.0.0.1"), l.clientOf("127.0.0.9", "127.0.0.1"), l.client()
+	sender.ask("hello")
+	listenerSource, allowedSource := listener.source(), allowed.source()
+	l.stream("s", `,"access":{"deny":["127.0.0.8/31"]}`)
+
+	_, err := backend.WriteToUDPAddrPort([]byte("push"), listenerSource)
+	l.check(err)
+	equal(t, "client", l.ended("access_denied").Client.String(), "127.0.0.9")
+	sender.send("again")
+	if e := l.ended("access_denied"); e.Backend != "a" || e.BytesIn != 5 {
+		t.Errorf("access log entry = %+v", e)
+	}
+	equal(t, "source of the allowed client", allowed.source(), allowedSource)
+	equal(t, "in-flight count", l.proxy.Set().InFlight("a"), 1)
+	equal(t, "failures", len(l.failures), 0)
+}
+
+// Sessions continue while other streams on the same port are added and deleted.
+func TestServer_overlappingStreams(t *testing.T) {
+	const specific = `,"address":"127.0.0.3"`
+	l := newLab(t, "", specific)
+	l.server.ClosePort(l.socket())
+	l.backend("a", "p")
+	keeper := ports.NewKeeper(ports.Config{Engine: l.server, Logger: slog.New(slog.DiscardHandler)})
+	keeper.Start(nil, l.view.View())
+	update := func() {
+		t.Helper()
+		l.check(l.proxy.Update(l.view.View()))
+		keeper.Update(l.view.View())
+		for owner, status := range keeper.Report().Owners {
+			equal(t, "error of "+owner, status.Error, "")
+		}
+	}
+	c := l.clientOf("127.0.0.1", "127.0.0.3")
+	source := c.source()
+
+	l.stream("all", "")
+	update()
+	equal(t, "source after adding a stream on all addresses", c.source(), source)
+	other := l.clientOf("127.0.0.1", "127.0.0.4")
+	otherSource := other.source()
+
+	l.stream("t", `,"address":"127.0.0.4"`)
+	update()
+	equal(t, "source after adding a stream on the session's address", other.source(), otherSource)
+	l.view.Delete(state.KindStream, "t")
+	update()
+	equal(t, "source after deleting the stream on the session's address", other.source(), otherSource)
+
+	l.view.Delete(state.KindStream, "all")
+	update()
+	equal(t, "source after deleting the stream on all addresses", c.source(), source)
+	equal(t, "stream of the ended session", l.ended("").Stream, "all")
+	free, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 4), Port: int(l.addr.Port())})
+	l.check(err)
+	free.Close()
+
+	// A socket on all addresses takes over the sessions of a socket that is closed.
+	l.stream("all", "")
+	update()
+	l.view.Delete(state.KindStream, "s")
+	update()
+	equal(t, "source after deleting the session's own stream", c.source(), source)
+	l.stream("all", `,"access":{"deny":["127.0.0.1"]}`)
+	c.send("denied")
+	equal(t, "stream of the denied session", l.ended("access_denied").Stream, "s")
 }
