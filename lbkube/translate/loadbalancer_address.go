@@ -37,14 +37,18 @@ func familyOf(ip netip.Addr) corev1.IPFamily {
 	return corev1.IPv6Protocol
 }
 
+// ipFamilies returns the IP families of a Service, starting with the primary family.
+func ipFamilies(svc *corev1.Service) []corev1.IPFamily {
+	if len(svc.Spec.IPFamilies) == 0 {
+		return []corev1.IPFamily{corev1.IPv4Protocol}
+	}
+	return svc.Spec.IPFamilies
+}
+
 func (t *translation) newLoadBalancer(svc *corev1.Service) *loadBalancer {
 	lb := &loadBalancer{Service: svc, key: serviceAnnotation(svc, "share-address", "allow-shared-ip")}
-	families := svc.Spec.IPFamilies
-	if len(families) == 0 {
-		families = []corev1.IPFamily{corev1.IPv4Protocol}
-	}
 	byFamily := map[corev1.IPFamily]*address{}
-	for _, family := range families {
+	for _, family := range ipFamilies(svc) {
 		byFamily[family] = &address{lb: lb, family: family}
 		if err := t.cfg.checkFamily(family); err != nil {
 			lb.problems = append(lb.problems, err.Error())

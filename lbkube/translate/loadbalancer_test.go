@@ -116,3 +116,18 @@ endpoints:
 			!endpoints:...`},
 	})
 }
+
+func TestNodePorts_ipFamilies(t *testing.T) {
+	ipv4Node := object("Node", "n1", `status: {addresses: [{type: InternalIP, address: 192.0.2.11}]}`)
+	nodes := ipv4Node + object("Node", "n2", `status: {addresses: [{type: InternalIP, address: 192.0.2.12}, {type: InternalIP, address: "2001:db8::12"}]}`)
+	service := func(families string) string {
+		return loadBalancer("a/s", `ipFamilies: [`+families+`], ports: [{port: 80, nodePort: 30080}]`)
+	}
+	nodePorts := func(c *translate.Config) { c.NodePorts = true }
+	runCases(t, "", []testCase{
+		{name: "IPv4", configure: nodePorts, manifests: nodes + service("IPv4"), want: "...192.0.2.11:30080...\n...192.0.2.12:30080...\n!...::12..."},
+		{name: "IPv6", configure: nodePorts, manifests: nodes + service("IPv6"), want: "...[2001:db8::12]:30080...\n!...192.0.2.11...\n!...192.0.2.12..."},
+		{name: "dual stack", configure: nodePorts, manifests: nodes + service("IPv6, IPv4"), want: "...192.0.2.11:30080...\n...[2001:db8::12]:30080...\n!...192.0.2.12..."},
+		{name: "no node", configure: nodePorts, manifests: ipv4Node + service("IPv6"), want: "service:a:s ...no eligible node has an InternalIP...\n!... backend ..."},
+	})
+}

@@ -95,15 +95,22 @@ func (p pool) input() api.PoolInput {
 
 // addServices adds a group with the pools of each Service that is in use.
 func (t *translation) addServices() {
-	nodes := t.nodeAddresses()
+	nodes := All[*corev1.Node](t.objects)
 	for _, service := range slices.SortedFunc(maps.Keys(t.pools), func(a, b Ref) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	}) {
 		g := &Group{Name: service.group()}
+		var addresses []nodeAddress
+		if t.cfg.NodePorts {
+			families := ipFamilies(t.objects.Get(service).(*corev1.Service))
+			if addresses = nodeAddresses(nodes, families); len(addresses) == 0 {
+				g.Error = fmt.Sprintf("no eligible node has an InternalIP in the ipFamilies %v of %s; check the addresses and labels of the nodes", families, service)
+			}
+		}
 		slices.SortFunc(t.pools[service], func(a, b pool) int { return cmp.Compare(a.id, b.id) })
 		for _, p := range t.pools[service] {
 			g.Pools = append(g.Pools, p.input())
-			for _, node := range nodes {
+			for _, node := range addresses {
 				g.Backends = append(g.Backends, t.cfg.backend(p, node.name, netip.AddrPortFrom(node.ip, uint16(p.nodePort))))
 			}
 		}
@@ -116,25 +123,29 @@ type nodeAddress struct {
 	ip   netip.Addr
 }
 
-// nodeAddresses returns the nodes that receive traffic at node ports. A node that is not ready stays in the list,
-// because readiness also changes when only the node's connection to the API server fails.
-func (t *translation) nodeAddresses() []nodeAddress {
-	if !t.cfg.NodePorts {
-		return nil
-	}
+// nodeAddresses returns one address for each node that receives traffic at node ports, in the first of the families that
+// the node has. A node that is not ready stays in the list, because readiness also changes when only the node's
+// connection to the API server fails.
+func nodeAddresses(nodes []*corev1.Node, families []corev1.IPFamily) []nodeAddress {
 	var out []nodeAddress
-	for _, node := range All[*corev1.Node](t.objects) {
-		if _, excluded := node.Labels[corev1.LabelNodeExcludeBalancers]; excluded {
-			continue
-		}
-		for _, a := range node.Status.Addresses {
-			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Type == corev1.NodeInternalIP {
-				out = append(out, nodeAddress{node.Name, ip})
-				break
-			}
+	for _, node := range nodes {
+		_, excluded := node.Labels[corev1.LabelNodeExcludeBalancers]
+		if ip, ok := internalIP(node, families); ok && !excluded {
+			out = append(out, nodeAddress{node.Name, ip})
 		}
 	}
 	return out
+}
+
+func internalIP(node *corev1.Node, families []corev1.IPFamily) (netip.Addr, bool) {
+	for _, family := range families {
+		for _, a := range node.Status.Addresses {
+			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Type == corev1.NodeInternalIP && familyOf(ip) == family {
+				return ip, true
+			}
+		}
+	}
+	return netip.Addr{}, false
 }
 
 func (c *Config) backend(p pool, name string, addr netip.AddrPort) api.BackendInput {
