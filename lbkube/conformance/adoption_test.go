@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 )
 
 // TestAdoption checks that a Service keeps the address that its previous load balancer wrote to its status.
@@ -14,15 +12,6 @@ func TestAdoption(t *testing.T) {
 	const address = "10.77.1.230"
 	s := newSite(t)
 	s.deploy("version-1")
-	// A Service's class cannot change, so lbkube restarts with another class to take the Service over.
-	serveClass := func(class string) {
-		t.Helper()
-		deployments := env.clientset.AppsV1().Deployments("lbkube")
-		patch := fmt.Appendf(nil, `{"spec": {"template": {"spec": {"containers": [{"name": "lbkube", "env": [{"name": "LBKUBE_LOAD_BALANCER_CLASS", "value": %q}]}]}}}}`, class)
-		_, err := deployments.Patch(t.Context(), "lbkube", types.StrategicMergePatchType, patch, metav1.PatchOptions{})
-		check(t, err)
-		check(t, env.awaitRollout(t.Context(), "lbkube", "lbkube"))
-	}
 	s.apply(`
 apiVersion: v1
 kind: Service
@@ -34,8 +23,9 @@ spec: {type: LoadBalancer, loadBalancerClass: example.org/metallb, selector: {ap
 	service.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: address}}
 	check(t, env.client.Status().Update(t.Context(), &service))
 
-	serveClass("example.org/metallb")
-	defer serveClass("lbnode.io/lbkube")
+	// A Service's class cannot change, so lbkube restarts with another class to take the Service over.
+	s.restartLbkube("LBKUBE_LOAD_BALANCER_CLASS", "example.org/metallb")
+	defer s.restartLbkube("LBKUBE_LOAD_BALANCER_CLASS", "lbnode.io/lbkube")
 	s.awaitBody(address, "", "version-1")
 	s.await("the status to have ipMode Proxy", func() error {
 		err := s.get("old", &service)

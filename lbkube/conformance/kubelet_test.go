@@ -36,7 +36,7 @@ func startKubelet(api *kubernetes.Clientset, caCert []byte) (*kubelet, error) {
 	if _, err := api.CoreV1().Nodes().Create(ctx, &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: nodeName},
 		Status: corev1.NodeStatus{
-			Addresses:       []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: labIP}},
+			Addresses:       []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: labIP}, {Type: corev1.NodeInternalIP, Address: ipv6(labIP)}},
 			Conditions:      []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
 			DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: 10250}},
 		},

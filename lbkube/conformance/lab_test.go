@@ -142,7 +142,7 @@ func (l *lab) startKubernetes() error {
 // startAPIServer starts kube-apiserver and waits until the server is ready.
 func (l *lab) startAPIServer() (err error) {
 	l.apiServer, err = daemon("kube-apiserver", "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379",
-		"--bind-address="+labIP, "--advertise-address="+labIP, "--service-cluster-ip-range=10.96.0.0/16",
+		"--bind-address="+labIP, "--advertise-address="+labIP, "--service-cluster-ip-range=10.96.0.0/16,fd96::/112",
 		"--tls-cert-file="+runFile("tls.crt"), "--tls-private-key-file="+runFile("tls.key"),
 		"--token-auth-file="+runFile("tokens.csv"), "--authorization-mode=RBAC",
 		"--service-account-key-file="+runFile("tls.key"), "--service-account-signing-key-file="+runFile("tls.key"),

@@ -161,8 +161,8 @@ func (p *pod) probe() error {
 }
 
 func (p *pod) setReady(ctx context.Context, status corev1.ConditionStatus) error {
-	patch := fmt.Appendf(nil, `{"status": {"phase": "Running", "podIP": %[1]q, "podIPs": [{"ip": %[1]q}],
-		"conditions": [{"type": "Ready", "status": %q, "lastTransitionTime": %q}]}}`, p.ip, status, time.Now().Format(time.RFC3339))
+	patch := fmt.Appendf(nil, `{"status": {"phase": "Running", "podIP": %[1]q, "podIPs": [{"ip": %[1]q}, {"ip": %q}],
+		"conditions": [{"type": "Ready", "status": %q, "lastTransitionTime": %q}]}}`, p.ip, ipv6(p.ip), status, time.Now().Format(time.RFC3339))
 	_, err := p.kubelet.api.CoreV1().Pods(p.Namespace).Patch(ctx, p.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 	return err
 }

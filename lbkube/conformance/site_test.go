@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
@@ -122,6 +123,15 @@ spec:
           lifecycle: {preStop: {sleep: {seconds: 5}}}
 `, version))
 	check(s.T, env.awaitRollout(s.Context(), s.namespace, "web"))
+}
+
+// restartLbkube rolls out lbkube with a new value for an environment variable.
+func (s site) restartLbkube(variable, value string) {
+	s.Helper()
+	patch := fmt.Appendf(nil, `{"spec": {"template": {"spec": {"containers": [{"name": "lbkube", "env": [{"name": %q, "value": %q}]}]}}}}`, variable, value)
+	_, err := env.clientset.AppsV1().Deployments("lbkube").Patch(s.Context(), "lbkube", types.StrategicMergePatchType, patch, metav1.PatchOptions{})
+	check(s.T, err)
+	check(s.T, env.awaitRollout(s.Context(), "lbkube", "lbkube"))
 }
 
 // gateway creates the Gateway web, waits until the Gateway is programmed, and returns its address.

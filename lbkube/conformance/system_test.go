@@ -14,6 +14,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,7 +23,7 @@ import (
 	"time"
 )
 
-// All hosts of the lab are on one bridge, in 10.77.0.0/16.
+// All hosts of the lab are on one bridge, in 10.77.0.0/16 and fd77::/64.
 const (
 	labIP    = "10.77.0.254" // the tests, the control plane and the kubelet
 	vipRange = "10.77.1.1-10.77.1.250"
@@ -31,6 +32,9 @@ const (
 )
 
 var nodeIPs = []string{"10.77.0.1", "10.77.0.2", "10.77.0.3"}
+
+// ipv6 returns the IPv6 address of the host with the given IPv4 address.
+func ipv6(address string) string { return netip.MustParseAddr("fd77::" + address).String() }
 
 func runFile(name string) string { return filepath.Join(*runDir, name) }
 func program(name string) string { return filepath.Join(*binDir, name) }
@@ -44,6 +48,7 @@ func setUpNetwork() error {
 	return ip("link set lo up",
 		"link add br0 address 02:00:00:00:00:fe type bridge",
 		"addr add "+labIP+"/16 dev br0",
+		"addr add "+ipv6(labIP)+"/64 dev br0 nodad",
 		"link set br0 up",
 		"route add local "+bulkNet+" dev lo")
 }
@@ -55,6 +60,7 @@ func addHost(name, address string) error {
 		"link set "+name+" master br0 up",
 		"-n "+name+" link set lo up",
 		"-n "+name+" addr add "+address+"/16 dev eth0",
+		"-n "+name+" addr add "+ipv6(address)+"/64 dev eth0 nodad",
 		"-n "+name+" link set eth0 up")
 }
 
