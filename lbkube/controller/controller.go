@@ -245,8 +245,16 @@ func (c *Controller) apply(changes map[translate.Ref]change) {
 }
 
 func (c *Controller) setGroups(groups []*translate.Group, previous map[string]*translate.Group) {
+	// A group that denies requests must stay on a listener until the open routes have left that listener.
+	var withdrawing []*translate.Group
 	for _, g := range groups {
-		c.groups[g.Name] = g
+		if c.groups[g.Name] = g; g.Withdraws(previous[g.Name]) {
+			withdrawing = append(withdrawing, g)
+		} else {
+			c.setGroup(g, previous[g.Name])
+		}
+	}
+	for _, g := range withdrawing {
 		c.setGroup(g, previous[g.Name])
 	}
 }

@@ -37,9 +37,9 @@ func (s *steppingSink) Delete(name string) {
 	s.afterWrite()
 }
 
-// isOpen reports whether a request for a.test reaches a pool without passing an access rule.
+// isOpen reports whether a request for a.test reaches a pool on some listener without passing an access rule.
 func (s *steppingSink) isOpen(t *testing.T, path string) bool {
-	var matching []api.RouteInput
+	matching := map[string][]api.RouteInput{} // keyed by listener
 	for _, g := range s.groups {
 		for _, raw := range g.Objects.Routes {
 			var r api.RouteInput
@@ -51,7 +51,9 @@ func (s *steppingSink) isOpen(t *testing.T, path string) bool {
 				expr = regexp.QuoteMeta(strings.TrimRight(expr, "/")) + "(/.*)?"
 			}
 			if regexp.MustCompile("^(?:" + expr + ")$").MatchString(path) {
-				matching = append(matching, r)
+				for _, listener := range r.Listeners {
+					matching[listener] = append(matching[listener], r)
+				}
 			}
 		}
 		for _, raw := range g.Objects.Streams {
@@ -60,9 +62,11 @@ func (s *steppingSink) isOpen(t *testing.T, path string) bool {
 			}
 		}
 	}
-	if len(matching) == 0 {
-		return false
-	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(matching)), bestIsOpen)
+}
+
+// bestIsOpen reports whether the route that lbnode would choose forwards requests without an access rule.
+func bestIsOpen(matching []api.RouteInput) bool {
 	// lbnode prefers an exact host to a wildcard, a regex to a prefix, a longer path to a shorter one, and the lower ID.
 	best := slices.MaxFunc(matching, func(a, b api.RouteInput) int {
 		return cmp.Or(cmp.Compare(a.Match.Host, b.Match.Host), cmp.Compare(a.Match.PathType, b.Match.PathType),
@@ -138,6 +142,8 @@ func TestApply_neverOpensGuardedPath(t *testing.T) {
 			"no Gateway":        routes,
 			"Gateway":           routes + gateway("{name: http, port: 80, protocol: HTTP}"),
 			"routes disallowed": routes + gateway("{name: http, port: 80, protocol: HTTP, allowedRoutes: {kinds: [{kind: GRPCRoute}]}}"),
+			"two listeners":     routes + gateway("{name: http, port: 80, protocol: HTTP}, {name: alt, port: 81, protocol: HTTP}"),
+			"one disallowed":    routes + gateway("{name: http, port: 80, protocol: HTTP}, {name: alt, port: 81, protocol: HTTP, allowedRoutes: {kinds: [{kind: GRPCRoute}]}}"),
 		},
 	} {
 		names := slices.Sorted(maps.Keys(configurations))

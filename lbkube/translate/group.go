@@ -32,6 +32,8 @@ type Group struct {
 	// have access rules, keyed by ID.
 	ingresses []Ref
 	guards    map[string]api.RouteInput
+	// hostLength is the length of an Ingress host's name, without a leading asterisk.
+	hostLength int
 }
 
 // Encode returns the group's objects in the form that the admin API accepts.

@@ -28,6 +28,7 @@ type ingressHost struct {
 
 func newIngressHost(name string) *ingressHost {
 	group := &Group{Name: groupName("ingress", strings.Replace(cmp.Or(name, "*"), "*", "_", 1)), guards: map[string]api.RouteInput{}}
+	group.hostLength = len(strings.TrimPrefix(name, "*"))
 	return &ingressHost{name: name, group: group, secure: map[string]bool{}}
 }
 
@@ -47,11 +48,9 @@ func (h *ingressHost) add(in *ingress, part *Group) {
 	}
 }
 
-// addIngressHosts adds the groups of the hosts to the result. A host precedes the wildcards that cover it, because they
-// would get its requests while its group is missing.
+// addIngressHosts adds the groups of the hosts to the result.
 func (t *translation) addIngressHosts(hosts map[string]*ingressHost) {
-	length := func(host string) int { return len(strings.TrimPrefix(host, "*")) }
-	for _, name := range slices.SortedFunc(maps.Keys(hosts), func(a, b string) int { return cmp.Or(length(b)-length(a), cmp.Compare(a, b)) }) {
+	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		if h := hosts[name]; len(h.group.ingresses) > 0 {
 			h.group.Error = summarize(h.problems)
 			t.Groups = append(t.Groups, h.group)

@@ -5,8 +5,6 @@ import (
 	"strings"
 
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
-
-	"github.com/lbnode/lbnode/api"
 )
 
 // Config holds the settings that affect a translation.
@@ -59,24 +57,8 @@ func Translate(cfg Config, objects *Objects) *Result {
 	t.addLoadBalancers()
 	t.addIngresses(t.servedIngresses())
 	t.addServices()
-	slices.SortStableFunc(t.Groups, func(a, b *Group) int { return a.writeOrder() - b.writeOrder() })
+	slices.SortStableFunc(t.Groups, func(a, b *Group) int { return a.Rank() - b.Rank() })
 	return t.Result
-}
-
-// writeOrder returns a group's rank in [Result.Groups]. Groups that name an address precede the groups that need one
-// allocated. Otherwise the cluster could allocate an address that a Service still has from its previous load balancer.
-// Routes that deny requests precede the routes that would otherwise get those requests. Ingress hosts are already in
-// that order.
-func (g *Group) writeOrder() int {
-	switch {
-	case len(g.Certificates) > 0:
-		return 0
-	case slices.ContainsFunc(g.VIPs, func(v api.VIPInput) bool { return strings.ContainsAny(v.Address, ".:") }):
-		return 1
-	case len(g.ingresses) > 0, len(g.Routes) > 0 && !g.restrictive:
-		return 3
-	}
-	return 2
 }
 
 func newTranslation(cfg Config, objects *Objects) *translation {
