@@ -88,13 +88,14 @@ func (p *Proxy) IsOwnChallenge(h *preamble.Hello) bool {
 type StreamConn struct {
 	Stream   *route.Stream
 	Client   netip.Addr
-	admitted bool // the connection counts against the stream's limits
+	Local    netip.Addr // the address that the client connected to; invalid if unknown
+	admitted bool       // the connection counts against the stream's limits
 }
 
 // BeginStream counts a connection as open, applies the stream's access list and limits, and prepares x for
 // [Exchange.Next]. The caller must call [StreamConn.Finish] exactly once, even if BeginStream returns a Refusal.
 func (p *Proxy) BeginStream(x *Exchange, m *route.StreamMatch) (StreamConn, *Refusal) {
-	c, spec := StreamConn{Stream: m.Stream, Client: m.Client}, m.Stream.Spec
+	c, spec := StreamConn{Stream: m.Stream, Client: m.Client, Local: m.Local}, m.Stream.Spec
 	f := p.matchStream(x, m)
 	x.Target.Stats().Begin(x.Shard)
 	if f != nil {
@@ -104,7 +105,7 @@ func (p *Proxy) BeginStream(x *Exchange, m *route.StreamMatch) (StreamConn, *Ref
 	if spec.Protocol == state.StreamUDP {
 		limit = spec.MaxSessions()
 	}
-	switch m.Stream.Load.Acquire(m.Client, limit, spec.MaxConnectionsPerClient) {
+	switch m.Stream.Load.Acquire(m.Client, m.Local, limit, spec.MaxConnectionsPerClient) {
 	case route.StreamFull:
 		return c, refuseStreamFull
 	case route.ClientFull:
@@ -131,15 +132,28 @@ func (p *Proxy) matchStream(x *Exchange, m *route.StreamMatch) *Refusal {
 }
 
 // LoopsBack reports whether dialing backend would connect to the same stream again. local is the IP address on which
-// the client's traffic arrived.
+// the client's traffic arrived. It is safe for concurrent use.
+//
+// The node's other addresses are recognized once the stream has a connection on them. A loop therefore ends after at most
+// one connection per address, and the node does not have to track the addresses of its interfaces.
 func (c *StreamConn) LoopsBack(local netip.Addr, backend netip.AddrPort) bool {
-	return local.IsValid() && backend.Addr().Unmap() == local && c.Stream.Spec.HasPort(int(backend.Port()))
+	spec, ip := c.Stream.Spec, backend.Addr().Unmap()
+	if !ip.IsValid() || !spec.HasPort(int(backend.Port())) {
+		return false
+	}
+	switch ip { // connecting to an unspecified address reaches the loopback address
+	case netip.IPv4Unspecified():
+		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	case netip.IPv6Unspecified():
+		ip = netip.IPv6Loopback()
+	}
+	return ip == local || spec.Address == "" && c.Stream.Load.ServesOn(ip)
 }
 
 // Finish releases the connection's resources and records its outcome in the stream's counters.
 func (c *StreamConn) Finish(x *Exchange, o stats.Outcome) {
 	if c.admitted {
-		c.Stream.Load.Release(c.Client)
+		c.Stream.Load.Release(c.Client, c.Local)
 	}
 	x.Finish(o)
 }

@@ -128,8 +128,11 @@ func (e *exchange) sendProxyHeader() bool {
 
 // appendProxyHeader appends the PROXY protocol header for the exchange's client to dst.
 func (e *exchange) appendProxyHeader(dst []byte) []byte {
-	src, local := e.client.endpoints()
-	return upstream.AppendProxyHeader(dst, e.attempt.Endpoint.Proxy, src, local)
+	src, dest := e.client.endpoints()
+	if original := e.client.connection().proxyDest; original != nil {
+		dest = *original
+	}
+	return upstream.AppendProxyHeader(dst, e.attempt.Endpoint.Proxy, src, dest)
 }
 
 // sendRequest rewrites the request head and sends it with the part of the body that has arrived. It returns the

@@ -12,7 +12,8 @@ import (
 
 const (
 	// maxStreamBuffer and maxBufferedBodies limit request buffering on an HTTP/2 connection. Buffered data occupies the
-	// flow-control windows, so without these limits the connection could deadlock.
+	// flow-control windows, so without these limits the connection could deadlock. maxBufferedBodies also applies to an
+	// HTTP/3 connection, which could otherwise take a large share of the node's buffer space.
 	maxStreamBuffer   = 48 << 10
 	maxBufferedBodies = 4
 )
@@ -36,14 +37,15 @@ func (buf *bodyBuffer) start(rest []byte) bool {
 	if e.req.upgrade || e.req.verb == http1.POST && proxy.IsGRPC(unsafeString(e.loop.tmp.req.Get(http1.ContentType))) {
 		return false // do not buffer upgrades or gRPC: the client may wait for a response before sending more
 	}
-	if e.client.stream != nil && e.client.connection().bufferedBodies == maxBufferedBodies {
+	count := e.client.bufferedBodyCount()
+	if count != nil && *count == maxBufferedBodies {
 		return false
 	}
 	if buf.size = e.loop.proxy.ReserveBody(&e.core); buf.size == 0 {
 		return false
 	}
-	if e.client.stream != nil {
-		e.client.connection().bufferedBodies++
+	if count != nil {
+		*count++
 	}
 	if buf.hasEnough(rest) {
 		buf.endScan()
@@ -60,6 +62,17 @@ func (buf *bodyBuffer) start(rest []byte) bool {
 	}
 	buf.armTimer()
 	return true
+}
+
+// bufferedBodyCount returns the counter of the bodies that are being buffered on c's connection, or nil for HTTP/1.1.
+func (c *client) bufferedBodyCount() *int {
+	switch {
+	case c.stream != nil:
+		return &c.connection().bufferedBodies
+	case c.h3 != nil:
+		return &c.h3.bufferedBodies
+	}
+	return nil
 }
 
 // hasEnough reports whether b, the input so far, holds the whole body or fills the buffer.
@@ -141,8 +154,8 @@ func (buf *bodyBuffer) release() {
 	e := buf.ex
 	if buf.size > 0 {
 		e.loop.proxy.ReleaseBody(buf.size)
-		if e.client.stream != nil {
-			e.client.connection().bufferedBodies--
+		if count := e.client.bufferedBodyCount(); count != nil {
+			*count--
 		}
 		buf.size = 0
 	}

@@ -49,8 +49,9 @@ type client struct {
 	proxied          bool   // peer and port come from a PROXY header
 	port             uint16 // the client's port; set only if proxied
 	peer             netip.Addr
-	via              *port      // the port that accepted the connection; nil for an HTTP/2 stream
-	local            netip.Addr // the local address; filled in lazily by the first listener lookup
+	proxyDest        *netip.AddrPort // the destination from the PROXY header; nil unless proxied
+	via              *port           // the port that accepted the connection; nil for an HTTP/2 stream
+	local            netip.Addr      // the local address; filled in lazily by the first listener lookup
 	ex               *exchange
 	writeTimeout     time.Duration // how long the client may go without reading; 0 means StallTimeout
 	discarded        int           // bytes discarded during a lingering close

@@ -19,9 +19,9 @@ import (
 type groupKey struct {
 	ep         *upstream.Endpoint
 	purpose    upstream.Purpose
-	owner      *pin      // nil if all clients share the connections
-	serverName string    // empty unless the pool has tls.sni_from_host
-	stream     *greeting // nil unless the connection is for a TCP stream
+	owner      *pin   // nil if all clients share the connections
+	serverName string // empty unless the pool has tls.sni_from_host
+	stream     *relay // nil unless the connection is for a TCP stream
 }
 
 // exclusive reports whether each connection is dialed for one particular exchange and cannot serve another.
@@ -34,7 +34,7 @@ func groupKeyOf(e *exchange) groupKey {
 	k := groupKey{ep: e.attempt.Endpoint, serverName: e.serverName()}
 	switch {
 	case e.relay != nil:
-		k.purpose, k.stream = upstream.Socket, &e.relay.greeting
+		k.purpose, k.stream = upstream.Socket, e.relay
 	case k.ep.Multiplexed():
 		k.owner = e.login.pin
 	case e.login.pin != nil:
@@ -87,7 +87,7 @@ func (p *connGroup) dialAsync(bs *backendStream, timeout time.Duration) {
 func (e *Engine) dialOut(ctx context.Context, k groupKey, hello []byte) (dialedConn, error) {
 	address := k.ep.HostPort
 	if k.stream != nil {
-		address = k.stream.address(k.ep)
+		address, ctx = k.stream.address(k.ep), context.WithValue(ctx, dialingStreamKey{}, k.stream.conn)
 	}
 	raw, err := e.connect(ctx, "tcp", address)
 	if err != nil {

@@ -99,7 +99,7 @@ func New(cfg Config) (*Engine, error) {
 		responseLimits: http1.ResponseLimits(min(int(up.MaxHeaderBytes), readSize/2)),
 		total:          cfg.Proxy.Stats().Total(), recorder: cfg.Proxy.Recorder(), sampler: cfg.Proxy.Sampler(),
 		maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
-		connect: up.Names.Dialer(&net.Dialer{}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
+		connect: up.Names.Dialer(&net.Dialer{ControlContext: rejectStreamLoop}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
 	}
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
 	if cfg.PlainCalls {

@@ -159,7 +159,7 @@ func (bc *backendConn) handleBrokenStream() {
 	case upstream.ConnectFailed:
 		bc.ex.retryUnprocessed(bs.err)
 	default:
-		if e := bc.ex; bs.canceled && e.client.stream != nil && !e.resp.started {
+		if e := bc.ex; bs.canceled && e.client.multiplexed() && !e.resp.started {
 			e.forwardCancel(bs.err)
 			return
 		}
@@ -167,14 +167,19 @@ func (bc *backendConn) handleBrokenStream() {
 	}
 }
 
-// forwardCancel passes a backend's RST_STREAM CANCEL on to an HTTP/2 client. A gRPC server sends that when a call's
-// deadline expires, and a 502 would make the client treat the service as unavailable.
+// forwardCancel passes a backend's RST_STREAM CANCEL on to an HTTP/2 or HTTP/3 client. A gRPC server sends that when a
+// call's deadline expires, and a 502 would make the client treat the service as unavailable.
 func (e *exchange) forwardCancel(err error) {
-	st := e.client.stream
+	c, st := e.client, e.client.stream
 	e.abortAttempt(upstream.Reset, err)
 	e.kind = upstream.Reset.Stats()
 	e.complete()
-	st.reset(http2.Cancel, resetByUs)
+	if st != nil {
+		st.reset(http2.Cancel, resetByUs)
+		return
+	}
+	c.h3Request.Cancel()
+	c.close()
 }
 
 // read is like sock.readInto, but reads from the stream's buffered response.

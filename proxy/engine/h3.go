@@ -34,6 +34,8 @@ type clientH3 struct {
 	idleSince int64 // when the last request ended; 0 before the first request ends
 	pins      pins
 	released  bool // the connection no longer counts against the connection limits
+
+	bufferedBodies int // number of requests whose body is being buffered
 }
 
 // h3Acceptor implements [quic.Handler].

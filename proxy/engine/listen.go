@@ -199,7 +199,7 @@ func (c *client) parseProxyHeader(b []byte) []byte {
 			c.close()
 			return nil
 		}
-		c.peer, c.port, c.proxied = client, h.Source.Port(), true
+		c.peer, c.port, c.proxied, c.proxyDest = client, h.Source.Port(), true, new(h.Dest)
 	}
 	return b[n:]
 }

@@ -47,13 +47,15 @@ type arrival struct {
 	peer netip.Addr
 	// proxy reports whether the peer sends a PROXY header.
 	proxy bool
+	// proxyDest is the destination from the PROXY header. It is nil until a header with addresses has been read.
+	proxyDest *netip.AddrPort
 }
 
 // arrive returns the details of a connection that b has just accepted from peer, including whether to expect a PROXY
 // header.
 func (e *Engine) arrive(b *binding, peer netip.Addr) arrival {
 	p := b.port.Load()
-	return arrival{p, peer, e.sendsProxyHeader(p, peer)}
+	return arrival{port: p, peer: peer, proxy: e.sendsProxyHeader(p, peer)}
 }
 
 // sendsProxyHeader reports whether peer is configured to send a PROXY header to p.

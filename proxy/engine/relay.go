@@ -18,7 +18,7 @@ import (
 // selection, queuing and retries work as for HTTP. Once the backend is connected, bytes are copied in both directions.
 type relay struct {
 	ex   *exchange
-	conn proxy.StreamConn
+	conn proxy.StreamConn // immutable after addRelay, so dialing goroutines may read it
 	greeting
 	keepAliveTimer timer
 	unacked        int // bytes in the kernel's send buffers when the idle timer last expired
@@ -47,7 +47,7 @@ func (l *loop) addRelay(h connHandle, a *streamClient) {
 		l.engine.releaseConn(a.limitKey())
 		return
 	}
-	c.via, c.peer, c.fromProxy = a.port, a.client(), a.proxy
+	c.via, c.peer, c.fromProxy, c.proxyDest = a.port, a.client(), a.proxy, a.proxyDest
 	c.port, c.proxied, c.local = a.named.Port(), a.named.IsValid(), a.local.Addr()
 	c.tls, c.readable = a.tls, a.tls != nil // crypto/tls may hold data that arrived with the handshake
 	c.saveInput(a.input)

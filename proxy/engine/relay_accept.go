@@ -66,7 +66,7 @@ func (e *Engine) serveStream(raw net.Conn, l *loop, a arrival) {
 		return
 	}
 	e.wg.Go(func() {
-		conn, named, err := e.readProxyHeader(raw, a)
+		conn, named, err := e.readProxyHeader(raw, &s.arrival)
 		if err != nil || !e.identifyClient(named.Addr()) {
 			e.dropStreamClient(s)
 			return

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -27,17 +26,6 @@ func TestRelay_samePortRefusalIsNotAFailure(t *testing.T) {
 		}
 		if n := w.proxy.Set().InFlight("s0") + w.proxy.Set().InFlight("s1"); n != 0 {
 			t.Errorf("%d attempts are still in flight", n)
-		}
-	})
-}
-
-func TestRelay_skipsItsOwnPort(t *testing.T) {
-	eachBackEnd(t, func(t *testing.T, w *streamLab) {
-		w.pool("s", "", w.addr.String())
-		w.stream("s", w.addr, `,"max_connections":5`)
-		w.expectEnd(w.dial(w.addr), io.EOF)
-		if e := w.logged("connect_failed"); !strings.Contains(e.Error, "own port") {
-			t.Errorf("access log entry = %+v", e)
 		}
 	})
 }

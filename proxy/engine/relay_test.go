@@ -329,7 +329,7 @@ func TestRelay_proxyProtocol(t *testing.T) {
 		w.expect(direct, fmt.Sprintf("PROXY TCP4 127.0.0.1 127.0.0.1 %d %d\r\n", addrPortOf(direct.LocalAddr()).Port(), w.addr.Port()))
 		behind := w.dialFrom("127.0.0.2", w.addr)
 		w.send(behind, "PROXY TCP4 192.0.2.7 192.0.2.1 1234 80\r\nearly")
-		w.expect(behind, fmt.Sprintf("PROXY TCP4 192.0.2.7 127.0.0.1 1234 %d\r\nearly", w.addr.Port()))
+		w.expect(behind, "PROXY TCP4 192.0.2.7 192.0.2.1 1234 80\r\nearly")
 		denied := w.dialFrom("127.0.0.2", w.addr)
 		w.send(denied, "PROXY TCP4 192.0.2.66 192.0.2.1 1234 80\r\n")
 		w.expectEnd(denied, io.EOF)

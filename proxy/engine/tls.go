@@ -157,7 +157,7 @@ func (s *sock) closeNotify() {
 // handshake runs the TLS handshake of an admitted connection, and then passes the connection to l.
 func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 	client := a.limitKey()
-	behind, name, err := e.readProxyHeader(raw, a)
+	behind, name, err := e.readProxyHeader(raw, &a)
 	if err != nil || !e.identifyClient(name.Addr()) {
 		e.releaseConn(client)
 		raw.Close()
@@ -189,8 +189,8 @@ func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 }
 
 // readProxyHeader reads the PROXY header if the peer is configured to send one. It returns the connection to continue
-// with, and the client address from the header, if any.
-func (e *Engine) readProxyHeader(raw net.Conn, a arrival) (net.Conn, netip.AddrPort, error) {
+// with, and the client address from the header, if any. It stores the header's destination in a.
+func (e *Engine) readProxyHeader(raw net.Conn, a *arrival) (net.Conn, netip.AddrPort, error) {
 	if !a.proxy {
 		return raw, netip.AddrPort{}, nil
 	}
@@ -198,6 +198,9 @@ func (e *Engine) readProxyHeader(raw net.Conn, a arrival) (net.Conn, netip.AddrP
 	if err != nil {
 		e.cfg.Proxy.BadProxyHeader(peerOf(raw.RemoteAddr()), err)
 		return nil, netip.AddrPort{}, err
+	}
+	if c.Dest().IsValid() {
+		a.proxyDest = new(c.Dest())
 	}
 	return c, c.Client(), nil
 }
@@ -219,7 +222,7 @@ func (l *loop) addTLSClient(h connHandle, a arrival, name netip.AddrPort, t *tls
 		l.engine.releaseConn(client)
 		return
 	}
-	c.via, c.peer, c.fromProxy = a.port, a.peer, a.proxy
+	c.via, c.peer, c.fromProxy, c.proxyDest = a.port, a.peer, a.proxy, a.proxyDest
 	c.port, c.proxied, c.tls, c.readable = name.Port(), name.IsValid(), t, true
 	state := t.conn.ConnectionState()
 	t.serverName = state.ServerName

@@ -392,10 +392,10 @@ func testProxyProtocolOut(t *testing.T, mk New) {
 	if w.tls != nil {
 		return // skip the remaining checks: the TLS client cannot send a PROXY header
 	}
-	// Behind another proxy, the engine forwards the client address that it received.
+	// Behind another proxy, the engine forwards the source and destination that it received.
 	w = newWorldWith(t, mk, behindLB(), "", b.addr).pool(`,"proxy_protocol":"v1"`)
 	w.dial().send(headerV1+get).want(200, "hello")
-	if g := <-heads; !strings.HasPrefix(g.proxy, "PROXY TCP4 192.0.2.7 127.0.0.1 12345 ") {
+	if g := <-heads; g.proxy != headerV1 {
 		t.Errorf("header after a header = %q", g.proxy)
 	}
 }

@@ -29,6 +29,7 @@ type Conn struct {
 	net.Conn
 	ahead  []byte // data that was read along with the header and not yet returned
 	remote net.Addr
+	dest   netip.AddrPort
 	named  bool // the PROXY header supplied the remote address
 }
 
@@ -49,7 +50,7 @@ func Accept(ctx context.Context, c net.Conn, timeout time.Duration) (*Conn, erro
 		h, used, perr := Parse(buf)
 		switch {
 		case perr == nil:
-			out := &Conn{Conn: c, ahead: buf[used:], remote: c.RemoteAddr()}
+			out := &Conn{Conn: c, ahead: buf[used:], remote: c.RemoteAddr(), dest: h.Dest}
 			if h.Source.IsValid() {
 				out.remote, out.named = net.TCPAddrFromAddrPort(h.Source), true
 			}
@@ -87,6 +88,9 @@ func (c *Conn) Client() netip.AddrPort {
 	}
 	return netip.AddrPort{}
 }
+
+// Dest returns the address that the client connected to, according to the header. The result is invalid if the header has none.
+func (c *Conn) Dest() netip.AddrPort { return c.dest }
 
 // RemoteAddr returns the client address from the header, or the peer's address if the header has none.
 func (c *Conn) RemoteAddr() net.Addr { return c.remote }

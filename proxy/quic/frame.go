@@ -32,6 +32,7 @@ const (
 	codeSettingsError       = 0x109
 	codeMissingSettings     = 0x10a
 	codeRequestRejected     = 0x10b
+	codeRequestCanceled     = 0x10c
 	codeRequestIncomplete   = 0x10d
 	codeMessageError        = 0x10e
 	codeDecompressionFailed = 0x200

@@ -36,7 +36,7 @@ type Request struct {
 	body   requestBody
 	out    response
 
-	responded atomic.Bool // the final response head has been sent
+	responded atomic.Bool // the final response head has been sent, or Cancel has been called
 	complete  atomic.Bool // the whole response has been sent
 	malformed atomic.Bool // the body or the trailers are malformed
 	closed    atomic.Bool
@@ -284,6 +284,13 @@ func (r *Request) readTrailers(length uint64) ([]byte, error) {
 func (r *Request) reset(code quicgo.StreamErrorCode) {
 	r.stream.CancelRead(code)
 	r.stream.CancelWrite(code)
+}
+
+// Cancel resets the stream to tell the client that the server has abandoned the request. The request does not count
+// against the client's allowance for canceled requests. The caller must still call Close.
+func (r *Request) Cancel() {
+	r.responded.Store(true)
+	r.reset(codeRequestCanceled)
 }
 
 // Close ends the request. It always returns nil.

@@ -22,7 +22,8 @@ type StreamMatch struct {
 	Match
 	Stream *Stream
 	Client netip.Addr
-	Denied bool // an access list rejects the client
+	Local  netip.Addr // the address that the client connected to; invalid if unknown
+	Denied bool       // an access list rejects the client
 }
 
 // Stream returns the stream with the given id, or nil.

@@ -7,12 +7,13 @@ import (
 	"github.com/lbnode/lbnode/proxy/action"
 )
 
-// StreamLoad counts the open connections of a stream on this node, in total and per client. It is safe for concurrent
-// use.
+// StreamLoad counts the open connections of a stream on this node, in total, per client and per local address. It is
+// safe for concurrent use.
 type StreamLoad struct {
 	mu      sync.Mutex // guards the fields below; held only briefly, so event loops may lock it
 	total   int
 	clients map[string]int // keyed by action.ClientKey
+	locals  map[netip.Addr]int
 }
 
 // Admission is the result of [StreamLoad.Acquire].
@@ -27,7 +28,7 @@ const (
 
 // Acquire counts a new connection, unless it would exceed a limit. A limit of 0 means no limit. If the result is
 // Admitted, the caller must call Release exactly once.
-func (l *StreamLoad) Acquire(client netip.Addr, limit, clientLimit int) Admission {
+func (l *StreamLoad) Acquire(client, local netip.Addr, limit, clientLimit int) Admission {
 	key := action.ClientKey(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -37,15 +38,16 @@ func (l *StreamLoad) Acquire(client netip.Addr, limit, clientLimit int) Admissio
 	case limit > 0 && l.total >= limit:
 		return StreamFull
 	case l.clients == nil:
-		l.clients = map[string]int{}
+		l.clients, l.locals = map[string]int{}, map[netip.Addr]int{}
 	}
 	l.total++
+	l.locals[local]++
 	l.clients[key]++ // count the client even without a limit, because a limit may be set later
 	return Admitted
 }
 
 // Release records that a connection has closed.
-func (l *StreamLoad) Release(client netip.Addr) {
+func (l *StreamLoad) Release(client, local netip.Addr) {
 	key := action.ClientKey(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,4 +55,14 @@ func (l *StreamLoad) Release(client netip.Addr) {
 	if l.clients[key]--; l.clients[key] == 0 {
 		delete(l.clients, key)
 	}
+	if l.locals[local]--; l.locals[local] == 0 {
+		delete(l.locals, local)
+	}
+}
+
+// ServesOn reports whether a client is connected to the stream on a local address.
+func (l *StreamLoad) ServesOn(local netip.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.locals[local] > 0
 }

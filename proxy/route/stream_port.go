@@ -106,13 +106,16 @@ func (t *Table) MatchStream(c *Connection) *StreamMatch {
 	}
 	if c.Hello != nil && p.byName != nil {
 		if m := t.matchHello(p, c); m != nil {
+			m.Local = c.Local.Addr()
 			return m
 		}
 	}
 	if p.Default == nil || c.HTTPS {
 		return nil
 	}
-	return t.MatchClient(p.Default, c.Client)
+	m := t.MatchClient(p.Default, c.Client)
+	m.Local = c.Local.Addr()
+	return m
 }
 
 func (t *Table) matchHello(p *Port, c *Connection) *StreamMatch {
