@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -47,6 +48,7 @@ type Keys struct {
 	log    *slog.Logger
 	file   savedSet
 	logged time.Time // when a failure was last logged; only the running fetch uses it
+	header atomic.Pointer[knownHeader]
 
 	mu      sync.Mutex // guards the fields below
 	keys    []jose.JSONWebKey

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
@@ -47,16 +48,13 @@ func (k *Keys) Verify(token string, want *Want, now time.Time) (Claims, error) {
 	if len(token) > MaxToken {
 		return nil, errors.New("it is too long")
 	}
-	t, err := jwt.ParseSigned(token, anyAlgorithm)
-	if err != nil || len(t.Headers) != 1 {
-		return nil, errors.New("it is not a signed JSON Web Token")
-	}
-	if err := k.checkSignature(t); err != nil {
+	payload, err := k.signedPayload(token)
+	if err != nil {
 		return nil, err
 	}
 	var std jwt.Claims
 	claims := Claims{}
-	if t.UnsafeClaimsWithoutVerification(&claims, &std) != nil { // safe, because the signature has been checked
+	if claims.UnmarshalJSON(payload) != nil || json.Unmarshal(payload, &std) != nil { // only Unmarshal rejects trailing data
 		return nil, malformed(claims)
 	}
 	err = std.Validate(jwt.Expected{Issuer: want.Issuer, AnyAudience: want.Audience, Time: now})
@@ -119,26 +117,4 @@ func malformed(c Claims) error {
 		}
 	}
 	return errors.New("its payload is not a JSON object, has duplicate claims, or has an aud, exp, nbf or iat of the wrong type")
-}
-
-// checkSignature returns nil if one of the keys signed the token.
-func (k *Keys) checkSignature(t *jwt.JSONWebToken) error {
-	head := t.Headers[0]
-	k.mu.Lock()
-	keys := k.keys
-	k.mu.Unlock()
-	err := ErrUnknownKey
-	for i := range keys {
-		key := &keys[i]
-		if head.KeyID != "" && key.KeyID != head.KeyID || !slices.Contains(algorithms(key), jose.SignatureAlgorithm(head.Algorithm)) {
-			continue
-		}
-		if t.Claims(key.Key) == nil {
-			return nil
-		}
-		if head.KeyID != "" { // report a bad signature only if the token names this key by its key id
-			err = ErrSignature
-		}
-	}
-	return err
 }
