@@ -88,6 +88,10 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.opts.Before.Serving()
+	if err := n.adoptUDP(); err != nil {
+		n.api.Close()
+		return err
+	}
 	for _, unused := range n.opts.Given.Close() {
 		n.log.Warn("ignoring an inherited listening socket, because no setting matches its address", "addr", unused.String())
 	}

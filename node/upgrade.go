@@ -194,7 +194,7 @@ func (n *Node) finishRequests(stop <-chan struct{}, next *handover.Successor) er
 		next.Finish(done, quiet, n.inFlightByBackend, n.cutOffForSuccessor)
 	}()
 	n.engine.BeginHandOver()
-	n.stopUDP()
+	n.handOverUDP(next)
 	n.awaitKeepAlives(stop, next)
 	n.opts.Before.Hurry()
 	defer time.AfterFunc(quietAfter, becomeQuiet).Stop()

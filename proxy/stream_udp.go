@@ -18,3 +18,13 @@ func (p *Proxy) RouteDatagram(x *Exchange, m *route.StreamMatch) *Refusal { retu
 func (x *Exchange) AwaitNext(ctx context.Context) (upstream.Attempt, *Refusal) {
 	return x.nextBlocking(ctx)
 }
+
+// ResumeStream is like [Proxy.BeginStream], for a session that another process has admitted and connected to the
+// backend u. It applies no limits and no access list.
+func (p *Proxy) ResumeStream(x *Exchange, m *route.StreamMatch, u *upstream.Upstream) StreamConn {
+	_ = p.matchStream(x, m) // a refusal applies only to new sessions
+	x.Target.Stats().Begin(x.Shard)
+	x.markTried(u)
+	m.Stream.Load.Acquire(m.Client, m.Local, 0, 0)
+	return StreamConn{Stream: m.Stream, Client: m.Client, Local: m.Local, admitted: true}
+}

@@ -5,6 +5,8 @@
 // The old process then releases its exclusive resources and calls [Successor.Take]. It keeps serving traffic until the
 // new process calls [Predecessor.Serving]. Finally, the old process finishes its in-flight requests and reports their
 // number to the new process.
+//
+// Once the new process is serving, the old process also passes on the sockets of its UDP sessions; see [Batch].
 package handover
 
 import (
@@ -14,7 +16,7 @@ import (
 	"sync"
 )
 
-// message is one JSON line sent between the two processes. Only one field is set.
+// message is one JSON line sent between the two processes. Only one field is set, except for CanPassSessions.
 type message struct {
 	Version string `json:"version,omitempty"` // the new process's version, sent once it has loaded its settings
 	Error   string `json:"error,omitempty"`   // why the new process cannot take over
@@ -25,6 +27,13 @@ type message struct {
 	Take    bool    `json:"take,omitempty"`    // the old process has released its exclusive resources
 	Running Running `json:"running,omitempty"` // the old process's in-flight requests
 	Quiet   bool    `json:"quiet,omitempty"`   // the old process will send no new requests to backends
+
+	// CanPassSessions accompanies Version and Take. The fields below are used only if both processes have set it, because
+	// version 0.2.0 would misread them.
+	CanPassSessions bool            `json:"can_pass_sessions,omitempty"`
+	Sessions        json.RawMessage `json:"sessions,omitempty"`     // the table of a Batch; the descriptors arrive with the message
+	Adopted         []int           `json:"adopted,omitempty"`      // the new process's response to Sessions
+	SessionsEnd     bool            `json:"sessions_end,omitempty"` // the old process will send no more sessions
 }
 
 // streamsPrefix precedes the backend ID in message.CutOff if the old process must abort only its stream connections.
@@ -38,6 +47,9 @@ type Running map[string]int64
 // link is the connection between the old and the new process.
 type link struct {
 	conn net.Conn
+	// sockets holds the descriptors that have arrived for the next Batch. The old process waits for the response to each
+	// batch, so the descriptors of two batches never mix. Only the goroutine that calls receive may use this field.
+	sockets []int
 
 	mu  sync.Mutex
 	out *json.Encoder
@@ -53,7 +65,7 @@ func (l *link) send(m message) error {
 
 // receive calls take for each message until the connection closes.
 func (l *link) receive(take func(message)) {
-	in := json.NewDecoder(l.conn)
+	in := json.NewDecoder(l)
 	for {
 		var m message
 		if in.Decode(&m) != nil {

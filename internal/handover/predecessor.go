@@ -32,11 +32,16 @@ type Predecessor struct {
 	take chan struct{} // closed when the old process has released its exclusive resources
 	gone chan struct{} // closed when the connection to the old process closes
 
+	batches      chan Batch
+	sessionsDone chan struct{} // closed when ReceiveSessions has returned
+
 	mu      sync.Mutex
 	taken   bool
 	running Running
 	quiet   bool
 	hurried bool
+
+	sendsSessions bool
 }
 
 // Inherited returns the process that this process replaces, or nil. It unsets LBNODE_HANDOVER, so it must be called
@@ -65,6 +70,7 @@ func Inherited() (*Predecessor, error) {
 		return nil, err
 	}
 	p := &Predecessor{Sockets: sockets, link: newLink(conn), take: make(chan struct{}), gone: make(chan struct{})}
+	p.batches, p.sessionsDone = make(chan Batch), make(chan struct{})
 	go func() {
 		defer close(p.gone)
 		p.link.receive(p.handleMessage)
@@ -76,11 +82,16 @@ func Inherited() (*Predecessor, error) {
 }
 
 func (p *Predecessor) handleMessage(m message) {
+	if m.Sessions != nil || m.SessionsEnd {
+		p.deliver(Batch{Table: m.Sessions, Sockets: p.link.sockets})
+		p.link.sockets = nil
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case m.Take && !p.taken:
-		p.taken = true
+		p.taken, p.sendsSessions = true, m.CanPassSessions
 		close(p.take)
 	case m.Quiet:
 		p.quiet = true
@@ -95,7 +106,7 @@ func (p *Predecessor) Await(version string) error {
 	if p == nil {
 		return nil
 	}
-	if err := p.link.send(message{Version: version}); err != nil {
+	if err := p.link.send(message{Version: version, CanPassSessions: true}); err != nil {
 		return fmt.Errorf("contact the old process: %w", err)
 	}
 	select {

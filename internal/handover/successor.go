@@ -35,6 +35,8 @@ type Successor struct {
 	process  *os.Process
 	hurried  atomic.Bool
 
+	acceptsSessions bool
+
 	mu     sync.Mutex
 	cutOff func(backend string, streamsOnly bool)
 }
@@ -53,7 +55,7 @@ func Start(ctx context.Context, cfg Config) (*Successor, error) {
 		s.Stop()
 		return nil, fmt.Errorf("%s failed to start: %w", cfg.Program, err)
 	}
-	s.Version = m.Version
+	s.Version, s.acceptsSessions = m.Version, m.CanPassSessions
 	return s, nil
 }
 
@@ -100,7 +102,7 @@ func (s *Successor) await(ctx context.Context) (message, error) {
 func (s *Successor) Take(ctx context.Context, running Running) error {
 	err := s.link.send(message{Running: running})
 	if err == nil {
-		err = s.link.send(message{Take: true})
+		err = s.link.send(message{Take: true, CanPassSessions: s.acceptsSessions})
 	}
 	if err == nil {
 		_, err = s.await(ctx)

@@ -10,6 +10,9 @@
 // not block. A session starts a goroutine only to wait in a pool's queue or to resolve a host name, and the flow queues
 // the client's datagrams in the meantime.
 //
+// During an upgrade, the old process passes its two-way sessions and their sockets to the new process. Only one of the
+// two processes reads a socket at any time, and datagrams wait in the kernel in between; see [Server.HandOver].
+//
 // Only the poller and socket types depend on the operating system. On Linux, a few epoll loops read all sockets.
 // Elsewhere, each socket has a goroutine.
 package udp

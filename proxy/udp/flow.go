@@ -32,7 +32,7 @@ type flow struct {
 	mu      sync.Mutex
 	port    *port // sends the responses; does not change while the session is waiting
 	session *session
-	waiting bool     // the session is blocked in await, and only await may resume or end it
+	waiting bool     // the session is blocked in await or frozen for a handover, and no other code may end it
 	queue   [][]byte // datagrams that arrived while the session was waiting
 	queued  int      // memory used by queue, in bytes
 	removed bool     // the flow is no longer in port.flows

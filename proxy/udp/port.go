@@ -57,7 +57,8 @@ type portRoutes struct {
 	addrs   []netip.Addr    // the local address of each stream; the zero Addr matches all addresses
 }
 
-// newPort starts reading from conn. It takes ownership of conn, even if it returns an error.
+// newPort starts reading from conn, unless the server is paused. It takes ownership of conn, even if it returns an
+// error. The caller must hold s.mu.
 func newPort(s *Server, conn *net.UDPConn, flows map[flowKey]*flow) (*port, error) {
 	p := &port{server: s, addr: conn.LocalAddr().(*net.UDPAddr).AddrPort(), flows: flows}
 	var err error
@@ -77,7 +78,10 @@ func newPort(s *Server, conn *net.UDPConn, flows map[flowKey]*flow) (*port, erro
 		return nil, err
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	if err := p.socket.startReading(p.receive); err != nil {
+	if !s.paused {
+		err = p.socket.startReading(p.receive)
+	}
+	if err != nil {
 		p.cancel()
 		p.socket.close()
 		return nil, err

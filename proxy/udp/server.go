@@ -35,6 +35,9 @@ type Config struct {
 	Limit  Limiter
 	Listen listen.Config
 	Logger *slog.Logger
+	// Paused delays reading from the ports until [Server.Resume], so that the sessions of another process can be adopted
+	// first.
+	Paused bool
 }
 
 // Server serves the UDP streams of a node. It is safe for concurrent use.
@@ -42,13 +45,15 @@ type Server struct {
 	cfg     Config
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
 	shared  sharedSockets
-	stopped atomic.Bool    // set by Shutdown
+	stopped atomic.Bool    // set by HandOver and Shutdown
+	dialing atomic.Int32   // number of sessions that are resolving a host name
 	wg      sync.WaitGroup // counts the flows, and the ports that are being read
 	poller  *poller        // created with the first port, and never changed afterwards
 	release sync.Once      // closes the poller and the shared sockets
 
 	mu     sync.Mutex // guards the fields below and port.flows
 	ports  map[uint16]portGroup
+	paused bool
 	queued int // memory used by the queues of all flows, in bytes
 }
 
@@ -59,7 +64,7 @@ type portGroup map[netip.Addr]*port
 func New(cfg Config) *Server {
 	up := cfg.Proxy.Upstream()
 	dial := up.Names.Dialer(&net.Dialer{Control: up.Files.Control(func() {})})
-	return &Server{cfg: cfg, dial: dial, ports: map[uint16]portGroup{}}
+	return &Server{cfg: cfg, dial: dial, paused: cfg.Paused, ports: map[uint16]portGroup{}}
 }
 
 // OpenPort implements [ports.Engine]. It prefers an inherited socket to binding a new one.
@@ -141,7 +146,7 @@ func closeFiles(files []*os.File) {
 // CutOff ends the sessions that use a backend. The next datagram of each client starts a new session.
 func (s *Server) CutOff(backendID string) {
 	s.eachFlow(func(f *flow) {
-		if s := f.session; s != nil && s.link != nil && s.attempt.Upstream.ID() == backendID {
+		if s := f.session; s != nil && s.link != nil && !f.waiting && s.attempt.Upstream.ID() == backendID {
 			s.endTwoWay(upstream.DrainClosed)
 		}
 	})
@@ -182,14 +187,20 @@ func (s *Server) portsLocked() (all []*port) {
 	return all
 }
 
-// Shutdown stops reading from clients, and forwards the responses of open sessions until the sessions end or ctx is
-// done. It then closes all sockets. Unread datagrams remain available to a process that has inherited the ports.
-func (s *Server) Shutdown(ctx context.Context) {
+// stopReading permanently stops reading from clients, and returns the open ports.
+func (s *Server) stopReading() []*port {
 	s.stopped.Store(true)
 	open := s.openPorts()
 	for _, p := range open {
 		p.stopReading()
 	}
+	return open
+}
+
+// Shutdown stops reading from clients, and forwards the responses of open sessions until the sessions end or ctx is
+// done. It then closes all sockets. Unread datagrams remain available to a process that has inherited the ports.
+func (s *Server) Shutdown(ctx context.Context) {
+	open := s.stopReading()
 	s.eachFlow(func(*flow) {}) // ends the one-way sessions
 	closeAll := sync.OnceFunc(func() {
 		for _, p := range open {

@@ -39,6 +39,7 @@ type session struct {
 	replay  [][]byte     // datagrams to resend to the next backend
 	source  []byte       // the control message for responses
 	checked *route.Table // the routing table that checkAccess last used
+	origin  *origin      // nil unless the session was adopted from another process
 
 	// One-way sessions use the fields below.
 	avoided        *sharedSocket // a socket that was skipped for the pending datagram because of a recent failure
@@ -133,10 +134,15 @@ func (s *session) expire() {
 
 // end releases the resources of an admitted session that has no attempt in progress.
 func (s *session) end(r result) {
+	s.detach()
+	s.finish(r)
+}
+
+// detach removes the session from its flow and from the node's connection count.
+func (s *session) detach() {
 	s.flow.session = nil
 	s.idle.Stop()
 	s.port.server.cfg.Limit.ReleaseSession()
-	s.finish(r)
 }
 
 // nextBackend selects a backend and connects to it, or ends the session if no backend or retry is left. failed is the
@@ -193,9 +199,13 @@ func (s *session) connect() {
 		s.connected(server.poller.dial(netip.AddrPortFrom(ip, addr.Port())))
 		return
 	}
+	server.dialing.Add(1)
 	s.await(func() func() {
 		socket, err := s.resolveAndDial(address)
-		return func() { s.connected(socket, err) }
+		return func() {
+			s.connected(socket, err)
+			server.dialing.Add(-1)
+		}
 	})
 }
 
@@ -265,20 +275,36 @@ func (s *session) withHeader(datagram []byte) []byte {
 
 // finish records the session in the statistics and the access log.
 func (s *session) finish(r result) {
+	s.record(r)
+	if recorder := s.proxy.Recorder(); !recorder.Ignores(0, r.kind, 0) {
+		e := s.entry()
+		e.Result, e.Reason = r.kind, r.reason
+		recorder.Record(&e, s.err)
+	}
+}
+
+// record counts the session as closed in the statistics.
+func (s *session) record(r result) {
 	o := stats.Outcome{Status: r.status, Kind: r.kind, Duration: -1}
 	s.conn.Finish(&s.exchange, o) // omit the byte counts, which were added to the stream's counters for each datagram
 	o.BytesIn, o.BytesOut = s.bytesIn, s.bytesOut
 	s.proxy.Stats().Total().Record(o)
-	recorder := s.proxy.Recorder()
-	if recorder.Ignores(0, r.kind, 0) {
-		return
-	}
+}
+
+// entry returns the session's access log entry, without a result.
+func (s *session) entry() proxy.Entry {
 	e := proxy.Entry{
 		Start: s.start, Duration: time.Since(s.start), Client: s.conn.Client, Proto: "UDP", Stream: s.spec.ID, Pool: s.exchange.Group.Pool,
-		Result: r.kind, Reason: r.reason, Attempts: s.exchange.Attempts(), BytesIn: o.BytesIn, BytesOut: o.BytesOut, FallbackFrom: s.exchange.FallbackFrom(),
+		Attempts: s.exchange.Attempts(), BytesIn: s.bytesIn, BytesOut: s.bytesOut, FallbackFrom: s.exchange.FallbackFrom(),
 	}
 	if s.attempt.Upstream != nil && !s.oneWay() {
 		e.Backend, e.Address = s.attempt.Upstream.ID(), s.backendAddress()
 	}
-	recorder.Record(&e, s.err)
+	if o := s.origin; o != nil {
+		if e.Attempts == 1 { // the session still uses the backend that the other process selected
+			e.Pool, e.FallbackFrom = o.pool, o.fallbackFrom
+		}
+		e.Attempts += o.retries
+	}
+	return e
 }

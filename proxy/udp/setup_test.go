@@ -88,8 +88,10 @@ func (l *lab) socket() ports.Socket {
 	return ports.Socket{Addr: ports.Addr("", int(l.addr.Port())), Protocol: ports.UDP}
 }
 
-func (l *lab) start(given *listen.Sockets) *Server {
-	s := New(Config{Proxy: l.proxy, Limit: l, Listen: listen.Config{Given: given}, Logger: slog.New(slog.DiscardHandler)})
+func (l *lab) start(given *listen.Sockets) *Server { return l.startServer(given, false) }
+
+func (l *lab) startServer(given *listen.Sockets, paused bool) *Server {
+	s := New(Config{Proxy: l.proxy, Limit: l, Listen: listen.Config{Given: given}, Logger: slog.New(slog.DiscardHandler), Paused: paused})
 	l.t.Cleanup(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()

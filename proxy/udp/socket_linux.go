@@ -45,6 +45,16 @@ func (p *poller) adopt(conn *net.UDPConn) (*socket, error) {
 	return p.newSocket(fd, remoteAddr(conn), conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Is6()), nil
 }
 
+// inherit returns a socket for a descriptor that another process has connected to remote. It takes ownership of fd,
+// even if it returns an error.
+func (p *poller) inherit(fd int, remote netip.AddrPort) (*socket, error) {
+	if err := p.checkFD(fd); err != nil {
+		closeFD(fd)
+		return nil, err
+	}
+	return p.newSocket(fd, remote, remote.Addr().Is6()), nil
+}
+
 // dial returns a socket that is connected to addr.
 func (p *poller) dial(addr netip.AddrPort) (*socket, error) {
 	ipv6 := addr.Addr().Is6()

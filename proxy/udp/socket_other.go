@@ -37,6 +37,20 @@ func (*poller) adopt(conn *net.UDPConn) (*socket, error) {
 	return &socket{conn: conn, remote: remoteAddr(conn)}, nil
 }
 
+// inherit returns a socket for a descriptor that another process has connected. It takes ownership of fd, even if it
+// returns an error.
+func (p *poller) inherit(fd int, _ netip.AddrPort) (*socket, error) {
+	f := os.NewFile(uintptr(fd), "udp")
+	defer f.Close() // FileConn duplicates the descriptor
+	conn, err := net.FileConn(f)
+	if err != nil {
+		return nil, err
+	}
+	return p.adopt(conn.(*net.UDPConn))
+}
+
+func closeFD(fd int) { os.NewFile(uintptr(fd), "udp").Close() }
+
 // dial returns a socket that is connected to addr.
 func (p *poller) dial(addr netip.AddrPort) (*socket, error) {
 	conn, err := p.dialer.Dial("udp", addr.String())

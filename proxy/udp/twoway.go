@@ -36,7 +36,7 @@ func (s *session) startTwoWay(socket *socket) {
 	l := &link{socket: socket, outcome: upstream.Outcome{Duration: -1}}
 	err := s.checkLoop(socket)
 	if err == nil {
-		err = socket.startReading(func(datagram, _ []byte, _ netip.AddrPort, err error) { s.receive(l, datagram, err) })
+		err = s.readLink(l)
 	}
 	if err != nil {
 		socket.close()
@@ -51,6 +51,11 @@ func (s *session) startTwoWay(socket *socket) {
 	} else {
 		s.send(replay...)
 	}
+}
+
+// readLink starts passing the responses on l to the session.
+func (s *session) readLink(l *link) error {
+	return l.socket.startReading(func(datagram, _ []byte, _ netip.AddrPort, err error) { s.receive(l, datagram, err) })
 }
 
 // expected returns the number of responses after which the session ends. It is negative if the stream does not specify
