@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -23,6 +24,13 @@ type flowKey struct {
 
 // clientIP returns the client's address in the form that access lists and limits use.
 func (k flowKey) clientIP() netip.Addr { return k.client.Addr().WithZone("") }
+
+// match routes the client to the stream s, which must belong to t.
+func (k flowKey) match(t *route.Table, s *route.Stream) *route.StreamMatch {
+	m := t.MatchClient(s, k.clientIP())
+	m.Local = k.local.WithZone("")
+	return m
+}
 
 // flow passes the datagrams that a client sends to one local address to the client's current session.
 type flow struct {

@@ -244,7 +244,7 @@ func (f *flow) restore(saved *savedSession, socket *socket) error {
 		socket: socket, sent: saved.Sent, received: saved.Received, recent: saved.Recent, lastSend: time.Now(),
 		outcome: upstream.Outcome{Duration: -1, BytesIn: saved.LinkIn, BytesOut: saved.LinkOut},
 	}
-	m := t.MatchClient(stream, f.clientIP())
+	m := f.match(t, stream)
 	s := &session{
 		flow: f, proxy: p, spec: &spec, counters: m.Target.Stats(), start: time.Now().Add(-saved.Age), active: saved.Active,
 		bytesIn: saved.BytesIn, bytesOut: saved.BytesOut, attempt: attempt, source: f.port.sourceControl(f.local),

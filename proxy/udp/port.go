@@ -178,7 +178,7 @@ func (p *port) sourceControl(local netip.Addr) []byte {
 func (p *port) match(k flowKey) *route.StreamMatch {
 	t := p.server.cfg.Proxy.Table()
 	if s := p.stream(t, k.local, ""); s != nil {
-		return t.MatchClient(s, k.clientIP())
+		return k.match(t, s)
 	}
 	return nil
 }

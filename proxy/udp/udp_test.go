@@ -411,3 +411,15 @@ func TestServer_overlappingStreams(t *testing.T) {
 	c.send("denied")
 	equal(t, "stream of the denied session", l.ended("access_denied").Stream, "s")
 }
+
+// A datagram does not circulate between two addresses of the stream's own port.
+func TestSession_loopOverTwoAddresses(t *testing.T) {
+	l := newLab(t, "", `,"max_connections":20`)
+	for _, host := range []string{"127.0.0.2", "127.0.0.3"} {
+		l.put(state.KindBackend, `{"id":%q,"pool":"p","address":"%s:%d"}`, host, host, l.addr.Port())
+	}
+	l.client().send("x")
+	if e := l.ended("connect_failed"); !strings.Contains(e.Error, "own port") {
+		t.Errorf("access log entry = %+v", e)
+	}
+}
