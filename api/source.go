@@ -132,6 +132,9 @@ type GroupWrite struct {
 	Objects *GroupObjects `json:"objects,omitempty"`
 	// Why the writer could not translate the group, or a part of the group.
 	Error string `json:"error,omitempty"`
+	// The names that error messages use for parts of the objects, by JSON Pointer. For example, /objects/routes/0/match/host
+	// can have the name of the label that sets the host. The longest pointer that contains the invalid field applies.
+	FieldNames map[string]string `json:"field_names,omitempty"`
 }
 
 // GroupObjects lists the objects of a group in the same form as PUT, each with its ID. A virtual IP whose address is

@@ -753,6 +753,7 @@ GroupWrite:
   properties:
     epoch: {type: integer, format: int64, minimum: 0, description: The epoch of the writer's lease.}
     error: {type: string, description: 'Why the writer could not translate the group, or a part of the group.'}
+    field_names: {type: object, description: 'The names that error messages use for parts of the objects, by JSON Pointer. For example, /objects/routes/0/match/host can have the name of the label that sets the host. The longest pointer that contains the invalid field applies.', additionalProperties: {type: string}}
     objects: {allOf: [{$ref: '#/components/schemas/GroupObjects'}], description: 'The group''s objects. If omitted, the group keeps its current objects.'}
     version: {type: string, maxLength: 128, description: 'Any text that lets the writer recognize this content later, such as a hash.'}
     writer: {type: string, description: The name of the writer.}

@@ -42,7 +42,7 @@ func putGroup(c *call) (response, error) {
 		p := groupPlan{c: c, v: v, source: s, change: ch, addresses: map[string]string{}, listed: map[string]bool{}}
 		p.change.KeepObjects, p.change.Version = false, in.Version
 		if err = p.write(*in.Objects); err != nil {
-			err = c.recordRejection(v, ch, err)
+			err = c.recordRejection(v, ch, withFieldNames(err, in.FieldNames))
 		}
 	}
 	if err != nil {
