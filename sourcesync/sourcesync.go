@@ -30,7 +30,10 @@ type Config struct {
 	// lease at once. The default is a random name.
 	Holder string
 	// TTL is the duration of the lease. The default is [api.DefaultLeaseTTL].
-	TTL    time.Duration
+	TTL time.Duration
+	// Retry is how often a conflicting group is written again. The default is a third of TTL, which is also how often a
+	// rejected group is written again.
+	Retry  time.Duration
 	Logger *slog.Logger
 
 	// OnStatus, if set, is called when the status of a group changes. Calls are not concurrent and must not block.
@@ -43,6 +46,8 @@ type Config struct {
 type Group struct {
 	Objects *api.GroupObjects // nil keeps the objects that the group has
 	Error   string            // why the group, or a part of it, could not be translated
+
+	FieldNames map[string]string `json:",omitempty"` // see [api.GroupWrite.FieldNames]
 }
 
 // Status describes the newest wanted content of a group. It is zero until the cluster has accepted or rejected that
@@ -85,6 +90,7 @@ type entry struct {
 // New returns a Syncer. It writes nothing until [Syncer.Run] is called.
 func New(cfg Config) *Syncer {
 	cfg.Holder, cfg.TTL = cmp.Or(cfg.Holder, rand.Text()), cmp.Or(cfg.TTL, api.DefaultLeaseTTL)
+	cfg.Retry = cmp.Or(cfg.Retry, cfg.TTL/3)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Syncer{
 		cfg: cfg, wakeWriter: make(chan struct{}, 1), wakeLease: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1),

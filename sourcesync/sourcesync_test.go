@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +26,8 @@ type lab struct {
 	t     *testing.T
 	store *apitest.Store
 	c     *client.Client
+
+	newWrites atomic.Int64 // the number of writes of the group "new"
 }
 
 func newLab(t *testing.T) *lab {
@@ -35,7 +39,12 @@ func newLab(t *testing.T) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	web := httptest.NewServer(srv)
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, "/groups/new") {
+			l.newWrites.Add(1)
+		}
+		srv.ServeHTTP(w, r)
+	}))
 	t.Cleanup(web.Close)
 	cfg := client.DefaultConfig()
 	cfg.URLs = []string{web.URL}
@@ -169,4 +178,23 @@ func TestSyncer_deletesInOrder(t *testing.T) {
 		}
 		return left == ""
 	})
+}
+
+func TestSyncer_retriesConflict(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	first, _ := l.start()
+	first.Replace(map[string]sourcesync.Group{"old": route("r", "")})
+	l.awaitServing(first, "old")
+
+	s := sourcesync.New(sourcesync.Config{Client: l.c, Source: "s", Writer: "other", TTL: state.MaxLeaseTTL, Retry: time.Millisecond})
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Run(t.Context()) })
+	t.Cleanup(wg.Wait)
+	s.Replace(map[string]sourcesync.Group{"new": route("r", `,"retries":1`)})
+	l.eventually("the conflict", func() bool { st, _ := s.Status("new"); return len(st.Group.Conflicts) > 0 })
+	before := l.newWrites.Load() // the default interval would not allow this many writes within the time limit
+	l.eventually("the retries", func() bool { return l.newWrites.Load() > before+10 })
+	first.Delete("old")
+	l.eventually("the conflict to end", func() bool { st, _ := s.Status("new"); return st.Written && len(st.Group.Conflicts) == 0 })
 }

@@ -26,6 +26,7 @@ type writer struct {
 	changed bool                 // a group has changed since the failing groups were last queued
 	relist  time.Time            // when to list the groups again
 	retry   time.Time            // when to retry all failing groups
+	resolve time.Time            // when to retry the conflicting groups
 }
 
 // run returns the first error that is not caused by the content of a single group.
@@ -77,10 +78,10 @@ func (w *writer) idle(ctx context.Context) error {
 	if !now.Before(w.relist) {
 		return w.list(ctx)
 	}
-	due := !now.Before(w.retry)
+	due, conflictsDue := !now.Before(w.retry), !now.Before(w.resolve)
 	w.s.mu.Lock()
 	for _, name := range slices.Sorted(maps.Keys(w.failing)) {
-		if due || w.changed && w.failing[name] <= quickRetries {
+		if due || conflictsDue && w.remote[name].Error == "" || w.changed && w.failing[name] <= quickRetries {
 			w.s.enqueue(name)
 		}
 	}
@@ -88,7 +89,14 @@ func (w *writer) idle(ctx context.Context) error {
 	if w.changed = false; due {
 		w.retry = now.Add(w.s.cfg.TTL / 3)
 	}
-	sleep(ctx, w.retry.Sub(now), w.s.wakeWriter)
+	if conflictsDue {
+		w.resolve = now.Add(w.s.cfg.Retry)
+	}
+	pause := w.retry.Sub(now)
+	if len(w.failing) > 0 {
+		pause = min(pause, w.resolve.Sub(now))
+	}
+	sleep(ctx, pause, w.s.wakeWriter)
 	return nil
 }
 
@@ -100,6 +108,7 @@ func (w *writer) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.resolve = time.Now().Add(s.cfg.Retry)
 	w.remote = make(map[string]api.Group, len(groups))
 	w.relist, w.retry = time.Now().Add(2*s.cfg.TTL), time.Now().Add(s.cfg.TTL/3)
 	for _, g := range groups {
@@ -135,7 +144,9 @@ func (w *writer) put(ctx context.Context, name string, e *entry) error {
 		s.report(name, e, Status{Group: old, Written: true})
 		return nil
 	}
-	g, err := s.cfg.Client.PutGroup(ctx, s.cfg.Source, name, api.GroupWrite{Writer: s.cfg.Writer, Epoch: w.epoch, Version: e.version, Objects: e.Objects, Error: e.Error})
+	g, err := s.cfg.Client.PutGroup(ctx, s.cfg.Source, name, api.GroupWrite{
+		Writer: s.cfg.Writer, Epoch: w.epoch, Version: e.version, Objects: e.Objects, Error: e.Error, FieldNames: e.FieldNames,
+	})
 	if isRejection(err) {
 		if w.failing[name]++; w.failing[name] == 1 {
 			s.cfg.Logger.Warn("the cluster rejected a group", "group", name, "error", err)
