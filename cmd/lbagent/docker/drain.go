@@ -33,15 +33,21 @@ type Drainer struct {
 }
 
 // Drain disables a container's backend and waits until no node has a request in flight to it. The container returns to
-// service when it is restarted.
+// service when it is restarted, unless the drain used an operator's token.
 func (d Drainer) Drain(ctx context.Context, name string) error {
 	e, err := connect(ctx, d.Socket)
 	if err != nil {
 		return err
 	}
 	defer e.close()
-	_, _, err = d.drain(ctx, e, name)
-	return err
+	_, backends, err := d.drain(ctx, e, name)
+	if err != nil || len(backends) == 0 {
+		return err
+	}
+	if _, err := (Config{Client: d.Client}).sourceID(ctx); errors.Is(err, errNoSource) {
+		d.Logger.Warn("the token is not bound to a source, so the backend stays disabled when the container restarts; run `lbctl enable` then", "backend", backends[0].ID)
+	}
+	return nil
 }
 
 // Stop drains a container and then stops it. If the drain fails, the container keeps running.
