@@ -22,6 +22,7 @@ const (
 	refreshEvery   = 30 * time.Second // how often all containers are inspected, in case an event was lost
 	podmanPoll     = time.Second      // Podman sends no event when a container begins to stop
 	sourceInterval = 10 * time.Second // how often the source's settings are read
+	groupRetry     = time.Second      // how often a conflicting group is written again; another host may have ended the conflict
 )
 
 // Config configures an [Agent] or a [Drainer].
@@ -63,11 +64,13 @@ type Agent struct {
 	verdicts chan struct{} // signals that the cluster has accepted or rejected a group
 	tracker  tracker
 	failure  string // the engine error that was logged last
+
+	startLimit time.Duration // see [startLimit]; shorter in tests
 }
 
 // NewAgent returns an Agent. It does nothing until [Agent.Run] is called.
 func NewAgent(cfg Config) *Agent {
-	return &Agent{cfg: cfg, issuers: make(chan string), verdicts: make(chan struct{}, 1), tracker: newTracker(cfg.Logger)}
+	return &Agent{cfg: cfg, issuers: make(chan string), verdicts: make(chan struct{}, 1), tracker: newTracker(cfg.Logger), startLimit: startLimit}
 }
 
 // Run follows the engine until ctx is done, and retries while the engine or the cluster is unavailable. The containers
@@ -127,7 +130,9 @@ func (a *Agent) start(ctx context.Context) error {
 	}
 	a.tracker.remember(groups, backends, time.Now())
 	// With a fixed holder, a restarted agent takes the lease at once, and a second host with the same name has to wait.
-	a.syncer = sourcesync.New(sourcesync.Config{Client: a.cfg.Client, Source: id, Writer: a.cfg.Name, Holder: a.cfg.Advertise, Logger: a.cfg.Logger, OnStatus: a.onStatus})
+	a.syncer = sourcesync.New(sourcesync.Config{
+		Client: a.cfg.Client, Source: id, Writer: a.cfg.Name, Holder: a.cfg.Advertise, Retry: groupRetry, Logger: a.cfg.Logger, OnStatus: a.onStatus,
+	})
 	return nil
 }
 
@@ -192,6 +197,7 @@ func (a *Agent) follow(ctx context.Context) error {
 	if e.podman {
 		poll = time.Tick(podmanPoll)
 	}
+	awaited, checked := map[string]bool{}, make(chan string) // both hold container IDs
 	a.tracker.invalidate()
 	for first, stale := true, true; ; first = false {
 		if stale {
@@ -200,6 +206,18 @@ func (a *Agent) follow(ctx context.Context) error {
 			}
 		}
 		a.publish()
+		for id, backend := range a.tracker.uncheckedBackends(a.settings, a.syncer.Status) {
+			if !awaited[id] {
+				awaited[id] = true
+				wg.Go(func() {
+					a.awaitBackend(ctx, backend)
+					select {
+					case checked <- id:
+					case <-ctx.Done():
+					}
+				})
+			}
+		}
 		if a.failure = ""; first {
 			a.cfg.Logger.Info("following the container engine", "socket", a.cfg.Socket, "source", a.settings.source)
 		}
@@ -219,6 +237,12 @@ func (a *Agent) follow(ctx context.Context) error {
 		case <-poll:
 		case <-recheck:
 		case <-a.verdicts:
+			stale = false
+		case id := <-checked:
+			if c := a.tracker.containers[id]; c != nil && ctx.Err() == nil {
+				c.checked = true
+			}
+			delete(awaited, id)
 			stale = false
 		case a.settings.issuer = <-a.issuers:
 		case <-ctx.Done():

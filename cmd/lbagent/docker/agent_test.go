@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +22,7 @@ import (
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/sourcesync"
+	"github.com/lbnode/lbnode/state"
 )
 
 // lab is a mock engine and an admin API with an in-memory store and the source "d".
@@ -27,14 +30,21 @@ type lab struct {
 	*mockEngine
 	cfg  Config
 	busy atomic.Bool // whether the backends have requests in flight
+	down atomic.Bool // whether new backends fail their health checks
+
+	startLimit time.Duration // overrides the agent's default unless it is zero
 }
 
 func newLab(t *testing.T, podman bool) *lab {
 	t.Helper()
 	l := &lab{mockEngine: newMockEngine(t, podman)}
-	srv, err := httpapi.New(apitest.NewConfig(apitest.NewStore(), apitest.NewFake()))
+	store := apitest.NewStore()
+	srv, err := httpapi.New(apitest.NewConfig(store, apitest.NewFake()))
 	l.must(err)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id, ok := strings.CutPrefix(r.URL.Path, "/backends/h1-"); ok && !l.down.Load() {
+			_ = store.SetVerdict("h1-"+id, state.VerdictUp, "passing") // the backend may be gone, or already up
+		}
 		if r.URL.Query().Get("wait") != api.WaitIdle {
 			srv.ServeHTTP(w, r)
 			return
@@ -66,8 +76,10 @@ func (l *lab) must(err error) {
 func (l *lab) run() (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var wg sync.WaitGroup
+	a := NewAgent(l.cfg)
+	a.startLimit = cmp.Or(l.startLimit, a.startLimit)
 	wg.Go(func() {
-		if err := NewAgent(l.cfg).Run(ctx); err != nil {
+		if err := a.Run(ctx); err != nil {
 			l.t.Error(err)
 		}
 	})
@@ -191,7 +203,7 @@ func TestAgent_accessRulesFailClosed(t *testing.T) {
 	open := at(newContainer("web", shopHost), "1")
 	l.put(open, "")
 	stop := l.run()
-	l.serves("1 9")
+	l.await("/=other.test /=shop.test", l.routes, equal)
 
 	// While the open route is in effect, its pool must not include a container with access rules.
 	guarded := at(newContainer("guarded", shopHost, "lbnode.route.access.allow=10.0.0.0/8"), "2")
@@ -395,4 +407,58 @@ func TestAgent_fastRestartReplacesBackend(t *testing.T) {
 	l.put(at(web, "1"), "start")
 	l.await(before, adminIndex, func(got, old string) bool { return got != old })
 	l.serves("1")
+}
+
+func TestDrainer_warnsAboutOperatorsToken(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	l.put(at(newContainer("web", shopHost), "1"), "")
+	l.run()
+	l.serves("1")
+	var log strings.Builder
+	d := Drainer{Config: l.cfg, Out: io.Discard}
+	d.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	if l.must(d.Drain(t.Context(), "web")); !strings.Contains(log.String(), "stays disabled") {
+		t.Errorf("Drain logged %q, want a warning", log.String())
+	}
+}
+
+func TestAgent_inheritsOperatorsFrontend(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	_, err := l.cfg.Client.Frontends().Put(t.Context(), "office", api.FrontendInput{Hosts: []string{"*.test"}, Access: &api.AccessInput{Allow: []string{"10.0.0.0/8"}}}, client.Write{})
+	l.must(err)
+	_, err = l.cfg.Client.Sources().Put(t.Context(), "d", api.SourceInput{Hosts: []string{"*.test"}, Uses: []string{"issuer/le", "frontend/office"}}, client.Write{})
+	l.must(err)
+	l.put(at(newContainer("web", shopHost), "1"), "")
+	l.run()
+	l.await("/=shop.test", l.routes, equal)
+	if objects := l.objects(); strings.Contains(objects, "frontend/") || !strings.Contains(objects, "certificate/") {
+		t.Errorf("the container declares %s, want a certificate and no frontend", objects)
+	}
+}
+
+func TestAgent_rejectionNamesLabel(t *testing.T) {
+	t.Parallel()
+	for labels, want := range map[string]string{
+		shopHost + "|lbnode.route.access.allow=::1,10.0.0.0/99": "label lbnode.route.access.allow[1]: ",
+		shopHost + "|lbnode.pool.health.interval=1ms":           "label lbnode.pool.health.interval: ",
+		shopHost + "|lbnode.backend.weight=-1":                  "label lbnode.backend.weight: ",
+		"lbnode.host=shop.test,shop.example.org":                "label lbnode.host: ",
+		"lbnode.https=false|lbnode.host=shop.example.org":       "label lbnode.host: ",
+		"lbnode.stream.port=22":                                 "label lbnode.stream.port: ",
+		shopHost + "|lbnode.issuer=absent":                      "label lbnode.issuer: ",
+	} {
+		t.Run(labels, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, false)
+			l.put(at(newContainer("web", strings.Split(labels, "|")...), "1"), "")
+			l.run()
+			l.reports("h1:web")
+			got := l.problems()
+			if !strings.Contains(got, want) || regexp.MustCompile(`/objects|the body`).MatchString(got) {
+				t.Errorf("the source reports %q, want %q and no JSON Pointer", got, want)
+			}
+		})
+	}
 }

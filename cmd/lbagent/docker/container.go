@@ -30,6 +30,8 @@ type container struct {
 	NetworkSettings struct {
 		Ports map[string][]binding // keyed by the container's port, such as 80/tcp
 	}
+
+	delaysRoutes bool // the container is starting, so its new routes must wait; set by [tracker.snapshots]
 }
 
 // binding is a host address at which a container's port is published.
@@ -43,6 +45,11 @@ const (
 )
 
 func (c container) running() bool { return c.State.Status == stateRunning }
+
+// neverStarted reports whether the container has only been created. Podman has three states for such a container.
+func (c container) neverStarted() bool {
+	return slices.Contains([]string{"created", "configured", "initialized"}, c.State.Status)
+}
 
 // ready reports whether the container should receive traffic.
 func (c container) ready() bool {

@@ -53,7 +53,7 @@ func guard(labels map[string]string, s settings) api.GroupObjects {
 		// Among routes with the same match, the lowest ID wins. An underscore sorts after the hyphen in the IDs of other
 		// containers' routes, so a guard never blocks a valid container for the same host and path.
 		route.ID, route.Match.Host = makeID(s.source+"_guard-"+host, suffix), host
-		add(&b, &b.objects.Routes, "route/"+route.ID, route)
+		b.declareRoute(route)
 	}
 	return b.objects
 }

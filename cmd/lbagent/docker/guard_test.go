@@ -7,12 +7,15 @@ import (
 	"testing"
 )
 
-// routes returns the path and the pool or fixed status of each route, in the order of the routes' IDs.
+// routes returns the path and the pool or fixed status of each route that can match, in the order of the routes' IDs.
 func (l *lab) routes() string {
 	list, err := l.cfg.Client.Routes().List(l.t.Context())
 	l.must(err)
 	var lines, targets []string
 	for _, r := range list {
+		if len(r.Match.Headers) > 0 {
+			continue
+		}
 		target := r.BackendPool
 		if r.Respond.Status != 0 {
 			target = fmt.Sprint(r.Respond.Status)

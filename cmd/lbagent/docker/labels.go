@@ -166,3 +166,29 @@ func valueOf[T any](p *T) (v T) {
 	}
 	return v
 }
+
+// fieldNames maps the fields of a container's objects to the labels that set them, for the cluster's error messages.
+func fieldNames(o api.GroupObjects) map[string]string {
+	names := map[string]string{}
+	for _, kind := range []struct {
+		name   string
+		count  int
+		labels map[string]string // by JSON Pointer within an object
+	}{
+		{"routes", len(o.Routes), map[string]string{"": "lbnode.route", "/match/host": labelHost, "/backend_pool": labelPool}},
+		{"streams", len(o.Streams), map[string]string{"": "lbnode.stream", "/backend_pool": labelPool}},
+		{"pools", len(o.Pools), map[string]string{"": labelPool, "/id": labelPool}},
+		{"backends", len(o.Backends), map[string]string{"": "lbnode.backend", "/pool": labelPool}},
+		{"certificates", len(o.Certificates), map[string]string{"": labelHost, "/names": labelHost, "/names/0": labelHost, "/issuers": labelIssuer, "/issuers/0": labelIssuer}},
+	} {
+		for i := range kind.count {
+			for pointer, label := range kind.labels {
+				names[fmt.Sprintf("/objects/%s/%d%s", kind.name, i, pointer)] = "label " + label
+			}
+		}
+	}
+	if len(o.Backends) > 0 {
+		names["/objects/backends/0/address"] = "the agent's advertised address with the published port"
+	}
+	return names
+}

@@ -28,6 +28,7 @@ const (
 	removalWait = time.Second
 
 	certificateRef = "certificate/" // the prefix of a certificate among a group's objects
+	routeRef       = "route/"       // the prefix of a route among a group's objects
 )
 
 // tracker holds the agent's knowledge of the containers between two lists.
@@ -46,6 +47,7 @@ type tracked struct {
 	listed  string               // the container's state in the last list
 	current bool                 // no event has arrived since the container was inspected
 	signals map[string]time.Time // when each signal was last sent to the container
+	checked bool                 // the container's backend has passed a health check, or [startLimit] has passed
 
 	// restarted reports that the container has started again, and that the cluster may still have its previous backend.
 	// That backend must be removed first, because the removal ends a drain.
@@ -58,6 +60,7 @@ type publication struct {
 	seen    time.Time // when the group's container was last in the list
 	missing time.Time // when the group's container was first missing from the list
 	port    string    // the host port of the group's backend; empty if the group has no backend
+	routes  []string  // the group's routes, as kind/id
 	retired bool      // the container is gone, and the group has only certificates
 	// inherited lists the certificates, as kind/id, of a group that an earlier run of the agent has retired.
 	inherited []string
@@ -77,7 +80,9 @@ func (t *tracker) remember(groups []api.Group, backends []api.Backend, now time.
 		// The group's content is unknown, so the group cannot be written again during a removalWait.
 		p := &publication{group: sourcesync.Group{Objects: &api.GroupObjects{}}, seen: now, missing: now.Add(-removalWait)}
 		for _, ref := range g.Objects {
-			p.port = cmp.Or(p.port, ports[ref])
+			if p.port = cmp.Or(p.port, ports[ref]); strings.HasPrefix(ref, routeRef) {
+				p.routes = append(p.routes, ref)
+			}
 		}
 		if len(g.Objects) > 0 && !slices.ContainsFunc(g.Objects, func(ref string) bool { return !strings.HasPrefix(ref, certificateRef) }) {
 			p.retired, p.inherited = true, g.Objects
@@ -141,7 +146,7 @@ func (t *tracker) refresh(ctx context.Context, e *engine) error {
 				}
 				c.State.Status = s.State
 			default:
-				c.restarted = c.restarted || known && !details.State.StartedAt.Equal(c.State.StartedAt)
+				c.restarted = c.restarted || known && !c.neverStarted() && !details.State.StartedAt.Equal(c.State.StartedAt)
 				c.container, c.listed, c.current = details, s.State, true
 			}
 		}
@@ -180,6 +185,7 @@ func (t *tracker) snapshots(s settings, status statusFunc, now time.Time) []cont
 			c.restarted = exists && !st.Written && st.Err == nil
 		}
 		snapshot := c.container
+		snapshot.delaysRoutes = c.starting()
 		if c.running() && (c.restarted || c.stopping(now)) {
 			snapshot.State.Status = stateStopping
 		}
@@ -197,6 +203,7 @@ func (t *tracker) snapshots(s settings, status statusFunc, now time.Time) []cont
 // that is merely missing from the list is in neither result, so that the cluster can hold back a mass removal.
 func (t *tracker) groups(s settings, status statusFunc, now time.Time) (wanted map[string]sourcesync.Group, deleted []string) {
 	containers := t.snapshots(s, status, now)
+	s.routes = t.declaredRoutes()
 	wanted = translate(containers, s)
 	t.addGuards(wanted, containers, s, status)
 	for name, g := range wanted {
@@ -204,6 +211,9 @@ func (t *tracker) groups(s settings, status statusFunc, now time.Time) (wanted m
 		p := &publication{group: g, seen: now}
 		for _, raw := range g.Objects.Backends {
 			p.port = portOf(decode[api.BackendInput](raw).Address)
+		}
+		for _, raw := range g.Objects.Routes {
+			p.routes = append(p.routes, routeRef+decode[api.RouteInput](raw).ID)
 		}
 		t.published[name] = p
 	}
@@ -235,7 +245,7 @@ func (t *tracker) retire(wanted map[string]sourcesync.Group, s settings, now tim
 		expired := now.Sub(p.seen) > keepCertificates
 		switch p.missing = cmp.Or(p.missing, now); {
 		case gone && !expired && len(certificates) > 0:
-			p.retired, p.port, wanted[name] = true, "", sourcesync.Group{Objects: &api.GroupObjects{Certificates: certificates}}
+			p.retired, p.port, p.routes, wanted[name] = true, "", nil, sourcesync.Group{Objects: &api.GroupObjects{Certificates: certificates}}
 		case !expired && len(p.inherited) > 0 && !slices.ContainsFunc(p.inherited, func(ref string) bool { return inUse[strings.TrimPrefix(ref, certificateRef)] }):
 			wanted[name] = sourcesync.Group{} // a group without objects keeps its content
 		case gone || expired:
@@ -249,7 +259,7 @@ func (t *tracker) retire(wanted map[string]sourcesync.Group, s settings, now tim
 	return deleted
 }
 
-func decode[T api.CertificateInput | api.BackendInput](raw json.RawMessage) (object T) {
+func decode[T api.CertificateInput | api.BackendInput | api.RouteInput](raw json.RawMessage) (object T) {
 	_ = json.Unmarshal(raw, &object) // translate has encoded raw from the same type
 	return object
 }

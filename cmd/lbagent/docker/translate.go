@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,8 @@ type settings struct {
 	source, writer string
 	advertise      string
 	issuer         string // the default issuer; empty if the source may use none
+
+	routes map[string]bool // the routes that the host already declares, as kind/id
 }
 
 // groupName returns the name of a container's group. The name includes the container's ID, because a group that the
@@ -26,6 +29,8 @@ type settings struct {
 func (s settings) groupName(c container) string {
 	return s.writer + ":" + c.Name[:min(len(c.Name), 128)] + ":" + c.shortID()
 }
+
+func (s settings) backendID(c container) string { return makeID(s.writer+"-"+c.Name, "-"+c.shortID()) }
 
 // splitGroupName returns the container's name and short ID in the name of a group or guard.
 func (s settings) splitGroupName(name string) (containerName, id string) {
@@ -46,11 +51,11 @@ func translate(containers []container, s settings) map[string]sourcesync.Group {
 				continue
 			}
 			b := builder{settings: s, declared: declared, running: running}
-			group := sourcesync.Group{Objects: &b.objects}
 			if err := cmp.Or(b.build(c), b.err); err != nil {
-				group = sourcesync.Group{Objects: &api.GroupObjects{}, Error: err.Error()}
+				groups[s.groupName(c)] = sourcesync.Group{Objects: &api.GroupObjects{}, Error: err.Error()}
+			} else {
+				groups[s.groupName(c)] = sourcesync.Group{Objects: &b.objects, FieldNames: fieldNames(b.objects)}
 			}
-			groups[s.groupName(c)] = group
 		}
 	}
 	return groups
@@ -78,7 +83,7 @@ func (b *builder) build(c container) error {
 	pool.ID = poolID(s, c.Config.Labels)
 	if c.running() {
 		backend := s.objects.Backend
-		backend.ID, backend.Pool = makeID(b.writer+"-"+c.Name, "-"+c.shortID()), pool.ID
+		backend.ID, backend.Pool = b.backendID(c), pool.ID
 		if backend.Address, err = c.address(b.advertise, s.port, s.protocol()); err != nil {
 			return err
 		}
@@ -100,33 +105,44 @@ func (b *builder) build(c container) error {
 		}
 		add(b, &b.objects.Streams, "stream/"+stream.ID, stream)
 	}
+	route := valueOf(s.objects.Route)
+	forwards := route.Redirect == nil && route.Respond == nil
+	if !s.plainHTTP {
+		route.Redirect = redirectToHTTPS(valueOf(route.Redirect))
+	}
 	for _, host := range s.hosts {
-		b.addRoute(valueOf(s.objects.Route), host, pool.ID)
-		if !s.plainHTTP {
-			b.addHTTPS(host, issuer)
+		b.addRoute(route, host, pool.ID, c.delaysRoutes && forwards)
+		if id := makeID(b.source+"-"+host, ""); !s.plainHTTP && issuer != noIssuer {
+			add(b, &b.objects.Certificates, certificateRef+id, api.CertificateInput{ID: id, Names: []string{host}, Issuers: []string{issuer}})
 		}
 	}
 	return nil
 }
 
 // addRoute declares the route for one host. The route's ID depends only on the requests that it matches, so containers
-// that claim the same requests in different ways have a visible conflict.
-func (b *builder) addRoute(route api.RouteInput, host, pool string) {
-	route.ID = makeID(b.source+"-"+host, matchSuffix(route))
-	route.Match.Host = host
+// that claim the same requests in different ways have a visible conflict. If delay is true, a new route is only staged.
+func (b *builder) addRoute(route api.RouteInput, host, pool string, delay bool) {
+	suffix := matchSuffix(route)
+	route.ID, route.Match.Host = makeID(b.source+"-"+host, suffix), host
 	if len(route.Split) == 0 && route.Respond == nil {
 		route.BackendPool = pool
 	}
-	add(b, &b.objects.Routes, "route/"+route.ID, route)
+	if delay && !b.routes[routeRef+route.ID] {
+		b.stageRoute(route, suffix)
+	} else {
+		b.declareRoute(route)
+	}
 }
 
-// addHTTPS declares the redirect to HTTPS and the certificate for one host.
-func (b *builder) addHTTPS(host, issuer string) {
-	id, hosts := makeID(b.source+"-"+host, ""), []string{host}
-	add(b, &b.objects.Frontends, "frontend/"+id, api.FrontendInput{ID: id, Hosts: hosts, HTTPS: &api.HTTPSInput{Redirect: true}})
-	if issuer != noIssuer {
-		add(b, &b.objects.Certificates, "certificate/"+id, api.CertificateInput{ID: id, Names: hosts, Issuers: []string{issuer}})
-	}
+func (b *builder) declareRoute(route api.RouteInput) {
+	add(b, &b.objects.Routes, routeRef+route.ID, route)
+}
+
+// redirectToHTTPS completes the redirect from a container's labels, which is usually empty. The redirect belongs to the
+// route, because a frontend for the host would replace the settings and the protection of the operator's wildcard frontend.
+func redirectToHTTPS(r api.RedirectInput) *api.RedirectInput {
+	r.Status, r.Scheme = cmp.Or(r.Status, http.StatusPermanentRedirect), cmp.Or(r.Scheme, "https")
+	return &r
 }
 
 // add appends an object to a list of the builder's group. ref identifies the object as kind/id.

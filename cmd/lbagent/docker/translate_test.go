@@ -50,15 +50,15 @@ func TestTranslate(t *testing.T) {
 	}{
 		"one label": {labels: []string{"lbnode.host=Shop.Test."}, want: regexp.QuoteMeta(
 			`{'backends':[{'id':'h1-web-web000000000','address':'10.0.1.15:8080','pool':'shop.test'}],` +
-				`'routes':[{'id':'d-shop.test','match':{'host':'shop.test'},'backend_pool':'shop.test'}],` +
-				`'frontends':[{'id':'d-shop.test','hosts':['shop.test'],'https':{'redirect':true}}],` +
+				`'routes':[{'id':'d-shop.test','match':{'host':'shop.test'},'backend_pool':'shop.test','redirect':{'status':308,'scheme':'https'}}],` +
 				`'certificates':[{'id':'d-shop.test','names':['shop.test'],'issuers':['le']}]}`)},
 		"two hosts":     {labels: []string{"lbnode.host=b.test, a.test"}, want: `'host':'b.test'},'backend_pool':'a.test'.*'host':'a.test'`},
 		"wildcard":      {labels: []string{"lbnode.host=*.shop.test"}, want: `'id':'d-_.shop.test-\w{10}'`},
-		"plain HTTP":    {labels: []string{shopHost, "lbnode.https=false"}, omit: "frontends|certificates"},
+		"plain HTTP":    {labels: []string{shopHost, "lbnode.https=false"}, omit: "redirect|certificates"},
+		"own redirect":  {labels: []string{shopHost, "lbnode.route.redirect.port=8443"}, want: `'redirect':{'status':308,'scheme':'https','port':8443}`},
 		"other proxy":   {labels: []string{shopHost, "traefik.http.routers.route.auth=x"}, want: "backends"},
 		"own issuer":    {labels: []string{shopHost, "lbnode.issuer=local"}, want: `'issuers':\['local'\]`},
-		"no issuer":     {labels: []string{shopHost, "lbnode.issuer=none"}, want: "frontends", omit: "certificates"},
+		"no issuer":     {labels: []string{shopHost, "lbnode.issuer=none"}, want: "redirect", omit: "certificates"},
 		"compose":       {labels: []string{shopHost, composeProject + "=shop", composeService + "=web"}, want: `'backend_pool':'shop.web'`},
 		"pool alone":    {labels: []string{"lbnode.pool=api"}, want: `'pool':'api'`, omit: "routes|pools"},
 		"TLS backend":   {labels: []string{shopHost, "lbnode.scheme=https"}, want: "https://10.0.1.15:8080"},

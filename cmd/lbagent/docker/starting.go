@@ -1,0 +1,80 @@
+package docker
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// A new route would respond with 503 until its first backend has passed a health check. The agent therefore declares a
+// starting container's backend first, and adds the route once the backend is up. A route that the host already declares
+// is not delayed, so that a site keeps its route while its containers are replaced.
+
+const (
+	startLimit   = time.Minute           // how long a new route waits for its backend to pass a health check
+	minStartPoll = 10 * time.Millisecond // the shortest pause between two reads of a starting container's backend
+)
+
+// starting reports whether the container has not served requests yet, but is expected to do so.
+func (c *tracked) starting() bool {
+	return !c.checked && (c.neverStarted() || c.running() && c.State.Health.Status != "unhealthy")
+}
+
+// declaredRoutes returns the routes of the published groups, as kind/id.
+func (t *tracker) declaredRoutes() map[string]bool {
+	routes := map[string]bool{}
+	for _, p := range t.published {
+		for _, ref := range p.routes {
+			routes[ref] = true
+		}
+	}
+	return routes
+}
+
+// stageRoute declares the substitutes for a route whose container is starting. suffix is the suffix of the route's ID.
+func (b *builder) stageRoute(route api.RouteInput, suffix string) {
+	// A placeholder keeps broader routes from serving a protected path. Like a guard, the placeholder yields to another
+	// container's route with the same match, because its ID sorts later.
+	if route.Access != nil || route.Auth != nil {
+		b.declareRoute(api.RouteInput{
+			ID: makeID(b.source+"_starting-"+route.Match.Host, suffix), Match: route.Match, Listeners: route.Listeners,
+			Respond: &api.RespondInput{Status: http.StatusNotFound},
+		})
+	}
+	// A copy of the route that matches no request lets the cluster reject invalid labels now. After a later rejection, the
+	// group would keep its backend even when the container has stopped.
+	headers := map[string]string{"Lbnode-Staged": `~[^\s\S]`}
+	maps.Copy(headers, route.Match.Headers)
+	route.ID, route.Match.Headers = makeID(b.source+"_staged-"+route.Match.Host, suffix), headers
+	b.declareRoute(route)
+}
+
+// uncheckedBackends returns the backends that the cluster has accepted for starting containers, by container ID.
+func (t *tracker) uncheckedBackends(s settings, status statusFunc) map[string]string {
+	backends := map[string]string{}
+	for id, c := range t.containers {
+		st, _ := status(s.groupName(c.container))
+		if backend := s.backendID(c.container); c.starting() && st.Written && slices.Contains(st.Group.Objects, "backend/"+backend) {
+			backends[id] = backend
+		}
+	}
+	return backends
+}
+
+// awaitBackend waits until a backend may get requests, a.startLimit has passed, or ctx is done.
+func (a *Agent) awaitBackend(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, a.startLimit)
+	defer cancel()
+	for start := time.Now(); ctx.Err() == nil; sleep(ctx, max(minStartPoll, time.Since(start)/50)) {
+		b, err := a.cfg.Client.Backends().Get(ctx, id)
+		if err != nil {
+			a.cfg.Logger.Debug("cannot read a new backend", "backend", id, "error", err)
+		} else if b.Routable || b.Verdict == "up" { // a disabled backend is never routable
+			return
+		}
+	}
+}
