@@ -142,9 +142,22 @@ func (h *containerHost) must(method, path string, body []byte) {
 	}
 }
 
-// run starts a container that responds with its name. If hostPort is 0, the engine publishes the server on a port of its
-// choice. Otherwise the container uses the host's network. Each label has the form name=value.
+// run creates and starts a container.
 func (h *containerHost) run(name string, hostPort int, labels ...string) {
+	h.t.Helper()
+	h.create(name, hostPort, 0, labels...)
+	h.start(name)
+}
+
+func (h *containerHost) start(name string) {
+	h.t.Helper()
+	h.must(http.MethodPost, "/containers/"+name+"/start", nil)
+}
+
+// create creates a container whose server listens after a delay and responds with the container's name. If hostPort is 0,
+// the engine publishes the server on a port of its choice. Otherwise the container uses the host's network. Each label
+// has the form name=value.
+func (h *containerHost) create(name string, hostPort int, delay time.Duration, labels ...string) {
 	h.t.Helper()
 	var spec struct {
 		Image        string
@@ -163,9 +176,9 @@ func (h *containerHost) run(name string, hostPort int, labels ...string) {
 		spec.Labels[key] = value
 	}
 	if port := strconv.Itoa(hostPort); hostPort != 0 {
-		spec.Cmd, spec.HostConfig.NetworkMode, spec.Labels["lbnode.port"] = []string{"/server", port, name}, "host", port
+		spec.Cmd, spec.HostConfig.NetworkMode, spec.Labels["lbnode.port"] = []string{"/server", port, name, delay.String()}, "host", port
 	} else {
-		spec.Cmd, spec.HostConfig.PublishAllPorts, spec.ExposedPorts = []string{"/server", "80", name}, true, map[string]struct{}{"80/tcp": {}}
+		spec.Cmd, spec.HostConfig.PublishAllPorts, spec.ExposedPorts = []string{"/server", "80", name, delay.String()}, true, map[string]struct{}{"80/tcp": {}}
 	}
 	body, err := json.Marshal(spec)
 	if err != nil {
@@ -173,5 +186,4 @@ func (h *containerHost) run(name string, hostPort int, labels ...string) {
 	}
 	h.containers = append(h.containers, name)
 	h.must(http.MethodPost, "/containers/create?name="+name, body)
-	h.must(http.MethodPost, "/containers/"+name+"/start", nil)
 }

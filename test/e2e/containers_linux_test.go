@@ -50,17 +50,25 @@ func TestContainers(t *testing.T) {
 		t.Errorf("plain HTTP got %v, %v, want a redirect to HTTPS", a, err)
 	}
 
+	l.newSites(h1, published)
+	l.protectedPath(h2, published(3006), "blog.example.org")
+	l.protectedFrontend(h2, published(3007))
+
 	shop := []string{"lbnode.host=shop.example.org", "com.docker.compose.project=shop", "com.docker.compose.service=web"}
 	h1.run("shop-a", published(3001), shop...)
-	h2.run("shop-b", published(3001), shop...)
-	l.reaches("shop.example.org", "shop-a", "shop-b")
+	l.reaches("shop.example.org", "shop-a")
+	l.underLoad("scale-up", "shop.example.org", func() {
+		h2.create("shop-b", published(3001), time.Second, shop...) // Docker accepts connections before the server listens
+		h2.start("shop-b")
+		l.reaches("shop.example.org", "shop-a", "shop-b")
+	})
 	l.prints("host2-shop-b", "show", "backends", "--pool", "shop.web")
 	l.underLoad("lbagent stop", "shop.example.org", func() {
 		for range 5 {
 			if out, err := h2.lbagent("stop", "shop-b").CombinedOutput(); err != nil || strings.Count(string(out), "\n") != 2 {
 				t.Errorf("lbagent stop: %v\n%s", err, out)
 			}
-			h2.must(http.MethodPost, "/containers/shop-b/start", nil)
+			h2.start("shop-b")
 			l.reaches("shop.example.org", "shop-a", "shop-b")
 		}
 	})
@@ -88,7 +96,7 @@ func TestContainers(t *testing.T) {
 	h1.run("typo", published(3002), "lbnode.host=admin.example.org", "lbnode.https=false", "lbnode.route.access.alow=10.0.0.0/8")
 	h2.run("invalid", published(3002), "lbnode.host=admin.example.org", "lbnode.https=false", "lbnode.route.access.allow=10.0.0.0/99")
 	l.prints(`there is no field "alow"`, "show", "source", "docker")
-	l.prints("10.0.0.0/99", "show", "groups", "docker")
+	l.prints("label lbnode.route.access.allow[0]: ", "show", "groups", "docker")
 	l.prints("docker", "status")
 	if a, err := exchange(l.web, http.MethodGet, "http://admin.example.org/", nil); err != nil || a.status != http.StatusServiceUnavailable {
 		t.Errorf("the site with invalid access rules responds with %v, %v", a, err)
