@@ -42,16 +42,17 @@ type savedSession struct {
 	FallbackFrom string        `json:"fallback_from,omitempty"`
 
 	// The fields below describe the current attempt.
-	Backend  string              `json:"backend"`
-	Address  string              `json:"address"`
-	Remote   netip.AddrPort      `json:"remote"`
-	Proxy    state.ProxyProtocol `json:"proxy,omitempty"`
-	Elapsed  time.Duration       `json:"elapsed"`
-	Sent     int64               `json:"sent"`
-	Received int64               `json:"received"`
-	LinkIn   uint64              `json:"link_in"`
-	LinkOut  uint64              `json:"link_out"`
-	Recent   [][]byte            `json:"recent,omitempty"`
+	Backend     string              `json:"backend"`
+	Address     string              `json:"address"`
+	Remote      netip.AddrPort      `json:"remote"`
+	Proxy       state.ProxyProtocol `json:"proxy,omitempty"`
+	Elapsed     time.Duration       `json:"elapsed"`
+	SilentSince time.Duration       `json:"silent_since"`
+	Sent        int64               `json:"sent"`
+	Received    int64               `json:"received"`
+	LinkIn      uint64              `json:"link_in"`
+	LinkOut     uint64              `json:"link_out"`
+	Recent      [][]byte            `json:"recent,omitempty"`
 }
 
 // origin holds the access log fields that an adopted session cannot derive from its own exchange.
@@ -147,7 +148,7 @@ func (s *session) save() savedSession {
 		Stream: s.spec.ID, Responses: int(s.spec.Responses), Idle: time.Duration(s.spec.Timeouts.Idle), SamePort: s.spec.SamePort,
 		Age: e.Duration, Active: s.active, BytesIn: s.bytesIn, BytesOut: s.bytesOut, Attempts: e.Attempts, Pool: e.Pool, FallbackFrom: e.FallbackFrom,
 		Backend: e.Backend, Address: e.Address, Remote: l.socket.remote, Proxy: s.attempt.Endpoint.Proxy, Elapsed: s.attempt.Elapsed(),
-		Sent: l.sent, Received: l.received, LinkIn: l.outcome.BytesIn, LinkOut: l.outcome.BytesOut,
+		Sent: l.sent, Received: l.received, LinkIn: l.outcome.BytesIn, LinkOut: l.outcome.BytesOut, SilentSince: l.silentSince,
 	}
 	if time.Since(l.lastSend) <= maxReplayAge {
 		saved.Recent = l.recent
@@ -241,7 +242,7 @@ func (f *flow) restore(saved *savedSession, socket *socket) error {
 	spec := *stream.Spec
 	spec.Responses, spec.Timeouts.Idle, spec.SamePort = saved.Responses, state.Duration(saved.Idle), saved.SamePort
 	l := &link{
-		socket: socket, sent: saved.Sent, received: saved.Received, recent: saved.Recent, lastSend: time.Now(),
+		socket: socket, sent: saved.Sent, received: saved.Received, recent: saved.Recent, lastSend: time.Now(), silentSince: saved.SilentSince,
 		outcome: upstream.Outcome{Duration: -1, BytesIn: saved.LinkIn, BytesOut: saved.LinkOut},
 	}
 	m := f.match(t, stream)

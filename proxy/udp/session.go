@@ -108,7 +108,7 @@ func (s *session) checkIdle() {
 	s.mu.Lock()
 	defer s.unlock()
 	timeout := time.Duration(s.spec.Timeouts.Idle)
-	switch left := timeout + s.active - time.Since(s.start); {
+	switch left := timeout + s.lastActivity() - time.Since(s.start); {
 	case s.flow.session != s:
 	case s.waiting:
 		s.idle.Reset(timeout)
@@ -119,7 +119,23 @@ func (s *session) checkIdle() {
 	}
 }
 
-// expire ends a session that will get no more datagrams from its client. The session must not be waiting.
+// lastActivity returns the time from the session's start to the last datagram that restarted the idle timeout.
+//
+// A host that is off sends no ICMP errors, so a client that keeps sending could stay on a dead backend forever. Only the
+// first unanswered datagram therefore restarts the timeout if the stream expects responses, or if new sessions no longer
+// go to the session's host.
+func (s *session) lastActivity() time.Duration {
+	if s.link == nil || s.link.silentSince == 0 {
+		return s.active
+	}
+	u := s.attempt.Upstream
+	if current := u.Endpoint(); s.spec.Responses > 0 || !u.Allowed(upstream.New) || current == nil || current.Host != s.attempt.Endpoint.Host {
+		return s.link.silentSince
+	}
+	return s.active
+}
+
+// expire ends a session that is idle or whose port has closed. The session must not be waiting.
 func (s *session) expire() {
 	switch {
 	case s.oneWay():

@@ -29,6 +29,9 @@ type link struct {
 	outcome  upstream.Outcome // accumulates the byte counts and the time to the first response
 	recent   [][]byte         // the latest datagrams that were sent after the backend's last response
 	lastSend time.Time
+	// silentSince is the time from the session's start to the first datagram that was sent after the backend's last
+	// response. It is zero if there is no such datagram.
+	silentSince time.Duration
 }
 
 // startTwoWay makes socket the session's link to the selected backend, and sends the outstanding datagrams.
@@ -113,6 +116,9 @@ func (s *session) failLink(err error) {
 // send writes datagrams to the backend. If the backend is unreachable, the session moves to another backend.
 func (s *session) send(datagrams ...[]byte) {
 	l := s.link
+	if l.silentSince == 0 {
+		l.silentSince = s.active
+	}
 	var failure error
 	for _, datagram := range datagrams {
 		err := l.socket.write(s.withHeader(datagram))
@@ -190,6 +196,7 @@ func (s *session) respond(datagram []byte) {
 	}
 	l.forget(len(l.recent))
 	s.active = time.Since(s.start)
+	l.silentSince = 0
 	switch err := s.port.socket.writeTo(datagram, s.source, s.client); {
 	case err == nil:
 		l.outcome.BytesOut += uint64(len(datagram))
