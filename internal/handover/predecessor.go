@@ -69,7 +69,12 @@ func Inherited() (*Predecessor, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Predecessor{Sockets: sockets, link: newLink(conn), take: make(chan struct{}), gone: make(chan struct{})}
+	return newPredecessor(newLink(conn), sockets), nil
+}
+
+// newPredecessor starts receiving the old process's messages from l.
+func newPredecessor(l *link, sockets *listen.Sockets) *Predecessor {
+	p := &Predecessor{Sockets: sockets, link: l, take: make(chan struct{}), gone: make(chan struct{})}
 	p.batches, p.sessionsDone = make(chan Batch), make(chan struct{})
 	go func() {
 		defer close(p.gone)
@@ -78,7 +83,7 @@ func Inherited() (*Predecessor, error) {
 		defer p.mu.Unlock()
 		p.running, p.quiet = nil, true
 	}()
-	return p, nil
+	return p
 }
 
 func (p *Predecessor) handleMessage(m message) {

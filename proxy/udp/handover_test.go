@@ -4,9 +4,11 @@ package udp
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 
@@ -172,4 +174,25 @@ func TestHandOver_notAdopted(t *testing.T) {
 			c.ask("after")
 		})
 	}
+}
+
+// If epoll kept a closed socket that the old process still holds, a late response would make the loop spin.
+func TestSocket_closeUnregistersInherited(t *testing.T) {
+	l := newLab(t, "", "")
+	old, err := l.server.poller.dial(freeAddr(t))
+	l.check(err)
+	defer old.close()
+	fd, err := dupFD(old.fd)
+	l.check(err)
+	s, err := l.server.poller.inherit(fd, old.remote)
+	l.check(err)
+	registered := func() int {
+		info, err := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", s.loop.fd))
+		l.check(err)
+		return strings.Count(string(info), "tfd:")
+	}
+	before := registered()
+	l.check(s.startReading(func([]byte, []byte, netip.AddrPort, error) {}))
+	s.close()
+	equal(t, "descriptors registered with epoll", registered(), before)
 }

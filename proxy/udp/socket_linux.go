@@ -18,6 +18,8 @@ type socket struct {
 	remote netip.AddrPort // the zero value if the socket is not connected
 	ipv6   bool
 	loop   *loop
+	// inherited reports whether the socket came from another process, which may still have it open.
+	inherited bool
 
 	mu sync.RWMutex // read-locked during each system call, so that close cannot free the descriptor for reuse
 	fd int          // -1 after close
@@ -52,7 +54,9 @@ func (p *poller) inherit(fd int, remote netip.AddrPort) (*socket, error) {
 		closeFD(fd)
 		return nil, err
 	}
-	return p.newSocket(fd, remote, remote.Addr().Is6()), nil
+	s := p.newSocket(fd, remote, remote.Addr().Is6())
+	s.inherited = true
+	return s, nil
 }
 
 // dial returns a socket that is connected to addr.
@@ -172,6 +176,9 @@ func (s *socket) close() {
 	defer s.mu.Unlock()
 	if s.fd < 0 {
 		return
+	}
+	if s.inherited { // epoll keeps reporting a socket until every process has closed it
+		_ = s.loop.control(syscall.EPOLL_CTL_DEL, s.fd) // fails only if the socket is not registered
 	}
 	s.loop.mu.Lock()
 	delete(s.loop.sockets, s.fd)
