@@ -48,6 +48,9 @@ type Group struct {
 	Error   string            // why the group, or a part of it, could not be translated
 
 	FieldNames map[string]string `json:",omitempty"` // see [api.GroupWrite.FieldNames]
+
+	// Rank orders the writes after a backlog has built up, as in a standby process. Lower ranks are written first.
+	Rank int `json:"-"`
 }
 
 // Status describes the newest wanted content of a group. It is zero until the cluster has accepted or rejected that
@@ -131,7 +134,8 @@ func writeOrder(entries map[string]*entry) []string {
 	return append(first, last...)
 }
 
-// Set creates or replaces one group. Groups are written in the order of the calls, and before any deletion.
+// Set creates or replaces one group. Groups are written in the order of the calls or of [Group.Rank], and before
+// any deletion.
 func (s *Syncer) Set(name string, g Group) {
 	e := newEntry(g)
 	s.mu.Lock()
@@ -148,8 +152,20 @@ func (s *Syncer) set(name string, e *entry) {
 	delete(s.unserved, name)
 	if s.queued[name] && e.forwards() { // the new content may need the groups that were queued in the meantime
 		s.queued[name], s.queue = false, slices.DeleteFunc(s.queue, func(other string) bool { return other == name })
+		defer s.sortQueue()
 	}
 	s.enqueue(name)
+}
+
+// sortQueue sorts the queue by rank, and keeps the order of the groups that have the same rank.
+func (s *Syncer) sortQueue() {
+	rank := func(name string) int {
+		if e := s.wanted[name]; e != nil {
+			return e.Rank
+		}
+		return 0
+	}
+	slices.SortStableFunc(s.queue, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
 func (s *Syncer) cancelDeletion(name string) {

@@ -119,6 +119,7 @@ func (w *writer) list(ctx context.Context) error {
 	for _, name := range writeOrder(s.wanted) {
 		s.enqueue(name)
 	}
+	s.sortQueue()
 	s.prune = true
 	return nil
 }

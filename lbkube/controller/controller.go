@@ -317,5 +317,5 @@ func encode(g *translate.Group) sourcesync.Group {
 	if err != nil {
 		return sourcesync.Group{Error: err.Error()}
 	}
-	return sourcesync.Group{Objects: objects, Error: g.Error}
+	return sourcesync.Group{Objects: objects, Error: g.Error, Rank: g.Rank()}
 }

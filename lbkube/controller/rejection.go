@@ -90,7 +90,9 @@ func (c *closer) advance(sink groupSink) {
 		}
 		if next != nil {
 			g.tried, g.closing = g.tried+1, true
-			sink.Set(name, encode(next))
+			fallback := encode(next)
+			fallback.Rank = g.wanted.Rank()
+			sink.Set(name, fallback)
 		} else if g.closing {
 			g.closing, g.closed = false, true
 			sink.Set(name, encode(g.wanted))
