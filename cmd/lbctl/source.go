@@ -81,7 +81,7 @@ func describeSource(a *app, s api.Source) {
 		facts = append(facts, fact{"Expire after", s.ExpireAfter})
 	}
 	for _, w := range s.Writers {
-		facts = append(facts, fact{"Writer", fmt.Sprintf("%s, last seen %s ago", w.Name, short(max(a.now().Sub(w.Renewed), 0)))})
+		facts = append(facts, fact{"Writer", fmt.Sprintf("%s (%s), last seen %s ago", w.Name, w.Holder, short(max(a.now().Sub(w.Renewed), 0)))})
 	}
 	for _, p := range s.Problems {
 		facts = append(facts, fact{"Problem", p})
