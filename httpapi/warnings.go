@@ -140,6 +140,9 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 		case *state.VIP:
 			c.adviseVIP(o)
 		}
+		if r.kind == state.KindSource {
+			a.checkRevokedTokens(r.id)
+		}
 		if b, ok := before.Get(r.kind, r.id).(*state.Backend); ok {
 			a.checkEmptiedPool(b.Pool)
 			a.checkRediscovered(b)

@@ -25,3 +25,13 @@ func (a *adviser) checkSources(o state.Object) {
 		return
 	}
 }
+
+// checkRevokedTokens warns if the deletion of a source has also deleted its tokens. The warning omits the token IDs,
+// because only admins may list tokens.
+func (a *adviser) checkRevokedTokens(source string) {
+	for o := range a.before.All(state.KindToken) {
+		if t := o.(*state.Token); t.Source == source && a.after.Get(state.KindToken, t.ID) == nil {
+			a.add("the tokens of source %q are revoked along with the source; if you add the source again, create a new token", source)
+		}
+	}
+}

@@ -171,6 +171,7 @@ func (s *Source) delete(a *applier, op Op) (*OpResult, *Refusal) {
 	for _, w := range slices.Collect(a.t.v.Writers(s.ID)) {
 		a.t.v.writers.Delete(a.t.batch, w.key())
 	}
+	a.revokeTokens(func(source string) bool { return source == s.ID })
 	if how.Prune {
 		for _, o := range a.ownedBy(s.ID) { // also remove the backends that an operator has disabled
 			if b, ok := a.t.get(o.Kind(), o.ObjectID()).(*Backend); ok && b.AdminState != AdminDecommissioned {
@@ -186,6 +187,16 @@ func (s *Source) delete(a *applier, op Op) (*OpResult, *Refusal) {
 		a.setOwner(o, nil)
 	}
 	return nil, nil
+}
+
+// revokeTokens deletes the tokens of the sources for which deleted returns true. Otherwise, such a token would control
+// the next source with the same id.
+func (a *applier) revokeTokens(deleted func(source string) bool) {
+	for _, o := range slices.Collect(a.t.all(KindToken)) {
+		if t := o.(*Token); t.Source != "" && deleted(t.Source) {
+			a.remove(KindToken, t.ID)
+		}
+	}
 }
 
 // onlyDrains reports whether a pool has backends, all of which are being removed.

@@ -55,6 +55,7 @@ func takeSavedSources(wanted map[ref]Spec) (out []*savedSource) {
 // restoreSources replaces all groups and ownerships with those of a backup. Every lease ends, so that the writers
 // compare their groups with the restored groups. Objects of the kinds in keep retain their owners if those still exist.
 func (a *applier) restoreSources(sources []*savedSource, keep []Kind) {
+	a.revokeTokens(func(source string) bool { return a.t.get(KindSource, source) == nil })
 	a.released = nil
 	for _, g := range slices.Collect(btree.Values(a.t.v.groups.Ascend(""))) {
 		a.t.deleteGroup(g)
