@@ -43,3 +43,33 @@ func TestSources_tokensEndWithSource(t *testing.T) {
 	want("new", 401)
 	want("other", 200)
 }
+
+func TestSources_operatorDisablesLast(t *testing.T) {
+	t.Parallel()
+	l := newSourceLab(t)
+	l.put("c1", container(1, "shop"))
+	admin := bearer(l.token("admin", state.RoleAdmin, ""))
+	var token api.TokenSecret
+	l.do("POST", "/tokens", `{"source":"s"}`, admin).want(201).into(&token)
+	own := bearer(token.Text)
+
+	l.do("POST", "/backends/b1/disable", "", own).want(200)
+	l.do("PATCH", "/backends/b1", `{"weight":2}`, admin).want(200)
+	l.do("POST", fmt.Sprintf("/history/%d/rollback", l.store.View().Index), "", admin).want(200)
+	l.do("POST", "/backends/b1/enable", "", own).want(200) // the operator changed only the weight
+
+	for _, query := range []string{"", "?deadline=1m"} {
+		var first, second, third api.Backend
+		l.do("POST", "/backends/b1/disable", "", own).want(200).into(&first)
+		l.do("POST", "/backends/b1/disable"+query, "", admin).want(200).into(&second)
+		l.do("POST", "/backends/b1/disable", "", admin).want(200).into(&third)
+		if second.ModifyIndex == first.ModifyIndex || third.ModifyIndex != second.ModifyIndex {
+			t.Errorf("modify indexes = %d, %d, %d; want only the operator's first request to change the backend", first.ModifyIndex, second.ModifyIndex, third.ModifyIndex)
+		}
+		if _, ok := l.store.View().Change(second.ModifyIndex); !ok {
+			t.Error("the history does not record the operator's request")
+		}
+		l.do("POST", "/backends/b1/enable", "", own).problem(403, api.CodeForbidden)
+		l.do("POST", "/backends/b1/enable", "", admin).want(200)
+	}
+}

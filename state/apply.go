@@ -99,6 +99,9 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 	if change == nil && res.Refusal == nil {
 		if change = endedMeetingsChange(c, res); c.Type == TypeEvent {
 			change = eventChange(c, res)
+		} else if a.event != "" {
+			c.Event = a.event
+			change = eventChange(c, res)
 		}
 	}
 	if res.Refusal != nil {
@@ -150,6 +153,7 @@ type applier struct {
 	changesRollout bool // the command starts or updates a rollout
 
 	source   string // the source that the command acts for, if any
+	event    string // summary for the history if the command changes no spec; see markDisabled
 	released []ref  // owned objects that may have lost their last declaration or user; see sweep
 }
 
@@ -219,10 +223,11 @@ func (a *applier) op(op Op) (OpResult, *Refusal) {
 	if refusal := a.outOfScope(op, old, spec); refusal != nil {
 		return res, refusal
 	}
+	disablesAgain := a.disablesAgain(op, spec, old)
 	switch {
 	case old == nil, revives:
 		res.Effect = EffectCreated
-	case reflect.DeepEqual(old.Spec(), spec):
+	case reflect.DeepEqual(old.Spec(), spec) && !disablesAgain:
 		res.Effect, res.ModifyIndex = EffectUnchanged, old.Stamps().ModifyIndex
 		return res, nil
 	case op.Verb == VerbCreate:
@@ -234,6 +239,9 @@ func (a *applier) op(op Op) (OpResult, *Refusal) {
 		return res, refusal
 	}
 	a.store(spec, old)
+	if disablesAgain {
+		a.markDisabled(op.ID)
+	}
 	res.ModifyIndex = a.index
 	return res, nil
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -164,10 +165,35 @@ func (a *applier) keptOwner(spec Spec, old Object) *Ownership {
 	own := ownerOf(old)
 	if s, ok := spec.(*BackendSpec); ok && own != nil && a.source == "" && s.AdminState != old.(*Backend).AdminState {
 		next := *own
-		next.Disabled = s.AdminState != AdminReady && s.AdminState != AdminDecommissioned
+		next.Disabled = disables(s.AdminState)
 		return &next
 	}
 	return own
+}
+
+// disablesAgain reports whether op is an operator's request to disable a backend that its source has already disabled.
+// Only a patch that sets admin_state counts, because a put may merely repeat the current state.
+func (a *applier) disablesAgain(op Op, spec Spec, old Object) bool {
+	b, ok := old.(*Backend)
+	if !ok || b.Owner == nil || b.Owner.Disabled || a.source != "" || op.Verb != VerbPatch || !disables(b.AdminState) {
+		return false
+	}
+	var patch struct {
+		AdminState AdminState `json:"admin_state"`
+	}
+	return json.Unmarshal(op.Value, &patch) == nil && patch.AdminState != "" && spec.(*BackendSpec).AdminState == b.AdminState
+}
+
+// disables reports whether an admin state takes a backend out of service without removing the backend.
+func disables(s AdminState) bool { return s != AdminReady && s != AdminDecommissioned }
+
+// markDisabled records that an operator has disabled an owned backend, so that its source cannot enable the backend.
+func (a *applier) markDisabled(id string) {
+	b := a.t.get(KindBackend, id)
+	own := *ownerOf(b)
+	own.Disabled = true
+	a.setOwner(b, &own)
+	a.event = fmt.Sprintf("disabled backend %s of source %s", id, own.Source)
 }
 
 // release queues o and the objects that o refers to for [applier.sweep], as far as sources own them.
