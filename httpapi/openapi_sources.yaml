@@ -188,13 +188,13 @@ paths:
       responses:
         <<: *read
         "200":
-          description: Every live node serves the change
+          description: Every live node serves the change, and the live nodes include a majority of the voters
           headers: *headers
           content:
             application/json:
               schema: {$ref: "#/components/schemas/WaitResult"}
         "202":
-          description: The timeout expired first
+          description: The timeout expired first, or the node has no quorum
           headers: *headers
           content:
             application/json:

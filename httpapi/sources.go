@@ -96,14 +96,17 @@ func (c *call) groupResponse(v *state.View, g *state.Group) api.Group {
 	for _, d := range v.Conflicts(g) {
 		out.Conflicts = append(out.Conflicts, d.String())
 	}
+	usesNodes := false
 	for i, d := range g.Objects {
 		out.Objects[i] = d.String()
 		switch o := v.Get(d.Kind, d.ID).(type) {
 		case *state.VIP:
+			usesNodes = true
 			if out.Addresses[o.ID] = o.Address; o.Holder == "" && o.Mode != state.VIPAnycast {
 				out.Waiting = append(out.Waiting, fmt.Sprintf("no node holds vip %s", o.ID))
 			}
 		case *state.Listener, *state.Stream:
+			usesNodes = true
 			for _, port := range c.s.cfg.Ports.Nodes(d.String(), o.Stamps().ModifyIndex) {
 				switch port.State {
 				case api.PortPending:
@@ -113,6 +116,9 @@ func (c *call) groupResponse(v *state.View, g *state.Group) api.Group {
 				}
 			}
 		}
+	}
+	if usesNodes && !c.isMajority(func(m Member) bool { return m.Status != "dead" && m.Status != "left" }) {
+		out.Waiting = append(out.Waiting, noQuorum+", so the state of the other nodes is unknown")
 	}
 	return out
 }

@@ -2,10 +2,13 @@ package httpapi_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -71,5 +74,37 @@ func TestSources_operatorDisablesLast(t *testing.T) {
 		}
 		l.do("POST", "/backends/b1/enable", "", own).problem(403, api.CodeForbidden)
 		l.do("POST", "/backends/b1/enable", "", admin).want(200)
+	}
+}
+
+func TestSources_waitNeedsQuorum(t *testing.T) {
+	t.Parallel()
+	l := newSourceLab(t)
+	l.put("c1", container(1, "shop"))
+	l.put("gw", `"listeners":[{"id":"l","port":5000}]`)
+	for _, tt := range []struct {
+		second string
+		quorum bool
+	}{{"alive", true}, {"dead", false}} {
+		l.fake.Update(func(f *apitest.Fake) {
+			f.Nodes = []httpapi.Member{
+				{ID: "n1", Voter: true, Self: true, Status: "alive", AppliedIndex: 1000},
+				{ID: "n2", Voter: true, Status: tt.second, AppliedIndex: 1000},
+				{ID: "n3", Voter: true, Status: "dead"},
+				{ID: "n4", Status: "alive", AppliedIndex: 1000},
+			}
+		})
+		var res api.WaitResult
+		l.do("GET", "/sources/s/wait?timeout=0s", "").into(&res)
+		if res.Reached != tt.quorum || slices.Contains(res.Unconfirmed, "n3") == tt.quorum {
+			t.Errorf("with n2 %s, the wait returned %+v", tt.second, res)
+		}
+		if g := l.do("GET", "/sources/s/groups/gw", "").want(200); strings.Contains(g.body, "no quorum") == tt.quorum {
+			t.Errorf("with n2 %s, the group is %s", tt.second, g.body)
+		}
+		// Version 0.2.0 promised that the wait for a backend skips dead nodes.
+		if r := l.do("GET", "/backends/b1/wait?wait=applied&timeout=0s", "").want(200); strings.Contains(fmt.Sprint(r.header), "no quorum") == tt.quorum {
+			t.Errorf("with n2 %s, the backend's wait has the headers %v", tt.second, r.header)
+		}
 	}
 }

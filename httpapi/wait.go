@@ -91,7 +91,7 @@ func (c *call) setReadDeadline(t time.Time) {
 
 // await waits for a backend change to take effect and returns the result. The holds callback reports whether a given
 // admin_state matches what the change set. If another operator has undone the change, the result says that the wait
-// condition was not reached.
+// condition was not reached. An empty id waits for a change of a source, which a majority of the voters must confirm.
 func (c *call) await(w waitSpec, id string, index uint64, holds func(state.AdminState) bool) response {
 	c.setReadDeadline(time.Time{})
 	st := DrainStatus{Reached: true}
@@ -101,6 +101,12 @@ func (c *call) await(w waitSpec, id string, index uint64, holds func(state.Admin
 		ctx, cancel := context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 		st = c.s.cfg.Drain.Await(ctx, id, index, w.level)
+		if st.Reached && !c.isMajority(func(m Member) bool { return slices.Contains(st.Confirmed, m.ID) }) {
+			c.warnings.add("%s, so the nodes that it considers dead may still serve an older configuration", noQuorum)
+			if id == "" { // the wait for a backend keeps skipping dead nodes, as in version 0.2.0
+				st.Reached, st.Unconfirmed, st.Dead, st.Fenced = false, slices.Concat(st.Unconfirmed, st.Dead, st.Fenced), nil, nil
+			}
+		}
 	}
 	v := c.s.cfg.Store.View()
 	revoked := c.s.revoked(c.r, c.caller)
@@ -126,6 +132,22 @@ func (c *call) await(w waitSpec, id string, index uint64, holds func(state.Admin
 	}
 	a.body = out
 	return a
+}
+
+const noQuorum = "this node has no quorum"
+
+// isMajority reports whether counts returns true for a majority of the voters.
+func (c *call) isMajority(counts func(Member) bool) bool {
+	voters, counted := 0, 0
+	for _, m := range c.s.cfg.Cluster.Members() {
+		if m.Voter {
+			voters++
+			if counts(m) {
+				counted++
+			}
+		}
+	}
+	return 2*counted > voters
 }
 
 // getWait handles GET /backends/{id}/wait. It waits like the wait parameter of a change, but changes nothing.
