@@ -108,3 +108,36 @@ func TestSources_waitNeedsQuorum(t *testing.T) {
 		}
 	}
 }
+
+func TestSources_narrowHosts(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		listeners, hosts string
+		want             string // the hosts of listener l, or "" if the new limits are rejected
+	}{
+		{`{"id":"l","port":443,"hosts":["a.example","b.example"]}`, `"a.example"`, "a.example"},
+		{`{"id":"l","port":443,"hosts":["*.example"]}`, `"*.a.example","b.example","c.test"`, "*.a.example b.example"},
+		{`{"id":"l","port":443}`, `"*.example"`, "*.example"},
+		{`{"id":"l","port":443,"hosts":["b.example"]}`, `"a.example"`, ""}, // an empty list would match every host
+		{`{"id":"l","port":443,"hosts":["*.example"]},{"id":"m","port":443,"hosts":["a.example"]}`, `"a.example"`, ""},
+	} {
+		l := newSourceLab(t)
+		l.do("PATCH", "/sources/s", `{"hosts":["*"]}`).want(200)
+		l.put("g", `"listeners":[`+tt.listeners+`]`)
+		r := l.do("PATCH", "/sources/s", `{"hosts":[`+tt.hosts+`]}`)
+		if tt.want == "" {
+			r.problem(409, api.CodeInUse)
+			continue
+		}
+		r.want(200)
+		if got, _ := l.store.View().Listener("l"); strings.Join(got.Hosts, " ") != tt.want {
+			t.Errorf("with the limits %s, listener %s has the hosts %v, want %s", tt.hosts, tt.listeners, got.Hosts, tt.want)
+		}
+		l.try("g", `"listeners":[`+tt.listeners+`]`).problem(403, api.CodeForbidden)
+		l.do("PATCH", "/sources/s", `{"hosts":["*"]}`).want(200)
+		l.put("g", `"listeners":[`+tt.listeners+`]`)
+		if got, _ := l.store.View().Listener("l"); strings.Join(got.Hosts, " ") == tt.want {
+			t.Errorf("listener %s stays narrowed after its group was written again", tt.listeners)
+		}
+	}
+}

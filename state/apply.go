@@ -319,6 +319,9 @@ func (a *applier) store(spec Spec, old Object) {
 		a.journal.touch(a.t, spec.Kind(), spec.ObjectID())
 	}
 	a.storeAs(spec, old, a.keptOwner(spec, old))
+	if s, ok := spec.(*SourceSpec); ok {
+		a.narrowListeners(s)
+	}
 }
 
 // storeAs is like store, but sets the object's owner. Owned objects stay out of the history.

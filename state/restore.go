@@ -155,7 +155,7 @@ func (a *applier) restore(r *Restoration) *Refusal {
 		old := a.t.get(at.kind, at.id)
 		if old == nil || !reflect.DeepEqual(old.Spec(), wanted[at]) {
 			a.journal.touch(a.t, at.kind, at.id)
-			a.store(wanted[at], old)
+			a.storeAs(wanted[at], old, a.keptOwner(wanted[at], old))
 		}
 	}
 	a.restoreSources(sources, keep)

@@ -134,10 +134,15 @@ func (s *SourceSpec) stored(_ *applier, stamp Stamp, old Object) Object {
 	return out
 }
 
-// check rejects limits that would exclude objects that the source already owns.
+// check rejects limits that would exclude objects that the source already owns, except for listeners whose hosts can be
+// narrowed.
 func (s *SourceSpec) check(a *applier, _ Object) *Refusal {
 	var refs []string
+	narrowed := a.narrowedListeners(s)
 	for _, o := range a.ownedBy(s.ID) {
+		if l := narrowed[o.ObjectID()]; l != nil && o.Kind() == KindListener && !a.clashes(l, narrowed) {
+			o = &Listener{ListenerSpec: *l, Stamp: o.Stamps()}
+		}
 		if b, ok := o.(*Backend); (!ok || b.AdminState != AdminDecommissioned) && len(a.limitErrors(s, o)) > 0 {
 			refs = append(refs, refOf(o).String())
 		}

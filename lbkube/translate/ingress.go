@@ -93,7 +93,8 @@ func (t *translation) addIngressListeners(inUse bool) {
 	}
 	add(sharedIngressGroup, api.ListenerInput{Port: 80, Protocol: "http"})
 	// Without hosts, the HTTPS listener could present the certificates of other owners, which the cluster forbids. The
-	// listener keeps the operator from removing hosts from the source, so it exists only while there are Ingresses.
+	// cluster also rejects limits that leave a listener none of its hosts, so the listener exists only while there are
+	// Ingresses.
 	if inUse {
 		add(secureIngressGroup, api.ListenerInput{Port: 443, Protocol: "https", Hosts: t.cfg.restrictedHosts()})
 	}
