@@ -275,17 +275,7 @@ func (p *groupPlan) addressTaken(address string) bool {
 // from the write.
 func (p *groupPlan) checkChanged(next *state.View) error {
 	nodes := sync.OnceValue(func() *nodeSockets { return p.c.nodeSockets(p.v, next) })
-	reachedBackend := sync.OnceValue(func() string { // a new port or address may belong to an existing backend
-		for b := range next.Backends() {
-			if b.OwnedBy() != p.source.ID {
-				continue
-			}
-			if why := nodes().checkBackend(b); why != "" {
-				return why
-			}
-		}
-		return ""
-	})
+	reachesNode := sync.OnceValue(func() string { return nodes().checkSource(next, p.source.ID) })
 	for i, op := range p.ops {
 		o := next.Get(op.Kind, op.ID)
 		if o.Stamps().ModifyIndex != next.Index {
@@ -294,11 +284,12 @@ func (p *groupPlan) checkChanged(next *state.View) error {
 		taken := func(pointer, detail string) error {
 			return &failure{status: http.StatusConflict, code: api.CodeOwned, detail: detail, errs: []api.FieldError{{Pointer: p.value[i] + pointer, Message: "must be another value"}}}
 		}
-		switch o := o.(type) {
-		case *state.Backend:
-			if why := nodes().checkBackend(o); why != "" {
-				return taken("/address", why)
+		if len(next.Destinations(o)) > 0 {
+			if pointer, why := nodes().checkDestinations(next, o); why != "" {
+				return taken(pointer, why)
 			}
+		}
+		switch o := o.(type) {
 		case *state.VIP, *state.Listener, *state.Stream:
 			if err := p.c.checkNotNodeAddress(state.LocalAddress(o)); err != nil {
 				return taken("/address", fieldErrors(err)[0].Message)
@@ -311,7 +302,7 @@ func (p *groupPlan) checkChanged(next *state.View) error {
 					return taken("/port", fmt.Sprintf("port %d is used by the nodes' own settings", own.Port()))
 				}
 			}
-			if why := reachedBackend(); why != "" {
+			if why := reachesNode(); why != "" { // an existing object may connect to the new port or address
 				return taken("", why)
 			}
 		case *state.Certificate:

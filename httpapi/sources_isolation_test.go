@@ -133,3 +133,41 @@ func TestSources_operatorComesLater(t *testing.T) {
 		}
 	}
 }
+
+func TestSources_otherConnections(t *testing.T) {
+	t.Parallel()
+	l := newSourceLab(t)
+	l.do("POST", "/apply", `{"backends":[{"id":"wiki","address":"10.2.0.1:8443","pool":"wiki"}],"vips":[{"id":"ops","address":"10.0.0.1"}]}`).want(200)
+	route := func(url string) string {
+		return fmt.Sprintf(`"routes":[{"id":"r","match":{"host":"a.apps.example"},"backend_pool":"p","auth":{"jwt":{"jwks_url":%q}}}]`, url)
+	}
+	pool := func(port int) string { return fmt.Sprintf(`"pools":[{"id":"p","health":{"port":%d}}]`, port) }
+	backend := func(address string) string {
+		return fmt.Sprintf(`"backends":[{"id":"b","address":%q,"pool":"p"}]`, address)
+	}
+	l.wantWrites([]groupCase{
+		{route("http://127.0.0.1:3000/keys"), 403, "/auth/jwt/jwks_url"},
+		{route("http://[fe80::1%25eth0]/keys"), 403, "/auth/jwt/jwks_url"},
+		{route("https://id.example/keys"), 403, "backend_addresses"},
+		{`"frontends":[{"id":"f","hosts":["a.apps.example"],"auth":{"jwt":{"jwks_url":"https://id.example/keys"}}}]`, 403, "backend_addresses"},
+		{route("https://10.2.0.1:08443/keys?x=1"), 409, "pool/wiki"},
+		{route("http://10.0.0.1/keys"), 409, "lbnode itself listens"},
+		{route("https://10.1.0.9/keys"), 200, ""},
+		{pool(8443) + "," + backend("10.2.0.1:3000"), 409, "pool/wiki"},
+		{pool(80) + "," + backend("10.0.0.1:3000"), 409, "lbnode itself listens"},
+		{`"vips":[{"id":"v","interface":"wan0"}]`, 403, "/interface"},
+		{pool(8443), 200, ""},
+	})
+	l.try("backend", backend("10.2.0.1:3000")).problem(409, api.CodeOwned)
+	l.put("g", pool(8444))
+	l.put("backend", backend("10.2.0.1:3000"))
+	l.try("g", pool(8443)).problem(409, api.CodeOwned)
+	l.put("backend", backend("10.0.0.1:3000"))
+	l.try("g", pool(80)).problem(409, api.CodeOwned)
+	l.do("PATCH", "/sources/s", `{"ports":["8444"]}`).want(200)
+	l.try("listener", `"listeners":[{"id":"l","port":8444}]`).problem(409, api.CodeOwned)
+
+	l.do("PATCH", "/sources/s", `{"backend_addresses":["10.0.0.0/8","id.example"]}`).want(200)
+	l.put("jwt", route("https://ID.example./keys"))
+	l.do("PATCH", "/sources/s", `{"backend_addresses":["10.0.0.0/8"]}`).problem(409, api.CodeInUse)
+}

@@ -98,18 +98,40 @@ func (c *call) nodeSockets(current, v *state.View) *nodeSockets {
 	return n
 }
 
-// checkBackend returns the reason why a source may not have a backend, or "". Host names are not resolved, because the
-// operator has listed them in the source's backend addresses.
-func (n *nodeSockets) checkBackend(b *state.Backend) string {
-	at, _ := state.ParseAddress(b.Address) // the address has been validated
+// contains reports whether a node accepts connections at an address. Host names are not resolved, because the operator
+// has listed them in the source's backend addresses.
+func (n *nodeSockets) contains(at state.Address) bool {
 	ip, err := netip.ParseAddr(at.Host)
 	ip, port := ip.Unmap().WithZone(""), int(at.Port)
-	if err != nil || !slices.ContainsFunc(n.listening, func(r portRange) bool {
+	return err == nil && slices.ContainsFunc(n.listening, func(r portRange) bool {
 		return r.first <= port && port <= r.last && (r.ip == ip || !r.ip.IsValid() && n.isNode(ip))
-	}) {
-		return ""
+	})
+}
+
+// checkDestinations returns the field with which o would make the nodes connect to themselves, and a message for the
+// user. Both are empty if o has no such field.
+func (n *nodeSockets) checkDestinations(v *state.View, o state.Object) (pointer, why string) {
+	for _, d := range v.Destinations(o) {
+		if n.contains(d.Address) {
+			return d.Pointer, fmt.Sprintf("%s %q would connect to %s, on which lbnode itself listens", o.Kind(), o.ObjectID(), d.HostPort())
+		}
 	}
-	return fmt.Sprintf("backend %q would forward to %s, on which lbnode itself listens", b.ID, at.HostPort())
+	return "", ""
+}
+
+// checkSource is like checkDestinations for all objects of a source, and returns the first message.
+func (n *nodeSockets) checkSource(v *state.View, source string) string {
+	for _, k := range []state.Kind{state.KindBackend, state.KindPool, state.KindRoute, state.KindFrontend} {
+		for o := range v.All(k) {
+			if o.Stamps().OwnedBy() != source {
+				continue
+			}
+			if _, why := n.checkDestinations(v, o); why != "" {
+				return why
+			}
+		}
+	}
+	return ""
 }
 
 // adminPort returns the port of a node's API or cluster address that a listener or stream would open on all addresses, or 0.

@@ -34,8 +34,8 @@ type SourceSpec struct {
 	MaxObjects  int      `json:"max_objects"`
 	ExpireAfter Duration `json:"expire_after"` // silence after which a writer's groups are removed; 0 means never
 
-	// BackendAddresses limits the hosts of backends, with entries as in Addresses and Hosts. An empty list allows all
-	// global unicast IP addresses, which include private addresses.
+	// BackendAddresses limits the hosts of backends and key sets, with entries as in Addresses and Hosts. An empty list
+	// allows all global unicast IP addresses, which include private addresses.
 	BackendAddresses []string `json:"backend_addresses,omitempty"`
 }
 

@@ -3,7 +3,9 @@ package state
 import (
 	"fmt"
 	"net/netip"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -16,7 +18,7 @@ func validBackendEntry(entry string) bool {
 	return validHostPattern(entry, true) && strings.Trim(topLevel, "0123456789-") != "" // a mistyped address is not a host name
 }
 
-// allowsBackend reports whether the source may forward to a host. A name must be listed, because it can resolve to any
+// allowsBackend reports whether the source may make the nodes connect to a host. A name must be listed, because it can resolve to any
 // address.
 func (s *SourceSpec) allowsBackend(host string) bool {
 	ip, err := netip.ParseAddr(host)
@@ -29,8 +31,82 @@ func (s *SourceSpec) allowsBackend(host string) bool {
 	return inRanges(s.BackendAddresses, ip.WithZone(""))
 }
 
-// checkBackend rejects a backend of a source that would bypass the protection of another owner's routes, or disturb a
-// rollout.
+// Destination is an address to which the nodes connect because of an object.
+type Destination struct {
+	Address
+	Pointer string // JSON Pointer of the object's field that determines the address
+}
+
+// Destinations returns the addresses to which an object makes the nodes connect: a backend's address, the health check
+// addresses of a backend or pool, and the key set server of a route or frontend.
+func (v *View) Destinations(o Object) (out []Destination) {
+	add := func(pointer string, b *Backend, port int) {
+		at, _ := ParseAddress(b.Address) // the address has been validated
+		if port != 0 {
+			at.Port = uint16(port)
+		}
+		out = append(out, Destination{at, pointer})
+	}
+	switch o := o.(type) {
+	case *Backend:
+		add("/address", o, 0)
+		if p, ok := v.Pool(o.Pool); ok && p.Health.Port != 0 {
+			add("/address", o, p.Health.Port)
+		}
+	case *Pool:
+		if o.Health.Port != 0 {
+			for b := range v.PoolBackends(o.ID) {
+				add("/health/port", b, o.Health.Port)
+			}
+		}
+	default:
+		if d, ok := keySetServer(o); ok {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// keySetServer returns the server in the jwks_url of a route or frontend, and reports whether o has such a URL.
+func keySetServer(o Object) (Destination, bool) {
+	var jwt *JWTAuth
+	switch o := o.(type) {
+	case *Route:
+		jwt = o.Auth.JWT
+	case *Frontend:
+		jwt = o.Auth.JWT
+	}
+	if jwt == nil {
+		return Destination{}, false
+	}
+	u, err := url.Parse(jwt.JWKSURL)
+	if err != nil { // the URL has been validated
+		return Destination{}, false
+	}
+	at := Address{Scheme: u.Scheme, Host: strings.ToLower(u.Hostname()), Port: 80}
+	if port, err := strconv.ParseUint(u.Port(), 10, 16); err == nil {
+		at.Port = uint16(port)
+	} else if u.Scheme == "https" {
+		at.Port = 443
+	}
+	return Destination{at, "/auth/jwt/jwks_url"}, true
+}
+
+// checkDestinations rejects an object of a source that would make the nodes connect to another owner's backend, which
+// would bypass the protection of that owner's routes.
+func (a *applier) checkDestinations(s *SourceSpec, o Object) *Refusal {
+	for _, d := range a.t.commit().Destinations(o) {
+		if rival := a.backendRival(s, d.Address); rival != nil {
+			return &Refusal{
+				Code: CodeOwned, Refs: []string{refOf(rival).String()}, Message: fmt.Sprintf("address %s is used by backend %q of %s", d.HostPort(), rival.ID, ownerText(rival)),
+				Errors: []FieldError{{d.Pointer, fmt.Sprintf("must be another value, unless the operator adds pool/%s to the uses of source %q", rival.Pool, s.ID)}},
+			}
+		}
+	}
+	return nil
+}
+
+// checkBackend rejects a backend of a source that would authenticate another owner's clients, or disturb a rollout.
 func (a *applier) checkBackend(s *SourceSpec, b *Backend) *Refusal {
 	if a.activeRollout(b.Pool) != nil {
 		return &Refusal{Code: CodeInUse, Message: fmt.Sprintf("pool %q has an unfinished rollout; try again after it has ended", b.Pool)}
@@ -40,12 +116,6 @@ func (a *applier) checkBackend(s *SourceSpec, b *Backend) *Refusal {
 			Code: CodeOwned, Refs: []string{refOf(user).String()},
 			Message: fmt.Sprintf("pool %q authenticates the clients of %s %q of %s", b.Pool, user.Kind(), user.ObjectID(), ownerText(user)),
 			Errors:  []FieldError{{"/pool", "must be another pool"}},
-		}
-	}
-	if rival := a.backendRival(s, b); rival != nil {
-		return &Refusal{
-			Code: CodeOwned, Refs: []string{refOf(rival).String()}, Message: fmt.Sprintf("address %s is used by backend %q of %s", b.Address, rival.ID, ownerText(rival)),
-			Errors: []FieldError{{"/address", fmt.Sprintf("must be another value, unless the operator adds pool/%s to the uses of source %q", rival.Pool, s.ID)}},
 		}
 	}
 	return nil
@@ -70,9 +140,8 @@ func (a *applier) forwardAuthUser(s *SourceSpec, pool string) Object {
 	return nil
 }
 
-// backendRival returns a backend of another owner that has b's host and port and whose pool the source may not use, or nil.
-func (a *applier) backendRival(s *SourceSpec, b *Backend) *Backend {
-	at, _ := ParseAddress(b.Address) // the address has been validated
+// backendRival returns a backend of another owner that has the host and port of at and whose pool the source may not use, or nil.
+func (a *applier) backendRival(s *SourceSpec, at Address) *Backend {
 	if ip, err := netip.ParseAddr(at.Host); err == nil {
 		at.Host = ip.Unmap().WithZone("").String()
 	}

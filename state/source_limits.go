@@ -114,6 +114,9 @@ func (a *applier) limitErrors(s *SourceSpec, o Object) []FieldError {
 		}
 	}
 	hosts(claimedHosts(o))
+	if d, ok := keySetServer(o); ok && !s.allowsBackend(d.Host) {
+		c.add(d.Pointer, "source %q may not connect to %s; use another URL, or add the host to the source's backend_addresses", s.ID, d.Host)
+	}
 	restricted := !contains(s.Hosts, AnyHost)
 	switch o := o.(type) {
 	case *Route:
@@ -196,6 +199,8 @@ func reservedFields(spec Spec) []FieldError {
 	case *StreamSpec:
 		reserved("/proxy_protocol", len(s.ProxyProtocolFrom) > 0) // the stream may share its socket with the operator's routes
 		reserved("/same_port", s.SamePort)                        // the stream would reach ports other than those of its backends
+	case *VIPSpec: // the address would appear on a network that the operator has not granted
+		reserved("/interface", s.Interface != "")
 	case *CertificateSpec:
 		reserved("/automatic", s.Automatic)
 	}
@@ -217,6 +222,9 @@ func (a *applier) checkRivals(s *SourceSpec, o Object) *Refusal {
 		}
 	}
 	if refusal := a.checkFrontendGuards(s, o); refusal != nil {
+		return refusal
+	}
+	if refusal := a.checkDestinations(s, o); refusal != nil {
 		return refusal
 	}
 	if b, ok := o.(*Backend); ok {
