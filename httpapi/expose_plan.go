@@ -163,6 +163,11 @@ func inUse(ref, format string, args ...any) error {
 	return &failure{status: http.StatusConflict, code: api.CodeInUse, refs: []string{ref}, detail: fmt.Sprintf(format, args...)}
 }
 
+// servedBySource returns the error for a host that a source's object already serves.
+func servedBySource(o state.Object, host string) error {
+	return inUse(string(o.Kind())+"/"+o.ObjectID(), "%s %q of source %q already serves %s; remove the host on the source's platform first", o.Kind(), o.ObjectID(), o.Stamps().OwnedBy(), host)
+}
+
 // findSite identifies the site that the request describes. It rejects hosts that belong to anything else.
 func (p *sitePlan) findSite() error {
 	hosts := p.in.Hosts
@@ -173,6 +178,8 @@ func (p *sitePlan) findSite() error {
 			continue
 		}
 		switch primary := primaryHost(f); {
+		case f.Owner != nil:
+			return servedBySource(f, host)
 		case !isSite(p.v, f):
 			return inUse("frontend/"+f.ID, "%s belongs to frontend %q, which `lbctl expose` did not create; remove the host from that frontend first", host, f.ID)
 		case !slices.Contains(hosts, primary) && !p.force:
@@ -221,6 +228,9 @@ func (p *sitePlan) checkOtherRoutes() error {
 		whole := m.Path == "/" && m.PathType == state.PathPrefix && m.Method == "" && m.Scheme != "http" && len(m.Headers)+len(m.Query)+len(m.Clients)+len(r.Listeners) == 0
 		for _, host := range m.AllHosts() {
 			if whole && slices.Contains(p.added, host) {
+				if r.Owner != nil {
+					return servedBySource(r, host)
+				}
 				return inUse("route/"+r.ID, "route %q already serves %s; delete that route first, or keep managing the host with `lbctl set`", r.ID, host)
 			}
 			if !matchesHost(p.removed, host) || matchesHost(p.in.Hosts, host) {

@@ -104,7 +104,7 @@ func (c *call) poolFacts(v *state.View) []diagnose.Pool {
 	out := make([]diagnose.Pool, 0, v.Len(state.KindPool))
 	at := map[string]int{}
 	for p := range v.Pools() {
-		f := diagnose.Pool{ID: p.ID, Routes: routes[p.ID], Streams: streams[p.ID], Backups: true, Discovers: p.Discover.On()}
+		f := diagnose.Pool{ID: p.ID, Routes: routes[p.ID], Streams: streams[p.ID], Backups: true, Discovers: p.Discover.On(), Source: p.OwnedBy()}
 		if d := p.Discovery; d != nil && d.Failing {
 			f.DiscoveryError, f.DiscoveryErrorSince = d.Text, d.Since.UTC()
 		} else if d != nil {

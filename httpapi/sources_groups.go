@@ -57,6 +57,7 @@ func (c *call) recordRejection(v *state.View, ch state.SourceChange, rejection e
 	if !slices.Contains([]string{api.CodeInvalid, api.CodeForbidden, api.CodeOwned, api.CodeInUse}, p.Code) {
 		return rejection
 	}
+	p.Errors = slices.DeleteFunc(slices.Clone(p.Errors), func(e api.FieldError) bool { return strings.HasSuffix(p.Detail, e.Message) })
 	ch.Error = errorLine(p.Error())
 	cmd := c.sourceCommand(ch, nil)
 	cmd.RequestID = "" // the request's id may already belong to the rejected command
@@ -80,6 +81,7 @@ type groupPlan struct {
 	change state.SourceChange
 	errs   strictjson.Errors
 
+	invalid   []string          // the names of the objects that errs refers to
 	listed    map[string]bool   // the group's objects, keyed by kind/id
 	addresses map[string]string // the addresses of the group's virtual IPs, by ID
 }
@@ -106,13 +108,17 @@ func (p *groupPlan) write(in api.GroupObjects) error {
 				break
 			}
 			at := fmt.Sprintf("/objects%s/%d", res.path, i)
-			for _, e := range p.add(res, raw, at) {
+			errs := p.add(res, raw, at)
+			if len(errs) > 0 {
+				p.invalid = append(p.invalid, declaredName(s.kind, raw))
+			}
+			for _, e := range errs {
 				p.errs = append(p.errs, strictjson.Error{Pointer: at + e.Pointer, Message: e.Message})
 			}
 		}
 	}
 	if len(p.errs) > 0 {
-		return p.errs
+		return p.invalidObjects()
 	}
 	if err := p.c.checkExpressions(p.ops, p.value); err != nil {
 		return err
@@ -122,7 +128,7 @@ func (p *groupPlan) write(in api.GroupObjects) error {
 	trial.RequestID = ""
 	next, res := state.Apply(p.v, p.v.Index+1, p.v.Term, trial)
 	if res.Refusal != nil {
-		return p.locateRefusal(res.Refusal)
+		return p.describeRefusal(res.Refusal)
 	}
 	if err := p.checkChanged(next); err != nil {
 		return err
@@ -131,7 +137,7 @@ func (p *groupPlan) write(in api.GroupObjects) error {
 		return nil
 	}
 	_, err := p.c.submitSource(cmd)
-	return p.locateRefusal(err)
+	return p.describeRefusal(err)
 }
 
 // changesNothing reports whether the group and its objects are the same in the view next, which results from the write.

@@ -141,3 +141,36 @@ func TestSources_narrowHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestSources_advice(t *testing.T) {
+	t.Parallel()
+	l := newSourceLab(t)
+	l.put("c1", container(1, "shop"))
+	l.put("c1", `"routes":[{"id":"shop","match":{"host":"shop.apps.example"},"backend_pool":"shop"}],"frontends":[{"id":"f","hosts":["f.apps.example"]}]`)
+	for range 2 { // while the last backend drains, and after its removal
+		var health api.ServiceHealth
+		l.do("GET", "/health", "").into(&health)
+		i := slices.IndexFunc(health.Findings, func(f api.Finding) bool { return f.Kind == "pool" })
+		if i < 0 || health.Findings[i].Level != api.LevelWarning || !strings.Contains(health.Findings[i].Fix, "source s") {
+			t.Errorf("findings = %+v, want a warning that names the source", health.Findings)
+		}
+		l.finishDrains()
+	}
+	for _, host := range []string{"shop", "f"} {
+		r := l.do("POST", "/expose", fmt.Sprintf(`{"hosts":["%s.apps.example"],"backends":["10.2.0.1:80"],"https":false}`, host))
+		if r.problem(409, api.CodeInUse); !strings.Contains(r.body, "source's platform") {
+			t.Errorf("exposing host %s = %s, want advice that names the source", host, r.body)
+		}
+	}
+	for objects, want := range map[string]string{
+		`"backends":[{"id":"b","address":"no port"}]`:                              `backend "b" is not valid; /objects/backends/0/address `,
+		`"pools":[{"id":"p"},7]`:                                                   `a pool is not valid; /objects/pools/1 `,
+		`"routes":[{"id":"r","match":{"host":"bank.example"},"backend_pool":"p"}]`: `route "r" exceeds the limits of source "s"; /objects/routes/0/match/host `,
+		`"backends":[{"id":"b","address":"10.1.0.1:80"}]`:                          `backend "b": pool "default" does not exist, and its id is reserved for the operator; use another pool`,
+	} {
+		l.try("bad", objects)
+		if g, _ := l.store.View().Group("s", "bad"); !strings.HasPrefix(g.Error, want) || strings.Count(g.Error, "does not exist") > 1 {
+			t.Errorf("after writing %s, the group's error is %q, want it to start with %q", objects, g.Error, want)
+		}
+	}
+}

@@ -26,7 +26,7 @@ func sourceProblems(v *state.View, source string, now time.Time) (out []diagnose
 		} else if g.Error != "" {
 			add(diagnose.GroupInvalid, "group %s has an error: %s", g.Name, g.Error)
 		} else if conflicts := v.Conflicts(g); len(conflicts) > 0 {
-			add(diagnose.GroupConflicts, "group %s declares a different %s %s than the one in force", g.Name, conflicts[0].Kind, conflicts[0].ID)
+			add(diagnose.GroupConflicts, "group %s declares a different %s %s than the one in effect", g.Name, conflicts[0].Kind, conflicts[0].ID)
 		}
 	}
 	return out

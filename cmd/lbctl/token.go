@@ -152,7 +152,11 @@ func (a *app) printTokenSecret(n *resource, resp *client.Response) error {
 	if a.output != "" {
 		return a.emit(n, resp.Body)
 	}
-	a.notef("token %s, %s%s; its secret is shown only once:", t.ID, t.Role, expiry(t.Token))
+	access := t.Role
+	if t.Source != "" {
+		access = "for source " + t.Source
+	}
+	a.notef("token %s, %s%s; its secret is shown only once:", t.ID, access, expiry(t.Token))
 	fmt.Fprintln(a.stdout, t.Text)
 	return nil
 }

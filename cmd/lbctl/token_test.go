@@ -46,6 +46,11 @@ func TestToken(t *testing.T) {
 	if got := w.must("lbctl token list"); !strings.Contains(got.stdout, "ci    operator  api,web") || !strings.Contains(got.stdout, "root  admin     all      never") {
 		t.Errorf("listed\n%s", got.stdout)
 	}
+	w.must("lbctl add source apps")
+	if got := w.must("lbctl token create agent --source apps"); !strings.Contains(got.stderr, "token agent, for source apps;") {
+		t.Errorf("created %+v", got)
+	}
+	w.must("lbctl delete source apps")
 	if got := w.must("lbctl show tokens"); !strings.Contains(got.stdout, "ci    operator  api,web") {
 		t.Errorf("show tokens:\n%s", got.stdout)
 	}

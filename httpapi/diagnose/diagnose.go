@@ -54,6 +54,7 @@ type Pool struct {
 	Traffic        Traffic
 	BackendTraffic map[string]Traffic // by backend ID, for usable backends that had requests
 
+	Source       string // the source that owns the pool, if any
 	StrayBackend string // the ID or address of a backend in the default pool that probably belongs in this empty pool
 
 	Discovers           bool   // the pool uses DNS discovery
@@ -252,6 +253,13 @@ func (f Facts) pools() (out []api.Finding) {
 			o.Level, o.Code, o.Text = api.LevelWarning, "pool_fallen_back", fmt.Sprintf("pool %s has no usable backend, so its requests go to fallback pool %s", p.ID, p.Fallback)
 		case !p.Used() && len(p.Failing) == 0:
 			continue
+		case p.Source != "" && p.Usable == 0 && len(p.Failing) == 0: // the platform may have scaled the service to zero
+			o.Level, o.Code, o.Text = api.LevelWarning, "pool_empty", fmt.Sprintf("pool %s has no backends, but %s", p.ID, serves)
+			o.Fix = fmt.Sprintf("start the service on the platform of source %s, or remove the service there", p.Source)
+			if p.Backends > 0 {
+				o.Code, o.Text = "pool_unusable", fmt.Sprintf("pool %s has no usable backend; %s", p.ID, serves)
+				o.Fix = fmt.Sprintf("run `lbctl show pool %s` to find disabled backends, or check the service on the platform of source %s", p.ID, p.Source)
+			}
 		case p.Backends == 0:
 			o.Level, o.Code, o.Text, o.Fix = api.LevelCritical, "pool_empty", fmt.Sprintf("pool %s has no backends, but %s", p.ID, serves), "run `lbctl add backend ADDRESS --pool "+p.ID+"`"
 			if p.StrayBackend != "" {
