@@ -142,23 +142,23 @@ func plan(v *state.View, p *state.Pool, a Answer, m *presence, now time.Time) (o
 // updateFromDNS adds to patch the changes in a backend's DNS records, except for fields that an operator has
 // overridden.
 func updateFromDNS(b *state.Backend, found *state.BackendSpec, patch map[string]any) {
+	was, now := state.Listing{Weight: b.Source.Weight, Backup: b.Source.Backup}, state.Listing{Weight: found.Weight, Backup: found.Backup}
+	next := b.Relisted(was, now, !b.Source.Missing.IsZero())
 	source := map[string]any{}
 	if b.Source.Name != found.Source.Name {
 		source["name"] = found.Source.Name
 	}
-	if b.Source.Weight != found.Weight {
-		source["weight"] = found.Weight
-		patch["weight"] = state.Follow(b.Weight, b.Source.Weight, found.Weight)
+	if was.Weight != now.Weight {
+		source["weight"], patch["weight"] = now.Weight, next.Weight
 	}
-	if b.Source.Backup != found.Backup {
-		source["backup"] = found.Backup
-		patch["backup"] = state.Follow(b.Backup, b.Source.Backup, found.Backup)
+	if was.Backup != now.Backup {
+		source["backup"], patch["backup"] = now.Backup, next.Backup
 	}
 	if !b.Source.Missing.IsZero() {
 		source["missing"] = nil
-		if b.AdminState == state.AdminDecommissioned { // cancel the pending removal
-			patch["admin_state"] = state.AdminReady
-		}
+	}
+	if next.AdminState != b.AdminState {
+		patch["admin_state"] = next.AdminState
 	}
 	if len(source) > 0 {
 		patch["source"] = source

@@ -221,14 +221,6 @@ type planner struct {
 	progress func(format string, args ...any)
 }
 
-// isDiscovered reports whether DNS discovery manages b once the document is applied.
-func (d *planner) isDiscovered(b *state.Backend) bool {
-	if p := d.specs[b.Pool]; p != nil {
-		return p.Finds(b)
-	}
-	return isDiscovered(d.v, b)
-}
-
 // section holds a document's objects of one kind.
 type section struct {
 	resource
@@ -359,7 +351,7 @@ func (d *planner) prune(s section) {
 	}
 	for o := range d.v.All(s.kind) {
 		ref := string(s.kind) + "/" + o.ObjectID()
-		if d.wanted[ref] || o.Stamps().Owner != nil || s.inConfig != nil && !s.inConfig(o) {
+		if d.wanted[ref] || d.v.Managed(o, d.specs) || s.inConfig != nil && !s.inConfig(o) {
 			continue
 		}
 		if d.v.UsedBySource(o) {
@@ -368,7 +360,7 @@ func (d *planner) prune(s section) {
 		}
 		switch o := o.(type) {
 		case *state.Backend:
-			if o.AdminState == state.AdminDecommissioned || d.isDiscovered(o) || d.keepsDeployed(o) {
+			if o.AdminState == state.AdminDecommissioned || d.keepsDeployed(o) {
 				continue
 			}
 		case *state.Pool:
@@ -384,10 +376,11 @@ func (d *planner) prune(s section) {
 	}
 }
 
-// hasUnlisted reports whether a pool contains manually added backends that the document does not list.
+// hasUnlisted reports whether a pool contains backends that the document does not list. It ignores discovered backends,
+// which are deleted along with the pool.
 func (d *planner) hasUnlisted(pool string) bool {
 	for b := range d.v.PoolBackends(pool) {
-		if !d.wanted[string(state.KindBackend)+"/"+b.ID] && !isDiscovered(d.v, b) {
+		if !d.wanted[string(state.KindBackend)+"/"+b.ID] && (b.Owner != nil || !d.v.Managed(b, nil)) {
 			return true
 		}
 	}

@@ -74,10 +74,10 @@ func (res resource) exported(v *state.View) []state.Object {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Collect(v.All(res.kind)), func(o state.Object) bool {
-		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || isDiscovered(v, b) || b.Canary.Added) { // skip backends that are being removed, or that discovery or a rollout manages
+		if b, ok := o.(*state.Backend); ok && (b.AdminState == state.AdminDecommissioned || b.Canary.Added) { // skip backends that are being removed, or that a rollout has added
 			return true
 		}
-		return o.Stamps().Owner != nil || res.inConfig != nil && !res.inConfig(o)
+		return v.Managed(o, nil) || res.inConfig != nil && !res.inConfig(o)
 	})
 }
 
@@ -126,12 +126,6 @@ func (res resource) exportYAML(o state.Object) (string, error) {
 	var text strings.Builder
 	err = manifest.WriteYAML(&text, fmt.Appendf(nil, "{%q:%s}", res.path[1:], raw))
 	return text.String(), err
-}
-
-// isDiscovered reports whether DNS discovery manages b.
-func isDiscovered(v *state.View, b *state.Backend) bool {
-	p, ok := v.Pool(b.Pool)
-	return ok && p.Finds(b)
 }
 
 // export returns the shortest JSON that recreates o: its GET response without default values and read-only

@@ -326,7 +326,7 @@ func (p *sitePlan) planBackends() error {
 		switch {
 		case listed[b.ID] && b.Replaced:
 			p.push(api.OpPatch, state.KindBackend, b.ID, fields{"admin_state": state.AdminReady}, "/backends")
-		case listed[b.ID], b.AdminState == state.AdminDecommissioned, isDiscovered(p.v, b), b.Canary.Rollout != "":
+		case listed[b.ID], b.AdminState == state.AdminDecommissioned, p.v.Managed(b, nil), b.Canary.Rollout != "":
 		case ownsBackend(p.id, b):
 			p.push(api.OpDelete, state.KindBackend, b.ID, nil, "/backends")
 		default:

@@ -174,3 +174,17 @@ func TestSources_advice(t *testing.T) {
 		}
 	}
 }
+
+func TestSources_weightSurvivesReturn(t *testing.T) {
+	t.Parallel()
+	l := newSourceLab(t)
+	l.put("c1", container(1, "shop"))
+	for _, weight := range []int{1, 7} { // the declared weight, then an override
+		l.do("PATCH", "/backends/b1", fmt.Sprintf(`{"weight":%d}`, weight)).want(200)
+		l.drop("c1")
+		l.put("c1", container(1, "shop"))
+		if b, _ := l.store.View().Backend("b1"); b.Weight != weight || b.AdminState != state.AdminReady {
+			t.Errorf("after its return, the backend is %s with weight %d, want ready with weight %d", b.AdminState, b.Weight, weight)
+		}
+	}
+}

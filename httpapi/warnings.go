@@ -304,7 +304,7 @@ func unusableReason(v *state.View, pool string) string {
 // checkRediscovered warns if a deleted backend is still in DNS, because discovery will add it again.
 func (a *adviser) checkRediscovered(b *state.Backend) {
 	now, still := a.after.Backend(b.ID)
-	if isDiscovered(a.after, b) && b.Source.Missing.IsZero() && b.AdminState != state.AdminDecommissioned && (!still || now.AdminState == state.AdminDecommissioned) {
+	if b.Owner == nil && a.after.Managed(b, nil) && b.Source.Missing.IsZero() && b.AdminState != state.AdminDecommissioned && (!still || now.AdminState == state.AdminDecommissioned) {
 		a.add("backend %s will be added again because it is still in the DNS records of %s; disable it instead to stop its traffic", quoteBackend(b), b.Source.Name)
 	}
 }

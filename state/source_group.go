@@ -275,8 +275,11 @@ func keepOverrides(spec Spec, old Object, own *Ownership) {
 	}
 	switch old := old.(type) {
 	case *Backend:
-		if s := spec.(*BackendSpec); old.AdminState != AdminDecommissioned {
-			s.Weight, s.AdminState, s.Drain, own.Disabled = Follow(old.Weight, old.Owner.Weight, s.Weight), old.AdminState, old.Drain, old.Owner.Disabled
+		s := spec.(*BackendSpec)
+		next := old.Relisted(Listing{old.Owner.Weight, old.Backup}, Listing{s.Weight, s.Backup}, true)
+		s.Weight, s.Backup, s.AdminState = next.Weight, next.Backup, next.AdminState
+		if old.AdminState != AdminDecommissioned {
+			s.Drain, own.Disabled = old.Drain, old.Owner.Disabled
 		}
 	case *Route:
 		spec.(*RouteSpec).Maintenance = old.Maintenance

@@ -15,7 +15,7 @@ type Ownership struct {
 	Digest string `json:"digest,omitempty"`
 	// Names lists the host names in an uploaded certificate, which Apply does not parse itself.
 	Names []string `json:"names,omitempty"`
-	// Weight is the weight that the source declared for a backend. See [Follow].
+	// Weight is the weight that the source declared for a backend. See [BackendSpec.Relisted].
 	Weight int `json:"weight,omitempty"`
 	// Disabled reports that an operator has taken a backend out of service. The backend then outlives its groups.
 	Disabled bool `json:"disabled,omitempty"`
@@ -34,15 +34,6 @@ func (s *Stamp) setOwner(own *Ownership) { s.Owner = own }
 // Ownable reports whether a source can own objects of a kind.
 func Ownable(k Kind) bool {
 	return slices.Contains([]Kind{KindBackend, KindPool, KindRoute, KindFrontend, KindCertificate, KindNetwork, KindVIP, KindListener, KindStream}, k)
-}
-
-// Follow returns the value of a backend's field after a source or DNS has changed its value from was to now. If the
-// current value differs from was, an operator has overridden the field, and the current value stays.
-func Follow[T comparable](current, was, now T) T {
-	if current == was {
-		return now
-	}
-	return current
 }
 
 func refOf(o Object) ref { return ref{o.Kind(), o.ObjectID()} }
@@ -244,7 +235,7 @@ func (a *applier) sweep() {
 func (a *applier) retire(b *Backend) {
 	spec := b.BackendSpec
 	spec.AdminState = AdminDecommissioned
-	a.storeAs(&spec, b, &Ownership{Source: b.Owner.Source})
+	a.storeAs(&spec, b, &Ownership{Source: b.Owner.Source, Weight: b.Owner.Weight})
 }
 
 // unbind detaches the routes of a listener's source from the listener, so that its port can close. A route that has no
