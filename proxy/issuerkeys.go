@@ -22,7 +22,7 @@ func (p *Proxy) KeyFailures(v *state.View) (out []KeyFailure) {
 		if j == nil {
 			return
 		}
-		k := p.issuerKeys.Find(jwks.Source{URL: j.JWKSURL, CA: j.CA})
+		k := p.issuerKeys.Find(jwks.Source{URL: j.JWKSURL, CA: j.CA, NoRedirects: o.Stamps().Owner != nil})
 		if k == nil || seen[k] {
 			return
 		}

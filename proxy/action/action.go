@@ -75,6 +75,8 @@ type Env struct {
 	Ask func(context.Context, *Question) (*Verdict, error)
 	// Keys caches the public keys of JWT issuers.
 	Keys *jwks.Store
+	// NoKeyRedirects forbids redirects when a key set is fetched.
+	NoKeyRedirects bool
 	// Background runs a function in a new goroutine. It returns false if too many are already running.
 	Background func(func(context.Context)) bool
 	// OneReading reports whether a URL path is unambiguous, so that all backends interpret it in the same way.

@@ -40,7 +40,8 @@ type tokens struct {
 
 func compileTokens(j *state.JWTAuth, env *Env) *tokens {
 	t := &tokens{
-		JWTAuth: j, want: jwks.Want{Issuer: j.Issuer, Audience: j.Audience, Claims: j.Claims}, keys: env.Keys.Of(jwks.Source{URL: j.JWKSURL, CA: j.CA}),
+		JWTAuth: j, want: jwks.Want{Issuer: j.Issuer, Audience: j.Audience, Claims: j.Claims},
+		keys:  env.Keys.Of(jwks.Source{URL: j.JWKSURL, CA: j.CA, NoRedirects: env.NoKeyRedirects}),
 		field: http.CanonicalHeaderKey(j.Field()), user: j.UserClaim, logins: env.Logins, background: env.Background,
 	}
 	if t.user == "" {

@@ -39,6 +39,8 @@ const (
 type Source struct {
 	URL string
 	CA  string // trusted roots in PEM; if empty, the system roots are used
+
+	NoRedirects bool // treat a redirect as a failed fetch
 }
 
 // Keys caches the public keys of one issuer. It is safe for concurrent use.
@@ -65,7 +67,13 @@ func newKeys(src Source, log *slog.Logger) *Keys {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 		t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(src.CA)) // if no certificate parses, no server is trusted
 	}
-	return &Keys{Source: src, log: log.With("url", src.URL), client: &http.Client{Timeout: fetchTimeout, Transport: t}}
+	client := &http.Client{Timeout: fetchTimeout, Transport: t}
+	if src.NoRedirects {
+		client.CheckRedirect = func(*http.Request, []*http.Request) error {
+			return errors.New("the server redirected the request; set jwks_url to the final URL")
+		}
+	}
+	return &Keys{Source: src, log: log.With("url", src.URL), client: client}
 }
 
 // Err returns the reason why the last fetch failed. It returns nil if that fetch succeeded, or if there has been none.

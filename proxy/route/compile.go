@@ -313,18 +313,29 @@ func (c *Compiler) updateSites(v *state.View, networks map[string]bool) bool {
 	}
 	for f := range v.Frontends() {
 		c.addAuthPool(&f.Auth)
-		if s := action.CompileSite(&f.FrontendSpec, &settings.SettingsSpec, &c.env); s != nil {
+		if s := action.CompileSite(&f.FrontendSpec, &settings.SettingsSpec, c.envFor(f.Owner, &f.Auth)); s != nil {
 			c.sites[f.ID] = s
 		}
 	}
 	return true
 }
 
+// envFor returns the environment for the actions of a route or frontend. The key set of a source's object is fetched
+// without redirects, because a redirect could lead to an address outside the source's limits.
+func (c *Compiler) envFor(owner *state.Ownership, auth *state.Auth) *action.Env {
+	if owner == nil || auth.JWT == nil {
+		return &c.env
+	}
+	env := c.env
+	env.NoKeyRedirects = true
+	return &env
+}
+
 // recompileRule compiles the rule of a new or changed route.
 func (c *Compiler) recompileRule(old *rule, r *state.Route) routeChange {
 	next := newRule(r)
 	c.addAuthPool(&r.Auth)
-	next.plan = action.Compile(&r.RouteSpec, old.planOrNil(), &c.env)
+	next.plan = action.Compile(&r.RouteSpec, old.planOrNil(), c.envFor(r.Owner, &r.Auth))
 	if len(r.Match.Clients) > 0 {
 		next.client = c.env.AddressMatcher(r.Match.Clients)
 	}
