@@ -17,8 +17,8 @@ type Source struct {
 	Addresses []string `json:"addresses" max:"1000" example:"10.0.0.200-10.0.0.250"`
 	// The ports and port ranges that the source's listeners and streams may open. Empty means none.
 	Ports []string `json:"ports" max:"1000" example:"80,443,5000-5999"`
-	// The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source's backends may
-	// have. Empty means any IP address except loopback and link-local addresses, and no host names.
+	// The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source's backends and
+	// jwks_url fields may have. Empty means any IP address except loopback and link-local addresses, and no host names.
 	BackendAddresses []string `json:"backend_addresses" max:"1000" example:"10.244.0.0/16"`
 	// The objects of other owners that the source may refer to or share hosts with, as kind/id.
 	Uses []string `json:"uses" max:"1000" example:"issuer/letsencrypt"`

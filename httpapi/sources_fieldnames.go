@@ -2,15 +2,11 @@ package httpapi
 
 import (
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
 )
-
-// refusalPrefix matches the text that [batch.locateRefusal] puts before the reason of a refusal.
-var refusalPrefix = regexp.MustCompile(`^nothing was changed: \w+ \w+ "[^"]*": `)
 
 // withFieldNames rewrites the rejection of a group so that its message uses the writer's names for the invalid fields.
 // Field errors that have no name keep their pointers.
@@ -25,7 +21,7 @@ func withFieldNames(rejection error, names map[string]string) error {
 			continue
 		}
 		if p.Code == api.CodeOwned && !strings.Contains(p.Detail, e.Message) { // only the detail names the other owner
-			e.Message += " (" + refusalPrefix.ReplaceAllString(p.Detail, "") + ")"
+			e.Message += " (" + p.Detail + ")"
 		}
 		named = append(named, name+": "+e.Message)
 	}

@@ -23,7 +23,7 @@ func TestWithFieldNames(t *testing.T) {
 		},
 		{
 			&failure{
-				status: http.StatusConflict, code: api.CodeOwned, detail: `nothing was changed: put route "r": the host is taken`,
+				status: http.StatusConflict, code: api.CodeOwned, detail: `the host is taken`,
 				errs: []api.FieldError{{Pointer: "/objects/routes/1/match/host", Message: "must be another value"}},
 			},
 			api.CodeOwned, "host: must be another value (the host is taken)",
