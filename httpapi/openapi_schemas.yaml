@@ -2033,7 +2033,7 @@ Source:
   additionalProperties: false
   properties:
     addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.200-10.0.0.250], description: 'The IP addresses, CIDR ranges and ranges such as 10.0.0.200-10.0.0.250 that the source may use for virtual IPs, listeners and streams. Empty means none.'}
-    backend_addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.244.0.0/16], description: 'The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source''s backends may have. Empty means any IP address except loopback and link-local addresses, and no host names.'}
+    backend_addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.244.0.0/16], description: 'The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source''s backends and jwks_url fields may have. Empty means any IP address except loopback and link-local addresses, and no host names.'}
     create_index: {type: integer, format: int64, minimum: 0}
     description: {type: string, maxLength: 256, description: What the source is for.}
     expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 0s, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
@@ -2052,7 +2052,7 @@ SourceInput:
   description: The writable form of Source. Read-only fields are ignored, and unknown fields are rejected.
   properties:
     addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.200-10.0.0.250], description: 'The IP addresses, CIDR ranges and ranges such as 10.0.0.200-10.0.0.250 that the source may use for virtual IPs, listeners and streams. Empty means none.'}
-    backend_addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.244.0.0/16], description: 'The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source''s backends may have. Empty means any IP address except loopback and link-local addresses, and no host names.'}
+    backend_addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.244.0.0/16], description: 'The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source''s backends and jwks_url fields may have. Empty means any IP address except loopback and link-local addresses, and no host names.'}
     description: {type: string, maxLength: 256, description: What the source is for.}
     expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], default: 0s, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
@@ -2065,7 +2065,7 @@ SourcePatch:
   additionalProperties: false
   properties:
     addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.0.0.200-10.0.0.250], nullable: true, description: 'The IP addresses, CIDR ranges and ranges such as 10.0.0.200-10.0.0.250 that the source may use for virtual IPs, listeners and streams. Empty means none.'}
-    backend_addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.244.0.0/16], nullable: true, description: 'The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source''s backends may have. Empty means any IP address except loopback and link-local addresses, and no host names.'}
+    backend_addresses: {type: array, items: {type: string}, maxItems: 1000, example: [10.244.0.0/16], nullable: true, description: 'The IP addresses, CIDR ranges, first-last ranges and host names (exact or *.suffix) that the source''s backends and jwks_url fields may have. Empty means any IP address except loopback and link-local addresses, and no host names.'}
     description: {type: string, maxLength: 256, nullable: true, description: What the source is for.}
     expire_after: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long a writer may be silent before its groups are removed, provided that another writer is active. 0s means never.'}
     hosts: {type: array, items: {type: string}, maxItems: 1000, example: ['*.apps.example.org'], nullable: true, description: 'The hosts that the source may serve: exact names, *.suffix, or * for all hosts. Empty means none.'}
