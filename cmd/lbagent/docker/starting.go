@@ -45,8 +45,11 @@ func (b *builder) stageRoute(route api.RouteInput, suffix string) {
 			Respond: &api.RespondInput{Status: http.StatusNotFound},
 		})
 	}
-	// A copy of the route that matches no request lets the cluster reject invalid labels now. After a later rejection, the
-	// group would keep its backend even when the container has stopped.
+	if len(b.objects.Backends) == 0 {
+		return
+	}
+	// A copy of the route that matches no request lets the cluster reject invalid labels before it accepts the backend. After
+	// a later rejection, the group would keep its backend even when the container has stopped.
 	headers := map[string]string{"Lbnode-Staged": `~[^\s\S]`}
 	maps.Copy(headers, route.Match.Headers)
 	route.ID, route.Match.Headers = makeID(b.source+"_staged-"+route.Match.Host, suffix), headers

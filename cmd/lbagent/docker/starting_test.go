@@ -19,8 +19,8 @@ func TestAgent_newRouteWaitsForBackend(t *testing.T) {
 	web := newContainer("web", shopHost)
 	l.put(created(web), "create")
 	l.await("certificate/d-shop.test", l.objects, strings.Contains)
-	if got := l.routes(); got != "" {
-		t.Fatalf("a created container has the routes %s", got)
+	if got := l.objects(); strings.Contains(got, routeRef) { // lbctl status would report a route without backends
+		t.Fatalf("a created container declares %s", got)
 	}
 	l.put(at(web, "1"), "start")
 	l.serves("1")
