@@ -462,3 +462,36 @@ func TestAgent_rejectionNamesLabel(t *testing.T) {
 		})
 	}
 }
+
+func TestAgent_rejectedReplacementKeepsCertificate(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", shopHost), "1")
+	l.put(web, "")
+	l.run()
+	l.await("/=shop.test", l.routes, equal)
+	l.put(at(newContainer("next", shopHost, "lbnode.backend.weight=-1"), "2"), "start")
+	l.reports("h1:next")
+	l.put(web, "destroy")
+	l.serves("")
+	l.await("certificate/d-shop.test", l.objects, equal)
+}
+
+func TestAgent_fixedResponseWithHTTPS(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	l.put(at(newContainer("web", shopHost, "lbnode.route.respond.status=410"), "1"), "")
+	l.run()
+	l.await("/=410", l.routes, equal)
+}
+
+func TestAgent_removalEndsRejection(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, false)
+	web := at(newContainer("web", "lbnode.host=shop.example.org"), "1")
+	l.put(web, "")
+	l.run()
+	l.reports("h1:web")
+	l.put(web, "destroy")
+	l.await("", l.problems, equal)
+}

@@ -62,6 +62,7 @@ type publication struct {
 	port    string    // the host port of the group's backend; empty if the group has no backend
 	routes  []string  // the group's routes, as kind/id
 	retired bool      // the container is gone, and the group has only certificates
+	empty   bool      // the cluster has responded to a write, and has none of the group's objects
 	// inherited lists the certificates, as kind/id, of a group that an earlier run of the agent has retired.
 	inherited []string
 }
@@ -202,13 +203,18 @@ func (t *tracker) snapshots(s settings, status statusFunc, now time.Time) []cont
 // groups returns the complete list of wanted groups, and the groups whose containers are known to be gone. A container
 // that is merely missing from the list is in neither result, so that the cluster can hold back a mass removal.
 func (t *tracker) groups(s settings, status statusFunc, now time.Time) (wanted map[string]sourcesync.Group, deleted []string) {
+	for name, p := range t.published {
+		if st, _ := status(name); st.Written || st.Err != nil {
+			p.empty = len(st.Group.Objects) == 0
+		}
+	}
 	containers := t.snapshots(s, status, now)
 	s.routes = t.declaredRoutes()
 	wanted = translate(containers, s)
 	t.addGuards(wanted, containers, s, status)
 	for name, g := range wanted {
 		t.logChange(name, g)
-		p := &publication{group: g, seen: now}
+		p := &publication{group: g, seen: now, empty: valueOf(t.published[name]).empty}
 		for _, raw := range g.Objects.Backends {
 			p.port = portOf(decode[api.BackendInput](raw).Address)
 		}
@@ -217,19 +223,22 @@ func (t *tracker) groups(s settings, status statusFunc, now time.Time) (wanted m
 		}
 		t.published[name] = p
 	}
-	return wanted, t.retire(wanted, s, now)
+	return wanted, t.retire(wanted, s, status, now)
 }
 
 // retire handles the published groups that wanted lacks. It adds the groups that must stay for now to wanted, and returns
 // the names of the groups to delete.
-func (t *tracker) retire(wanted map[string]sourcesync.Group, s settings, now time.Time) (deleted []string) {
+func (t *tracker) retire(wanted map[string]sourcesync.Group, s settings, status statusFunc, now time.Time) (deleted []string) {
 	names, ids, inUse := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, c := range t.containers {
 		names[c.Name], ids[c.shortID()] = true, true
 	}
-	for _, g := range wanted {
+	for name, g := range wanted {
+		st, _ := status(name) // a group takes over a certificate only after the cluster has accepted the group
 		for _, raw := range g.Objects.Certificates {
-			inUse[decode[api.CertificateInput](raw).ID] = true
+			if id := decode[api.CertificateInput](raw).ID; slices.Contains(st.Group.Objects, certificateRef+id) {
+				inUse[id] = true
+			}
 		}
 	}
 	t.awaitsEvent = false
@@ -244,7 +253,7 @@ func (t *tracker) retire(wanted map[string]sourcesync.Group, s settings, now tim
 		certificates := slices.DeleteFunc(slices.Clone(p.group.Objects.Certificates), func(raw json.RawMessage) bool { return inUse[decode[api.CertificateInput](raw).ID] })
 		expired := now.Sub(p.seen) > keepCertificates
 		switch p.missing = cmp.Or(p.missing, now); {
-		case gone && !expired && len(certificates) > 0:
+		case gone && !expired && !p.empty && len(certificates) > 0:
 			p.retired, p.port, p.routes, wanted[name] = true, "", nil, sourcesync.Group{Objects: &api.GroupObjects{Certificates: certificates}}
 		case !expired && len(p.inherited) > 0 && !slices.ContainsFunc(p.inherited, func(ref string) bool { return inUse[strings.TrimPrefix(ref, certificateRef)] }):
 			wanted[name] = sourcesync.Group{} // a group without objects keeps its content
