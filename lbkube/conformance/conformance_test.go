@@ -16,6 +16,7 @@ import (
 func TestConformance(t *testing.T) {
 	version, err := output(exec.Command(program("lbkube"), "version"))
 	check(t, err)
+	check(t, setLimits("*", "1-65535")) // An earlier test may have narrowed the limits.
 	const home = "https://github.com/lbnode/lbnode"
 	opts := conformance.DefaultOptions(t)
 	opts.GatewayClassName = "lbnode"

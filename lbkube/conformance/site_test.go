@@ -53,16 +53,18 @@ func newSite(t *testing.T) site {
 		check(t, env.client.Delete(context.Background(), ns))
 	})
 	s := site{t, ns.Name}
-	// The suite needs a source without limits, and the other tests use the limits from the guide. lbnode accepts the
-	// narrower limits once the suite's objects are gone.
-	s.await("the source's limits", func() error {
-		_, err := lbctl("set", "source", "k8s", "--host", "*.example.org", "--ports", "80,443,5000-5999")
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNoChange {
-			return nil
-		}
-		return err
-	})
+	// These are the limits from the guide. lbnode accepts them once the objects of the conformance suite are gone.
+	s.await("the source's limits", func() error { return setLimits("*.example.org", "80,443,5000-5999") })
 	return s
+}
+
+// setLimits sets the hosts and ports that the source may use.
+func setLimits(hosts, ports string) error {
+	_, err := lbctl("set", "source", "k8s", "--host", hosts, "--ports", ports)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNoChange {
+		return nil
+	}
+	return err
 }
 
 func (s site) apply(manifest string) {
