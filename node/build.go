@@ -83,7 +83,7 @@ func (n *Node) buildProxy() (err error) {
 	if ecfg.Limits.Conns < n.cfg.Limits.Connections {
 		n.log.Info("the open file limit reduces the maximum number of client connections", "max_connections", ecfg.Limits.Conns, "open_files", int(fdlimit.Current()))
 	}
-	ecfg.TLS, ecfg.HTTP3, ecfg.HTTP3Secret = n.certs.Server(), n.cfg.HTTP3, n.http3Secret
+	ecfg.TLS, ecfg.HTTP3, ecfg.HTTP3Secret, ecfg.NodeID = n.certs.Server(), n.cfg.HTTP3, n.http3Secret, n.ID()
 	eng, err := newEngine(n.cfg.Engine, ecfg)
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"github.com/lbnode/lbnode/entry/vip/hook"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/proxy/quic"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -58,6 +59,7 @@ func (n *Node) buildVIPs() error {
 			return ok, strings.Join(why, "; ")
 		},
 		Unreachable: n.reach.Problem, Serves: n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout, Drain: n.drainVIP,
+		QUICPrefix: quic.IDPrefix, UDPConnections: func(address netip.Addr) int { return n.engine.HTTP3Conns(address) },
 		Remembered: n.local.LongestLease,
 		Remember:   func(d time.Duration) error { return n.setLocal(func(m *localState) { m.LongestLease = d }) },
 	})

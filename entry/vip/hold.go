@@ -227,6 +227,9 @@ func (k *Keeper) renew(work *sync.WaitGroup, vip *state.VIP, address netip.Addr,
 	}
 	const margin = 300 * time.Millisecond // stop accepting TCP connections early, so fewer hang if this process freezes
 	p := gate.Permit{AnswerUntil: until, UseUntil: until, AcceptUntil: until - margin, ForwardUntil: forwardUntil, MAC: mac}
+	if forwardUntil > 0 {
+		p.QUICPrefix = k.cfg.QUICPrefix(vip.Last)
+	}
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		err := g.Set(address, link, p)
 		announced := due && err == nil && g.Announce(address, link) == nil // Announce fails if the lease has just expired
@@ -302,6 +305,7 @@ func (k *Keeper) countConnections(work *sync.WaitGroup, address netip.Addr, h *h
 	h.counted = now
 	k.callGate(work, h, func(g Gate, _ gate.Link) func() {
 		n, err := g.Connections(address)
+		n += k.cfg.UDPConnections(address)
 		return func() {
 			if h.connections = n; n == 0 && err == nil && now-h.lingerSince > time.Second {
 				h.linger = now // no connections remain, so let the address expire now

@@ -65,8 +65,12 @@ type Config struct {
 	// Drain is called with true when an address has moved away and its clients should reconnect, and with false when the
 	// address has returned or has been removed. It must not block.
 	Drain func(address netip.Addr, draining bool)
-	Now   func() time.Duration
-	Log   *slog.Logger
+	// QUICPrefix returns the bytes with which a node's QUIC connection IDs begin.
+	QUICPrefix func(node string) [4]byte
+	// UDPConnections returns the number of connections to an address that use UDP, and that the Gate therefore cannot count.
+	UDPConnections func(netip.Addr) int
+	Now            func() time.Duration
+	Log            *slog.Logger
 
 	// Remembered is the longest lease duration that this node granted before it restarted. Remember saves a longer
 	// duration to disk before such a lease is granted.

@@ -63,6 +63,7 @@ func newLabOf(t *testing.T, members int) *lab {
 		n := labNode{l, id}
 		l.keepers[id] = New(Config{
 			Node: id, Peers: n, Store: l, Now: l.now, Log: slog.New(slog.DiscardHandler), Linger: 10 * time.Second, Drain: func(netip.Addr, bool) {},
+			QUICPrefix: func(string) [4]byte { return [4]byte{} }, UDPConnections: func(netip.Addr) int { return 0 },
 			Open: func(conflict func(netip.Addr, gate.Link, net.HardwareAddr)) (Gate, error) {
 				l.mu.Lock()
 				defer l.mu.Unlock()

@@ -44,7 +44,7 @@ type h3Acceptor struct{ *Engine }
 func (e *Engine) newH3Server() *quic.Server {
 	lim := &e.cfg.Limits
 	return quic.New(quic.Config{
-		Handler: h3Acceptor{e}, Listen: listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}, TLS: e.cfg.TLS, Secret: e.cfg.HTTP3Secret, Logger: e.cfg.Logger,
+		Handler: h3Acceptor{e}, Listen: listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}, TLS: e.cfg.TLS, Secret: e.cfg.HTTP3Secret, NodeID: e.cfg.NodeID, Logger: e.cfg.Logger,
 		HeaderBytes: lim.Head.Head, Streams: lim.Streams, HandshakeTimeout: lim.HandshakeTimeout, HeadTimeout: lim.HeadTimeout,
 		IdleTimeout: lim.IdleTimeout, PingAfter: lim.PingAfter, PingWait: lim.PingWait, LingerTime: lim.LingerTime,
 	})
@@ -52,6 +52,9 @@ func (e *Engine) newH3Server() *quic.Server {
 
 // HTTP3Stats returns the number of open HTTP/3 connections, and the number of HTTP/3 requests since the engine was created.
 func (e *Engine) HTTP3Stats() (conns int, requests uint64) { return e.h3.Stats() }
+
+// HTTP3Conns returns the number of open HTTP/3 connections to a local IP address.
+func (e *Engine) HTTP3Conns(local netip.Addr) int { return e.h3.ConnsTo(local) }
 
 // StopHTTP3 drains the HTTP/3 connections and closes their UDP ports, while TCP is still served. Requests that are in
 // progress when ctx ends are aborted, and the context's error is returned.

@@ -62,6 +62,7 @@ type Config struct {
 	// same secret can reset each other's connections, so a client notices at once that its server has restarted or that a
 	// virtual IP has moved. If Secret is nil or returns nil, the keys are random.
 	Secret func() []byte
+	NodeID string // determines the prefix of the connection IDs; see [IDPrefix]
 	Logger *slog.Logger
 
 	HeaderBytes      int           // maximum size of a request's header section
@@ -109,6 +110,20 @@ func (s *Server) Stats() (conns int, requests uint64) {
 	return conns, s.requests.Load()
 }
 
+// ConnsTo returns the number of open connections to a local IP address.
+func (s *Server) ConnsTo(local netip.Addr) (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.ports {
+		for c := range p.conns {
+			if c.Local.Addr() == local {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // OpenPort starts serving the address of a socket. If the port is open or still draining, OpenPort keeps using it.
 func (s *Server) OpenPort(socket ports.Socket) error {
 	s.mu.Lock()
@@ -130,7 +145,7 @@ func (s *Server) OpenPort(socket ports.Socket) error {
 	}
 	p := &port{addr: socket.Addr, socket: conn, conns: map[*Conn]struct{}{}}
 	p.transport = &quicgo.Transport{
-		Conn: conn, ConnectionIDLength: 8, StatelessResetKey: &reset, TokenGeneratorKey: &token,
+		Conn: conn, ConnectionIDGenerator: connIDs{IDPrefix(s.cfg.NodeID)}, StatelessResetKey: &reset, TokenGeneratorKey: &token,
 		VerifySourceAddress: func(net.Addr) bool { return s.handshakes.Load() >= retryHandshakes },
 		ConnContext:         func(ctx context.Context, _ *quicgo.ClientInfo) (context.Context, error) { return s.beginHandshake(ctx) },
 	}

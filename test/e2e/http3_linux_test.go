@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -193,9 +194,10 @@ func TestHTTP3_lifecycle(t *testing.T) {
 	wantReset(t, c)
 }
 
-// HTTP/3 follows a virtual IP, on a socket for all addresses and on a socket that is bound to the virtual IP.
-func TestHTTP3_virtualIP(t *testing.T) {
-	l := newLAN(t, 2)
+// formHTTP3 starts two nodes that serve HTTP/3 on port 443, and adds the virtual IP "web".
+func (l *lan) formHTTP3() *cluster {
+	t := l.t
+	t.Helper()
 	cert, key := certtest.New(t, "ca").Leaf(virtualAddr).Files(t, t.TempDir())
 	clusterKey := keyFile(t)
 	c := &cluster{t: t}
@@ -209,43 +211,53 @@ func TestHTTP3_virtualIP(t *testing.T) {
 		n.start()
 	}
 	c.formed(c.nodes...)
-	first := c.nodes[0]
-	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
+	c.nodes[0].must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
 	c.needsPrivileges()
+	return c
+}
+
+// connectHTTP3 returns a connection to a port of the virtual IP, after a successful request.
+func (l *lan) connectHTTP3(port string) (conn *http3.ClientConn) {
+	t := l.t
+	t.Helper()
+	eventually(t, formTime, "port "+port+" responds", func() error {
+		socket, err := dialFrom(l.sw())(t.Context(), "udp", virtualAddr+":"+port)
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { socket.Close() })
+		qc, err := quic.Dial(t.Context(), connectedUDP{socket}, socket.RemoteAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h3"}},
+			&quic.Config{MaxIdleTimeout: 2 * time.Minute})
+		if err != nil {
+			return err
+		}
+		conn = new(http3.Transport).NewClientConn(qc)
+		return getHTTP3(conn, "/")
+	})
+	return conn
+}
+
+// HTTP/3 follows a virtual IP, on a socket for all addresses and on a socket that is bound to the virtual IP.
+func TestHTTP3_virtualIP(t *testing.T) {
+	l := newLAN(t, 2)
+	c := l.formHTTP3()
+	first := c.nodes[0]
 	first.must(2, http.MethodPost, "/routes", `{"id":"ok","respond":{"status":200}}`)
 	first.must(2, http.MethodPost, "/listeners", fmt.Sprintf(`{"id":"bound","address":%q,"port":8443,"http3":true}`, virtualAddr))
-	connect := func(port string) (conn *http3.ClientConn) {
-		t.Helper()
-		eventually(t, formTime, "port "+port+" responds", func() error {
-			socket, err := dialFrom(l.sw())(t.Context(), "udp", virtualAddr+":"+port)
-			if err != nil {
-				return err
-			}
-			t.Cleanup(func() { socket.Close() })
-			qc, err := quic.Dial(t.Context(), connectedUDP{socket}, socket.RemoteAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h3"}},
-				&quic.Config{MaxIdleTimeout: 2 * time.Minute})
-			if err != nil {
-				return err
-			}
-			conn = new(http3.Transport).NewClientConn(qc)
-			return getHTTP3(conn, "/")
-		})
-		return conn
-	}
 	holder := c.holding("")
-	connect("8443")
-	old := connect("443")
+	l.connectHTTP3("8443")
+	old := l.connectHTTP3("443")
 	holder.kill()
 	holder.start()
 	c.formed(c.nodes...)
 	holder = c.holding("")
-	connect("8443")
+	l.connectHTTP3("8443")
 	wantReset(t, old)
 
 	holder.moveVIP(c.except(holder)[0])
 	holder.term(formTime)
-	connect("443")
-	connect("8443")
+	l.connectHTTP3("443")
+	l.connectHTTP3("8443")
 }
 
 // connectedUDP is a [net.PacketConn] on a connected socket, which receives only the replies from the address it has dialed.
@@ -271,5 +283,50 @@ func wantReset(t *testing.T, c *http3.ClientConn) {
 	<-ctx.Done() // the request may fail before the connection's context is canceled
 	if _, ok := errors.AsType[*quic.StatelessResetError](context.Cause(ctx)); !ok {
 		t.Errorf("a request on a connection to the killed process ended with %v, want a stateless reset", err)
+	}
+}
+
+// After a planned move of a virtual IP, the previous holder finishes its HTTP/3 requests while the new holder serves new
+// connections.
+func TestHTTP3_plannedMove(t *testing.T) {
+	l := newLAN(t, 2)
+	c := l.formHTTP3()
+	first := c.nodes[0]
+	b := startBackend(t, "b1", "10.199.2.254:9001", func(addr string) (ln net.Listener, err error) {
+		err = inNetns(l.sw(), func() (err error) { ln, err = net.Listen("tcp", addr); return err })
+		return ln, err
+	})
+	first.must(2, http.MethodPut, "/pools/web", `{"id":"web","health":{"type":"none"}}`)
+	first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: b.id, Address: b.addr, Pool: "web"})
+	first.must(2, http.MethodPost, "/routes", `{"id":"all","backend_pool":"web","timeouts":{"first_byte":"5m"}}`)
+
+	holder := c.holding("")
+	old, held := l.connectHTTP3("443"), make(chan error, 1)
+	go func() { held <- getHTTP3(old, "/hold") }()
+	eventually(t, formTime, "the backend holds the request", func() error {
+		if holding([]*backend{b}) == nil {
+			return errors.New("no request has arrived")
+		}
+		return nil
+	})
+	next := c.except(holder)[0]
+	holder.moveVIP(next)
+	c.holds("web", next.name)
+	l.connectHTTP3("443")
+	eventually(t, formTime, "the previous holder reports its connection", func() error {
+		var v api.VIP
+		next.read("/vips/web", &v)
+		if !slices.ContainsFunc(v.NodeStates, func(s api.VIPNode) bool { return s.Node == holder.name && s.Connections > 0 }) {
+			return fmt.Errorf("the virtual IP is %+v", v)
+		}
+		return nil
+	})
+	b.release()
+	if err := <-held; err != nil {
+		t.Errorf("the request in progress failed: %v", err)
+	}
+	<-old.Context().Done()
+	if e, ok := errors.AsType[*quic.ApplicationError](context.Cause(old.Context())); !ok || e.ErrorCode != 0x100 {
+		t.Errorf("the connection to the previous holder ended with %v, want H3_NO_ERROR", context.Cause(old.Context()))
 	}
 }

@@ -80,7 +80,7 @@ func (f *filter) permit(address netip.Addr, p Permit) error {
 		return nil
 	}
 	nanos := func(d time.Duration) uint64 { return uint64(max(0, d)) }
-	e := entry{AnswerUntil: nanos(p.AnswerUntil), UseUntil: nanos(p.UseUntil), AcceptUntil: nanos(p.AcceptUntil), ForwardUntil: nanos(p.ForwardUntil), MAC: p.MAC}
+	e := entry{AnswerUntil: nanos(p.AnswerUntil), UseUntil: nanos(p.UseUntil), AcceptUntil: nanos(p.AcceptUntil), ForwardUntil: nanos(p.ForwardUntil), MAC: p.MAC, QUICPrefix: p.QUICPrefix}
 	if err := f.deadlines.Put(address.As16(), e); err != nil {
 		return fmt.Errorf("gate: permit %s: %w", address, err)
 	}

@@ -41,6 +41,9 @@ type Permit struct {
 	// previous holder, which still serves its existing connections. The MAC field holds its hardware address.
 	ForwardUntil time.Duration
 	MAC          [6]byte
+	// QUICPrefix is the start of the previous holder's QUIC connection IDs. Packets with such an ID are also forwarded
+	// until ForwardUntil, unless QUICPrefix is zero.
+	QUICPrefix [4]byte
 }
 
 // Presence is the state of an anycast address on this host.

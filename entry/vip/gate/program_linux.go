@@ -17,6 +17,7 @@ import (
 //	incoming TCP SYN                                dropped after entry.AcceptUntil, or if nothing listens; the client
 //	                                                then retries after a second instead of getting a reset
 //	incoming TCP for an unknown connection          forwarded to entry.MAC until entry.ForwardUntil
+//	incoming QUIC with entry.QUICPrefix             forwarded in the same way
 //
 // The two TCP rules apply only to Config.Ports.
 
@@ -27,11 +28,13 @@ type entry struct {
 	MAC                                              [6]byte
 	_                                                [2]byte
 	Test                                             uint64 // nonzero only for the address in test frames; see Gate.verifyFilter
+	QUICPrefix                                       [4]byte
+	_                                                [4]byte
 }
 
 const (
 	entryAnswer, entryUse, entryAccept, entryForward, entryMAC = 0, 8, 16, 24, 32
-	entryTest, entrySize                                       = 40, 48
+	entryTest, entryQUIC, entrySize                            = 40, 48, 56
 )
 
 // direction describes where the program finds the local address in a frame: the target or destination on ingress, and
@@ -90,7 +93,7 @@ const (
 // Registers that are preserved across helper calls, which clobber R0 to R5.
 const (
 	packet = asm.R6
-	start  = asm.R7 // offset of the TCP header in the frame
+	start  = asm.R7 // offset of the TCP or UDP header in the frame
 	kind   = asm.R8 // packet type (ARP/NDP, IPv4 or IPv6); later, the size of the socket lookup tuple
 	found  = asm.R9 // offset of the IP address in the frame; later a pointer to its map entry
 )
@@ -169,6 +172,7 @@ func instructions(deadlines, ports *ebpf.Map, d direction) asm.Instructions {
 	p.findAddress(d)
 	if d == ingress {
 		p.checkDeadlines(deadlines, "drop")
+		p.classifyQUIC()
 		p.classifyTCP(ports)
 		p.forward()
 		p.receiveTestFrame()
@@ -260,20 +264,26 @@ func (p *program) anonymizeARP() {
 	p.do(asm.Ja.Label("next"))
 }
 
+// findIP4Payload emits code that sets the start register to the offset of the TCP or UDP header in an IPv4 packet.
+func (p *program) findIP4Payload() {
+	p.readAt(ip4Fragment, stackByte, 2, "next")
+	p.do(
+		asm.LoadMem(asm.R1, asm.RFP, stackByte, asm.Half),
+		asm.And.Imm(asm.R1, network16(0x1fff)), asm.JNE.Imm(asm.R1, 0, "next"), // only the first fragment has that header
+	)
+	p.readByte(ip4Start, "next")
+	p.do(asm.Mov.Reg(start, asm.R1), asm.And.Imm(start, 15), asm.LSh.Imm(start, 2), asm.Add.Imm(start, ip4Start))
+}
+
 // classifyTCP emits code that checks whether a TCP packet starts a connection or belongs to a local one. Other packets
 // to the given ports continue at the "forward" label.
 func (p *program) classifyTCP(ports *ebpf.Map) {
 	const tuple4, tuple6 = 12, 36
+	p.at("tcp")
 	p.do(asm.JEq.Imm(kind, kindIP6, "tuple6"))
 	p.readByte(ip4Protocol, "next")
 	p.do(asm.JNE.Imm(asm.R1, unix.IPPROTO_TCP, "next"))
-	p.readAt(ip4Fragment, stackByte, 2, "next")
-	p.do(
-		asm.LoadMem(asm.R1, asm.RFP, stackByte, asm.Half),
-		asm.And.Imm(asm.R1, network16(0x1fff)), asm.JNE.Imm(asm.R1, 0, "next"), // only the first fragment has the TCP header
-	)
-	p.readByte(ip4Start, "next")
-	p.do(asm.Mov.Reg(start, asm.R1), asm.And.Imm(start, 15), asm.LSh.Imm(start, 2), asm.Add.Imm(start, ip4Start))
+	p.findIP4Payload()
 	p.readAt(ip4Addresses, stackTuple, 8, "next")
 	p.read(start, stackTuple+8, 4, "next")
 	p.do(asm.Mov.Imm(kind, tuple4), asm.LoadMem(asm.R1, asm.RFP, stackTuple+tuple4-2, asm.Half), asm.Ja.Label("port"))
