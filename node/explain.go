@@ -37,5 +37,5 @@ func (e apiExplain) Explain(ctx context.Context, q api.ExplainedRequest, all boo
 }
 
 func (n *Node) explain(q api.ExplainedRequest) api.NodeExplanation {
-	return explain.Explainer{NodeID: n.ID(), View: n.store.View, Proxy: n.proxy, Gateway: n.bbb.Gateway, ServedByNode: service.Own, ServesHTTPS: n.servesHTTPS, Place: n.placeRequest}.Explain(q)
+	return explain.Explainer{NodeID: n.ID(), View: n.store.View, Proxy: n.proxy, Gateway: n.bbb.Gateway, ServedByNode: service.Own, Sockets: n.ports, Place: n.placeRequest}.Explain(q)
 }

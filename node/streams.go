@@ -1,9 +1,6 @@
 package node
 
 import (
-	"net"
-	"slices"
-
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/state"
 )
@@ -28,17 +25,4 @@ func (n *Node) cutOffForSuccessor(backendID string, streamsOnly bool) {
 	} else {
 		n.engine.CutOff(backendID)
 	}
-}
-
-// servesHTTPS reports whether a listener or the node's own settings serve HTTPS on a port.
-func (n *Node) servesHTTPS(port uint16) bool {
-	for l := range n.store.View().Listeners() {
-		if l.Protocol == state.ListenHTTPS && l.Port == int(port) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(n.engine.TLSAddrs(), func(a net.Addr) bool {
-		tcp, ok := a.(*net.TCPAddr)
-		return ok && tcp.Port == int(port)
-	})
 }

@@ -15,30 +15,53 @@ import (
 
 var refuseStreamURL = refusal(400, "bad_url", "the URL needs a host and a port, as in tcp://10.0.0.1:5432 or tls://db.example.com:443", stats.BadRequest, true)
 
+// Sockets describes the listening sockets of a node. A local address without an IP address stands for any IP address.
+type Sockets interface {
+	ServesHTTPS(local netip.AddrPort) bool
+	// ServesOnlyStreams reports whether streams have taken the address over from an HTTP or HTTPS socket.
+	ServesOnlyStreams(local netip.AddrPort) bool
+	// StreamError returns the reason why the node could not open a port for a stream, or nil.
+	StreamError(id string, port uint16) error
+	// ListenerError returns the reason why the node could not open the address for a listener, or nil.
+	ListenerError(local netip.AddrPort) error
+}
+
+// refuseClosedPort returns the Refusal for a connection to a port that the node could not open.
+func refuseClosedPort(err error) *Refusal {
+	return refusal(503, "port_not_open", "this node cannot open the port: "+err.Error(), stats.ConnRefused, true)
+}
+
 // ExplainStream is like [Proxy.Explain], for a connection to tcp://HOST:PORT, udp://HOST:PORT, tls://NAME:PORT or an
-// https URL. The query parameter alpn of a tls URL lists the protocols that the client offers. servesHTTPS reports
-// whether the node serves HTTPS on a port.
+// http or https URL. The query parameter alpn of a tls URL lists the protocols that the client offers.
 //
 // ExplainStream returns false if the connection would be served as HTTP. The Stream result is nil if no stream matches.
-func (p *Proxy) ExplainStream(q Question, servesHTTPS func(port uint16) bool) (Explanation, *state.Stream, bool) {
+func (p *Proxy) ExplainStream(q Question, sockets Sockets) (Explanation, *state.Stream, bool) {
 	out := Explanation{Index: p.set.Applied(), Client: q.Client}
-	scheme, _, _ := strings.Cut(strings.ToLower(q.URL), "://")
-	t := p.table.Load()
-	if t == nil || scheme != "tcp" && scheme != "udp" && scheme != "tls" && scheme != "https" {
+	scheme, _, hasScheme := strings.Cut(strings.ToLower(q.URL), "://")
+	t, web := p.table.Load(), hasScheme && (scheme == "http" || scheme == "https")
+	if t == nil || !web && scheme != "tcp" && scheme != "udp" && scheme != "tls" {
 		return out, nil, false
 	}
 	c, ok := connectionOf(q)
 	if !ok {
 		out.Refusal = refuseStreamURL
-		return out, nil, scheme != "https"
+		return out, nil, !web
 	}
-	out.Scheme, c.HTTPS = scheme, servesHTTPS(c.Local.Port())
-	m := t.PreviewStream(c, scheme == "udp")
+	out.Scheme, c.HTTPS = scheme, sockets.ServesHTTPS(c.Local)
+	onlyStreams := sockets.ServesOnlyStreams(c.Local)
+	var m *route.StreamMatch
+	if scheme != "http" || onlyStreams {
+		m = t.PreviewStream(c, scheme == "udp")
+	}
 	if m == nil {
+		if err := sockets.ListenerError(c.Local); err != nil && web {
+			out.Refusal = refuseClosedPort(err)
+			return out, nil, true
+		}
 		if out.Refusal = RefuseNoStream; c.HTTPS && scheme != "udp" {
 			out.Notes = append(out.Notes, "the port also serves HTTPS, so the node would handle the connection as HTTPS")
 		}
-		return out, nil, scheme != "https"
+		return out, nil, !web || onlyStreams
 	}
 	if c.Hello != nil {
 		out.Host = c.Hello.ServerName
@@ -47,6 +70,9 @@ func (p *Proxy) ExplainStream(q Question, servesHTTPS func(port uint16) bool) (E
 	out.Refusal, out.Match = p.matchStream(&x, m), &x.Match
 	if m.Stream.Spec.TerminateTLS && c.Hello == nil {
 		out.Refusal = RefuseNotTLS
+	}
+	if err := sockets.StreamError(m.Stream.Spec.ID, c.Local.Port()); err != nil {
+		out.Refusal = refuseClosedPort(err)
 	}
 	out.describeStream(&x, m)
 	p.explainPick(&out, &x, &route.Request{})
@@ -61,7 +87,10 @@ func connectionOf(q Question) (*route.Connection, bool) {
 		return nil, false
 	}
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
-	if u.Port() == "" && u.Scheme == "https" {
+	switch {
+	case u.Port() == "" && u.Scheme == "http":
+		port, err = 80, nil
+	case u.Port() == "" && u.Scheme == "https":
 		port, err = 443, nil
 	}
 	ip, _ := netip.ParseAddr(u.Hostname()) // a name yields the zero Addr, which stands for any local address

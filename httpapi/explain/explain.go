@@ -22,11 +22,10 @@ type Explainer struct {
 	NodeID  string
 	View    func() *state.View
 	Proxy   *proxy.Proxy
+	Sockets proxy.Sockets
 	Gateway *bbb.Gateway
 	// ServedByNode reports whether a BigBlueButton path is served by the node itself instead of the gateway.
 	ServedByNode func(path string) bool
-	// ServesHTTPS reports whether the node serves HTTPS on a port.
-	ServesHTTPS func(port uint16) bool
 	// Place finds the listener for a request. See [proxy.Question].
 	Place func(proxy.Destination) (string, route.Stray)
 }
@@ -34,7 +33,7 @@ type Explainer struct {
 // Explain returns what the node would do with the request q. It sends nothing and changes no counters.
 func (e Explainer) Explain(q api.ExplainedRequest) api.NodeExplanation {
 	addr, _ := netip.ParseAddr(q.ClientIP) // already validated; an empty address matches no network
-	if x, s, ok := e.Proxy.ExplainStream(proxy.Question{URL: q.URL, Client: addr}, e.ServesHTTPS); ok {
+	if x, s, ok := e.Proxy.ExplainStream(proxy.Question{URL: q.URL, Client: addr}, e.Sockets); ok {
 		return e.explainStream(x, s)
 	}
 	x := e.Proxy.Explain(proxy.Question{Method: q.Method, URL: q.URL, Headers: q.Headers, Client: addr, Place: e.Place})

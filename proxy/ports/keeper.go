@@ -70,10 +70,11 @@ func (s Socket) key() key { return key{s.Addr, s.Protocol.IsUDP()} }
 
 // Keeper opens and closes a node's sockets to match the replicated state. It is safe for concurrent use.
 type Keeper struct {
-	cfg     Config
-	changes chan struct{}
-	report  atomic.Pointer[Report]
-	sockets atomic.Pointer[map[key]Socket] // an immutable snapshot of the open map, for lock-free reads
+	cfg      Config
+	changes  chan struct{}
+	report   atomic.Pointer[Report]
+	sockets  atomic.Pointer[map[key]Socket] // an immutable snapshot of the open map, for lock-free reads
+	failures atomic.Pointer[[]failure]      // an immutable snapshot of failed
 
 	mu      sync.Mutex // guards the fields below
 	started bool
@@ -82,6 +83,7 @@ type Keeper struct {
 	fixed   []Socket
 	open    map[key]Socket
 	status  map[string]Status
+	failed  []failure
 }
 
 // NewKeeper returns a Keeper. It opens nothing until Start is called.
@@ -89,6 +91,7 @@ func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, changes: make(chan struct{}, 1), open: map[key]Socket{}}
 	k.report.Store(&Report{})
 	k.sockets.Store(&map[key]Socket{})
+	k.failures.Store(new([]failure))
 	return k
 }
 

@@ -15,7 +15,7 @@ import (
 
 // reconcile opens, updates and closes sockets to match k.wants, and publishes the outcome.
 func (k *Keeper) reconcile() {
-	k.status = map[string]Status{}
+	k.status, k.failed = map[string]Status{}, nil
 	groups := map[key][]Want{} // keyed by port, in the form of its wildcard address
 	shared := make([][]Want, len(k.fixed))
 	for _, w := range append(fixedHTTP3Wants(k.fixed), k.wants...) {
@@ -206,6 +206,9 @@ func (k *Keeper) recordAll(out outcome) {
 func (k *Keeper) record(w Want, addr netip.AddrPort, err error) {
 	s := k.status[w.Owner]
 	s.Version = w.Version
+	if err != nil {
+		k.failed = append(k.failed, failure{w, err})
+	}
 	if err != nil && w.Protocol == HTTP3 {
 		err = fmt.Errorf("the UDP port for HTTP/3 is not open, so clients use TCP: %w", err)
 	}
@@ -222,6 +225,7 @@ func (k *Keeper) record(w Want, addr netip.AddrPort, err error) {
 func (k *Keeper) publish() {
 	sockets := maps.Clone(k.open)
 	k.sockets.Store(&sockets)
+	k.failures.Store(new(k.failed))
 	last := k.Report()
 	next := &Report{Seq: last.Seq, Owners: k.status}
 	for _, s := range k.Sockets() {
