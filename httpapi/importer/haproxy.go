@@ -267,6 +267,10 @@ func (h *haproxy) globalLine(l line) {
 		h.add(OnNodes, l.at, accessLogAdvice)
 	case "ssl-server-verify":
 		h.skipsVerify = l.word(1) == "none"
+	case "ssl-default-bind-options":
+		if !h.checkTLSOptions(l) {
+			h.add(Needless, l.at, notNeeded)
+		}
 	case "crt-base":
 		h.crtBase = l.word(1)
 	default:

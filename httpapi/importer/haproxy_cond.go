@@ -50,7 +50,7 @@ func oneOf(either []literal) []term {
 }
 
 // both returns the logical AND of the conditions x and y. A nil condition is always true.
-func (h *haproxy) both(x, y []term) []term {
+func (b *builder) both(x, y []term) []term {
 	if x == nil {
 		x = []term{{}}
 	}
@@ -60,8 +60,8 @@ func (h *haproxy) both(x, y []term) []term {
 	out := []term{}
 	for _, t := range x {
 		for _, u := range y {
-			if h.spend(costItem * (1 + len(t) + len(u))); len(out) == maxTerms {
-				h.exhausted()
+			if b.spend(costItem * (1 + len(t) + len(u))); len(out) == maxTerms {
+				b.exhausted()
 			}
 			out = append(out, slices.Concat(t, u))
 		}

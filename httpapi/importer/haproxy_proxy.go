@@ -346,7 +346,7 @@ func (h *haproxy) bind(p *proxy, l line) {
 	}
 }
 
-// The bind options that cannot affect access. bindFlags take no argument, and bindSettings take one.
+// The bind options that do not lock routes or streams. bindFlags take no argument, and bindSettings take one.
 var (
 	bindFlags = strings.Fields(`ssl v4v6 v6only accept-proxy defer-accept tfo transparent allow-0rtt prefer-client-ciphers strict-sni no-ca-names
 		generate-certificates no-sslv3 no-tlsv10 no-tlsv11 no-tlsv12 no-tlsv13 no-tls-tickets force-tlsv10 force-tlsv11 force-tlsv12 force-tlsv13 no-alpn`)
@@ -357,6 +357,7 @@ var (
 // bindOptions reads the certificates of a bind line. If an option restricts who can connect, it locks the frontend's
 // routes or streams. verifyAdvice is the report's text for client certificates.
 func (h *haproxy) bindOptions(p *proxy, l line, verifyAdvice string) {
+	h.checkTLSOptions(l)
 	for i := 2; i < len(l.words); i++ {
 		option, arg := l.words[i], l.word(i+1)
 		switch {
@@ -392,6 +393,7 @@ func (h *haproxy) certificateList(p *proxy, l line, file, verifyAdvice string) {
 			continue
 		}
 		h.addCertificates(l, words[0])
+		h.checkTLSOptions(line{l.at, words})
 		if verify := (line{words: words}).after("verify"); verify != "" && verify != "none" {
 			p.locks = append(p.locks, h.lockRule(l.at, verifyAdvice, "FILE"))
 		}

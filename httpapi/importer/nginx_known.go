@@ -23,7 +23,7 @@ var (
 		override_charset server_tokens server_names_hash_* variables_hash_* map_hash_* resolver* index autoindex* etag open_file_cache*
 		if_modified_since max_ranges msie_* recursive_error_pages port_in_redirect absolute_redirect server_name_in_redirect merge_slashes
 		chunked_transfer_encoding underscores_in_headers ignore_invalid_headers real_ip_recursive auth_delay http2* http3* quic_* brotli_* gunzip*
-		ssl_protocols ssl_ciphers ssl_prefer_server_ciphers ssl_session_* ssl_dhparam ssl_ecdh_curve ssl_stapling* ssl_trusted_certificate
+		ssl_ciphers ssl_prefer_server_ciphers ssl_session_* ssl_dhparam ssl_ecdh_curve ssl_stapling* ssl_trusted_certificate
 		ssl_buffer_size ssl_early_data ssl_password_file ssl_conf_command ssl_client_certificate ssl_verify_depth ssl_crl ssl_ocsp*
 		proxy_buffer* proxy_busy_buffers_size proxy_temp_* proxy_max_temp_file_size proxy_http_version proxy_request_buffering proxy_pass_header
 		proxy_send_timeout proxy_headers_hash_* proxy_next_upstream* proxy_ignore_client_abort proxy_socket_keepalive proxy_intercept_errors proxy_cache_*
@@ -70,6 +70,8 @@ func (n *nginx) checkDirective(d *directive) rule {
 		if value != "off" {
 			n.add(OnNodes, d.at, accessLogAdvice)
 		}
+	case name == "ssl_protocols":
+		n.checkTLSProtocols(d)
 	case name == "brotli":
 		if value == "on" {
 			n.add(Differs, d.at, "routes compress only with gzip. To enable it, run lbctl set route ID --compress TYPES")

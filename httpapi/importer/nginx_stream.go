@@ -15,6 +15,7 @@ import (
 var (
 	translatedStreamDirectives = strings.Fields(`server upstream map geo split_clients listen proxy_pass allow deny limit_conn limit_conn_* proxy_timeout
 		proxy_connect_timeout proxy_responses proxy_protocol proxy_next_upstream proxy_next_upstream_tries set_real_ip_from ssl_preread ssl_alpn
+		server_name ssl_reject_handshake
 		ssl_certificate ssl_certificate_key ssl_verify_client proxy_ssl proxy_ssl_name proxy_ssl_verify* proxy_ssl_trusted_certificate`)
 
 	ignoredStreamDirectives = strings.Fields(`preread_* proxy_half_close proxy_protocol_timeout proxy_next_upstream_timeout ssl_handshake_timeout status_zone
@@ -32,12 +33,13 @@ func isStreamFile(file []*directive) bool {
 	})
 }
 
-// streamServer holds the state for translating one listen directive of a server in the stream block.
+// streamServer holds the state for translating a server of the stream block on one listen address.
 type streamServer struct {
 	*nginx
-	s       *scope
-	port    streamPort
-	targets map[string]*streamTarget // by proxy_pass address
+	s        *scope
+	port     streamPort
+	targets  map[string]*streamTarget // by proxy_pass address
+	prereads bool                     // whether nginx reads the ClientHello without terminating TLS
 }
 
 // streamServers translates the stream block.
@@ -55,22 +57,22 @@ func (n *nginx) streamServers() {
 		n.streamUpstreams[d.word(1)] = d
 	}
 	top, shared := &scope{d: &n.stream}, n.checkStreamBlock(&n.stream)
+	var sockets streamSockets
 	for _, server := range n.stream.all("server") {
 		s := top.enter(server)
 		locks := slices.Concat(shared, n.checkStreamBlock(server))
-		if len(server.all("proxy_pass")) == 0 || len(server.all("listen")) == 0 {
+		if len(server.all("listen")) == 0 || len(server.all("proxy_pass")) == 0 && s.value("ssl_reject_handshake") != "on" {
 			n.add(LeftOut, server.at, "a stream needs listen and proxy_pass")
-			continue
 		}
 		for _, d := range server.all("listen") {
 			n.spendAt(d.at, costRoute+costItem*(len(locks)+len(server.block)))
 			if in, ok := n.listenRange(d.at, d.word(1)); ok {
-				v := streamServer{nginx: n, s: s, targets: map[string]*streamTarget{}}
-				v.port = streamPort{at: d.at, owner: server.at, in: in, tests: &helloTests{}}
-				v.port.families = familiesOf(d.word(1), slices.Contains(d.words, "ipv6only=off"))
-				v.translate(d, locks)
+				sockets.add(in, streamListen{d, s, locks})
 			}
 		}
+	}
+	for _, socket := range sockets.list {
+		n.translateSocket(socket)
 	}
 	n.addStreams()
 }
@@ -83,7 +85,7 @@ func (n *nginx) checkStreamBlock(block *directive) (locks []rule) {
 		case isListed(translatedStreamDirectives, name), isListed(ignoredStreamDirectives, name):
 		case isListed(unsupportedStreamDirectives, name):
 			n.add(LeftOut, d.at, "%s is not supported", name)
-		case name == "include" || name == "access_log":
+		case name == "include" || name == "access_log" || name == "ssl_protocols":
 			if r := n.checkDirective(d); r.lock != nil {
 				locks = append(locks, r)
 			}
@@ -94,46 +96,76 @@ func (n *nginx) checkStreamBlock(block *directive) (locks []rule) {
 	return locks
 }
 
-// translate records the port of a listen directive, with its rules.
-func (v *streamServer) translate(listen *directive, locks []rule) {
-	s, in := v.s, &v.port.in
-	if slices.Contains(listen.words, "udp") {
+// translateSocket records the port of a socket, with the rules of its servers.
+func (n *nginx) translateSocket(socket *streamSocket) {
+	if !slices.ContainsFunc(socket.listens, func(l streamListen) bool { return len(l.s.d.all("proxy_pass")) > 0 }) {
+		return
+	}
+	def := socket.defaultServer()
+	v := streamServer{nginx: n, s: def.s, targets: map[string]*streamTarget{}}
+	v.port = streamPort{at: def.d.at, owner: def.s.d.at, in: socket.in, tests: &helloTests{}}
+	v.port.families = familiesOf(def.d.word(1), socket.has("ipv6only=off"))
+	in := &v.port.in
+	if in.TerminateTLS = socket.has("ssl"); socket.has("udp") {
 		in.Protocol = api.StreamUDP
-		if n := s.value("proxy_responses"); n != "" {
+		if n := v.s.value("proxy_responses"); n != "" {
 			in.Responses = new(min(number(n), 1000))
 		}
 	}
-	if in.TerminateTLS = slices.Contains(listen.words, "ssl"); in.TerminateTLS {
-		v.addServerCertificates(s)
-		if alpn := s.find("ssl_alpn"); len(alpn) > 0 {
-			v.port.offers = alpn[0].rest(1)
-		}
-		if mode := s.value("ssl_verify_client"); mode != "" && mode != "off" {
-			locks = append(slices.Clip(locks), v.lockRule(s.place("ssl_verify_client"), streamClientCertificates, cmp.Or(s.value("ssl_client_certificate"), "a CA")))
-		}
-	}
+	v.prereads = v.s.value("ssl_preread") == "on" && !in.TerminateTLS && in.Protocol != api.StreamUDP
+	v.port.offers = v.protocols()
 	v.limits()
-	var guards []streamRule
-	for _, r := range v.addressRules(s) {
-		guards = append(guards, streamRule{at: r.at, when: r.when, lock: r.lock})
+	address := def.d.word(1)
+	v.port.name = cmp.Or(in.Protocol, api.StreamTCP) + "-" + strings.TrimLeft(address[strings.LastIndexByte(address, ':')+1:], "0")
+	locks, guards, pass := v.serverRules(socket, def.locks)
+	named := v.namedServers(socket)
+	if to := v.s.value("proxy_pass"); v.streamUpstreams[to] != nil && len(named) == 0 {
+		v.port.name = to
 	}
-	if slices.Contains(listen.words, "proxy_protocol") {
-		locks = slices.Concat(locks, v.acceptProxy(len(guards) > 0))
-	}
-	pass := s.d.all("proxy_pass")[0]
-	v.port.name = cmp.Or(in.Protocol, api.StreamTCP) + "-" + strings.TrimLeft(listen.word(1)[strings.LastIndexByte(listen.word(1), ':')+1:], "0")
-	if v.streamUpstreams[pass.word(1)] != nil {
-		v.port.name = pass.word(1)
-	}
-	v.port.phases = streamPhases{lockRules(locks), guards, v.passRules(pass.at, pass.word(1), nil, 0)}
+	v.port.phases = streamPhases{locks, guards, append(named, pass...)}
 	v.addStreamPort(v.port)
 }
 
+// protocols returns the ALPN protocols that the server negotiates.
+func (v *streamServer) protocols() []string {
+	if alpn := v.s.find("ssl_alpn"); len(alpn) > 0 && v.port.in.TerminateTLS {
+		return alpn[0].rest(1)
+	}
+	return nil
+}
+
+// serverRules returns the rules that lock the server's streams, the rules that reject clients, and the rules that select
+// the destination. blockLocks holds the locks that the server's unrecognized directives require.
+func (v *streamServer) serverRules(socket *streamSocket, blockLocks []rule) (locks, guards, pass []streamRule) {
+	s := v.s
+	if len(s.d.all("proxy_pass")) == 0 || v.port.in.TerminateTLS && s.value("ssl_reject_handshake") == "on" {
+		pass = []streamRule{{at: s.d.at}}
+	} else {
+		d := s.d.all("proxy_pass")[0]
+		pass = v.passRules(d.at, d.word(1), nil, 0)
+	}
+	locks = lockRules(blockLocks)
+	if v.port.in.TerminateTLS {
+		v.addServerCertificates(s)
+		if mode := s.value("ssl_verify_client"); mode != "" && mode != "off" {
+			why := v.newLock(s.place("ssl_verify_client"), streamClientCertificates, cmp.Or(s.value("ssl_client_certificate"), "a CA"))
+			locks = append(locks, streamRule{at: why.at, lock: why})
+		}
+	}
+	for _, r := range v.addressRules(s) {
+		guards = append(guards, streamRule{at: r.at, when: r.when, lock: r.lock})
+	}
+	if socket.has("proxy_protocol") {
+		locks = append(locks, lockRules(v.acceptProxy(socket.defaultServer().s, len(guards) > 0))...)
+	}
+	return locks, guards, pass
+}
+
 // acceptProxy translates the proxy_protocol parameter of a listen directive. nginx expects a header from every client,
-// but uses its address only if set_real_ip_from lists the sender.
-func (v *streamServer) acceptProxy(hasAddressRules bool) (locks []rule) {
+// but uses its address only if set_real_ip_from in the default server lists the sender.
+func (v *streamServer) acceptProxy(defaultServer *scope, hasAddressRules bool) (locks []rule) {
 	var senders []string
-	for _, d := range v.s.find("set_real_ip_from") {
+	for _, d := range defaultServer.find("set_real_ip_from") {
 		if _, ok := parseClients(d.rest(1)); ok {
 			senders = append(senders, d.word(1))
 		}
@@ -243,7 +275,7 @@ var protocolRegexp = regexp.MustCompile(`^(?:\\b|\^)?((?:[\w/-]|\\?\.)+)(?:\\b|\
 func (v *streamServer) mapTest(m *directive, at Place, kind string, keys []string) literal {
 	tests, source := v.port.tests, variableName(m.word(1))
 	preread := strings.HasPrefix(source, "ssl_preread_")
-	if preread && (v.s.value("ssl_preread") != "on" || v.port.in.TerminateTLS || v.port.in.Protocol == api.StreamUDP) || source == "ssl_server_name" && !v.port.in.TerminateTLS {
+	if preread && !v.prereads || source == "ssl_server_name" && !v.port.in.TerminateTLS {
 		return constant(kind == "empty")
 	}
 	switch source = strings.TrimPrefix(strings.TrimPrefix(source, "ssl_"), "preread_"); {
@@ -266,7 +298,7 @@ func (v *streamServer) mapTest(m *directive, at Place, kind string, keys []strin
 	return literal{unknown: "streams cannot make this comparison with " + shorten(m.word(1), 60)}
 }
 
-// serverNames returns the condition for map keys that are compared with the TLS server name.
+// serverNames returns the condition for map keys or server_name arguments that are compared with the TLS server name.
 func (v *streamServer) serverNames(at Place, kind string, keys []string) literal {
 	exact := true
 	switch kind {

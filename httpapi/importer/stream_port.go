@@ -12,13 +12,14 @@ import (
 
 // streamPort is a listen address of a TCP or UDP proxy, with its rules.
 type streamPort struct {
-	at     Place // the bind or listen line
-	owner  Place // the section or block that contains the line
-	name   string
-	in     api.StreamInput // the address and the settings that all streams of the port share
-	phases streamPhases    // the first phase holds the locks that the line's options require
-	tests  *helloTests
-	offers []string // the ALPN protocols that the port negotiates if it terminates TLS
+	at      Place   // the bind or listen line
+	owner   Place   // the section or block that contains the line
+	servers []Place // the nginx servers that share the address and are selected by server_name
+	name    string
+	in      api.StreamInput // the address and the settings that all streams of the port share
+	phases  streamPhases    // the first phase holds the locks that the line's options require
+	tests   *helloTests
+	offers  []string // the ALPN protocols that the port negotiates if it terminates TLS
 
 	families  families // the IP versions on which the original proxy listens; used only for wildcard addresses
 	contested bool     // whether other rules apply to the same port on the other IP version
@@ -74,7 +75,7 @@ func (p *streamPort) overlaps(o *streamPort) bool {
 
 // isTwin reports whether p and o have the same rules and differ at most in their IP version.
 func (p *streamPort) isTwin(o *streamPort) bool {
-	return o.owner == p.owner && o.in.Port == p.in.Port && o.in.LastPort == p.in.LastPort && o.in.TerminateTLS == p.in.TerminateTLS &&
+	return o.owner == p.owner && slices.Equal(o.servers, p.servers) && o.in.Port == p.in.Port && o.in.LastPort == p.in.LastPort && o.in.TerminateTLS == p.in.TerminateTLS &&
 		slices.Equal(o.in.ProxyProtocolFrom, p.in.ProxyProtocolFrom) && len(o.phases[0]) == len(p.phases[0])
 }
 
