@@ -194,14 +194,14 @@ func TestHTTP3_lifecycle(t *testing.T) {
 	wantReset(t, c)
 }
 
-// formHTTP3 starts two nodes that serve HTTP/3 on port 443, and adds the virtual IP "web".
-func (l *lan) formHTTP3() *cluster {
+// formHTTP3 starts the given number of nodes, which serve HTTP/3 on port 443, and adds the virtual IP "web".
+func (l *lan) formHTTP3(nodes int) *cluster {
 	t := l.t
 	t.Helper()
 	cert, key := certtest.New(t, "ca").Leaf(virtualAddr).Files(t, t.TempDir())
 	clusterKey := keyFile(t)
 	c := &cluster{t: t}
-	for i := range 2 {
+	for i := range nodes {
 		n := l.node(i, "--cluster-key-file", clusterKey, "--proxy-tls-addr", "0.0.0.0:443", "--http3", "--tls-cert-file", cert, "--tls-key-file", key)
 		n.proxy = "0.0.0.0:8080"
 		if i > 0 {
@@ -239,8 +239,8 @@ func (l *lan) connectHTTP3(port string) (conn *http3.ClientConn) {
 
 // HTTP/3 follows a virtual IP, on a socket for all addresses and on a socket that is bound to the virtual IP.
 func TestHTTP3_virtualIP(t *testing.T) {
-	l := newLAN(t, 2)
-	c := l.formHTTP3()
+	l := newLAN(t, 3) // the virtual IP needs a quorum after one node has stopped
+	c := l.formHTTP3(3)
 	first := c.nodes[0]
 	first.must(2, http.MethodPost, "/routes", `{"id":"ok","respond":{"status":200}}`)
 	first.must(2, http.MethodPost, "/listeners", fmt.Sprintf(`{"id":"bound","address":%q,"port":8443,"http3":true}`, virtualAddr))
@@ -290,7 +290,7 @@ func wantReset(t *testing.T, c *http3.ClientConn) {
 // connections.
 func TestHTTP3_plannedMove(t *testing.T) {
 	l := newLAN(t, 2)
-	c := l.formHTTP3()
+	c := l.formHTTP3(2)
 	first := c.nodes[0]
 	b := startBackend(t, "b1", "10.199.2.254:9001", func(addr string) (ln net.Listener, err error) {
 		err = inNetns(l.sw(), func() (err error) { ln, err = net.Listen("tcp", addr); return err })
