@@ -145,7 +145,7 @@ func (s *session) save() savedSession {
 	l, e := s.link, s.entry()
 	saved := savedSession{
 		Client: s.client, Local: netip.AddrPortFrom(s.local, s.port.addr.Port()),
-		Stream: s.spec.ID, Responses: int(s.spec.Responses), Idle: time.Duration(s.spec.Timeouts.Idle), SamePort: s.spec.SamePort,
+		Stream: s.spec.ID, Responses: s.spec.Responses, Idle: time.Duration(s.spec.Timeouts.Idle), SamePort: s.spec.SamePort,
 		Age: e.Duration, Active: s.active, BytesIn: s.bytesIn, BytesOut: s.bytesOut, Attempts: e.Attempts, Pool: e.Pool, FallbackFrom: e.FallbackFrom,
 		Backend: e.Backend, Address: e.Address, Remote: l.socket.remote, Proxy: s.attempt.Endpoint.Proxy, Elapsed: s.attempt.Elapsed(),
 		Sent: l.sent, Received: l.received, LinkIn: l.outcome.BytesIn, LinkOut: l.outcome.BytesOut, SilentSince: l.silentSince,
