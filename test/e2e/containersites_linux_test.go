@@ -60,7 +60,7 @@ func (l *containerLab) newSites(h *containerHost, published func(int) int) {
 		slices.Sort(times)
 		l.t.Logf("new %s site: median %v of %v", scheme, times[len(times)/2], times)
 	}
-	l.t.Logf("new site whose server listens after 1s: %v", site("http", time.Second))
+	l.t.Logf("new site whose server listens after 3s: %v", site("http", 3*time.Second)) // long enough for a down verdict
 }
 
 // protectedPath checks that the open route of host does not serve the path of a starting container with access rules.

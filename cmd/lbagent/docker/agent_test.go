@@ -32,6 +32,7 @@ type lab struct {
 	busy atomic.Bool // whether the backends have requests in flight
 	down atomic.Bool // whether new backends fail their health checks
 
+	downReads  atomic.Int64  // how often a failing backend has been read
 	startLimit time.Duration // overrides the agent's default unless it is zero
 }
 
@@ -42,7 +43,10 @@ func newLab(t *testing.T, podman bool) *lab {
 	srv, err := httpapi.New(apitest.NewConfig(store, apitest.NewFake()))
 	l.must(err)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if id, ok := strings.CutPrefix(r.URL.Path, "/backends/h1-"); ok && !l.down.Load() {
+		if id, ok := strings.CutPrefix(r.URL.Path, "/backends/h1-"); ok && l.down.Load() {
+			_ = store.SetVerdict("h1-"+id, state.VerdictDown, "connection refused") // the backend may be gone, or already down
+			l.downReads.Add(1)
+		} else if ok {
 			_ = store.SetVerdict("h1-"+id, state.VerdictUp, "passing") // the backend may be gone, or already up
 		}
 		if r.URL.Query().Get("wait") != api.WaitIdle {

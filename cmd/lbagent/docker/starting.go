@@ -68,7 +68,7 @@ func (t *tracker) uncheckedBackends(s settings, status statusFunc) map[string]st
 	return backends
 }
 
-// awaitBackend waits until a backend may get requests, a.startLimit has passed, or ctx is done.
+// awaitBackend waits until a backend is healthy, a.startLimit has passed, or ctx is done.
 func (a *Agent) awaitBackend(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, a.startLimit)
 	defer cancel()
@@ -76,8 +76,14 @@ func (a *Agent) awaitBackend(ctx context.Context, id string) {
 		b, err := a.cfg.Client.Backends().Get(ctx, id)
 		if err != nil {
 			a.cfg.Logger.Debug("cannot read a new backend", "backend", id, "error", err)
-		} else if b.Routable || b.Verdict == "up" { // a disabled backend is never routable
+		} else if isHealthy(b) {
 			return
 		}
 	}
+}
+
+// isHealthy reports whether a backend has passed a health check, or may get requests without one. Routable alone does not
+// show that, because a pool without healthy backends sends requests to its failing backends.
+func isHealthy(b api.Backend) bool {
+	return b.Verdict == "up" || b.Routable && !slices.ContainsFunc(b.Reasons, func(r api.Reason) bool { return r.Against })
 }

@@ -24,6 +24,7 @@ func TestAgent_newRouteWaitsForBackend(t *testing.T) {
 	}
 	l.put(at(web, "1"), "start")
 	l.serves("1")
+	l.await("", l.routes, func(got, _ string) bool { return got != "" || l.downReads.Load() > 3 })
 	if got := l.routes(); got != "" {
 		t.Fatalf("before the first health check passes, the routes are %s", got)
 	}
