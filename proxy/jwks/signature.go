@@ -34,8 +34,9 @@ func (k *Keys) signedPayload(token string) ([]byte, error) {
 			continue
 		}
 		if payload, err := jws.Verify(key.Key); err == nil {
-			if pub, ok := key.Key.(*rsa.PublicKey); ok && isPlainRS256(head) {
-				k.header.Store(&knownHeader{strings.Clone(token[:strings.IndexByte(token, '.')+1]), pub, gen})
+			encoded, _, _ := strings.Cut(token, ".")
+			if pub, ok := key.Key.(*rsa.PublicKey); ok && isPlainRS256(head) && isCanonical(encoded) {
+				k.header.Store(&knownHeader{encoded + ".", pub, gen})
 			}
 			return payload, nil
 		}
@@ -51,6 +52,13 @@ func isPlainRS256(h *jose.Header) bool {
 	_, critical := h.ExtraHeaders["crit"]
 	_, unencoded := h.ExtraHeaders["b64"]
 	return h.Algorithm == string(jose.RS256) && !critical && !unencoded
+}
+
+// isCanonical reports whether a header is in canonical base64. go-jose encodes any other header again before it checks
+// the signature.
+func isCanonical(header string) bool {
+	_, err := strictBase64.DecodeString(header)
+	return err == nil && !strings.ContainsAny(header, "\r\n")
 }
 
 // knownHeader is the header of an RS256 token that go-jose has verified. An issuer's tokens usually have identical

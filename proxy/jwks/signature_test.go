@@ -2,6 +2,8 @@ package jwks
 
 import (
 	"bytes"
+	"crypto"
+	"crypto/sha256"
 	"errors"
 	"strings"
 	"testing"
@@ -57,6 +59,29 @@ func TestKnownHeader_skipsExtensions(t *testing.T) {
 	}
 	if _, err := k.signedPayload(token); err != nil || k.header.Load() != nil {
 		t.Errorf("a token with b64=false gives %v and the known header %v, want neither", err, k.header.Load())
+	}
+}
+
+// go-jose verifies the signature against the canonical encoding of the header, and the shortcut against the header as sent.
+func TestKnownHeader_skipsOtherEncodings(t *testing.T) {
+	t.Parallel()
+	k, p, _ := rsaIssuer(t)
+	const header = "eyJhbGciOiJSUzI1NiIgfQ" // {"alg":"RS256" }, whose last character has four unused bits
+	signature := func(header string) string {
+		sum := sha256.Sum256([]byte(header + ".e30"))
+		b, err := p.priv.Sign(nil, sum[:], crypto.SHA256)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strictBase64.EncodeToString(b)
+	}
+	for _, variant := range []string{strings.TrimSuffix(header, "Q") + "R", header + "\n"} {
+		if _, err := k.signedPayload(variant + ".e30." + signature(header)); err != nil {
+			t.Fatalf("header %q: %v", variant, err)
+		}
+		if _, err := k.signedPayload(variant + ".e30." + signature(variant)); err == nil {
+			t.Errorf("header %q: the shortcut accepts a token that go-jose rejects", variant)
+		}
 	}
 }
 
