@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -55,7 +56,7 @@ func compileTokens(j *state.JWTAuth, env *Env) *tokens {
 			id.WriteByte(0)
 		}
 	}
-	add("jwt", j.JWKSURL, string(ca[:]), j.Issuer, t.user)
+	add("jwt", j.JWKSURL, string(ca[:]), strconv.FormatBool(env.NoKeyRedirects), j.Issuer, t.user)
 	add(j.Audience...)
 	for _, m := range []map[string]string{j.Claims, j.ClaimHeaders} {
 		add("") // separates Claims from ClaimHeaders, so that the ID is unambiguous

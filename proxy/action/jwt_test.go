@@ -55,6 +55,49 @@ func TestTokens_reusedKeyID(t *testing.T) {
 	})
 }
 
+// A source's routes have their own copy of a key set. The generations of two copies are unrelated, so a cached result for
+// one copy says nothing about the other.
+func TestTokens_copiesOfKeySetShareNoResults(t *testing.T) {
+	t.Parallel()
+	keyOf := func(seed byte) *jose.JSONWebKey {
+		return &jose.JSONWebKey{KeyID: "1", Key: ed25519.NewKeyFromSeed(append(make([]byte, ed25519.SeedSize-1), seed))}
+	}
+	var current atomic.Pointer[jose.JSONWebKey]
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{current.Load().Public()}})
+	}))
+	defer server.Close()
+	env := Env{Logins: NewLogins(), Keys: new(jwks.Store), Background: func(func(context.Context)) bool { return false }}
+	spec := &state.RouteSpec{Auth: state.Auth{JWT: &state.JWTAuth{JWKSURL: server.URL}}}
+	operator := compileAuth(spec, nil, new(env))
+	env.NoKeyRedirects = true
+	source := compileAuth(spec, nil, new(env))
+	accepts := func(a Action, key *jose.JSONWebKey) bool {
+		signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: key}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		token, err := jwt.Signed(signer).Claims(jwt.Claims{Subject: "ann"}).Serialize()
+		if err != nil {
+			t.Fatal(err)
+		}
+		q := &Request{Parts: parts{"Authorization": "Bearer " + token}}
+		f := a.Do(q)
+		for f == Undecided {
+			f = q.Task(t.Context())(q)
+		}
+		return f == nil
+	}
+	for seed, a := range []Action{operator, source} {
+		if current.Store(keyOf(byte(seed))); !accepts(a, current.Load()) {
+			t.Fatalf("the token of key %d was rejected", seed)
+		}
+	}
+	if accepts(source, keyOf(0)) {
+		t.Error("the source's route accepts a token of the replaced key")
+	}
+}
+
 // A query is rejected if splitting it at semicolons yields a different token. Some backends split it that way, and
 // would read a token that was not verified.
 func TestTokens_semicolonInQuery(t *testing.T) {
