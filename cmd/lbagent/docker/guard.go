@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -48,6 +49,7 @@ func guard(labels map[string]string, s settings) api.GroupObjects {
 	route := api.RouteInput{Respond: &api.RespondInput{Status: http.StatusServiceUnavailable}}
 	route.Match.Path = strings.TrimSpace(labels["lbnode.route.match.path"])
 	route.Match.PathType = strings.TrimSpace(labels["lbnode.route.match.path_type"])
+	route.Redirect = guardRedirect(labels)
 	suffix := matchSuffix(route)
 	for _, host := range hosts {
 		// Among routes with the same match, the lowest ID wins. An underscore sorts after the hyphen in the IDs of other
@@ -56,6 +58,19 @@ func guard(labels map[string]string, s settings) api.GroupObjects {
 		b.declareRoute(route)
 	}
 	return b.objects
+}
+
+// guardRedirect returns a guard's redirect to HTTPS, or nil if the labels turn HTTPS off. The redirect keeps a frontend's
+// login from asking for a password over plain HTTP. Invalid labels are ignored, so that the cluster accepts the guard.
+func guardRedirect(labels map[string]string) *api.RedirectInput {
+	if https, err := strconv.ParseBool(strings.TrimSpace(labels[labelHTTPS])); err == nil && !https {
+		return nil
+	}
+	var r api.RedirectInput
+	if port, err := strconv.ParseUint(strings.TrimSpace(labels["lbnode.route.redirect.port"]), 10, 16); err == nil {
+		r.Port = int(port)
+	}
+	return redirectToHTTPS(r)
 }
 
 // mayRestrictAccess reports whether a label, which may be misspelled, could be meant to restrict access.

@@ -38,11 +38,12 @@ func (t *tracker) declaredRoutes() map[string]bool {
 // stageRoute declares the substitutes for a route whose container is starting. suffix is the suffix of the route's ID.
 func (b *builder) stageRoute(route api.RouteInput, suffix string) {
 	// A placeholder keeps broader routes from serving a protected path. Like a guard, the placeholder yields to another
-	// container's route with the same match, because its ID sorts later.
+	// container's route with the same match, because its ID sorts later. The redirect keeps a frontend's login from asking for
+	// a password over plain HTTP.
 	if route.Access != nil || route.Auth != nil {
 		b.declareRoute(api.RouteInput{
 			ID: makeID(b.source+"_starting-"+route.Match.Host, suffix), Match: route.Match, Listeners: route.Listeners,
-			Respond: &api.RespondInput{Status: http.StatusNotFound},
+			Redirect: route.Redirect, Respond: &api.RespondInput{Status: http.StatusNotFound},
 		})
 	}
 	if len(b.objects.Backends) == 0 {

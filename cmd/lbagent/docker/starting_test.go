@@ -1,9 +1,12 @@
 package docker
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/api"
 )
 
 func created(c container) container {
@@ -100,4 +103,29 @@ func TestAgent_routeWaitsOnlyUntilLimit(t *testing.T) {
 	l.put(at(newContainer("web", shopHost), "1"), "")
 	l.run()
 	l.await("/=shop.test", l.routes, equal)
+}
+
+// The operator's frontend may ask for a password before a route sends its fixed response, so every route must first move
+// the client to HTTPS.
+func TestSubstituteRoutes_redirectToHTTPS(t *testing.T) {
+	t.Parallel()
+	for label, want := range map[string]api.RedirectInput{
+		"lbnode.https=true":               {Status: 308, Scheme: "https"},
+		"lbnode.route.redirect.port=8443": {Status: 308, Scheme: "https", Port: 8443},
+		"lbnode.https=false":              {},
+	} {
+		c, s := created(newContainer("admin", shopHost, "lbnode.route.access.allow=10.0.0.0/8", label)), testSettings()
+		c.delaysRoutes = true
+		for name, routes := range map[string][]json.RawMessage{
+			"placeholder": translate([]container{c}, s)[s.groupName(c)].Objects.Routes,
+			"guard":       guard(c.Config.Labels, s).Routes,
+		} {
+			if len(routes) != 1 {
+				t.Fatalf("%s: the %s has the routes %s, want one", label, name, routes)
+			}
+			if r := decode[api.RouteInput](routes[0]); r.Respond == nil || valueOf(r.Redirect) != want {
+				t.Errorf("%s: the %s is %s, want a fixed response and the redirect %+v", label, name, routes[0], want)
+			}
+		}
+	}
 }

@@ -106,7 +106,7 @@ func (b *builder) build(c container) error {
 		add(b, &b.objects.Streams, "stream/"+stream.ID, stream)
 	}
 	route := valueOf(s.objects.Route)
-	forwards := route.Redirect == nil && route.Respond == nil
+	forwards := route.Respond == nil && !redirectsAway(valueOf(route.Redirect))
 	if !s.plainHTTP {
 		route.Redirect = redirectToHTTPS(valueOf(route.Redirect))
 	}
@@ -137,6 +137,10 @@ func (b *builder) addRoute(route api.RouteInput, host, pool string, delay bool) 
 func (b *builder) declareRoute(route api.RouteInput) {
 	add(b, &b.objects.Routes, routeRef+route.ID, route)
 }
+
+// redirectsAway reports whether a redirect changes more than the scheme and the port. Such a redirect responds to requests
+// without the help of a backend.
+func redirectsAway(r api.RedirectInput) bool { return r.Host != "" || r.Path != "" || r.Always }
 
 // redirectToHTTPS completes the redirect from a container's labels, which is usually empty. The redirect belongs to the
 // route, because a frontend for the host would replace the settings and the protection of the operator's wildcard frontend.
