@@ -356,6 +356,9 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 		return refuse("node %s did not complete the first step of the join handshake", req.ID)
 	}
 	n.log.Info("adding a node", "node", req.ID, "addr", req.Addr, "non_voter", req.NonVoter)
+	// Without this record, the node would count as the oldest version until its first poll, and newer commands would be
+	// rejected. The epoch is 0, so the node's own claim replaces the record.
+	n.book.merge(map[string]addressClaim{req.ID: {Addr: req.Addr, Proto: req.Proto[1]}})
 	if err := n.changeConfiguration(ctx, func(r *raft.Raft, limit time.Duration) raft.Future {
 		return r.AddNonvoter(raft.ServerID(req.ID), raft.ServerAddress(req.Addr), prev, limit)
 	}); err != nil {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -160,4 +161,30 @@ func TestJoin_oldForTheState(t *testing.T) {
 	c = c.again(func(cfg *Config) { cfg.Meta.Proto = [2]uint8{1, 2} })
 	c.waitJoined()
 	sameState(t, []*member{a, c})
+}
+
+// The leader knows a new member's protocol version from its join request, before the first poll.
+func TestJoin_recordsProtocol(t *testing.T) {
+	t.Parallel()
+	var leader atomic.Pointer[member]
+	known := make(chan bool, 1)
+	cfg := testConfig(t, "a")
+	cfg.Meta.Proto = [2]uint8{1, 2}
+	cfg.Added = func(context.Context, string) { known <- leader.Load().Understands(2) }
+	cfg.Timing.Poll = time.Hour
+	cfg.StateProtocol = func() uint8 { // imitate a poll round, which forgets non-members, at the start of each join request
+		if a := leader.Load(); a != nil {
+			a.pruneNonMembers(a.servers())
+		}
+		return 1
+	}
+	a := start(t, cfg)
+	a.waitJoined()
+	leader.Store(a)
+	cfg = testConfig(t, "b")
+	cfg.Join, cfg.Meta.Proto, cfg.NonVoter = []string{a.Advertise()}, [2]uint8{1, 2}, true
+	start(t, cfg).waitJoined()
+	if !<-known {
+		t.Error("the leader takes the new member for an older version")
+	}
 }
