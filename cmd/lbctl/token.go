@@ -181,10 +181,18 @@ func expiryText(t api.Token) string {
 	return t.ExpiresAt.Format(time.RFC3339)
 }
 
+// roleText returns a token's role for display. The stored role of a source's token does not apply.
+func roleText(t api.Token) string {
+	if t.Source != "" {
+		return "source"
+	}
+	return t.Role
+}
+
 func tokenColumns(*app) []column[api.Token] {
 	return []column[api.Token]{
 		{head: "ID", cell: func(t api.Token) string { return t.ID }},
-		{head: "ROLE", cell: func(t api.Token) string { return t.Role }},
+		{head: "ROLE", cell: roleText},
 		{head: "POOLS", cell: func(t api.Token) string { return firstOf(strings.Join(t.Pools, ","), sourceText(t.Source), "all") }},
 		{head: "EXPIRES", cell: expiryText},
 		{head: "DESCRIPTION", cell: func(t api.Token) string { return t.Description }},
@@ -195,7 +203,7 @@ func tokenColumns(*app) []column[api.Token] {
 func describeToken(a *app, t api.Token) {
 	printFacts(a.stdout, []fact{
 		{"Token", t.ID},
-		{"Role", t.Role},
+		{"Role", roleText(t)},
 		{"Changes", firstOf(strings.Join(t.Pools, ", "), sourceText(t.Source), "all pools")},
 		{"Expires", expiryText(t)},
 		{"Description", t.Description},

@@ -50,6 +50,9 @@ func TestToken(t *testing.T) {
 	if got := w.must("lbctl token create agent --source apps"); !strings.Contains(got.stderr, "token agent, for source apps;") {
 		t.Errorf("created %+v", got)
 	}
+	if got := w.must("lbctl token list"); !strings.Contains(got.stdout, "agent  source  ") {
+		t.Errorf("listed\n%s", got.stdout)
+	}
 	w.must("lbctl delete source apps")
 	if got := w.must("lbctl show tokens"); !strings.Contains(got.stdout, "ci    operator  api,web") {
 		t.Errorf("show tokens:\n%s", got.stdout)
