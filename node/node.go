@@ -130,6 +130,7 @@ type Node struct {
 	successor    chan *handover.Successor // receives the new process during an upgrade
 	upgrading    atomic.Bool              // a new process is starting or has started
 	vipsReleased atomic.Bool              // the node has given up its virtual IPs for an upgrade
+	vipsLeaving  atomic.Bool              // the node is moving its virtual IPs away for an upgrade or a shutdown
 
 	fatal    chan error // holds the first fatal error
 	cleanup  stack      // closes resources that only one process can hold, such as the data directory

@@ -149,6 +149,7 @@ func (n *Node) drain() {
 	if err := n.engine.Shutdown(ctx); err != nil {
 		n.log.Warn("the drain timeout expired; aborted the remaining requests", "error", err)
 	}
+	n.awaitMovedUDP(ctx)
 	n.stopUDP()
 	n.finishBBB(ctx)
 	n.awaitPredecessor(ctx)
@@ -177,6 +178,7 @@ func (n *Node) closeAPI() {
 const vipGrace = 2 * time.Second
 
 func (n *Node) leaveVIPs() {
+	n.vipsLeaving.Store(true)
 	ctx, cancel := context.WithTimeout(context.Background(), vipGrace)
 	defer cancel()
 	n.vips.Leave(ctx)

@@ -59,10 +59,11 @@ func (n *Node) buildVIPs() error {
 			return ok, strings.Join(why, "; ")
 		},
 		Unreachable: n.reach.Problem, Serves: n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout, Drain: n.drainVIP,
-		QUICPrefix: quic.IDPrefix, UDPConnections: func(address netip.Addr) int { return n.engine.HTTP3Conns(address) },
+		QUICPrefix: quic.IDPrefix, UDPConnections: n.udpConnections, Sessions: vipSessions{n},
 		Remembered: n.local.LongestLease,
 		Remember:   func(d time.Duration) error { return n.setLocal(func(m *localState) { m.LongestLease = d }) },
 	})
+	n.cluster.Handle(flowsMethod, n.listFlows)
 	n.cluster.Handle(beatMethod, func(_ context.Context, p transport.Peer, beat []byte) ([]byte, error) {
 		return n.vips.Answer(p.NodeID, beat)
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -196,24 +197,24 @@ func (k *Keeper) drive(ctx context.Context, work *sync.WaitGroup, v *state.View,
 	}
 	switch {
 	case h.wanted && (c != nil && c.why != "" || h.yields) && (h.open || !h.lease.released): // this node can no longer hold the address
-		k.closeGate(work, address, h, now)
+		k.closeGate(ctx, work, address, h, now)
 	case h.wanted && until > now:
-		k.renew(work, vip, address, h, until)
+		k.renew(ctx, work, vip, address, h, until)
 	case h.wanted: // no valid lease; the kernel stops using the address on its own
 		h.open = h.open && h.until > now
 	case h.open && vip != nil && vip.Last == k.cfg.Node && vip.IP() == address && k.gate.Exact():
 		k.beginLinger(work, address, h, now)
 	case h.open || h.linger == 0:
-		k.closeGate(work, address, h, now)
+		k.closeGate(ctx, work, address, h, now)
 	case !h.lingers(now):
-		k.closeGate(work, address, h, now)
+		k.closeGate(ctx, work, address, h, now)
 	case now-h.counted > 500*time.Millisecond:
 		k.countConnections(work, address, h, now)
 	}
 }
 
 // renew permits the use of the address until the lease ends, and announces the address when due.
-func (k *Keeper) renew(work *sync.WaitGroup, vip *state.VIP, address netip.Addr, h *hold, until time.Duration) {
+func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP, address netip.Addr, h *hold, until time.Duration) {
 	now := k.cfg.Now()
 	forwardUntil, mac := k.previousHolder(vip, now)
 	due := h.open && now >= h.announce
@@ -227,12 +228,22 @@ func (k *Keeper) renew(work *sync.WaitGroup, vip *state.VIP, address netip.Addr,
 	}
 	const margin = 300 * time.Millisecond // stop accepting TCP connections early, so fewer hang if this process freezes
 	p := gate.Permit{AnswerUntil: until, UseUntil: until, AcceptUntil: until - margin, ForwardUntil: forwardUntil, MAC: mac}
+	takesOver, sessionsOn := begins && !h.hadLease && forwardUntil > 0, ""
 	if forwardUntil > 0 {
 		p.QUICPrefix = k.cfg.QUICPrefix(vip.Last)
+		if slices.Contains(k.table.Nodes[vip.Last].Beat.UDP, vip.ID) {
+			sessionsOn = vip.Last
+		}
 	}
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
+		if takesOver {
+			k.forwardSessions(ctx, g, address, sessionsOn)
+		}
 		err := g.Set(address, link, p)
 		announced := due && err == nil && g.Announce(address, link) == nil // Announce fails if the lease has just expired
+		if forwardUntil == 0 {
+			k.forwardSessions(ctx, g, address, "")
+		}
 		return func() {
 			if err != nil {
 				k.failed(vip.ID, address, h, err)
@@ -315,10 +326,11 @@ func (k *Keeper) countConnections(work *sync.WaitGroup, address netip.Addr, h *h
 }
 
 // closeGate removes the address from this host and then releases its lease.
-func (k *Keeper) closeGate(work *sync.WaitGroup, address netip.Addr, h *hold, _ time.Duration) {
+func (k *Keeper) closeGate(ctx context.Context, work *sync.WaitGroup, address netip.Addr, h *hold, _ time.Duration) {
 	epoch := h.lease.epoch
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		err := g.Set(address, link, gate.Permit{})
+		k.forwardSessions(ctx, g, address, "")
 		return func() {
 			if err != nil {
 				k.cfg.Log.Error("failed to remove a virtual address; the packet filter drops its traffic", "address", address.String(), "error", err)
@@ -327,6 +339,7 @@ func (k *Keeper) closeGate(work *sync.WaitGroup, address netip.Addr, h *hold, _ 
 			k.release(address, h, epoch)
 			if !h.wanted {
 				delete(k.holds, address)
+				work.Go(func() { k.cfg.Sessions.End(address) })
 			}
 		}
 	})

@@ -29,6 +29,7 @@ type Peers interface {
 type Gate interface {
 	Find(address netip.Addr, name string) (gate.Link, error)
 	Set(address netip.Addr, link gate.Link, p gate.Permit) error
+	SetFlows(address netip.Addr, flows []gate.Flow) error
 	Announce(address netip.Addr, link gate.Link) error
 	Taken(ctx context.Context, address netip.Addr, link gate.Link) (net.HardwareAddr, error)
 	Ping(ctx context.Context, link gate.Link, neighbor netip.Addr) (bool, error)
@@ -69,6 +70,7 @@ type Config struct {
 	QUICPrefix func(node string) [4]byte
 	// UDPConnections returns the number of connections to an address that use UDP, and that the Gate therefore cannot count.
 	UDPConnections func(netip.Addr) int
+	Sessions       Sessions
 	Now            func() time.Duration
 	Log            *slog.Logger
 
@@ -393,6 +395,9 @@ func (k *Keeper) buildBeat(now time.Duration) Beat {
 		}
 		if h.open || h.lingers(now) {
 			b.Holds[h.vip] = h.link.MAC.String()
+			if k.cfg.Sessions.Exist(address) {
+				b.UDP = append(b.UDP, h.vip)
+			}
 		}
 		if h.lingers(now) {
 			b.Lingers[h.vip] = h.connections

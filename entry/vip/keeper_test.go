@@ -43,6 +43,11 @@ type lab struct {
 	fails      map[string]error                                         // error that each node's gate returns
 	stuck      map[string]time.Duration                                 // how long each node's gate calls block
 	hears      map[string]func(netip.Addr, gate.Link, net.HardwareAddr) // each node's conflict callback
+
+	sessions   map[string][]gate.Flow // each node's own UDP sessions
+	flows      map[string][]gate.Flow // the UDP flows that each node forwards
+	fetches    int
+	fetchHangs bool
 }
 
 var web = netip.MustParseAddr("10.0.0.100")
@@ -52,7 +57,7 @@ func newLab(t *testing.T) *lab { return newLabOf(t, 3) }
 func newLabOf(t *testing.T, members int) *lab {
 	l := &lab{
 		t: t, began: time.Now(), view: state.NewView(), keepers: map[string]*Keeper{}, cut: map[string]bool{}, drains: map[string]bool{}, permits: map[string]gate.Permit{},
-		placed: map[string]gate.Presence{}, macs: map[string]byte{},
+		placed: map[string]gate.Presence{}, macs: map[string]byte{}, sessions: map[string][]gate.Flow{}, flows: map[string][]gate.Flow{},
 		noBackends: map[string]bool{}, deadPort: map[string]bool{}, fails: map[string]error{}, stuck: map[string]time.Duration{}, hears: map[string]func(netip.Addr, gate.Link, net.HardwareAddr){},
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -63,7 +68,7 @@ func newLabOf(t *testing.T, members int) *lab {
 		n := labNode{l, id}
 		l.keepers[id] = New(Config{
 			Node: id, Peers: n, Store: l, Now: l.now, Log: slog.New(slog.DiscardHandler), Linger: 10 * time.Second, Drain: func(netip.Addr, bool) {},
-			QUICPrefix: func(string) [4]byte { return [4]byte{} }, UDPConnections: func(netip.Addr) int { return 0 },
+			QUICPrefix: func(string) [4]byte { return [4]byte{} }, UDPConnections: func(netip.Addr) int { return 0 }, Sessions: n,
 			Open: func(conflict func(netip.Addr, gate.Link, net.HardwareAddr)) (Gate, error) {
 				l.mu.Lock()
 				defer l.mu.Unlock()

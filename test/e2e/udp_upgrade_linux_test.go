@@ -22,6 +22,11 @@ func serveSource(t *testing.T, id string) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveSourceOn(t, id, conn)
+}
+
+// serveSourceOn is like serveSource, but takes ownership of an existing socket.
+func serveSourceOn(t *testing.T, id string, conn net.PacketConn) (addr string) {
 	t.Cleanup(func() { conn.Close() })
 	go func() {
 		for buf := make([]byte, 100); ; {

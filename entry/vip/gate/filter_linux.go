@@ -27,6 +27,7 @@ const (
 type filter struct {
 	deadlines *ebpf.Map
 	ports     portSet
+	flows     flowSet
 	in, out   *ebpf.Program
 }
 
@@ -48,6 +49,9 @@ func loadFilter(ports []uint16) (_ *filter, err error) {
 	if err := f.ports.set(ports); err != nil {
 		return nil, err
 	}
+	if err := f.flows.open(); err != nil {
+		return nil, err
+	}
 	if f.in, err = f.load(ingress); err != nil {
 		return nil, err
 	}
@@ -58,7 +62,7 @@ func loadFilter(ports []uint16) (_ *filter, err error) {
 }
 
 func (f *filter) load(d direction) (*ebpf.Program, error) {
-	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: d.name, Type: ebpf.SchedCLS, Instructions: instructions(f.deadlines, f.ports.array, d), License: "Apache-2.0"})
+	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: d.name, Type: ebpf.SchedCLS, Instructions: instructions(f.deadlines, f.ports.array, f.flows.hash, d), License: "Apache-2.0"})
 	if err != nil {
 		return nil, fmt.Errorf("gate: load eBPF program %s: %w", d.name, err)
 	}
@@ -69,6 +73,7 @@ func (f *filter) close() {
 	if f != nil {
 		f.deadlines.Close()
 		f.ports.close()
+		f.flows.close()
 		f.in.Close()
 		f.out.Close()
 	}

@@ -46,6 +46,15 @@ type Permit struct {
 	QUICPrefix [4]byte
 }
 
+// Flow identifies the UDP datagrams that a client sends to one port of an address.
+type Flow struct {
+	Client netip.AddrPort
+	Port   uint16
+}
+
+// MaxFlows is the number of UDP flows that a Gate can forward, for all addresses together.
+const MaxFlows = 1 << 16
+
 // Presence is the state of an anycast address on this host.
 type Presence int
 

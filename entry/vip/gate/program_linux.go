@@ -17,6 +17,7 @@ import (
 //	incoming TCP SYN                                dropped after entry.AcceptUntil, or if nothing listens; the client
 //	                                                then retries after a second instead of getting a reset
 //	incoming TCP for an unknown connection          forwarded to entry.MAC until entry.ForwardUntil
+//	incoming UDP of a flow from Gate.SetFlows       forwarded in the same way
 //	incoming QUIC with entry.QUICPrefix             forwarded in the same way
 //
 // The two TCP rules apply only to Config.Ports.
@@ -86,7 +87,7 @@ const (
 	stackKey   = -16 // the address, as a map key
 	stackByte  = -24 // scratch space for the last value read
 	stackMAC   = -32
-	stackTuple = -72 // addresses and ports for the socket lookup
+	stackTuple = -72 // addresses and ports for the socket or flow lookup
 	stackNow   = -80
 )
 
@@ -167,11 +168,12 @@ func network16(v uint16) int32 {
 }
 
 // instructions returns the filter program for one direction.
-func instructions(deadlines, ports *ebpf.Map, d direction) asm.Instructions {
+func instructions(deadlines, ports, flows *ebpf.Map, d direction) asm.Instructions {
 	p := &program{}
 	p.findAddress(d)
 	if d == ingress {
 		p.checkDeadlines(deadlines, "drop")
+		p.classifyUDP(flows)
 		p.classifyQUIC()
 		p.classifyTCP(ports)
 		p.forward()

@@ -1,9 +1,6 @@
 package gate
 
-import (
-	"github.com/cilium/ebpf/asm"
-	"golang.org/x/sys/unix"
-)
+import "github.com/cilium/ebpf/asm"
 
 // Offsets in a UDP datagram that carries a QUIC packet (RFC 8999 §5).
 const (
@@ -15,20 +12,8 @@ const (
 
 // classifyQUIC emits code that jumps to the "forward" label if the packet is a QUIC packet for a connection of the previous
 // holder. QUIC connections have no sockets of their own, so the code compares the start of the destination connection ID
-// with entry.QUICPrefix. Other packets continue at the "tcp" label.
+// with entry.QUICPrefix. The code must follow that of classifyUDP.
 func (p *program) classifyQUIC() {
-	p.after(entryForward, "tcp")
-	p.do(asm.JEq.Imm(kind, kindIP6, "udp6"))
-	p.readByte(ip4Protocol, "next")
-	p.do(asm.JNE.Imm(asm.R1, unix.IPPROTO_UDP, "tcp"))
-	p.findIP4Payload()
-	p.do(asm.Ja.Label("udp"))
-
-	p.at("udp6")
-	p.readByte(ip6Next, "next")
-	p.do(asm.JNE.Imm(asm.R1, unix.IPPROTO_UDP, "tcp"), asm.Mov.Imm(start, ip6End))
-
-	p.at("udp")
 	p.do(asm.Add.Imm(start, udpPayload))
 	p.read(start, stackByte, 1, "next")
 	p.do(

@@ -1,0 +1,93 @@
+package vip
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/test/bubble"
+)
+
+func (n labNode) Exist(netip.Addr) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.sessions[n.id]) > 0
+}
+
+func (n labNode) End(netip.Addr) { n.mu.Lock(); defer n.mu.Unlock(); delete(n.sessions, n.id) }
+
+func (n labNode) Fetch(ctx context.Context, node string, _ netip.Addr) ([]gate.Flow, error) {
+	n.mu.Lock()
+	n.fetches++
+	flows, hangs := n.sessions[node], n.fetchHangs
+	n.mu.Unlock()
+	if hangs {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return flows, nil
+}
+
+func (n labNode) SetFlows(_ netip.Addr, flows []gate.Flow) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.flows[n.id] = flows
+	return nil
+}
+
+func TestKeeper_udpSessions(t *testing.T) {
+	t.Parallel()
+	one := []gate.Flow{{Client: netip.MustParseAddrPort("10.0.0.50:4000"), Port: 7777}}
+	for _, tt := range []struct {
+		name                string
+		sessions, forwarded []gate.Flow
+		fails, hangs        bool
+		fetches             int
+		within              time.Duration // in fake time
+	}{
+		{name: "planned", sessions: one, forwarded: one, fetches: 1, within: 300 * time.Millisecond},
+		{name: "no sessions", hangs: true, within: 300 * time.Millisecond},
+		{name: "slow previous holder", sessions: one, hangs: true, fetches: 1, within: 300*time.Millisecond + fetchTimeout},
+		{name: "failover", sessions: one, fails: true, hangs: true, within: time.Second},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				l := newLab(t)
+				locked := func(f func()) { l.mu.Lock(); defer l.mu.Unlock(); f() }
+				time.Sleep(2 * time.Second)
+				l.add()
+				first, _ := l.moved("")
+				if tt.fails && first == "n1" { // n1 is the leader, so it must stay reachable
+					locked(func() { l.drains[first] = true })
+					first, _ = l.moved(first)
+					locked(func() { clear(l.drains) })
+				}
+				locked(func() { l.sessions[first], l.fetchHangs = tt.sessions, tt.hangs })
+				time.Sleep(time.Second)
+				locked(func() { l.drains[first], l.cut[first] = !tt.fails, tt.fails })
+				next, took := l.moved(first)
+				if took > tt.within {
+					t.Errorf("the move took %s, want at most %s", took, tt.within)
+				}
+				time.Sleep(5 * time.Second)
+				locked(func() {
+					if l.fetches != tt.fetches || !slices.Equal(l.flows[next], tt.forwarded) {
+						t.Errorf("%s forwards %v after %d requests, want %v after %d", next, l.flows[next], l.fetches, tt.forwarded, tt.fetches)
+					}
+					if !tt.fails && !slices.Equal(l.sessions[first], tt.sessions) {
+						t.Errorf("%s ended its sessions before the drain timeout", first)
+					}
+				})
+				time.Sleep(6 * time.Second)
+				locked(func() {
+					if len(l.flows[next])+len(l.sessions[first]) > 0 {
+						t.Errorf("after the drain timeout, %s forwards %v and %s has %v", next, l.flows[next], first, l.sessions[first])
+					}
+				})
+			})
+		})
+	}
+}

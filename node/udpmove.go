@@ -1,0 +1,90 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/lbnode/lbnode/cluster/transport"
+	"github.com/lbnode/lbnode/entry/vip/gate"
+)
+
+// flowsMethod is the node-to-node RPC method that lists the UDP sessions on a virtual IP. The request is the address as
+// text. The response has flowSize bytes for each session: the client's address in IPv6 form, the client's port and the
+// local port, in network byte order.
+const (
+	flowsMethod = "vip.flows"
+	flowSize    = 20
+)
+
+// udpIdleAfter is the time without datagrams after which a UDP session no longer delays an upgrade or a shutdown.
+const udpIdleAfter = 10 * time.Second
+
+// vipSessions implements [vip.Sessions].
+type vipSessions struct{ n *Node }
+
+func (s vipSessions) Exist(address netip.Addr) bool { return s.n.udp.Count(address) > 0 }
+
+func (s vipSessions) End(address netip.Addr) { s.n.udp.EndAddress(address) }
+
+func (s vipSessions) Fetch(ctx context.Context, node string, address netip.Addr) ([]gate.Flow, error) {
+	list, err := s.n.cluster.Call(ctx, node, flowsMethod, []byte(address.String()))
+	if err != nil {
+		return nil, err
+	}
+	if len(list)%flowSize != 0 {
+		return nil, fmt.Errorf("the list of sessions has %d bytes, which is not a multiple of %d", len(list), flowSize)
+	}
+	flows := make([]gate.Flow, 0, len(list)/flowSize)
+	for b := range slices.Chunk(list, flowSize) {
+		client := netip.AddrPortFrom(netip.AddrFrom16([16]byte(b)).Unmap(), binary.BigEndian.Uint16(b[16:]))
+		flows = append(flows, gate.Flow{Client: client, Port: binary.BigEndian.Uint16(b[18:])})
+	}
+	return flows, nil
+}
+
+// listFlows handles flowsMethod.
+func (n *Node) listFlows(_ context.Context, _ transport.Peer, request []byte) ([]byte, error) {
+	address, err := netip.ParseAddr(string(request))
+	if err != nil {
+		return nil, err
+	}
+	sessions := n.udp.Sessions(address)
+	var list []byte
+	for _, s := range sessions[:min(len(sessions), gate.MaxFlows)] {
+		ip := s.Client.Addr().As16()
+		list = append(list, ip[:]...)
+		list = binary.BigEndian.AppendUint16(list, s.Client.Port())
+		list = binary.BigEndian.AppendUint16(list, s.Port)
+	}
+	return list, nil
+}
+
+// udpConnections returns the number of HTTP/3 connections and UDP sessions for which this node keeps serving a virtual
+// IP that has moved. During an upgrade or a shutdown, idle sessions are not counted.
+func (n *Node) udpConnections(address netip.Addr) int {
+	count := n.engine.HTTP3Conns(address)
+	if !n.vipsLeaving.Load() {
+		return count + n.udp.Count(address)
+	}
+	for _, s := range n.udp.Sessions(address) {
+		if s.Idle < udpIdleAfter {
+			count++
+		}
+	}
+	return count
+}
+
+// awaitMovedUDP keeps a stopping node serving the UDP sessions of virtual IPs that have moved, until the sessions are
+// idle or ctx is done.
+func (n *Node) awaitMovedUDP(ctx context.Context) {
+	for v := range n.fsm.View().VIPs() {
+		if v.Last == n.ID() && n.udp.Count(v.IP()) > 0 {
+			n.vips.Finish(ctx)
+			return
+		}
+	}
+}

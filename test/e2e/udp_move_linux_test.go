@@ -1,0 +1,163 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// udpMoveBed is a cluster with a UDP stream on the virtual IP "web". Its backends respond with their ID and the source
+// address that they see.
+type udpMoveBed struct {
+	*cluster
+	lan *lan
+}
+
+func newUDPMoveBed(t *testing.T, drainTimeout string) udpMoveBed {
+	l := newLAN(t, 3)
+	key := keyFile(t)
+	c := &cluster{t: t}
+	for i := range 3 {
+		n := l.node(i, "--cluster-key-file", key, "--access-log", "stdout", "--drain-timeout", drainTimeout)
+		n.proxy = "0.0.0.0:8080"
+		if i > 0 {
+			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
+		}
+		c.nodes = append(c.nodes, n)
+		n.start()
+	}
+	c.formed(c.nodes...)
+	first := c.nodes[0]
+	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
+	c.needsPrivileges()
+	first.must(2, http.MethodPut, "/pools/game", `{"id":"game","health":{"type":"none"}}`)
+	for _, id := range []string{"a", "b"} {
+		var conn net.PacketConn
+		if err := inNetns(l.sw(), func() (err error) { conn, err = net.ListenPacket("udp", "10.199.2.254:0"); return err }); err != nil {
+			t.Fatal(err)
+		}
+		first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: id, Address: serveSourceOn(t, id, conn), Pool: "game"})
+	}
+	first.must(2, http.MethodPost, "/streams", `{"id":"game","protocol":"udp","port":7777,"backend_pool":"game","timeouts":{"idle":"10m"}}`)
+	for _, n := range c.nodes {
+		eventually(t, formTime, n.name+" listens", func() error {
+			out, err := exec.CommandContext(t.Context(), "ip", "netns", "exec", n.netns, "cat", "/proc/net/udp", "/proc/net/udp6").Output()
+			if !strings.Contains(string(out), fmt.Sprintf(":%04X ", 7777)) {
+				return errors.Join(err, errors.New("the port is not open"))
+			}
+			return nil
+		})
+	}
+	return udpMoveBed{c, l}
+}
+
+// udpSession is a client of a udpMoveBed. Its socket is connected, so it receives only responses from the virtual IP.
+type udpSession struct {
+	t      *testing.T
+	conn   net.Conn
+	source string // the backend's first response
+}
+
+// connect starts a session, and checks that the given node serves it.
+func (b udpMoveBed) connect(via *node) (s udpSession) {
+	b.t.Helper()
+	eventually(b.t, formTime, via.name+" serves a new session", func() error {
+		conn, err := dialFrom(b.lan.sw())(b.t.Context(), "udp", virtualAddr+":7777")
+		if err != nil {
+			return err
+		}
+		b.t.Cleanup(func() { conn.Close() })
+		s = udpSession{t: b.t, conn: conn}
+		if s.source, err = askSource(conn); err == nil && !strings.Contains(s.source, " 10.199.2."+via.name[1:]+":") {
+			err = fmt.Errorf("backend and source address = %q", s.source)
+		}
+		return err
+	})
+	return s
+}
+
+// wantKept checks that the session still has its backend and source address.
+func (s udpSession) wantKept() {
+	s.t.Helper()
+	if got, err := askSource(s.conn); err != nil || got != s.source {
+		s.t.Fatalf("backend and source address = %q, %v; want %q", got, err, s.source)
+	}
+}
+
+// A UDP session stays on the previous holder of a virtual IP, while the new holder serves new clients.
+func TestUDP_plannedMove(t *testing.T) {
+	for name, move := range map[string]func(b udpMoveBed, holder *node){
+		"move": func(b udpMoveBed, holder *node) { holder.moveVIP(b.except(holder)[0]) },
+		"upgrade": func(_ udpMoveBed, holder *node) {
+			holder.must(http.StatusAccepted, http.MethodPost, "/nodes/"+holder.name+"/upgrade", nil)
+		},
+		"stop": func(_ udpMoveBed, holder *node) { holder.signal(syscall.SIGTERM) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newUDPMoveBed(t, "2m")
+			holder := b.holding("")
+			old := b.connect(holder)
+			move(b, holder)
+			next := b.holding(holder.name)
+			fresh := b.connect(next)
+			old.wantKept()
+			eventually(t, formTime, "the previous holder reports its session", func() error {
+				old.wantKept()
+				var v api.VIP
+				next.read("/vips/web", &v)
+				if !slices.ContainsFunc(v.NodeStates, func(s api.VIPNode) bool { return s.Node == holder.name && s.Connections > 0 }) {
+					return fmt.Errorf("the virtual IP is %+v", v)
+				}
+				return nil
+			})
+			old.wantKept()
+			fresh.wantKept()
+			if name != "upgrade" {
+				return
+			}
+			// The session is now idle, so the upgrade continues long before the drain timeout.
+			holder.logged(time.Minute, "the new process has taken over")
+			pid, err := strconv.Atoi(successorPID.FindStringSubmatch(holder.log())[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			holder.adopt(pid)
+			holder.logged(formTime, `"reason":"address_moved"`)
+			fresh.wantKept()
+		})
+	}
+}
+
+// At the drain timeout, the previous holder ends its UDP session, which then restarts on the new holder.
+func TestUDP_plannedMoveEnds(t *testing.T) {
+	b := newUDPMoveBed(t, "3s")
+	holder := b.holding("")
+	old := b.connect(holder)
+	holder.moveVIP(b.except(holder)[0])
+	holder.logged(formTime, `"reason":"address_moved"`)
+	eventually(t, formTime, "the session restarts on the new holder", func() error {
+		// Datagrams are lost until the new holder stops forwarding them, so do not wait long for each response.
+		if err := old.conn.SetDeadline(time.Now().Add(200 * time.Millisecond)); err != nil {
+			return err
+		}
+		if _, err := old.conn.Write([]byte("?")); err != nil {
+			return err
+		}
+		buf := make([]byte, 100)
+		n, err := old.conn.Read(buf)
+		if err == nil && string(buf[:n]) == old.source {
+			t.Fatal("the session has not ended")
+		}
+		return err
+	})
+}
