@@ -10,6 +10,7 @@ import (
 
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/state"
 )
 
 // flowsMethod is the node-to-node RPC method that lists the UDP sessions on a virtual IP. The request is the address as
@@ -26,11 +27,12 @@ const udpIdleAfter = 10 * time.Second
 // vipSessions implements [vip.Sessions].
 type vipSessions struct{ n *Node }
 
-func (s vipSessions) Exist(address netip.Addr) bool { return s.n.udp.Count(address) > 0 }
-
 func (s vipSessions) End(address netip.Addr) { s.n.udp.EndAddress(address) }
 
 func (s vipSessions) Fetch(ctx context.Context, node string, address netip.Addr) ([]gate.Flow, error) {
+	if !hasLastingSessions(s.n.fsm.View()) { // this also covers older nodes, which support no streams
+		return nil, nil
+	}
 	list, err := s.n.cluster.Call(ctx, node, flowsMethod, []byte(address.String()))
 	if err != nil {
 		return nil, err
@@ -44,6 +46,16 @@ func (s vipSessions) Fetch(ctx context.Context, node string, address netip.Addr)
 		flows = append(flows, gate.Flow{Client: client, Port: binary.BigEndian.Uint16(b[18:])})
 	}
 	return flows, nil
+}
+
+// hasLastingSessions reports whether any stream has UDP sessions that stay on the previous holder after a planned move.
+func hasLastingSessions(v *state.View) bool {
+	for s := range v.Streams() {
+		if s.Protocol == state.StreamUDP && s.Responses == state.AnyResponses {
+			return true
+		}
+	}
+	return false
 }
 
 // listFlows handles flowsMethod.

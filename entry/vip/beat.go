@@ -30,7 +30,6 @@ type Beat struct {
 	Holds   map[string]string `json:"holds,omitempty"`   // MAC address (interface name for anycast) of each virtual IP in use
 	Lingers map[string]int    `json:"lingers,omitempty"` // open connection count for each virtual IP that moved to another node
 	Kept    []string          `json:"kept,omitempty"`    // virtual IPs that the node holds without a quorum
-	UDP     []string          `json:"udp,omitempty"`     // virtual IPs on which the node has UDP sessions; see Sessions
 
 	Slow bool `json:"slow,omitempty"` // the next heartbeat is sent after slowInterval
 }

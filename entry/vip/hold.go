@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -228,16 +227,13 @@ func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 	}
 	const margin = 300 * time.Millisecond // stop accepting TCP connections early, so fewer hang if this process freezes
 	p := gate.Permit{AnswerUntil: until, UseUntil: until, AcceptUntil: until - margin, ForwardUntil: forwardUntil, MAC: mac}
-	takesOver, sessionsOn := begins && !h.hadLease && forwardUntil > 0, ""
+	takesOver := begins && !h.hadLease && forwardUntil > 0
 	if forwardUntil > 0 {
 		p.QUICPrefix = k.cfg.QUICPrefix(vip.Last)
-		if slices.Contains(k.table.Nodes[vip.Last].Beat.UDP, vip.ID) {
-			sessionsOn = vip.Last
-		}
 	}
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		if takesOver {
-			k.forwardSessions(ctx, g, address, sessionsOn)
+			k.forwardSessions(ctx, g, address, vip.Last)
 		}
 		err := g.Set(address, link, p)
 		announced := due && err == nil && g.Announce(address, link) == nil // Announce fails if the lease has just expired

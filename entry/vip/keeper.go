@@ -395,9 +395,6 @@ func (k *Keeper) buildBeat(now time.Duration) Beat {
 		}
 		if h.open || h.lingers(now) {
 			b.Holds[h.vip] = h.link.MAC.String()
-			if k.cfg.Sessions.Exist(address) {
-				b.UDP = append(b.UDP, h.vip)
-			}
 		}
 		if h.lingers(now) {
 			b.Lingers[h.vip] = h.connections

@@ -11,8 +11,6 @@ import (
 // Sessions provides access to the UDP sessions that stay on the previous holder after a planned move. Its methods must
 // be safe for concurrent use.
 type Sessions interface {
-	// Exist reports whether this node has sessions on an address. It must not block.
-	Exist(address netip.Addr) bool
 	// Fetch returns the flows of another node's sessions on an address.
 	Fetch(ctx context.Context, node string, address netip.Addr) ([]gate.Flow, error)
 	// End ends this node's sessions on an address.

@@ -11,12 +11,6 @@ import (
 	"github.com/lbnode/lbnode/test/bubble"
 )
 
-func (n labNode) Exist(netip.Addr) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.sessions[n.id]) > 0
-}
-
 func (n labNode) End(netip.Addr) { n.mu.Lock(); defer n.mu.Unlock(); delete(n.sessions, n.id) }
 
 func (n labNode) Fetch(ctx context.Context, node string, _ netip.Addr) ([]gate.Flow, error) {
@@ -49,7 +43,7 @@ func TestKeeper_udpSessions(t *testing.T) {
 		within              time.Duration // in fake time
 	}{
 		{name: "planned", sessions: one, forwarded: one, fetches: 1, within: 300 * time.Millisecond},
-		{name: "no sessions", hangs: true, within: 300 * time.Millisecond},
+		{name: "no sessions", fetches: 1, within: 300 * time.Millisecond},
 		{name: "slow previous holder", sessions: one, hangs: true, fetches: 1, within: 300*time.Millisecond + fetchTimeout},
 		{name: "failover", sessions: one, fails: true, hangs: true, within: time.Second},
 	} {
@@ -66,6 +60,7 @@ func TestKeeper_udpSessions(t *testing.T) {
 					locked(func() { clear(l.drains) })
 				}
 				locked(func() { l.sessions[first], l.fetchHangs = tt.sessions, tt.hangs })
+				locked(func() { l.fetches = 0 })
 				time.Sleep(time.Second)
 				locked(func() { l.drains[first], l.cut[first] = !tt.fails, tt.fails })
 				next, took := l.moved(first)
