@@ -2,8 +2,8 @@ package state
 
 import "slices"
 
-// narrowedListeners returns the listeners that exceed the limits s, keyed by id, with their hosts reduced to those that s
-// allows. It omits a listener that would have no hosts left, because an empty list matches every host.
+// narrowedListeners returns the listeners that exceed the limits in s, keyed by ID. Each listener keeps only the allowed
+// hosts. The result omits a listener that would have no hosts left, because an empty list matches every host.
 //
 // A writer may copy the source's hosts into a listener. If such a listener blocked narrower limits, the operator could
 // never remove a host from the source.

@@ -28,8 +28,8 @@ type Group struct {
 
 	// restrictive reports whether the group may deny requests that its previous form allowed.
 	restrictive bool
-	// For the group of an Ingress host, ingresses lists the host's Ingresses, and guards holds the routes of those that
-	// have access rules, keyed by ID.
+	// For the group of an Ingress host, ingresses lists the host's Ingresses, and guards holds the routes of the
+	// Ingresses with access rules, keyed by ID.
 	ingresses []Ref
 	guards    map[string]api.RouteInput
 	// hostLength is the length of an Ingress host's name, without a leading asterisk.
