@@ -43,7 +43,11 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	t := table{head: []string{"clients, sent to", "measure"}}
+	idle, err := l.idleRow(ctx, all)
+	if err != nil {
+		return "", err
+	}
+	t := table{head: []string{"clients, sent to", "measure"}, rows: [][]string{idle}}
 	for _, q := range all {
 		t.head = append(t.head, q.name)
 		// Warm up until connection pools, heaps and histories stop growing.
@@ -67,7 +71,7 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 			append([]string{"", "p50 ms"}, ratios(turns, func(w writeResult) float64 { return w.p50 })...),
 			append([]string{"", "CPU µs"}, ratios(turns, func(w writeResult) float64 { return w.cpu })...))
 	}
-	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s, with the median ratio to the first column in parentheses. CPU is the total of all three nodes per write.\n\n%s",
+	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s, with the median ratio to the first column in parentheses. CPU is the total of all three nodes, per write or per idle second.\n\n%s",
 		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t), nil
 }
 

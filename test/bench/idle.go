@@ -81,10 +81,8 @@ func (l *lab) measureIdleOf(ctx context.Context, p installedPeer, kind string, c
 	w.Conns = conns / openers
 	var after int64
 	outcomes, err := l.holdOpen(ctx, append(loadArgs(w, r.site, 0, 0), "-i"), func(ctx context.Context) (err error) {
-		select { // give the proxy time to garbage-collect its handshake buffers
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(idleWait(p)):
+		if err := sleep(ctx, idleWait(p)); err != nil { // give the proxy time to garbage-collect its handshake buffers
+			return err
 		}
 		after, err = r.proc.memory(pids)
 		return err

@@ -59,10 +59,8 @@ func (l *lab) measureIdleH2Of(ctx context.Context, p installedPeer, conns int) (
 	if err != nil {
 		return idleSample{}, err
 	}
-	select {
-	case <-ctx.Done():
-		return idleSample{}, context.Cause(ctx)
-	case <-time.After(idleWait(p)):
+	if err := sleep(ctx, idleWait(p)); err != nil {
+		return idleSample{}, err
 	}
 	after, err := r.proc.memory(pids)
 	return idleSample{PerConn: float64(after-before) / float64(conns), Total: after}, err

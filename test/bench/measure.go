@@ -283,36 +283,3 @@ func (l *lab) measure(ctx context.Context, r *running, w workload, round int, wa
 	n := float64(o.N) / float64(max(w.Per, 1))
 	return sample{outcome: o, CPU: float64((after - before).Microseconds()) / n, RPS: n / o.Seconds}, nil
 }
-
-// measureIdleCPU measures the CPU time that each proxy uses without traffic, for example for timers, health checks and
-// consensus.
-func (l *lab) measureIdleCPU(ctx context.Context, res *results) error {
-	const settle = 5 * time.Second // excludes the work of starting up
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(settle):
-	}
-	length := 5 * l.cfg.Time
-	before := map[string]time.Duration{}
-	for _, r := range l.up {
-		spent, err := r.proc.cpuTime(r.pids())
-		if err != nil {
-			return fmt.Errorf("%s: %w", r.peer.name, err)
-		}
-		before[r.peer.name] = spent
-	}
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(length):
-	}
-	for _, r := range l.up {
-		spent, err := r.proc.cpuTime(r.pids())
-		if err != nil {
-			return fmt.Errorf("%s: %w", r.peer.name, err)
-		}
-		res.rest[r.peer.name] = (spent - before[r.peer.name]).Seconds() * 1e3 / length.Seconds()
-	}
-	return nil
-}
