@@ -114,6 +114,7 @@ func (c *call) adviseObjects(before, after *state.View, refs []ref) {
 			a.checkDroppedFields(r)
 		}
 		a.checkSources(after.Get(r.kind, r.id))
+		a.checkURLPorts(after.Get(r.kind, r.id))
 		switch o := after.Get(r.kind, r.id).(type) {
 		case *state.Route:
 			a.route(o)

@@ -146,3 +146,14 @@ func addressKey(s string) string {
 	// A percent sign in the host can only start an IPv6 zone, which must be escaped (RFC 6874 §2).
 	return a.Scheme + "://" + strings.ReplaceAll(a.HostPort(), "%", "%25") + a.Base
 }
+
+// CheckURLPort returns an error if a URL has a port outside the range 1 to 65535, which [url.Parse] accepts. It ignores
+// text that is not a URL.
+func CheckURLPort(text string) error {
+	u, err := url.Parse(text)
+	if err != nil {
+		return nil //nolint:nilerr // the field's validation reports a malformed URL
+	}
+	_, err = parsePort(u.Port(), u.Scheme, true)
+	return err
+}

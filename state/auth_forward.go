@@ -65,6 +65,8 @@ func (f *ForwardAuth) check(c *checks, at string) {
 	}
 	if f.SignInURL != "" && !validSignInURL(f.SignInURL) {
 		c.add(at+"/sign_in_url", "must be a URL or a path, such as /oauth2/start?rd={url}, with {url} only in the query, got %q", f.SignInURL)
+	} else if err := CheckURLPort(f.SignInURL); err != nil {
+		c.add(at+"/sign_in_url", "%s", err)
 	}
 	c.duration(at+"/timeout", f.Timeout, Duration(10*time.Millisecond), maxForwardTimeout)
 }

@@ -24,10 +24,17 @@ func (t Traces) URL() (string, error) {
 		return "", errors.New("--trace-endpoint must be the URL of an OTLP/HTTP collector, such as http://collector:4318")
 	case u.User != nil:
 		return "", errors.New("--trace-endpoint must not contain credentials; put an Authorization header in --trace-headers-file")
+	case u.Port() != "" && !validPort(u.Port()):
+		return "", errors.New("--trace-endpoint has an invalid port; use a port from 1 to 65535")
 	case u.Path == "" || u.Path == "/":
 		u.Path = "/v1/traces"
 	}
 	return u.String(), nil
+}
+
+func validPort(text string) bool {
+	port, err := strconv.ParseUint(text, 10, 16)
+	return err == nil && port != 0
 }
 
 func (t Traces) check() error {

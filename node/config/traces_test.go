@@ -10,7 +10,7 @@ func TestTraces_URL(t *testing.T) {
 	for endpoint, want := range map[string]string{
 		"http://collector:4318": "http://collector:4318/v1/traces", "https://collector/": "https://collector/v1/traces",
 		"https://collector/otlp/traces": "https://collector/otlp/traces", "collector:4318": "such as http://", "http://:4318": "such as http://",
-		"https://me:secret@collector": "--trace-headers-file",
+		"https://me:secret@collector": "--trace-headers-file", "http://collector:65536": "1 to 65535", "http://collector:0": "1 to 65535",
 	} {
 		got, err := Traces{Endpoint: endpoint}.URL()
 		if err == nil && got != want || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret")) {
