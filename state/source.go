@@ -76,7 +76,24 @@ func (s *SourceSpec) Normalize() {
 	if s.BackendAddresses = hostSet(s.BackendAddresses); len(s.BackendAddresses) == 0 {
 		s.BackendAddresses = nil
 	}
+	slices.SortStableFunc(s.Ports, compareFirstPorts)
+	slices.SortStableFunc(s.Addresses, compareFirstAddresses)
+	slices.SortStableFunc(s.BackendAddresses, compareFirstAddresses)
 	setDefault(&s.MaxObjects, defaultMaxObjects)
+}
+
+// compareFirstPorts orders the entries of [SourceSpec.Ports] numerically.
+func compareFirstPorts(a, b string) int {
+	firstA, _, _ := portRange(a)
+	firstB, _, _ := portRange(b)
+	return firstA - firstB
+}
+
+// compareFirstAddresses orders address ranges numerically. Host names come first and compare as equal.
+func compareFirstAddresses(a, b string) int {
+	firstA, _, _ := addressRange(a)
+	firstB, _, _ := addressRange(b)
+	return firstA.Compare(firstB)
 }
 
 // Validate implements [Spec].

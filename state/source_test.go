@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestSourceSpec_Shadows(t *testing.T) {
@@ -59,5 +61,23 @@ func BenchmarkWriteGroup(b *testing.B) {
 				write(0, 2-i%2)
 			}
 		})
+	}
+}
+
+func TestSourceSpec_sortsByNumber(t *testing.T) {
+	t.Parallel()
+	s := SourceSpec{
+		Ports:            []string{"5000-5999", "443", "80-90", "80", "10000", "443"},
+		Addresses:        []string{"2001:db8::1", "10.0.0.100", "10.0.0.20-10.0.0.30", "9.0.0.0/8"},
+		BackendAddresses: []string{"id.example", "10.10.0.0/16", "*.example", "10.9.0.0/16"},
+	}
+	s.Normalize()
+	want := [][]string{
+		{"80", "80-90", "443", "5000-5999", "10000"},
+		{"9.0.0.0/8", "10.0.0.20-10.0.0.30", "10.0.0.100", "2001:db8::1"},
+		{"*.example", "id.example", "10.9.0.0/16", "10.10.0.0/16"},
+	}
+	if diff := cmp.Diff(want, [][]string{s.Ports, s.Addresses, s.BackendAddresses}); diff != "" {
+		t.Errorf("ports, addresses and backend addresses (-want +got):\n%s", diff)
 	}
 }
