@@ -165,8 +165,30 @@ func (a *app) applyPlan(cmd *cobra.Command, plan *importer.Plan, within time.Dur
 			w = a.stderr
 		}
 		plan.Report(w)
+		a.noteDisabledBackends(cmd.Context(), plan)
 	}
 	return err
+}
+
+// noteDisabledBackends reports the backends that are enabled in the imported files but disabled in the cluster. The
+// import does not enable them, because the cluster does not record whether an earlier import or an operator disabled them.
+func (a *app) noteDisabledBackends(ctx context.Context, plan *importer.Plan) {
+	enabled := map[string]bool{}
+	for _, b := range plan.Backends {
+		enabled[b.ID] = b.AdminState == ""
+	}
+	if len(enabled) == 0 {
+		return
+	}
+	backends, err := fetchAll[api.Backend](ctx, a, "/backends", url.Values{})
+	if err != nil {
+		a.notef("cannot check for backends that stay disabled: %s; run lbctl show backends", sanitize(err.Error()))
+	}
+	for _, b := range backends {
+		if enabled[b.ID] && (b.AdminState == "stopped" || b.AdminState == "init") {
+			a.notef("backend %s stays disabled, because an import never enables a backend; to enable it, run lbctl enable backend %[1]s", sanitize(b.ID))
+		}
+	}
 }
 
 // importCertificate uploads a certificate and its key. If a file cannot be read, it prints the command to add the

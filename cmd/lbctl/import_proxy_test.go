@@ -44,3 +44,29 @@ func TestImport_wrongFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestImport_reportsBackendsThatStayDisabled(t *testing.T) {
+	t.Parallel()
+	for format, text := range map[string]string{
+		"nginx":   "upstream app { server web:80 down; server other:80; }\nserver { location / { proxy_pass http://app; } }\n",
+		"haproxy": "listen app\n mode http\n bind :80\n server web web:80 disabled\n server other other:80\n",
+	} {
+		w := newWorld(t)
+		const note = "lbctl enable backend web"
+		for range 2 {
+			w.stdin = text
+			if got := w.line("lbctl import " + format + " -"); strings.Contains(got.stderr, "lbctl enable") {
+				t.Errorf("%s: the file disables the backend, but the import reports: %s", format, got.stderr)
+			}
+		}
+		for _, flags := range []string{" --dry -", " -"} {
+			w.stdin = strings.NewReplacer(" down", "", " disabled", "").Replace(text)
+			if got := w.line("lbctl import " + format + flags); got.code != 64 || !strings.Contains(got.stderr, note) || strings.Contains(got.stderr, "other") {
+				t.Errorf("%s%s: exit %d with %q, want 64 with %q", format, flags, got.code, got.stderr, note)
+			}
+		}
+		if b, _ := w.store.View().Backend("web"); b == nil || b.AdminState != state.AdminStopped {
+			t.Errorf("%s: backend = %+v, want it stopped", format, b)
+		}
+	}
+}
