@@ -171,3 +171,30 @@ func TestSources_otherConnections(t *testing.T) {
 	l.put("jwt", route("https://ID.example./keys"))
 	l.do("PATCH", "/sources/s", `{"backend_addresses":["10.0.0.0/8"]}`).problem(409, api.CodeInUse)
 }
+
+func TestSources_healthPortOfOperatorsBackend(t *testing.T) {
+	t.Parallel()
+	l := newSourceLab(t)
+	pool := func(port int) string { return fmt.Sprintf(`"pools":[{"id":"p","health":{"port":%d}}]`, port) }
+	wantWarning := func(r reply, want bool) {
+		t.Helper()
+		if got := strings.Join(api.Warnings(r.header), "\n"); r.status >= 300 || strings.Contains(got, "health checks to 10.2.0.1:6379") != want {
+			t.Errorf("got %d with warnings %q, want a warning about health checks: %t", r.status, got, want)
+		}
+	}
+	l.do("PATCH", "/sources/s", `{"backend_addresses":["10.1.0.0/16"]}`).want(200)
+	l.put("g", pool(0))
+	wantWarning(l.do("PUT", "/backends/ops", `{"address":"10.2.0.1:8080","pool":"p"}`), false)
+	l.wantWrites([]groupCase{{pool(6379), 403, "/health/port"}})
+
+	l.do("PATCH", "/sources/s", `{"backend_addresses":["10.0.0.0/8"]}`).want(200)
+	l.put("g", pool(6379))
+	wantWarning(l.do("PATCH", "/backends/ops", `{"weight":2}`), false)
+	wantWarning(l.do("PATCH", "/sources/s", `{"backend_addresses":["10.1.0.0/16"]}`), true)
+	wantWarning(l.do("PUT", "/backends/later", `{"address":"10.2.0.1:8081","pool":"p"}`), true)
+	l.wantWrites([]groupCase{
+		{`"pools":[{"id":"p","health":{"port":6379,"path":"/other"}}]`, 403, "/health/port"},
+		{pool(6379) + `,"backends":[{"id":"b","address":"10.1.0.1:80","pool":"p"}]`, 200, ""},
+		{pool(0), 200, ""},
+	})
+}

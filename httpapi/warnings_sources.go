@@ -8,6 +8,7 @@ func (a *adviser) checkSources(o state.Object) {
 	if o == nil || o.Stamps().Owner != nil || a.after.Len(state.KindSource) == 0 {
 		return
 	}
+	a.checkHealthPorts(o)
 	for _, id := range state.PoolsOf(o.Spec()) {
 		if p, ok := a.after.Pool(id); ok && p.Owner != nil {
 			a.add("%s %q uses pool %q, which source %q controls; if that is not intended, use another pool", o.Kind(), o.ObjectID(), id, p.OwnedBy())
@@ -24,6 +25,37 @@ func (a *adviser) checkSources(o state.Object) {
 			o.Kind(), o.ObjectID(), other.Kind(), other.ObjectID(), other.Stamps().OwnedBy())
 		return
 	}
+}
+
+// checkHealthPorts warns if a change to a backend or to a source's limits leaves a pool of that source with health checks
+// that the source could not set up now.
+func (a *adviser) checkHealthPorts(o state.Object) {
+	switch o := o.(type) {
+	case *state.Backend:
+		if p, ok := a.after.Pool(o.Pool); ok {
+			a.checkHealthPort(p, o)
+		}
+	case *state.Source:
+		for p := range a.after.Pools() {
+			if p.OwnedBy() != o.ID || p.Health.Port == 0 {
+				continue
+			}
+			for b := range a.after.PoolBackends(p.ID) {
+				a.checkHealthPort(p, b)
+			}
+		}
+	}
+}
+
+func (a *adviser) checkHealthPort(p *state.Pool, b *state.Backend) {
+	s, ok := a.after.Source(p.OwnedBy())
+	if !ok || !s.ProbesUnlistedHost(p, b) {
+		return
+	}
+	at, _ := state.ParseAddress(b.Address) // the address has been validated
+	at.Port = uint16(p.Health.Port)
+	a.add("pool %q of source %q sends health checks to %s, which is outside the source's backend_addresses; move backend %s to another pool, or add its host to the source",
+		p.ID, s.ID, at.HostPort(), quoteBackend(b))
 }
 
 // checkRevokedTokens warns if the deletion of a source has also deleted its tokens. The warning omits the token IDs,

@@ -31,6 +31,32 @@ func (s *SourceSpec) allowsBackend(host string) bool {
 	return inRanges(s.BackendAddresses, ip.WithZone(""))
 }
 
+// ProbesUnlistedHost reports whether the health.port of p, a pool of the source, directs health checks to another owner's
+// backend on a host that the source may not connect to.
+func (s *SourceSpec) ProbesUnlistedHost(p *Pool, b *Backend) bool {
+	if p.Health.Port == 0 || b.OwnedBy() == s.ID {
+		return false
+	}
+	at, _ := ParseAddress(b.Address) // the address has been validated
+	return !s.allowsBackend(at.Host)
+}
+
+// healthPortErrors returns an error if o is a pool whose health.port exceeds the limits of its source. It is not part of
+// limitErrors, because a backend that the operator adds later must not block changes to the source.
+func (a *applier) healthPortErrors(s *SourceSpec, o Object) []FieldError {
+	p, ok := o.(*Pool)
+	if !ok || p.Health.Port == 0 {
+		return nil
+	}
+	for _, b := range a.poolBackends(p.ID) {
+		if s.ProbesUnlistedHost(p, b) {
+			return []FieldError{{"/health/port", fmt.Sprintf(
+				"source %q may not connect to the host of backend %q of %s; omit the port, or add the host to the source's backend_addresses", s.ID, b.ID, ownerText(b))}}
+		}
+	}
+	return nil
+}
+
 // Destination is an address to which the nodes connect because of an object.
 type Destination struct {
 	Address

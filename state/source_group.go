@@ -290,7 +290,7 @@ func keepOverrides(spec Spec, old Object, own *Ownership) {
 
 // checkDeclared checks a stored object of a group against the source's limits and against all other objects.
 func (a *applier) checkDeclared(s *SourceSpec, o, old Object) *Refusal {
-	if errs := a.limitErrors(s, o); len(errs) > 0 {
+	if errs := append(a.limitErrors(s, o), a.healthPortErrors(s, o)...); len(errs) > 0 {
 		return &Refusal{Code: CodeForbidden, Message: fmt.Sprintf("%s %q exceeds the limits of source %q", o.Kind(), o.ObjectID(), s.ID), Errors: errs}
 	}
 	if refusal := a.checkRivals(s, o); refusal != nil {
