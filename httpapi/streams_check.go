@@ -3,7 +3,6 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -116,37 +115,4 @@ func (c *call) sharesHTTPS(v *state.View) func(*state.Stream) bool {
 		}
 	}
 	return func(s *state.Stream) bool { return slices.ContainsFunc(ports, s.HasPort) }
-}
-
-// checkStreamLoops warns if a new or moved backend has the address of a stream that forwards to its pool.
-func (a *adviser) checkStreamLoops(b *state.Backend) {
-	for s := range a.after.PoolStreams(b.Pool) {
-		a.checkStreamLoop(s, b)
-	}
-}
-
-// checkStreamLoop warns if stream s listens on the address of backend b. The stream then forwards to itself, or takes
-// the port from a server that runs on a node's host.
-func (a *adviser) checkStreamLoop(s *state.Stream, b *state.Backend) {
-	addr, err := state.ParseAddress(b.Address)
-	if err != nil || !s.SamePort && !s.HasPort(int(addr.Port)) {
-		return
-	}
-	listens := func(ip netip.Addr) bool { return ip == s.IP() || s.Address == "" && a.isNodeAddr(ip) }
-	if slices.ContainsFunc(a.addressesOf(addr.Host), listens) {
-		a.add("stream %q listens on the address of its backend %s, so it would forward to itself; use another port, or set the stream's address to a virtual IP", s.ID, quoteBackend(b))
-	}
-}
-
-// isNodeAddr reports whether ip is a virtual IP or a known address of a node's host.
-func (a *adviser) isNodeAddr(ip netip.Addr) bool {
-	for v := range a.after.VIPs() {
-		if v.Address == ip.String() {
-			return true
-		}
-	}
-	return isLocalAddr(ip) || slices.ContainsFunc(a.members(), func(m Member) bool {
-		host, _, _ := net.SplitHostPort(m.Addr) // a malformed address matches nothing
-		return host == ip.String()
-	})
 }

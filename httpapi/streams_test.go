@@ -55,3 +55,32 @@ func TestStreams_warnings(t *testing.T) {
 		}
 	}
 }
+
+func TestStreams_loopThroughOtherStreams(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for _, tt := range []struct{ path, body, want string }{
+		{"/streams/a", `{"port":7001,"backend_pool":"a"}`, ``},
+		{"/streams/b", `{"port":7002,"backend_pool":"b"}`, ``},
+		{"/backends/to-b", `{"address":"127.0.0.1:7002","pool":"a"}`, ``}, // a chain is not a loop
+		{"/backends/remote", `{"address":"192.0.2.1:7001","pool":"b"}`, ``},
+		{"/backends/to-a", `{"address":"127.0.0.1:7001","pool":"b"}`, `(b -> a -> b)`},
+		{"/streams/a", `{"port":7001,"backend_pool":"a","retries":1}`, `(a -> b -> a)`},
+		{"/streams/entry", `{"port":7000,"backend_pool":"a"}`, ``}, // leads into the loop, but is not part of it
+		{"/backends/to-a", `{"address":"127.0.0.1:7001","pool":"c"}`, ``},
+		{"/backends/to-c", `{"address":"127.0.0.1:7003","pool":"b"}`, ``},
+		{"/streams/udp", `{"port":7003,"protocol":"udp","backend_pool":"c"}`, ``},
+		{"/streams/c", `{"port":7003,"backend_pool":"c"}`, `(c -> a -> b -> c)`},
+		{"/backends/to-a", `{"address":"127.0.0.1:7001","pool":"b"}`, `(b -> a -> b)`}, // only the pool changes
+		{"/streams/x", `{"address":"127.0.0.2","port":8000,"last_port":8009,"same_port":true,"backend_pool":"x"}`, ``},
+		{"/streams/y", `{"address":"127.0.0.3","port":8005,"same_port":true,"backend_pool":"y"}`, ``},
+		{"/backends/to-y", `{"address":"127.0.0.3:1","pool":"x"}`, ``},
+		{"/backends/to-x", `{"address":"127.0.0.2:1","pool":"y"}`, `(y -> x -> y)`},
+	} {
+		r := h.do(http.MethodPut, tt.path, tt.body)
+		got := strings.Join(api.Warnings(r.header), "\n")
+		if r.status >= 300 || !strings.Contains(got, tt.want) || tt.want == "" && strings.Contains(got, "->") {
+			t.Errorf("PUT %s %s = %d with warnings %q, want %q", tt.path, tt.body, r.status, got, tt.want)
+		}
+	}
+}

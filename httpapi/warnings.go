@@ -159,8 +159,9 @@ type adviser struct {
 	members        func() []Member
 	listeners      func() []netip.AddrPort
 	ports          Ports
-	lookupDeadline time.Time            // the deadline for all DNS lookups
-	authPairs      map[string]*authPair // cache for authPairOf, by pool ID
+	lookupDeadline time.Time                       // the deadline for all DNS lookups
+	authPairs      map[string]*authPair            // cache for authPairOf, by pool ID
+	portStreams    map[streamPorts][]*state.Stream // cache for streamsOn
 }
 
 func (a *adviser) route(r *state.Route) {
@@ -260,8 +261,8 @@ func (a *adviser) backend(b *state.Backend) {
 	if pool, ok := a.after.Pool(b.Pool); ok && b.Backup && pool.IsBBB() {
 		a.add("backend %s: backup has no effect on BigBlueButton servers, which get meetings according to their load; set weight to 0 to stop new meetings", quoteBackend(b))
 	}
-	if old, ok := a.before.Backend(b.ID); ok && old != b && old.Address == b.Address {
-		return // the address is unchanged, so do not delay the write with a DNS lookup
+	if old, ok := a.before.Backend(b.ID); ok && old != b && old.Address == b.Address && old.Pool == b.Pool {
+		return // the address and pool are unchanged, so do not delay the write with a DNS lookup
 	}
 	a.checkStreamLoops(b)
 	if node := a.proxyAt(addr); node != "" {
