@@ -100,7 +100,8 @@ func (p *program) classifyUDP(flows *ebpf.Map) {
 	p.do(asm.JEq.Imm(kind, kindIP6, "udp6"))
 	p.readByte(ip4Protocol, "next")
 	p.do(asm.JNE.Imm(asm.R1, unix.IPPROTO_UDP, "tcp"))
-	p.findIP4Payload()
+	// Skip all fragments. If only the first one were forwarded, neither host could reassemble the datagram.
+	p.findIP4Payload(anyFragment)
 	for _, half := range []int16{0, 8} { // copy the local address to both fields, so that the client gets the ::ffff: prefix
 		p.do(
 			asm.LoadMem(asm.R1, asm.RFP, stackKey+half, asm.DWord),

@@ -3,6 +3,7 @@ package gate
 import (
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/test/testenv"
@@ -39,6 +40,7 @@ func TestGate_forwardsUDPFlows(t *testing.T) {
 		receivers.want(old, "a", "listed")
 		receivers.want(old, "a", "")
 		receivers.want(fresh, "b", "not listed")
+		receivers.want(old, "b", strings.Repeat("fragmented", 200))
 
 		setFlows(flowOf(fresh, 443))
 		receivers.want(old, "b", "no longer listed")

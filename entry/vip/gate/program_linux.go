@@ -266,12 +266,19 @@ func (p *program) anonymizeARP() {
 	p.do(asm.Ja.Label("next"))
 }
 
+// Masks for the fragment field of an IPv4 header.
+const (
+	laterFragment = 0x1fff // matches all fragments but the first, which has the TCP or UDP header
+	anyFragment   = 0x3fff
+)
+
 // findIP4Payload emits code that sets the start register to the offset of the TCP or UDP header in an IPv4 packet.
-func (p *program) findIP4Payload() {
+// Fragments that match the mask skip continue at the "next" label.
+func (p *program) findIP4Payload(skip uint16) {
 	p.readAt(ip4Fragment, stackByte, 2, "next")
 	p.do(
 		asm.LoadMem(asm.R1, asm.RFP, stackByte, asm.Half),
-		asm.And.Imm(asm.R1, network16(0x1fff)), asm.JNE.Imm(asm.R1, 0, "next"), // only the first fragment has that header
+		asm.And.Imm(asm.R1, network16(skip)), asm.JNE.Imm(asm.R1, 0, "next"),
 	)
 	p.readByte(ip4Start, "next")
 	p.do(asm.Mov.Reg(start, asm.R1), asm.And.Imm(start, 15), asm.LSh.Imm(start, 2), asm.Add.Imm(start, ip4Start))
@@ -285,7 +292,7 @@ func (p *program) classifyTCP(ports *ebpf.Map) {
 	p.do(asm.JEq.Imm(kind, kindIP6, "tuple6"))
 	p.readByte(ip4Protocol, "next")
 	p.do(asm.JNE.Imm(asm.R1, unix.IPPROTO_TCP, "next"))
-	p.findIP4Payload()
+	p.findIP4Payload(laterFragment)
 	p.readAt(ip4Addresses, stackTuple, 8, "next")
 	p.read(start, stackTuple+8, 4, "next")
 	p.do(asm.Mov.Imm(kind, tuple4), asm.LoadMem(asm.R1, asm.RFP, stackTuple+tuple4-2, asm.Half), asm.Ja.Label("port"))

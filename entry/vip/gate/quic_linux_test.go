@@ -89,9 +89,9 @@ func (r udpReceivers) want(client net.Conn, host, datagram string) {
 	select {
 	case got := <-r.hosts:
 		if got != host {
-			r.t.Errorf("%q to %s reached host %s, want %s", datagram, client.RemoteAddr(), got, host)
+			r.t.Errorf("%.40q to %s reached host %s, want %s", datagram, client.RemoteAddr(), got, host)
 		}
 	case <-time.After(long):
-		r.t.Fatalf("%q to %s was lost", datagram, client.RemoteAddr())
+		r.t.Fatalf("%.40q to %s was lost", datagram, client.RemoteAddr())
 	}
 }
