@@ -73,7 +73,8 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.engine.Start(); err != nil {
 		return err
 	}
-	n.ports.Start(n.engine.FixedSockets(), n.fsm.View())
+	saved := n.fsm.View()
+	n.ports.Start(n.engine.FixedSockets(), saved)
 	n.drainer.Start()
 	if err := n.cluster.SetMeta(n.meta()); err != nil {
 		return err
@@ -88,7 +89,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.opts.Before.Serving()
-	if err := n.adoptUDP(); err != nil {
+	if err := n.adoptUDP(saved); err != nil {
 		n.api.Close()
 		return err
 	}

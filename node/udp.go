@@ -7,6 +7,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/udp"
 	"github.com/lbnode/lbnode/state"
@@ -56,8 +57,9 @@ func (r sessionReceiver) Send(table []byte, sockets []int) ([]int, error) {
 
 func (r sessionReceiver) End() { r.next.EndSessions() }
 
-// adoptUDP continues the UDP sessions of the previous process, and then starts reading the UDP ports.
-func (n *Node) adoptUDP() error {
+// adoptUDP continues the UDP sessions of the previous process, and then starts reading the UDP ports. saved is the
+// last view that the previous process stored.
+func (n *Node) adoptUDP(saved *state.View) error {
 	if !n.opts.Before.SendsSessions() {
 		return nil
 	}
@@ -71,11 +73,8 @@ func (n *Node) adoptUDP() error {
 		n.log.Warn("cannot continue all UDP sessions of the previous process; their clients will start new sessions", "error", err)
 	}
 	// A backend may have been voted down during the upgrade, when neither process could close its sessions.
-	v := n.fsm.View()
-	for b := range v.Backends() {
-		if pool, ok := v.Pool(b.Pool); ok && pool.CloseOnDown && b.Verdict == state.VerdictDown {
-			n.udp.CutOff(b.ID)
-		}
+	for _, id := range proxy.VotedDown(saved, n.fsm.View()) {
+		n.udp.CutOff(id)
 	}
 	return n.udp.Resume()
 }

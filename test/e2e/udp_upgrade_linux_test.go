@@ -157,3 +157,28 @@ echo '{"error":"the data directory is older"}' >&3
 		return nil
 	})
 }
+
+// A pool in panic mode starts sessions on a backend that is already down. An upgrade keeps them, despite close_on_down.
+func TestUDP_upgradeInPanicMode(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	// The backend has no TCP port, so its health checks fail.
+	n.must(2, http.MethodPut, "/pools/game", `{"id":"game","close_on_down":true,"on_empty":"panic","health":{"type":"tcp","interval":"200ms"}}`)
+	n.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "a", Address: serveSource(t, "a"), Pool: "game"})
+	c.health(formTime, "a", api.Unhealthy)
+	port := netip.MustParseAddrPort(freeAddr(t)).Port()
+	n.must(2, http.MethodPost, "/streams", fmt.Sprintf(`{"id":"game","protocol":"udp","port":%d,"backend_pool":"game","timeouts":{"idle":"10m"}}`, port))
+	n.awaitPortState("game", `"listening"`)
+	conn, err := net.Dial("udp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	s := udpSession{t: t, conn: conn}
+	if s.source, err = askSource(conn); err != nil {
+		t.Fatal(err)
+	}
+	n.replace(n)
+	s.wantKept()
+}
