@@ -170,7 +170,7 @@ func (n *Node) moveVIPs() {
 	}
 	n.vipsReleased.Store(true)
 	n.leaveVIPs()
-	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout+vipGrace) // allow time to remove the addresses
 	defer cancel()
 	n.vips.Finish(ctx)
 }

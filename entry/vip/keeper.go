@@ -510,13 +510,14 @@ func (k *Keeper) commit(ctx context.Context, v *state.View, c state.Command) {
 // already return false.
 func (k *Keeper) Leave(ctx context.Context) { k.await(ctx, k.handoverPending) }
 
-// Finish waits until this node has finished serving the connections to addresses that have moved away.
+// Finish waits until this node has finished serving the connections to addresses that have moved away, and has
+// removed those addresses.
 func (k *Keeper) Finish(ctx context.Context) {
 	k.await(ctx, func() bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		for _, h := range k.holds {
-			if h.lingers(k.cfg.Now()) {
+			if !h.wanted {
 				return true
 			}
 		}
@@ -524,12 +525,13 @@ func (k *Keeper) Finish(ctx context.Context) {
 	})
 }
 
-// Holds reports whether clients reach this node through a virtual IP.
+// Holds reports whether clients reach this node through a virtual IP. That includes an address that has moved away, for
+// as long as this node serves its connections.
 func (k *Keeper) Holds() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, h := range k.holds {
-		if h.open {
+		if h.open || !h.wanted {
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
@@ -85,4 +86,31 @@ func TestKeeper_udpSessions(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An upgrade continues when Finish returns. By then, the address must have been removed and its sessions must have ended,
+// or the new process would adopt sessions that no datagram can reach.
+func TestKeeper_finish(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.add()
+		l.moved("")
+		l.to("n2")
+		l.to("n3")
+		l.mu.Lock()
+		l.sessions["n2"], l.stuck["n2"] = []gate.Flow{{Port: 7777}}, 100*time.Millisecond
+		l.mu.Unlock()
+		if !l.keepers["n2"].Holds() {
+			t.Error("Holds = false while the previous holder serves its connections")
+		}
+		l.keepers["n2"].Finish(t.Context())
+		synctest.Wait() // the sessions end on a goroutine, which Keeper.Run waits for
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.permits["n2"] != (gate.Permit{}) || len(l.sessions["n2"]) > 0 {
+			t.Errorf("after Finish, the previous holder has the permit %+v and the sessions %v", l.permits["n2"], l.sessions["n2"])
+		}
+	})
 }

@@ -101,6 +101,11 @@ func TestUDP_plannedMove(t *testing.T) {
 		"upgrade": func(_ udpMoveBed, holder *node) {
 			holder.must(http.StatusAccepted, http.MethodPost, "/nodes/"+holder.name+"/upgrade", nil)
 		},
+		"move and upgrade": func(b udpMoveBed, holder *node) {
+			holder.moveVIP(b.except(holder)[0])
+			b.holding(holder.name)
+			holder.must(http.StatusAccepted, http.MethodPost, "/nodes/"+holder.name+"/upgrade", nil)
+		},
 		"stop": func(_ udpMoveBed, holder *node) { holder.signal(syscall.SIGTERM) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -122,7 +127,7 @@ func TestUDP_plannedMove(t *testing.T) {
 			})
 			old.wantKept()
 			fresh.wantKept()
-			if name != "upgrade" {
+			if !strings.HasSuffix(name, "upgrade") {
 				return
 			}
 			// The session is now idle, so the upgrade continues long before the drain timeout.
