@@ -40,10 +40,18 @@ func (s vipSessions) Fetch(ctx context.Context, node string, address netip.Addr)
 	if len(list)%flowSize != 0 {
 		return nil, fmt.Errorf("the list of sessions has %d bytes, which is not a multiple of %d", len(list), flowSize)
 	}
+	// If the address returns to this node, the sessions that it still serves take precedence. A datagram that reached the
+	// other node during the move has started a second session there.
+	own := map[gate.Flow]bool{}
+	for _, session := range s.n.udp.Sessions(address) {
+		own[gate.Flow{Client: session.Client, Port: session.Port}] = true
+	}
 	flows := make([]gate.Flow, 0, len(list)/flowSize)
 	for b := range slices.Chunk(list, flowSize) {
 		client := netip.AddrPortFrom(netip.AddrFrom16([16]byte(b)).Unmap(), binary.BigEndian.Uint16(b[16:]))
-		flows = append(flows, gate.Flow{Client: client, Port: binary.BigEndian.Uint16(b[18:])})
+		if f := (gate.Flow{Client: client, Port: binary.BigEndian.Uint16(b[18:])}); !own[f] {
+			flows = append(flows, f)
+		}
 	}
 	return flows, nil
 }

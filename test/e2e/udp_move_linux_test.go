@@ -143,6 +143,49 @@ func TestUDP_plannedMove(t *testing.T) {
 	}
 }
 
+// If a virtual IP returns to its previous holder, each node keeps its sessions. That also applies to a client whose
+// datagrams have started a second session on the other node during the move.
+func TestUDP_plannedMoveBack(t *testing.T) {
+	b := newUDPMoveBed(t, "2m")
+	first := b.holding("")
+	second := b.except(first)[0]
+	old := b.connect(first)
+	first.moveVIP(second)
+	b.holds("web", second.name)
+	fresh := b.connect(second)
+
+	// A datagram from the second node's own host bypasses the filter, like a datagram that arrives during the move back.
+	err := inNetns(second.netns, func() error {
+		dialer := net.Dialer{LocalAddr: old.conn.LocalAddr(), Control: func(_, _ string, c syscall.RawConn) (err error) {
+			failed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_TRANSPARENT, 1) })
+			return errors.Join(failed, err)
+		}}
+		conn, err := dialer.DialContext(t.Context(), "udp", virtualAddr+":7777")
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		_, err = conn.Write([]byte("?"))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := old.conn.SetDeadline(time.Now().Add(formTime)); err != nil {
+		t.Fatal(err)
+	}
+	buf := make([]byte, 100)
+	if n, err := old.conn.Read(buf); err != nil || string(buf[:n]) == old.source {
+		t.Fatalf("response = %q, %v; want one from a second session", buf[:n], err)
+	}
+
+	first.moveVIP(first)
+	b.holds("web", first.name)
+	b.connect(first)
+	old.wantKept()
+	fresh.wantKept()
+}
+
 // At the drain timeout, the previous holder ends its UDP session, which then restarts on the new holder.
 func TestUDP_plannedMoveEnds(t *testing.T) {
 	b := newUDPMoveBed(t, "3s")
