@@ -10,6 +10,7 @@ import (
 
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/proxy/udp"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -43,7 +44,7 @@ func (s vipSessions) Fetch(ctx context.Context, node string, address netip.Addr)
 	// If the address returns to this node, the sessions that it still serves take precedence. A datagram that reached the
 	// other node during the move has started a second session there.
 	own := map[gate.Flow]bool{}
-	for _, session := range s.n.udp.Sessions(address) {
+	for _, session := range s.n.lastingSessions(address) {
 		own[gate.Flow{Client: session.Client, Port: session.Port}] = true
 	}
 	flows := make([]gate.Flow, 0, len(list)/flowSize)
@@ -66,13 +67,18 @@ func hasLastingSessions(v *state.View) bool {
 	return false
 }
 
+// lastingSessions returns this node's UDP sessions on address whose datagrams a new holder forwards.
+func (n *Node) lastingSessions(address netip.Addr) []udp.Session {
+	return slices.DeleteFunc(n.udp.Sessions(address), func(s udp.Session) bool { return !s.Lasting })
+}
+
 // listFlows handles flowsMethod.
 func (n *Node) listFlows(_ context.Context, _ transport.Peer, request []byte) ([]byte, error) {
 	address, err := netip.ParseAddr(string(request))
 	if err != nil {
 		return nil, err
 	}
-	sessions := n.udp.Sessions(address)
+	sessions := n.lastingSessions(address)
 	var list []byte
 	for _, s := range sessions[:min(len(sessions), gate.MaxFlows)] {
 		ip := s.Client.Addr().As16()

@@ -260,7 +260,7 @@ func (f *flow) restore(saved *savedSession, socket *socket) error {
 	s.conn, s.picker, s.link = p.ResumeStream(&s.exchange, m, attempt.Upstream), &s.exchange, l
 	s.idle = time.AfterFunc(saved.Idle+saved.Active-saved.Age, s.checkIdle)
 	f.session = s
-	f.port.server.lasting.add(s, 1)
+	f.port.server.twoWay.add(s, 1)
 	return nil
 }
 

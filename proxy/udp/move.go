@@ -13,19 +13,15 @@ import (
 // addressMoved is the result of a session whose virtual IP this node no longer serves.
 var addressMoved = result{status: proxy.StatusRelayed, kind: upstream.OK.Stats(), reason: "address_moved"}
 
-// lasting reports whether the session's stream sets no number of responses. Only such sessions stay on this node after
-// their virtual IP has moved.
-func (s *session) lasting() bool { return s.spec.Responses == state.AnyResponses }
-
-// lastingCounts holds the number of lasting sessions on each local address.
-type lastingCounts struct {
+// twoWayCounts holds the number of two-way sessions on each local address.
+type twoWayCounts struct {
 	mu     sync.Mutex
 	counts map[netip.Addr]int
 }
 
-// add changes the count of the session's local address by delta, if s is a lasting session.
-func (c *lastingCounts) add(s *session, delta int) {
-	if !s.lasting() {
+// add changes the count of the session's local address by delta, if s is a two-way session.
+func (c *twoWayCounts) add(s *session, delta int) {
+	if s.oneWay() {
 		return
 	}
 	c.mu.Lock()
@@ -38,29 +34,33 @@ func (c *lastingCounts) add(s *session, delta int) {
 	}
 }
 
-// Count returns the number of lasting sessions on a local address. A session is lasting if its stream sets no number of
-// responses. Count does not wait for any session.
+// Count returns the number of two-way sessions on a local address. It does not wait for any session.
 func (s *Server) Count(local netip.Addr) int {
-	s.lasting.mu.Lock()
-	defer s.lasting.mu.Unlock()
-	return s.lasting.counts[local]
+	s.twoWay.mu.Lock()
+	defer s.twoWay.mu.Unlock()
+	return s.twoWay.counts[local]
 }
 
-// Session describes a lasting session; see [Server.Count].
+// Session describes a two-way session.
 type Session struct {
 	Client netip.AddrPort
 	Port   uint16        // the local port
 	Idle   time.Duration // time since the last datagram in either direction
+	// Lasting means that the stream sets no number of responses. After a virtual IP has moved, only lasting sessions
+	// still receive the client's datagrams.
+	Lasting bool
 }
 
-// Sessions returns the lasting sessions on a local address.
+// Sessions returns the two-way sessions on a local address.
 func (s *Server) Sessions(local netip.Addr) (all []Session) {
 	if s.Count(local) == 0 {
 		return nil
 	}
 	s.eachFlow(func(f *flow) {
-		if s := f.session; s != nil && f.local == local && s.lasting() {
-			all = append(all, Session{Client: f.client, Port: f.port.addr.Port(), Idle: time.Since(s.start) - s.active})
+		if s := f.session; s != nil && f.local == local && !s.oneWay() {
+			all = append(all, Session{
+				Client: f.client, Port: f.port.addr.Port(), Idle: time.Since(s.start) - s.active, Lasting: s.spec.Responses == state.AnyResponses,
+			})
 		}
 	})
 	return all

@@ -4,6 +4,7 @@ package udp
 
 import (
 	"net/netip"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -14,8 +15,8 @@ func TestServer_lastingSessions(t *testing.T) {
 	l.backend("a", "p")
 	l.client().ask("hello")
 	l.age(time.Minute)
-	if got := l.server.Sessions(local); len(got) != 1 || got[0].Port != l.socket().Addr.Port() || got[0].Idle < time.Minute {
-		t.Errorf("Sessions = %+v, want one session that has been idle for a minute", got)
+	if got := l.server.Sessions(local); len(got) != 1 || !got[0].Lasting || got[0].Port != l.socket().Addr.Port() || got[0].Idle < time.Minute {
+		t.Errorf("Sessions = %+v, want one lasting session that has been idle for a minute", got)
 	}
 	equal(t, "sessions on another address", l.server.Count(other), 0)
 
@@ -29,14 +30,19 @@ func TestServer_lastingSessions(t *testing.T) {
 	equal(t, "sessions after EndAddress", n.server.Count(local), 0)
 }
 
-func TestServer_shortSessionsAreNotLasting(t *testing.T) {
-	for _, responses := range []string{"0", "1"} {
-		t.Run(responses, func(t *testing.T) {
-			l := newLab(t, "", `,"timeouts":{"idle":"1h"},"responses":`+responses)
+// A session that waits for a response keeps its address in use, so that the response can still be sent after a move.
+func TestServer_shortSessions(t *testing.T) {
+	local := netip.MustParseAddr("127.0.0.1")
+	for responses, want := range []int{0, 1} {
+		t.Run(strconv.Itoa(responses), func(t *testing.T) {
+			l := newLab(t, "", `,"timeouts":{"idle":"1h"},"responses":`+strconv.Itoa(responses))
 			l.backend("a", "p")
 			l.client().send("quiet")
 			next(t, l.received)
-			equal(t, "lasting sessions", l.server.Count(netip.MustParseAddr("127.0.0.1")), 0)
+			equal(t, "sessions", l.server.Count(local), want)
+			if got := l.server.Sessions(local); len(got) != want || want > 0 && got[0].Lasting {
+				t.Errorf("Sessions = %+v, want %d that are not lasting", got, want)
+			}
 		})
 	}
 }

@@ -45,7 +45,7 @@ type Server struct {
 	cfg     Config
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
 	shared  sharedSockets
-	lasting lastingCounts
+	twoWay  twoWayCounts
 	stopped atomic.Bool    // set by HandOver and Shutdown
 	dialing atomic.Int32   // number of sessions that are resolving a host name
 	wg      sync.WaitGroup // counts the flows, and the ports that are being read

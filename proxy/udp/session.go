@@ -91,7 +91,7 @@ func (f *flow) admit(m *route.StreamMatch) bool {
 	}
 	s.idle = time.AfterFunc(time.Duration(s.spec.Timeouts.Idle), s.checkIdle)
 	f.session = s
-	server.lasting.add(s, 1)
+	server.twoWay.add(s, 1)
 	return true
 }
 
@@ -158,7 +158,7 @@ func (s *session) end(r result) {
 // detach removes the session from its flow and from the node's connection count.
 func (s *session) detach() {
 	s.flow.session = nil
-	s.port.server.lasting.add(s, -1)
+	s.port.server.twoWay.add(s, -1)
 	s.idle.Stop()
 	s.port.server.cfg.Limit.ReleaseSession()
 }
