@@ -17,8 +17,8 @@ func (a *app) upgradeCmd() *cobra.Command {
 		Use: "upgrade NODE", Short: "Restart a node with the installed binary, without refusing connections",
 		Long: `Restart a node with the binary that is now installed on its host. The new process inherits the listening sockets, and the old
 one finishes its requests within the node's --drain-timeout. Install the new version first. If it fails to start, the old process
-keeps running.`,
-		Example: "  lbctl node upgrade n1", Args: wantArgs(1, 1, "NODE"),
+keeps running. Unless you set --timeout, lbctl waits for up to 2 minutes.`,
+		Example: "  lbctl node upgrade n1", Args: wantArgs(1, 1, "NODE"), Annotations: map[string]string{noOverallTimeout: "true"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.restartNode(cmd.Context(), args[0], func(up api.NodeUpgrade) string {
 				return fmt.Sprintf("upgraded node: %s (from %s to %s)", up.ID, up.From, up.To)
@@ -33,7 +33,7 @@ func (a *app) reloadCmd() *cobra.Command {
 		Long: `Restart a node so that it reads its configuration file again. The default is the node that lbctl is connected to. The new
 process inherits the listening sockets, and the old one finishes its requests within the node's --drain-timeout. If the file is
 not valid, nothing changes. Like lbctl node upgrade, this command starts the binary that is now installed on the node's host.`,
-		Example: "  lbctl node reload\n  lbctl node reload n2", Args: wantArgs(0, 1, "[NODE]"),
+		Example: "  lbctl node reload\n  lbctl node reload n2", Args: wantArgs(0, 1, "[NODE]"), Annotations: map[string]string{noOverallTimeout: "true"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				c, err := fetch[api.Cluster](cmd.Context(), a, "/cluster", nil)
@@ -52,8 +52,17 @@ not valid, nothing changes. Like lbctl node upgrade, this command starts the bin
 	}
 }
 
+// restartWait is the time limit of a restart without --timeout. It exceeds the default drain timeout, for which a node may
+// serve the clients of its virtual IPs before it restarts.
+const restartWait = 2 * time.Minute
+
 // restartNode replaces a node's process, waits for the new process, and prints the line that summary returns.
 func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeUpgrade) string) error {
+	if _, limited := ctx.Deadline(); !limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, restartWait)
+		defer cancel()
+	}
 	before, err := a.node(ctx, id)
 	if err != nil {
 		return err

@@ -3,8 +3,11 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lbnode/lbnode/httpapi/apitest"
 )
@@ -26,5 +29,37 @@ func TestReload_waitsForALeader(t *testing.T) {
 	defer electing.Close()
 	if got := w.run("--api", electing.URL, "node", "reload", "n1"); got.code != 0 || got.stderr != "" || polls.Load() != 3 {
 		t.Errorf("got %+v after %d polls of the cluster, want success after 3", got, polls.Load())
+	}
+}
+
+// A node with a virtual IP can serve its clients for the whole drain timeout before the new process takes over.
+func TestUpgrade_waitsForTheDrain(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		args  string
+		takes time.Duration
+		want  int
+	}{
+		{"node upgrade n1", 35 * time.Second, exitDone},
+		{"node reload n1", 35 * time.Second, exitDone},
+		{"node upgrade n1 --timeout 10s", 35 * time.Second, exitUnknown},
+		{"node upgrade n1", time.Hour, exitUnknown},
+	} {
+		inBubble(t, func(t *testing.T, w *world) {
+			a, _, stderr := w.app()
+			a.pollPause = time.Second
+			begun := time.Now()
+			w.dials.Proxy = func(*http.Request) (*url.URL, error) { // called before each request
+				w.fake.Update(func(f *apitest.Fake) {
+					if f.Nodes[0].Status = "alive"; time.Since(begun) < tt.takes {
+						f.Nodes[0].Status = "suspect"
+					}
+				})
+				return nil, nil
+			}
+			if code := a.run(t.Context(), strings.Fields(tt.args)); code != tt.want {
+				t.Errorf("lbctl %s with a restart of %s: exit code %d, want %d\n%s", tt.args, tt.takes, code, tt.want, stderr)
+			}
+		})
 	}
 }
