@@ -31,6 +31,10 @@ const (
 	reachMethod = "backend.reach"
 )
 
+// resetTime is how long a node keeps a moved address after the drain timeout, so that it can reset the remaining
+// connections.
+const resetTime = 500 * time.Millisecond
+
 var errVIPOff = errors.New("it was started with --vip off")
 
 func (n *Node) buildVIPs() error {
@@ -58,7 +62,7 @@ func (n *Node) buildVIPs() error {
 			ok, why := n.ready()
 			return ok, strings.Join(why, "; ")
 		},
-		Unreachable: n.reach.Problem, Serves: n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout, Drain: n.drainVIP,
+		Unreachable: n.reach.Problem, Serves: n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout + resetTime, Drain: n.drainVIP,
 		QUICPrefix: quic.IDPrefix, UDPConnections: n.udpConnections, Sessions: vipSessions{n},
 		Remembered: n.local.LongestLease,
 		Remember:   func(d time.Duration) error { return n.setLocal(func(m *localState) { m.LongestLease = d }) },
@@ -108,7 +112,7 @@ func (n *Node) tcpPorts() (out []uint16) {
 // drainVIP starts or stops asking the clients of a virtual IP to reconnect.
 func (n *Node) drainVIP(address netip.Addr, draining bool) {
 	if draining {
-		n.engine.DrainAddr(address, n.idleGrace())
+		n.engine.DrainAddr(address, n.idleGrace(), n.cfg.DrainTimeout)
 	} else {
 		n.engine.UndrainAddr(address)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/graceful"
+	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 // This file ends keep-alive connections without failing a request. Closing an idle HTTP/1.1 connection races with the
@@ -23,11 +24,18 @@ func (e *Engine) Undrain() {
 }
 
 // DrainAddr is like Drain, but only for the connections to one local address, which the host is about to lose.
-// Connections that are idle after closeIdleAfter are closed, so that their clients notice before the address is gone.
-func (e *Engine) DrainAddr(local netip.Addr, closeIdleAfter time.Duration) {
+// Idle connections are closed after closeIdleAfter, and all others are reset after resetAfter, so that their clients
+// notice before the address is gone.
+func (e *Engine) DrainAddr(local netip.Addr, closeIdleAfter, resetAfter time.Duration) {
+	onAddr := func(c *client) bool { return c.localAddr() == local }
 	e.eachLoop(func(l *loop) {
 		l.undrainAddr(local)
-		t := &timer{fire: func() { l.closeIdle(func(c *client) bool { return c.localAddr() == local }) }}
+		t := new(timer)
+		t.fire = func() {
+			l.closeIdle(onAddr)
+			t.fire = func() { l.resetClients(onAddr) }
+			l.arm(t, resetAfter-closeIdleAfter)
+		}
 		l.drainingAddrs[local] = t
 		l.arm(t, closeIdleAfter)
 		l.drainH2()
@@ -55,6 +63,21 @@ func (l *loop) closeIdle(selected func(*client) bool) {
 			c.h2.sendFirstGoAway()
 		case c.idle() && selected(c):
 			c.close()
+		}
+	}
+}
+
+// resetClients resets the TCP connections for which selected returns true, and aborts their exchanges.
+func (l *loop) resetClients(selected func(*client) bool) {
+	for c := range l.clients {
+		if c.multiplexed() || !selected(c) {
+			continue
+		}
+		c.resetOnClose()
+		if c.ex != nil && c.ex.relay != nil {
+			c.abort(upstream.DrainClosed)
+		} else {
+			c.abort(upstream.ClientGone) // as in a shutdown; no error response is sent
 		}
 	}
 }

@@ -4,11 +4,13 @@ package engine
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,12 +95,12 @@ func TestEngine_drainAddr(t *testing.T) {
 		h2 := startRequest(t, "http://"+moving.String(), "GET", "/", http2.FlagEndStream)
 		readStatus(t, h2)
 
-		e.DrainAddr(address, time.Hour)
+		e.DrainAddr(address, time.Hour, time.Hour)
 		awaitFrame(t, h2, http2.GoAway)
 		if !busy.get() {
 			t.Error("a connection to the draining address was not asked to close")
 		}
-		e.DrainAddr(address, time.Millisecond)
+		e.DrainAddr(address, time.Millisecond, time.Hour)
 		if _, err := idle.r.ReadByte(); err != io.EOF {
 			t.Errorf("read on an idle connection: %v, want EOF", err)
 		}
@@ -110,6 +112,33 @@ func TestEngine_drainAddr(t *testing.T) {
 		e.ExpectsRequests() // called only to wait until the event loop has processed UndrainAddr
 		if dialKeepAlive(t, moving).get() {
 			t.Error("a connection was asked to close after the address returned")
+		}
+	})
+}
+
+func TestEngine_drainAddrResetsRequests(t *testing.T) {
+	t.Parallel()
+	onBothBackEnds(t, func(t *testing.T, e *Engine) {
+		other, upload := dialKeepAlive(t, e.Addrs()[0]), dialKeepAlive(t, e.Addrs()[1])
+		other.get()
+		// The response to the first request shows that the engine has read the start of the second.
+		if _, err := io.WriteString(upload, "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := upload.r.Peek(1); err != nil {
+			t.Fatal(err)
+		}
+		h2 := startRequest(t, "http://"+e.Addrs()[1].String(), "POST", "/", 0)
+		readStatus(t, h2)
+
+		e.DrainAddr(netip.MustParseAddr("127.0.0.2"), 0, 0)
+		for name, c := range map[string]net.Conn{"HTTP/1.1": upload, "HTTP/2": h2} {
+			if _, err := io.Copy(io.Discard, c); !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("read on the %s connection: %v, want a reset", name, err)
+			}
+		}
+		if other.get() {
+			t.Error("a connection to another address was asked to close")
 		}
 	})
 }

@@ -369,12 +369,22 @@ func TestRelay_survivesChanges(t *testing.T) {
 		w.expectEnd(w.dial(w.addr), io.EOF)
 		w.logged("no_stream")
 		w.engine.ClosePort(ports.Socket{Addr: w.addr, Protocol: ports.TCP})
-		w.engine.DrainAddr(w.addr.Addr(), time.Nanosecond)
+		w.engine.DrainAddr(w.addr.Addr(), time.Nanosecond, time.Hour)
 		w.engine.Drain()
 		w.echo(c)
 		if n := w.proxy.Set().InFlight("s0"); n != 2 {
 			t.Errorf("InFlight() = %d, want 2", n)
 		}
+	})
+}
+
+func TestRelay_resetWhenAddressIsLost(t *testing.T) {
+	eachBackEnd(t, func(t *testing.T, w *streamLab) {
+		client, server := w.connect("")
+		w.engine.DrainAddr(w.addr.Addr(), 0, time.Millisecond)
+		w.expectEnd(client, syscall.ECONNRESET)
+		w.expectEnd(server, syscall.ECONNRESET)
+		w.logged("drain_closed")
 	})
 }
 

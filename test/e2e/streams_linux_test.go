@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -130,13 +132,14 @@ func TestStream_redis(t *testing.T) {
 	}
 }
 
-// A connection to a virtual IP keeps working after the address has moved to another node.
+// A connection to a virtual IP keeps working after the address has moved to another node. At the drain timeout it is
+// reset, because a client that only receives would not notice that the address is gone.
 func TestStream_survivesMove(t *testing.T) {
 	l := newLAN(t, 2)
 	key := keyFile(t)
 	c := &cluster{t: t}
 	for i := range 2 {
-		n := l.node(i, "--cluster-key-file", key)
+		n := l.node(i, "--cluster-key-file", key, "--drain-timeout", "10s")
 		n.proxy = "0.0.0.0:8080"
 		if i > 0 {
 			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
@@ -181,9 +184,15 @@ func TestStream_survivesMove(t *testing.T) {
 	other := c.except(holder)[0]
 	conn := connect(holder)
 	defer conn.Close()
+	if err := conn.(*net.TCPConn).SetKeepAlive(false); err != nil { // the new holder would reset a probe
+		t.Fatal(err)
+	}
 	holder.moveVIP(other)
 	connect(other).Close()
 	if err := servedBy(holder, conn); err != nil {
 		t.Errorf("the connection did not survive the move: %v", err)
+	}
+	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("read at the drain timeout: %v, want a reset", err)
 	}
 }
