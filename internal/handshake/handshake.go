@@ -16,9 +16,8 @@ import (
 // Limiter is a semaphore that limits how many TLS handshakes use the CPU at once. It is safe for concurrent use.
 type Limiter struct {
 	tokens chan struct{} // holds one element per handshake that is using the CPU
-	// entry is a second semaphore that limits how many new handshakes compete for the CPU. Handshakes that have already
-	// responded to the client bypass it, so that under overload they finish instead of timing out after most of their
-	// work is done.
+	// entry is a second semaphore that limits how many new handshakes compete for the CPU. A handshake passes it only
+	// once, so that under overload it finishes instead of timing out after most of its work is done.
 	entry chan struct{}
 }
 
@@ -35,10 +34,10 @@ func (l *Limiter) Queuing() bool { return len(l.entry) > 0 }
 // Conn is the connection underneath a [tls.Conn] whose handshake is limited. Outside [Conn.Handshake] it only forwards calls.
 type Conn struct {
 	net.Conn
-	limiter   *Limiter
-	ctx       context.Context // context of the handshake in progress, or nil
-	holding   bool
-	responded bool
+	limiter *Limiter
+	ctx     context.Context // context of the handshake in progress, or nil
+	holding bool
+	entered bool // the handshake has passed Limiter.entry
 }
 
 // Wrap returns c as a connection whose handshake counts against l.
@@ -94,14 +93,14 @@ func (c *Conn) Write(p []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	c.responded = true
 	return n, c.acquire() // reacquire the CPU token now: crypto/tls may process buffered input without calling Read
 }
 
 func (c *Conn) acquire() error {
-	if !c.responded {
+	if !c.entered {
 		select {
 		case c.limiter.entry <- struct{}{}:
+			c.entered = true
 			defer func() { <-c.limiter.entry }()
 		case <-c.ctx.Done():
 			return c.ctx.Err()

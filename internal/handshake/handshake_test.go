@@ -164,6 +164,34 @@ func TestLimiter_finishesBeforeStartingMore(t *testing.T) {
 	})
 }
 
+// A ClientHello with an ML-KEM key share takes several reads, but must not queue once per read.
+func TestLimiter_largeHelloQueuesOnce(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		const small = 20
+		next, names := make(chan struct{}), make(chan string, small+2)
+		s := newServer(t, 1, func(hello *tls.ClientHelloInfo) error { names <- hello.ServerName; <-next; return nil })
+		start := func(name string, curve tls.CurveID) {
+			c, _ := s.accept(t.Context())
+			connect(c, &tls.Config{ServerName: name, CurvePreferences: []tls.CurveID{curve}})
+		}
+		start("first", tls.X25519)
+		start("large", tls.X25519MLKEM768)
+		for range small {
+			start("small", tls.X25519)
+		}
+		overtaken := -1
+		for ; <-names != "large"; overtaken++ {
+			next <- struct{}{}
+			synctest.Wait()
+		}
+		if overtaken > small/2 {
+			t.Errorf("%d of %d later handshakes overtook the large ClientHello", overtaken, small)
+		}
+		close(next)
+	})
+}
+
 func TestWait(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
