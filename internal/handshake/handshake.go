@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"net"
 	"runtime"
+	"sync/atomic"
 )
 
 // Limiter is a semaphore that limits how many TLS handshakes use the CPU at once. It is safe for concurrent use.
@@ -19,6 +20,7 @@ type Limiter struct {
 	// entry is a second semaphore that limits how many new handshakes compete for the CPU. A handshake passes it only
 	// once, so that under overload it finishes instead of timing out after most of its work is done.
 	entry chan struct{}
+	turns atomic.Uint64 // number of times that a token has been returned
 }
 
 // NewLimiter returns a Limiter that leaves one of the scheduler's processors for other work, if there are several.
@@ -30,6 +32,12 @@ func newLimiter(n int) *Limiter {
 
 // Queuing reports whether a new handshake is waiting for the CPU.
 func (l *Limiter) Queuing() bool { return len(l.entry) > 0 }
+
+// Watch returns a function that reports whether any handshake has used the CPU since the call of Watch.
+func (l *Limiter) Watch() (active func() bool) {
+	turns := l.turns.Load()
+	return func() bool { return len(l.tokens) > 0 || l.turns.Load() != turns }
+}
 
 // Conn is the connection underneath a [tls.Conn] whose handshake is limited. Outside [Conn.Handshake] it only forwards calls.
 type Conn struct {
@@ -118,6 +126,7 @@ func (c *Conn) acquire() error {
 func (c *Conn) release() {
 	if c.holding {
 		c.holding = false
+		c.limiter.turns.Add(1)
 		<-c.limiter.tokens
 	}
 }

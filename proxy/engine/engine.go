@@ -258,8 +258,8 @@ func (l *loop) cutOff(backendID string) {
 	}
 }
 
-// Shutdown implements proxy.Engine. Idle connections stay open for Limits.QuietTime. Repeated calls return the result
-// of the first.
+// Shutdown implements proxy.Engine. Idle connections stay open for Limits.QuietTime, or longer while TLS handshakes
+// are queued. Repeated calls return the result of the first.
 func (e *Engine) Shutdown(ctx context.Context) error {
 	e.stopOnce.Do(func() { e.result = e.stop(ctx) })
 	return e.result
@@ -282,14 +282,12 @@ func (e *Engine) stop(ctx context.Context) error {
 	e.eachLoop((*loop).stopAccepting)
 	h3Done := make(chan error, 1)
 	go func() { h3Done <- e.StopHTTP3(ctx) }()
-	quiet := time.NewTimer(e.cfg.Limits.QuietTime)
-	defer quiet.Stop()
-	select {
-	case <-quiet.C:
-	case <-ctx.Done():
-	}
+	handshaking := e.waitQuietTime(ctx)
 	for _, ln := range listeners {
 		ln.Close()
+	}
+	for handshaking { // ends within HandshakeTimeout, because no new connections arrive
+		handshaking = e.waitQuietTime(ctx)
 	}
 	e.eachLoop((*loop).beginShutdown)
 	var cut error
@@ -317,6 +315,18 @@ func (e *Engine) stop(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrCutOff, cut)
 	}
 	return nil
+}
+
+// waitQuietTime waits for Limits.QuietTime, and reports whether TLS handshakes used the CPU during that time. Their
+// clients have yet to send a request. It returns false as soon as ctx is done.
+func (e *Engine) waitQuietTime(ctx context.Context) (handshaking bool) {
+	active := e.handshakes.Watch()
+	select {
+	case <-time.After(e.cfg.Limits.QuietTime):
+		return active()
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // beginShutdown closes the listeners and idle connections. The loop ends when its last client is closed.

@@ -1,6 +1,7 @@
 package enginetest
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // testHandshakeLimit checks that at most GOMAXPROCS-1 TLS handshakes compute at once, and that stalled clients do not
@@ -53,5 +55,38 @@ func testHandshakeLimit(t *testing.T, mk New) {
 	clients.Wait()
 	if exceeded.Load() {
 		t.Errorf("more than %d handshakes computed at once", limit)
+	}
+}
+
+// testHandshakeShutdown checks that a client gets its response if its handshake is still queued or computing when the
+// quiet time of a shutdown ends.
+func testHandshakeShutdown(t *testing.T, mk New) {
+	computing := make(chan struct{})
+	set, cert := defaultSettings(), certificate(t)
+	set.TLSAddrs, set.Quiet = []string{"127.0.0.1:0"}, short
+	set.Certificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if hello.ServerName == "slow" {
+			close(computing)
+			<-time.After(short * 3 / 2) // stands for the work of a long queue
+		}
+		return cert(hello)
+	}
+	w := newWorldWith(t, mk, set, "", rawBackend(t, fixed(hello)).addr)
+	if !w.direct() {
+		t.Skip("a bridge or gateway has connections of its own")
+	}
+	w.addr, w.tls = w.e.TLSAddrs()[0].String(), &tls.Config{InsecureSkipVerify: true, ServerName: "slow"}
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() {
+		<-computing
+		done <- w.e.Shutdown(ctx)
+	}()
+	c := w.dial()
+	c.send(get).want(200, "hello")
+	c.Close()
+	if err := <-done; err != nil {
+		t.Errorf("Shutdown() = %v, want nil", err)
 	}
 }

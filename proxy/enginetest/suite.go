@@ -166,6 +166,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"proxy_protocol", testProxyProtocol},
 		{"proxy_protocol_tls", testProxyProtocolTLS},
 		{"handshake_limit", testHandshakeLimit},
+		{"handshake_shutdown", testHandshakeShutdown},
 		{"proxy_protocol_refused", testProxyProtocolRefused},
 		{"corpus", testCorpus},
 		{"answers", testAnswers},
