@@ -2,14 +2,12 @@ package action
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -48,7 +46,6 @@ func compileTokens(j *state.JWTAuth, env *Env) *tokens {
 	if t.user == "" {
 		t.user = "sub"
 	}
-	ca := sha256.Sum256([]byte(j.CA)) // use a hash of the CA certificate to keep t.id short; t.id is hashed for every request
 	var id strings.Builder
 	add := func(parts ...string) {
 		for _, p := range parts {
@@ -56,7 +53,7 @@ func compileTokens(j *state.JWTAuth, env *Env) *tokens {
 			id.WriteByte(0)
 		}
 	}
-	add("jwt", j.JWKSURL, string(ca[:]), strconv.FormatBool(env.NoKeyRedirects), j.Issuer, t.user)
+	add("jwt", t.keys.ID(), j.Issuer, t.user)
 	add(j.Audience...)
 	for _, m := range []map[string]string{j.Claims, j.ClaimHeaders} {
 		add("") // separates Claims from ClaimHeaders, so that the ID is unambiguous
@@ -166,6 +163,7 @@ func (t *tokens) noteFetchError(q *Request) {
 func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why error) *reply.Refusal) *reply.Refusal {
 	mark := t.logins.key(t.id, token)
 	if e, ok := t.logins.lookup(mark); ok && e.gen == t.keys.Gen() {
+		t.refreshIfStale()
 		e.who.admit(q)
 		return nil
 	}

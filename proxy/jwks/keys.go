@@ -7,6 +7,7 @@ package jwks
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -46,6 +47,7 @@ type Source struct {
 // Keys caches the public keys of one issuer. It is safe for concurrent use.
 type Keys struct {
 	Source
+	id     string
 	client *http.Client
 	log    *slog.Logger
 	file   savedSet
@@ -73,7 +75,7 @@ func newKeys(src Source, log *slog.Logger) *Keys {
 			return errors.New("the server redirected the request; set jwks_url to the final URL")
 		}
 	}
-	return &Keys{Source: src, log: log.With("url", src.URL), client: client}
+	return &Keys{Source: src, id: rand.Text(), log: log.With("url", src.URL), client: client}
 }
 
 // Err returns the reason why the last fetch failed. It returns nil if that fetch succeeded, or if there has been none.
@@ -82,6 +84,10 @@ func (k *Keys) Err() error {
 	defer k.mu.Unlock()
 	return k.err
 }
+
+// ID returns a unique name for k. Generations are comparable only if they have the same ID, because a [Store] may drop
+// the Keys of a source and create them again.
+func (k *Keys) ID() string { return k.id }
 
 // Gen returns a number that changes whenever the keys change. It is 0 until keys have been loaded.
 func (k *Keys) Gen() uint64 {
