@@ -167,6 +167,9 @@ func (l *Log) run() {
 	line := make([]byte, 0, 1024)
 	write := func(e proxy.Entry) {
 		line = appendEntry(line[:0], l.cfg.Node, &e)
+		if len(line) > l.buf.Available() {
+			l.flush() // never split a line: during an upgrade, another process appends to the same file
+		}
 		if _, err := l.buf.Write(line); err != nil {
 			l.handleWriteError(err)
 			return

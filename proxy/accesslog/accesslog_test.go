@@ -257,3 +257,28 @@ func TestConfig_Validate(t *testing.T) {
 		t.Error("New() with a path that cannot be opened = nil error, want one")
 	}
 }
+
+// writerFunc adapts a function to [io.Writer].
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// During an upgrade, two processes append to the same file, so a write must not end in the middle of a line.
+func TestLog_writesWholeLines(t *testing.T) {
+	t.Parallel()
+	queued := make(chan struct{})
+	l := open(t, config(writerFunc(func(p []byte) (int, error) {
+		<-queued
+		if !bytes.HasSuffix(p, []byte("\n")) {
+			t.Errorf("a write of %d bytes ends in the middle of a line", len(p))
+		}
+		return len(p), nil
+	})))
+	for range queueSize {
+		l.Log(proxy.Entry{Path: "/"})
+	}
+	close(queued)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
