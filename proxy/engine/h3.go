@@ -44,7 +44,8 @@ type h3Acceptor struct{ *Engine }
 func (e *Engine) newH3Server() *quic.Server {
 	lim := &e.cfg.Limits
 	return quic.New(quic.Config{
-		Handler: h3Acceptor{e}, Listen: listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}, TLS: e.cfg.TLS, Secret: e.cfg.HTTP3Secret, NodeID: e.cfg.NodeID, Logger: e.cfg.Logger,
+		Handler: h3Acceptor{e}, Listen: listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}, Secret: e.cfg.HTTP3Secret, NodeID: e.cfg.NodeID, Logger: e.cfg.Logger,
+		TLS:         e.handshakes.ForQUIC(e.cfg.TLS, lim.HandshakeTimeout),
 		HeaderBytes: lim.Head.Head, Streams: lim.Streams, HandshakeTimeout: lim.HandshakeTimeout, HeadTimeout: lim.HeadTimeout,
 		IdleTimeout: lim.IdleTimeout, PingAfter: lim.PingAfter, PingWait: lim.PingWait, LingerTime: lim.LingerTime,
 	})

@@ -33,6 +33,7 @@ func HTTP3(t *testing.T, mk New) {
 		"requests": testH3Requests, "alt_svc": testH3AltSvc, "listeners": testH3Listeners, "client_certificate": testH3ClientCertificate,
 		"limits": testH3Limits, "timeouts": testH3Timeouts, "cancel": testH3Cancel, "shutdown": testH3Shutdown, "stop": testH3Stop, "proxy_protocol": testH3ProxyProtocol,
 		"migration": testH3Migration, "malformed_body": testH3MalformedBody, "backend_cancel": testH3BackendCancel, "buffered_bodies": testH3BufferedBodies,
+		"handshake_limit": testH3HandshakeLimit,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"context"
+	"crypto"
 	"crypto/tls"
 	"io"
 	"net"
@@ -10,6 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/certtest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // testHandshakeLimit checks that at most GOMAXPROCS-1 TLS handshakes compute at once, and that stalled clients do not
@@ -88,5 +92,52 @@ func testHandshakeShutdown(t *testing.T, mk New) {
 	c.Close()
 	if err := <-done; err != nil {
 		t.Errorf("Shutdown() = %v, want nil", err)
+	}
+}
+
+// overlapSigner records whether more than limit signatures were computed at once.
+type overlapSigner struct {
+	crypto.Signer
+	limit    int
+	signing  atomic.Int32
+	exceeded atomic.Bool
+}
+
+func (s *overlapSigner) Sign(rand io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
+	defer s.signing.Add(-1)
+	if int(s.signing.Add(1)) > s.limit {
+		s.exceeded.Store(true)
+	}
+	for range 2000 { // yield, so that concurrent signatures can overlap
+		runtime.Gosched()
+	}
+	return s.Signer.Sign(rand, digest, opts)
+}
+
+// testH3HandshakeLimit checks that the RSA signatures of HTTP/3 handshakes count toward the limit on handshakes.
+func testH3HandshakeLimit(t *testing.T, mk New) {
+	cert := certtest.New(t, "ca").Issue(certtest.Options{Until: time.Hour, RSA: true}, "a").TLS(t)
+	key := &overlapSigner{Signer: cert.PrivateKey.(crypto.Signer), limit: max(runtime.GOMAXPROCS(0)-1, 1)}
+	cert.PrivateKey = key
+	set := defaultSettings()
+	set.TLSAddrs = []string{testenv.Addr(t)}
+	set.Certificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &cert, nil }
+	if err := openH3(newWorldWith(t, mk, set, "").e); err != nil {
+		t.Fatal(err)
+	}
+	var clients sync.WaitGroup
+	for range min(8*key.limit, 24) {
+		clients.Go(func() {
+			c, err := dialH3(set.TLSAddrs[0], &tls.Config{})
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			c.close()
+		})
+	}
+	clients.Wait()
+	if key.exceeded.Load() {
+		t.Errorf("more than %d signatures were computed at once", key.limit)
 	}
 }
