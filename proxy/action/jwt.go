@@ -181,7 +181,7 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 		t.logins.store(mark, login{right: true, until: cacheExpiry(claims.Expiry()), who: who, gen: gen})
 		return func(q *Request) *reply.Refusal { who.admit(q); return nil }, nil
 	}
-	if len(token) <= maxInlineToken && t.keys.Quick() {
+	if mayCheckInline(token) && t.keys.Quick() {
 		var result Result
 		if t.logins.inline.try(func() bool {
 			var err error

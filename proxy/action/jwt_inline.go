@@ -1,6 +1,7 @@
 package action
 
 import (
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -16,6 +17,12 @@ const (
 	minInlinePause    = 5 * time.Millisecond
 	maxInlinePause    = time.Second
 )
+
+// mayCheckInline reports whether a token is fit for a check on an event loop. Base64 decoders skip line breaks, so with
+// them one valid token has countless spellings that all miss the cache.
+func mayCheckInline(token string) bool {
+	return len(token) <= maxInlineToken && !strings.Contains(token, "\n") && !strings.Contains(token, "\r")
+}
 
 // inlineGate decides whether a token may be checked on an event loop. The zero value is open. It is safe for concurrent
 // use.

@@ -41,12 +41,14 @@ func TestTokens_forgedTokensGoToWorkers(t *testing.T) {
 			route  Action
 			key    *jose.JSONWebKey
 			pad    int
+			insert string // added to the signature
 			worker bool
 		}{
 			{name: "before the keys are loaded", route: first, key: issuer, worker: true},
 			{name: "valid", route: first, key: issuer},
 			{name: "long", route: first, key: issuer, pad: maxInlineToken, worker: true},
 			{name: "valid after a long token", route: first, key: issuer},
+			{name: "with a line break", route: first, key: issuer, insert: "\n", worker: true},
 			{name: "forged", route: first, key: forger, worker: true},
 			{name: "valid after a forged token", route: second, key: issuer, worker: true},
 			{name: "valid after the pause", after: minInlinePause, route: second, key: issuer},
@@ -62,6 +64,7 @@ func TestTokens_forgedTokensGoToWorkers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			token = token[:len(token)-1] + step.insert + token[len(token)-1:]
 			q := &Request{Parts: parts{"Authorization": "Bearer " + token}}
 			f := step.route.Do(q)
 			if worker := f == Undecided; worker != step.worker {
