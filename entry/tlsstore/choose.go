@@ -30,7 +30,7 @@ func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 		}
 	}
 	candidates := t.list(name)
-	if len(candidates) == 0 && !unnamed && s.hasOrder(name) {
+	if len(candidates) == 0 && !unnamed && s.hasOrder(name) && !s.defaultServes(name) {
 		if err := handshake.Wait(hello.Context(), func() { s.awaitCertificate(hello.Context(), name) }); err != nil {
 			return nil, err
 		}
@@ -53,6 +53,19 @@ func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 		return nil, ErrNoCertificate
 	}
 	return choose(candidates, *hello, time.Now()), nil
+}
+
+// defaultServes reports whether the default certificate from files contains name and is currently valid.
+func (s *Store) defaultServes(name string) bool {
+	if s.cfg.Default == nil {
+		return false
+	}
+	c := s.cfg.Default()
+	return c != nil && c.Leaf != nil && validAt(c.Leaf, time.Now()) && c.Leaf.VerifyHostname(name) == nil
+}
+
+func validAt(c *x509.Certificate, now time.Time) bool {
+	return !now.Before(c.NotBefore) && !now.After(c.NotAfter)
 }
 
 // localIP returns the IP address that the client connected to, or "" if it is unknown.
@@ -95,7 +108,7 @@ func choose(candidates []*tls.Certificate, hello tls.ClientHelloInfo, now time.T
 		if hello.SupportsCertificate(c) != nil {
 			continue
 		}
-		if c.Leaf == nil || !now.Before(c.Leaf.NotBefore) && !now.After(c.Leaf.NotAfter) {
+		if c.Leaf == nil || validAt(c.Leaf, now) {
 			return c
 		}
 		supported = cmp.Or(supported, c)

@@ -111,3 +111,36 @@ func TestStore_awaitReturnsHandshakeToken(t *testing.T) {
 		}
 	})
 }
+
+// A handshake does not wait for an order if the certificate from files is valid for the name.
+func TestStore_awaitWithDefaultCertificate(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name         string
+		after, waits time.Duration
+	}{
+		{name: "new.example"},
+		{name: "new.example", after: 2 * time.Hour, waits: maxWait},
+		{name: "other.example", waits: maxWait},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := &world{t: t, view: state.NewView()}
+			w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/"}`)})
+			w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example"]}`)})
+			fromFiles := certtest.New(t, "ca").Issue(certtest.Options{Until: time.Hour}, tt.name).TLS(t)
+			s := newStore(t, nil, slog.New(slog.DiscardHandler))
+			s.cfg.Default = func() *tls.Certificate { return &fromFiles }
+			s.cfg.Order = func(context.Context, string) bool { return true }
+			s.Update(w.view)
+			time.Sleep(tt.after)
+			client, server := net.Pipe()
+			defer client.Close()
+			go func() { _ = tls.Server(server, s.Server()).Handshake() }() // any failure is reported to the client
+			begun := time.Now()
+			err := tls.Client(client, &tls.Config{ServerName: "new.example", InsecureSkipVerify: true}).Handshake()
+			if took := time.Since(begun); err != nil || took != tt.waits {
+				t.Errorf("with a certificate for %s after %s: the handshake took %s with error %v, want %s", tt.name, tt.after, took, err, tt.waits)
+			}
+		})
+	}
+}
