@@ -78,8 +78,11 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on keep-alive connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
 		stormRate, stormClients), r.stormTable())
 	r.section(&b, "Configuration size", "CPU µs per request for GET 128 B over 64 connections. The route rows run at 20,000 requests per second.", r.table(scaled, func(s sample) float64 { return s.CPU }))
-	r.section(&b, "Idle connections", fmt.Sprintf("%s keep-alive connections (%s with TLS, half as many for streams) after one request each.",
-		thousands(res.conns), thousands(res.connsH2)), r.memory())
+	idle := "" // -only can select the idle CPU time without the idle connections
+	if res.conns > 0 {
+		idle = fmt.Sprintf("%s keep-alive connections (%s with TLS, half as many for streams) after one request each.", thousands(res.conns), thousands(res.connsH2))
+	}
+	r.section(&b, "Idle connections", idle, r.memory())
 	r.section(&b, "Scheduling and allocations", "", r.pulse())
 	r.errors()
 	r.section(&b, "Failed requests", "", r.list())
