@@ -167,17 +167,26 @@ func (b *addressBed) follower() *node { return b.c.except(b.c.leader())[0] }
 // to moves the IPv4 and IPv6 virtual IPs to n, and waits until the previous node has stopped serving their connections.
 func (b *addressBed) to(n *node) {
 	b.t.Helper()
-	for _, id := range []string{"web", "web6"} {
-		eventually(b.t, 20*time.Second, n.name+" gets "+id, func() error {
+	ids := []string{"web", "web6"}
+	eventually(b.t, time.Minute, n.name+" gets and keeps the virtual IPs", func() error {
+		for _, id := range ids {
 			a, err := n.call(http.MethodPost, "/vips/"+id+"/move", `{"to":`+strconv.Quote(n.name)+`}`)
-			if err == nil && a.status != http.StatusOK {
-				err = fmt.Errorf("%d %s", a.status, a.body)
+			if err != nil {
+				return err
 			}
-			return err
-		})
-		b.c.holds(id, n.name)
-	}
-	pause(b.t.Context(), 2*time.Second) // give the virtual IP's previous node time to report that its connections have ended
+			if a.status != http.StatusOK {
+				return fmt.Errorf("%s: %d %s", id, a.status, a.body)
+			}
+		}
+		pause(b.t.Context(), 2*time.Second) // give the virtual IP's previous node time to report that its connections have ended
+		// A node whose link has just returned may still fail to reach the backend, and then gives the addresses up again.
+		for _, id := range ids {
+			if holder := b.c.holds(id, ""); holder != n {
+				return fmt.Errorf("%s holds %s", holder.name, id)
+			}
+		}
+		return nil
+	})
 }
 
 // measure injects a fault into the node that holds the virtual IPs and records the effect on clients.
