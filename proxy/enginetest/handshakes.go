@@ -95,7 +95,7 @@ func testHandshakeShutdown(t *testing.T, mk New) {
 	}
 }
 
-// overlapSigner records whether more than limit signatures were computed at once.
+// overlapSigner records whether the number of concurrent signatures exceeded limit.
 type overlapSigner struct {
 	crypto.Signer
 	limit    int
@@ -138,6 +138,6 @@ func testH3HandshakeLimit(t *testing.T, mk New) {
 	}
 	clients.Wait()
 	if key.exceeded.Load() {
-		t.Errorf("more than %d signatures were computed at once", key.limit)
+		t.Errorf("the number of concurrent signatures exceeded %d", key.limit)
 	}
 }
