@@ -75,14 +75,17 @@ func (n *node) adopt(pid int) {
 	n.cmd, n.exited = &exec.Cmd{Process: p}, exited
 	go func() {
 		defer close(exited)
-		for {
-			b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-			if err != nil || strings.Contains(string(b), ") Z ") { // state Z means the process has exited but has not been reaped
-				return
-			}
+		for !hasExited(pid) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()
+}
+
+// hasExited reports whether all threads of a process have exited. The main thread can become a zombie while other
+// threads still hold the process's sockets and file locks.
+func hasExited(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return err != nil || strings.Contains(string(status), "\nState:\tZ") && strings.Contains(string(status), "\nThreads:\t1\n")
 }
 
 // holding returns the backend in which a request is blocked.
