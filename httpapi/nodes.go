@@ -120,10 +120,9 @@ func (c *call) recordEvent(ctx context.Context, event string) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	cmd := state.Command{Type: state.TypeEvent, Actor: c.actor(), At: c.now(), Event: event, Note: changeNote(c.r, "")}
-	level := slog.LevelInfo
-	_, err := c.s.cfg.Store.Do(ctx, cmd)
-	if err != nil {
-		level = slog.LevelWarn
+	level, attrs := slog.LevelInfo, []slog.Attr{slog.String("event", event), slog.String("actor", c.actor())}
+	if _, err := c.s.cfg.Store.Do(ctx, cmd); err != nil {
+		level, attrs = slog.LevelWarn, append(attrs, slog.Any("not_in_history", err))
 	}
-	c.s.cfg.Logger.LogAttrs(ctx, level, "operator command executed", slog.String("event", event), slog.String("actor", c.actor()), slog.Any("not_in_history", err))
+	c.s.cfg.Logger.LogAttrs(ctx, level, "operator command executed", attrs...)
 }

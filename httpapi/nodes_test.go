@@ -1,15 +1,19 @@
 package httpapi_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Node commands are forwarded, and the response shows the node's resulting state.
@@ -64,4 +68,21 @@ func TestNodeOrders(t *testing.T) {
 	}
 	h.fake.Update(func(f *apitest.Fake) { f.ClusterErr = errors.New("/usr/bin/lbnode does not start") })
 	h.do("POST", "/nodes/n1/upgrade", "").problem(http.StatusConflict, api.CodeUnable)
+}
+
+// The log reports a command as missing from the history only if it could not be recorded.
+func TestNodeOrders_log(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	h := newHarness(t, func(c *httpapi.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	h.do("POST", "/nodes/n1/drain", "").want(http.StatusOK)
+	if got := log.String(); !strings.Contains(got, `event="drained node n1"`) || strings.Contains(got, "not_in_history") {
+		t.Errorf("log = %s, want the event without not_in_history", got)
+	}
+	log.Reset()
+	h.store.Fail(apitest.Failure{Err: state.ErrNoLeader})
+	h.do("POST", "/nodes/n1/undrain", "").want(http.StatusOK)
+	if got := log.String(); !strings.Contains(got, "level=WARN") || !strings.Contains(got, "not_in_history=") {
+		t.Errorf("log without a leader = %s, want a warning with not_in_history", got)
+	}
 }
