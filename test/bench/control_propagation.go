@@ -70,8 +70,7 @@ func (l *controlLab) delays(ctx context.Context, s size) (rows [][]string, _ err
 			return nil, err
 		}
 		slices.Sort(took)
-		stolen := 100 * float64(to.stolen-from.stolen) / float64(max(to.all-from.all, 1))
-		rows = append(rows, []string{label, w.name, thousands(int(rate)), short(median(took)), short(took[len(took)*99/100]), fmt.Sprintf("%.1f", stolen)})
+		rows = append(rows, []string{label, w.name, thousands(int(rate)), short(median(took)), short(took[len(took)*99/100]), fmt.Sprintf("%.1f", to.stealSince(from))})
 		label = ""
 	}
 	return rows, nil

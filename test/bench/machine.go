@@ -15,6 +15,7 @@ type machine struct {
 	MemoryGiB           float64
 	Congestion          string  // TCP congestion control
 	Load                float64 // one-minute load average before the run
+	Steal               float64 // percentage of CPU time that the hypervisor withheld during the proxy benchmark
 }
 
 // describeMachine reads the machine's description from /proc and /etc. Missing values stay empty.

@@ -193,10 +193,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	defer l.close()
+	proc := procFS{root: "/proc"}
+	from, errFrom := proc.ticks()
 	res, err := l.measureAll(ctx)
-	if err != nil {
+	to, errTo := proc.ticks()
+	if err := errors.Join(errFrom, err, errTo); err != nil {
 		return err
 	}
+	host.Steal = to.stealSince(from)
 	// The document describes only the current build, so the older build appears only in the printed report.
 	fmt.Fprint(stdout, makeReport(cfg, host, l.peers, res, began))
 	if cfg.Doc == "" {

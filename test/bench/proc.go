@@ -114,6 +114,11 @@ func field(b []byte, name string) (int64, error) {
 // ticks holds the total and stolen CPU time of all cores since boot.
 type ticks struct{ all, stolen uint64 }
 
+// stealSince returns the percentage of CPU time that the hypervisor withheld between from and t.
+func (t ticks) stealSince(from ticks) float64 {
+	return 100 * float64(t.stolen-from.stolen) / float64(max(t.all-from.all, 1))
+}
+
 func (p procFS) ticks() (t ticks, _ error) {
 	b, err := os.ReadFile(filepath.Join(p.root, "stat"))
 	if err != nil {

@@ -67,6 +67,9 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 	if host.Load > 0.5 {
 		fmt.Fprintf(&b, "- **The machine was busy**, with a load average of %.1f before the run.\n", host.Load)
 	}
+	if host.Steal > 2 {
+		fmt.Fprintf(&b, "- **The host was busy**: the hypervisor withheld %.0f %% of the CPU time.\n", host.Steal)
+	}
 	r.section(&b, "CPU time per request", "Median µs. Lower is better. The last column is the median ratio to the best other proxy in adjacent turns, with its 95 % confidence interval.",
 		r.bestTable(closed, cpuOf))
 	r.section(&b, "Production work", "Median CPU µs per operation.",

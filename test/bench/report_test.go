@@ -150,10 +150,10 @@ func TestMakeReport(t *testing.T) {
 		conns: 2000, pulse: pulseSample{N: 100, P99: 2, Allocs: .01},
 	}
 	peers := []installedPeer{{peer{name: "haproxy"}, "2.6"}, {peer{name: "relay", floor: true}, ""}}
-	lines := makeReport(cfg, machine{CPU: "Test CPU", CPUs: 2, Load: 3}, peers, res, time.Now())
+	lines := makeReport(cfg, machine{CPU: "Test CPU", CPUs: 2, Load: 3, Steal: ticks{all: 300, stolen: 25}.stealSince(ticks{all: 100, stolen: 5})}, peers, res, time.Now())
 	got := regexp.MustCompile(` +`).ReplaceAllString(lines, " ") // collapse the column padding
 	for _, want := range []string{
-		"Test CPU", "haproxy (2.6), relay", "**A short run**", "**The machine was busy**",
+		"Test CPU", "haproxy (2.6), relay", "**A short run**", "**The machine was busy**", "withheld 10 % of the CPU time",
 		"| 21.0 | 10.5 | – |", "| 100 | 50.0 (0.50) |", "2.00 |", "0.50 |",
 		"late by 2.00 ms", "0.01 objects", "- relay, GET 128 B, 64 connections: 100 responses were wrong or missing, and 1,900 were correct (status 503).\n",
 		"- relay did not sustain 20,000/s: 50 % of the requests got a response.\n",
