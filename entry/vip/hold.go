@@ -294,8 +294,9 @@ func (k *Keeper) beginLinger(work *sync.WaitGroup, address netip.Addr, h *hold, 
 	p, epoch := gate.Permit{UseUntil: h.linger, AcceptUntil: h.linger}, h.lease.epoch
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		err := g.Set(address, link, p)
+		n, _ := k.connectionsTo(g, address) // this count is only displayed, and countConnections repeats it
 		return func() {
-			if err != nil {
+			if h.connections = n; err != nil {
 				k.cfg.Log.Warn("failed to keep the connections of a moving virtual address", "vip", h.vip, "error", err)
 				h.linger = 0
 				return
@@ -311,14 +312,19 @@ func (k *Keeper) beginLinger(work *sync.WaitGroup, address netip.Addr, h *hold, 
 func (k *Keeper) countConnections(work *sync.WaitGroup, address netip.Addr, h *hold, now time.Duration) {
 	h.counted = now
 	k.callGate(work, h, func(g Gate, _ gate.Link) func() {
-		n, err := g.Connections(address)
-		n += k.cfg.UDPConnections(address)
+		n, err := k.connectionsTo(g, address)
 		return func() {
 			if h.connections = n; n == 0 && err == nil && now-h.lingerSince > time.Second {
 				h.linger = now // no connections remain, so let the address expire now
 			}
 		}
 	})
+}
+
+// connectionsTo returns the number of TCP and UDP connections to an address. On error, the number is incomplete.
+func (k *Keeper) connectionsTo(g Gate, address netip.Addr) (int, error) {
+	n, err := g.Connections(address)
+	return n + k.cfg.UDPConnections(address), err
 }
 
 // closeGate removes the address from this host and then releases its lease.

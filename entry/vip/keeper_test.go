@@ -320,6 +320,25 @@ func TestKeeper_planned(t *testing.T) {
 	})
 }
 
+// The previous holder reports its connections as soon as the address has moved.
+func TestKeeper_countsConnectionsAtMove(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		time.Sleep(2 * time.Second)
+		l.add()
+		l.moved("")
+		l.to("n2")
+		l.to("n3")
+		time.Sleep(beatInterval)
+		for _, s := range l.keepers["n3"].Status(must(l.View().VIP("web"))) {
+			if s.Node == "n2" && s.Connections != 1 {
+				t.Errorf("the previous holder reports %d connections, want 1", s.Connections)
+			}
+		}
+	})
+}
+
 // After its MAC address changes, the holder announces the new one immediately, and never the old one again.
 func TestKeeper_macChange(t *testing.T) {
 	t.Parallel()
