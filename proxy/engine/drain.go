@@ -33,7 +33,10 @@ func (e *Engine) DrainAddr(local netip.Addr, closeIdleAfter, resetAfter time.Dur
 		t := new(timer)
 		t.fire = func() {
 			l.closeIdle(onAddr)
-			t.fire = func() { l.resetClients(onAddr) }
+			t.fire = func() {
+				l.resetClients(onAddr)
+				l.closeH3(local)
+			}
 			l.arm(t, resetAfter-closeIdleAfter)
 		}
 		l.drainingAddrs[local] = t
@@ -78,6 +81,15 @@ func (l *loop) resetClients(selected func(*client) bool) {
 			c.abort(upstream.DrainClosed)
 		} else {
 			c.abort(upstream.ClientGone) // as in a shutdown; no error response is sent
+		}
+	}
+}
+
+// closeH3 closes the HTTP/3 connections to a local address, which aborts their requests.
+func (l *loop) closeH3(local netip.Addr) {
+	for h := range l.h3 {
+		if h.conn.Local.Addr() == local {
+			l.engine.wg.Go(h.conn.Close)
 		}
 	}
 }

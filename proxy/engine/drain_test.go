@@ -143,6 +143,11 @@ func TestEngine_drainAddrResetsRequests(t *testing.T) {
 	})
 }
 
+func TestEngine_drainAddrClosesHTTP3(t *testing.T) {
+	t.Parallel()
+	enginetest.H3AddressDrain(t, newH3Engine)
+}
+
 func TestEngine_beginHandOver(t *testing.T) {
 	t.Parallel()
 	onBothBackEnds(t, func(t *testing.T, e *Engine) {
