@@ -150,6 +150,7 @@ func (n *Node) drain() {
 	if err := n.engine.Shutdown(ctx); err != nil {
 		n.log.Warn("the drain timeout expired; aborted the remaining requests", "error", err)
 	}
+	n.awaitDelivery(ctx)
 	n.awaitMovedUDP(ctx)
 	n.stopUDP()
 	n.finishBBB(ctx)

@@ -35,6 +35,9 @@ const (
 // connections.
 const resetTime = 500 * time.Millisecond
 
+// deliveryPoll is how often a stopping node checks whether the clients of its virtual IPs have received their data.
+const deliveryPoll = 200 * time.Millisecond
+
 var errVIPOff = errors.New("it was started with --vip off")
 
 func (n *Node) buildVIPs() error {
@@ -116,6 +119,36 @@ func (n *Node) drainVIP(address netip.Addr, draining bool) {
 	} else {
 		n.engine.UndrainAddr(address)
 	}
+}
+
+// awaitDelivery keeps a stopping node's moved virtual IPs until the kernel has delivered the data of the connections
+// that the proxy has closed, or until ctx is done. A slow client can be several megabytes behind.
+func (n *Node) awaitDelivery(ctx context.Context) {
+	for v := range n.fsm.View().VIPs() {
+		if v.Last != n.ID() || !n.delivering(v.IP()) {
+			continue
+		}
+		n.log.Info("waiting for the clients of a virtual address to receive their remaining data", "address", v.Address)
+		for n.delivering(v.IP()) {
+			select {
+			case <-time.After(deliveryPoll):
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// delivering reports whether the kernel is still sending the data of closed connections from a virtual IP.
+func (n *Node) delivering(address netip.Addr) bool {
+	if !n.vips.Holds() {
+		return false
+	}
+	count, err := gate.Undelivered(address)
+	if err != nil {
+		n.log.Warn("cannot check whether the clients of a virtual address have received their data", "error", err)
+	}
+	return count > 0
 }
 
 // guardedGate is a [vip.Gate] whose Close method also stops the guard process (see package guard).

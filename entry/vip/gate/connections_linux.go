@@ -24,8 +24,23 @@ const (
 	openStates = 1<<tcpEstablished | 1<<tcpSynRecv | 1<<tcpFinWait1 | 1<<tcpFinWait2 | 1<<tcpCloseWait | 1<<tcpLastAck | 1<<tcpClosing
 )
 
+// Offsets in a struct inet_diag_msg.
+const (
+	stateAt     = 1
+	sendQueueAt = 60
+	inodeAt     = 68 // the inode is 0 if the program has closed the socket
+)
+
 // Connections returns the number of open TCP connections whose local address is address.
-func (g *Gate) Connections(address netip.Addr) (int, error) {
+func (g *Gate) Connections(address netip.Addr) (int, error) { return countSockets(address, busy) }
+
+// Undelivered returns the number of TCP connections with the given local address that their program has closed, but
+// whose data the peer has not yet acknowledged. That data is lost if the address is removed.
+func Undelivered(address netip.Addr) (int, error) { return countSockets(address, undelivered) }
+
+// countSockets counts the open TCP sockets with the given local address for which selected returns true. Its argument
+// is a struct inet_diag_msg.
+func countSockets(address netip.Addr, selected func(socket []byte) bool) (int, error) {
 	count := 0
 	// IPv6 sockets can also carry IPv4 connections.
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
@@ -35,7 +50,7 @@ func (g *Gate) Connections(address netip.Addr) (int, error) {
 		req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
 		req.AddRawData(socketsOf(family, address))
 		err := req.ExecuteIter(unix.NETLINK_INET_DIAG, nl.SOCK_DIAG_BY_FAMILY, func(socket []byte) bool {
-			if busy(socket) {
+			if selected(socket) {
 				count++
 			}
 			return true
@@ -77,9 +92,14 @@ func socketsOf(family uint8, address netip.Addr) []byte {
 // busy reports whether a socket still counts as a connection. An orphaned socket in FIN_WAIT2 does not: it has sent
 // everything and only waits for the client to close.
 func busy(socket []byte) bool {
-	const stateAt, inodeAt = 1, 68
 	if len(socket) < inodeAt+4 {
 		return false
 	}
 	return socket[stateAt] != tcpFinWait2 || binary.NativeEndian.Uint32(socket[inodeAt:]) != 0
+}
+
+// undelivered reports whether a socket is orphaned and has unacknowledged data. The FIN counts as one byte of the queue.
+func undelivered(socket []byte) bool {
+	order := binary.NativeEndian
+	return len(socket) >= inodeAt+4 && order.Uint32(socket[inodeAt:]) == 0 && order.Uint32(socket[sendQueueAt:]) > 1
 }

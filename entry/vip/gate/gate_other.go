@@ -22,6 +22,9 @@ type Gate struct{}
 // Open returns ErrUnsupported.
 func Open(Config) (*Gate, error) { return nil, ErrUnsupported }
 
+// Undelivered returns ErrUnsupported.
+func Undelivered(netip.Addr) (int, error) { return 0, ErrUnsupported }
+
 func (*Gate) Find(netip.Addr, string) (Link, error)        { return Link{}, ErrUnsupported }
 func (*Gate) Set(netip.Addr, Link, Permit) error           { return ErrUnsupported }
 func (*Gate) FindAnycast(netip.Addr, string) (Link, error) { return Link{}, ErrUnsupported }
