@@ -121,11 +121,11 @@ func (n *Node) drainVIP(address netip.Addr, draining bool) {
 	}
 }
 
-// awaitDelivery keeps a stopping node's moved virtual IPs until the kernel has delivered the data of the connections
-// that the proxy has closed, or until ctx is done. A slow client can be several megabytes behind.
+// awaitDelivery keeps a stopping node's virtual IPs until the kernel has delivered the data of the connections that
+// the proxy has closed, or until ctx is done. A slow client can be several megabytes behind.
 func (n *Node) awaitDelivery(ctx context.Context) {
 	for v := range n.fsm.View().VIPs() {
-		if v.Last != n.ID() || !n.delivering(v.IP()) {
+		if v.Holder != n.ID() && v.Last != n.ID() || !n.delivering(v.IP()) {
 			continue
 		}
 		n.log.Info("waiting for the clients of a virtual address to receive their remaining data", "address", v.Address)

@@ -14,9 +14,14 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// A stopping node keeps a moved virtual IP until a slow client has received the data that is left in the kernel's send
+// A stopping node keeps a virtual IP until a slow client has received the data that is left in the kernel's send
 // buffer. The node has already closed that connection.
 func TestStream_stopDeliversBufferedData(t *testing.T) {
+	t.Run("the address moves", func(t *testing.T) { stopWithBufferedData(t, true) })
+	t.Run("no other node may hold it", func(t *testing.T) { stopWithBufferedData(t, false) })
+}
+
+func stopWithBufferedData(t *testing.T, movable bool) {
 	const size = 32 << 10 // fits into the node's send buffer, but not into the client's receive buffer
 	b := newUDPMoveBed(t, "2m")
 	var backend net.Listener
@@ -25,6 +30,9 @@ func TestStream_stopDeliversBufferedData(t *testing.T) {
 	}
 	defer backend.Close()
 	holder := b.holding("")
+	if !movable {
+		holder.must(2, http.MethodPatch, "/vips/web", fmt.Sprintf(`{"nodes":[%q]}`, holder.name))
+	}
 	holder.must(2, http.MethodPut, "/pools/file", `{"id":"file","health":{"type":"none"}}`)
 	holder.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "file", Address: backend.Addr().String(), Pool: "file"})
 	holder.must(2, http.MethodPost, "/streams", `{"id":"file","port":7000,"backend_pool":"file"}`)
