@@ -116,7 +116,7 @@ func (a *app) waitForRestart(ctx context.Context, before api.Node) (api.Node, er
 			return n, err
 		}
 		if !sleep(ctx, a.pollPause) {
-			a.notef("node %s started a new process, which is not responding yet", sanitize(before.ID))
+			a.notef("the new process of node %s has not taken over yet; see the node's log", sanitize(before.ID))
 			return n, errIncomplete
 		}
 	}
