@@ -220,6 +220,32 @@ func TestFetch(t *testing.T) {
 	})
 }
 
+// Any client can start a fetch with an unknown key ID and then disconnect. That must not delay the next fetch.
+func TestFetch_canceledFetchDoesNotCount(t *testing.T) {
+	t.Parallel()
+	all := pairs(t)
+	one := set(t, jose.JSONWebKey{Key: all["ec"].priv.Public(), KeyID: "1"})
+	two := set(t, jose.JSONWebKey{Key: all["ed"].priv.Public(), KeyID: "2"})
+	bubble.Test(t, func(t *testing.T) {
+		i := &issuer{}
+		k := new(Store).Of(Source{URL: "https://id.example/keys"})
+		k.client.Transport = i
+		i.doc.Store(&one)
+		k.Refresh(t.Context())
+		i.doc.Store(&two)
+		time.Sleep(freshFor)
+		impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		k.Refresh(impatient)
+		if !k.Stale() {
+			t.Error("a canceled fetch postponed the refresh")
+		}
+		if err := k.Fetch(t.Context(), 1); err != nil || k.Gen() != 2 {
+			t.Errorf("Fetch() after a canceled fetch = %v with generation %d, want the new keys", err, k.Gen())
+		}
+	})
+}
+
 func TestKeys_quick(t *testing.T) {
 	t.Parallel()
 	rsaKey := func(bits uint) jose.JSONWebKey {

@@ -56,9 +56,9 @@ type Keys struct {
 
 	mu      sync.Mutex // guards the fields below
 	keys    []jose.JSONWebKey
-	gen     uint64    // incremented when the keys change; 0 until keys have been loaded
-	fetched time.Time // time of the last successful fetch
-	tried   time.Time
+	gen     uint64        // incremented when the keys change; 0 until keys have been loaded
+	fetched time.Time     // time of the last successful fetch
+	tried   time.Time     // end of the last fetch that was not canceled
 	err     error         // error of the last fetch that was not canceled
 	busy    chan struct{} // closed when the running fetch ends; nil if none is running
 }
@@ -166,13 +166,11 @@ func (k *Keys) fetch(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	close(k.busy)
-	k.busy, k.tried = nil, time.Now()
-	if canceled {
-		if k.gen == 0 { // the caller gave up before any keys were loaded, so let the next caller retry immediately
-			k.tried = time.Time{}
-		}
+	k.busy = nil
+	if canceled { // not an attempt, or clients that disconnect could block all fetches
 		return
 	}
+	k.tried = time.Now()
 	if k.err = err; err == nil {
 		k.fetched = k.tried
 	}
