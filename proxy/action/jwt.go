@@ -161,6 +161,9 @@ func (t *tokens) noteFetchError(q *Request) {
 // do verifies a JWT. It uses a worker goroutine unless the result is cached or the token passes a quick check at once.
 // If the token is invalid, do calls otherwise with the reason.
 func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why error) *reply.Refusal) *reply.Refusal {
+	if t.keys.Outdated() {
+		return t.doAfterFetch(q, strings.Clone(token), otherwise)
+	}
 	mark := t.logins.key(t.id, token)
 	if e, ok := t.logins.lookup(mark); ok && e.gen == t.keys.Gen() {
 		t.refreshIfStale()
@@ -201,10 +204,7 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 		}
 		return func(q *Request) *reply.Refusal {
 			return q.Await(func(ctx context.Context) Result {
-				err := t.keys.Fetch(ctx, gen)
-				if ctx.Err() != nil { // the client gave up; fetch in the background so that any error still gets logged
-					t.background(t.keys.Refresh)
-				}
+				err := t.fetchKeys(ctx, gen)
 				if err == nil && t.keys.Gen() != gen {
 					result, _ = check()
 				}
@@ -221,6 +221,29 @@ func (t *tokens) do(q *Request, token string, otherwise func(q *Request, why err
 			})
 		}
 	})
+}
+
+// doAfterFetch is like do, but first waits for an attempt to fetch the issuer's keys.
+func (t *tokens) doAfterFetch(q *Request, token string, otherwise func(q *Request, why error) *reply.Refusal) *reply.Refusal {
+	return q.Await(func(ctx context.Context) Result {
+		err := t.fetchKeys(ctx, t.keys.Gen())
+		return func(q *Request) *reply.Refusal {
+			if err != nil {
+				q.Err = t.fetchError(err)
+				return noKeys
+			}
+			return t.do(q, token, otherwise)
+		}
+	})
+}
+
+// fetchKeys calls [jwks.Keys.Fetch] for a request. If the client gives up, the fetch is repeated in the background.
+func (t *tokens) fetchKeys(ctx context.Context, gen uint64) error {
+	err := t.keys.Fetch(ctx, gen)
+	if ctx.Err() != nil {
+		t.background(t.keys.Refresh)
+	}
+	return err
 }
 
 // refreshIfStale fetches the issuer's keys in the background if they are due for a refresh. The old keys stay in use

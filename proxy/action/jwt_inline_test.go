@@ -52,7 +52,7 @@ func TestTokens_forgedTokensGoToWorkers(t *testing.T) {
 			{name: "forged", route: first, key: forger, worker: true},
 			{name: "valid after a forged token", route: second, key: issuer, worker: true},
 			{name: "valid after the pause", after: minInlinePause, route: second, key: issuer},
-			{name: "valid with stale keys", after: time.Hour, route: first, key: issuer},
+			{name: "valid with stale keys", after: 15 * time.Minute, route: first, key: issuer},
 		} {
 			time.Sleep(step.after)
 			signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: step.key}, nil)

@@ -22,11 +22,16 @@ import (
 type rotatingIssuer struct {
 	spec    *state.RouteSpec // a route that accepts the issuer's tokens
 	current atomic.Pointer[jose.JSONWebKey]
+	down    atomic.Bool
 }
 
 func newRotatingIssuer(t *testing.T) *rotatingIssuer {
 	i := new(rotatingIssuer)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if i.down.Load() {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
 		_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{i.current.Load().Public()}})
 	}))
 	t.Cleanup(server.Close)
@@ -80,6 +85,38 @@ func TestTokens_cachedTokenRefreshesKeys(t *testing.T) {
 			t.Error("a token is still accepted 15 minutes after its key was removed")
 		}
 	})
+}
+
+// Only tokens trigger a refresh, so the keys can be very old when the first token arrives after an idle period.
+func TestTokens_firstTokenAfterIdlePeriod(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name                  string
+		idle                  time.Duration
+		removed, down, accept bool
+	}{
+		{name: "removed key, cached token", idle: 30 * time.Minute, removed: true},
+		{name: "removed key", idle: 48 * time.Hour, removed: true},
+		{name: "same key", idle: 48 * time.Hour, accept: true},
+		{name: "issuer is down", idle: 48 * time.Hour, down: true, accept: true},
+	} {
+		issuer := newRotatingIssuer(t)
+		bubble.Test(t, func(t *testing.T) {
+			env := &Env{Logins: NewLogins(), Keys: new(jwks.Store), Background: func(func(context.Context)) bool { return false }}
+			a, token := compileAuth(issuer.spec, nil, env), issuer.rotate(t)
+			if !acceptsToken(t, a, token) {
+				t.Fatal("a valid token was rejected")
+			}
+			if tt.removed {
+				issuer.rotate(t)
+			}
+			issuer.down.Store(tt.down)
+			time.Sleep(tt.idle)
+			if got := acceptsToken(t, a, token); got != tt.accept {
+				t.Errorf("%s: accepted = %t, want %t", tt.name, got, tt.accept)
+			}
+		})
+	}
 }
 
 // The store drops a key set when its last route is deleted. If the route returns, for example in a rollback, the results

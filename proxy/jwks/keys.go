@@ -34,6 +34,8 @@ const (
 	// failedGap is the minimum time between attempts to fetch the key set while no keys have been loaded.
 	failedGap = 5 * time.Second
 	freshFor  = 15 * time.Minute
+	// usableFor is how long after the last attempt to fetch them the keys may be used without waiting for a new attempt.
+	usableFor = 2 * freshFor
 )
 
 // Source specifies where to fetch a key set.
@@ -101,6 +103,14 @@ func (k *Keys) Stale() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.busy == nil && time.Since(k.fetched) >= freshFor && time.Since(k.tried) >= unknownGap
+}
+
+// Outdated reports whether the caller must call Fetch before it trusts the keys. This happens after an idle period,
+// because only tokens trigger a refresh. It is false after a fetch, even if the fetch failed.
+func (k *Keys) Outdated() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.gen != 0 && time.Since(k.tried) >= usableFor
 }
 
 // Fetch refreshes the keys, unless their generation already differs from gen or a fetch was attempted recently.
