@@ -9,10 +9,13 @@ package handshake
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"runtime"
 	"sync/atomic"
 )
+
+var errClientGone = errors.New("the client disconnected while its handshake was queued")
 
 // Limiter is a semaphore that limits how many TLS handshakes use the CPU at once. It is safe for concurrent use.
 type Limiter struct {
@@ -42,6 +45,9 @@ func (l *Limiter) Watch() (active func() bool) {
 // Conn is the connection underneath a [tls.Conn] whose handshake is limited. Outside [Conn.Handshake] it only forwards calls.
 type Conn struct {
 	net.Conn
+	// Socket, if not nil, is the socket underneath Conn. A queued handshake is skipped if the client has closed it.
+	Socket net.Conn
+
 	limiter *Limiter
 	ctx     context.Context // context of the handshake in progress, or nil
 	holding bool
@@ -106,10 +112,14 @@ func (c *Conn) Write(p []byte) (int, error) {
 
 func (c *Conn) acquire() error {
 	if !c.entered {
+		queued := c.limiter.Queuing()
 		select {
 		case c.limiter.entry <- struct{}{}:
 			c.entered = true
 			defer func() { <-c.limiter.entry }()
+			if queued && hungUp(c.Socket) {
+				return errClientGone
+			}
 		case <-c.ctx.Done():
 			return c.ctx.Err()
 		}

@@ -176,6 +176,7 @@ func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 	defer cancel()
 	first := &sniffConn{Conn: behind}
 	limited := e.handshakes.Wrap(first)
+	limited.Socket = raw
 	mem := &memConn{Conn: limited}
 	conn := tls.Server(mem, e.cfg.TLS)
 	if err := limited.Handshake(ctx, conn); err != nil {
