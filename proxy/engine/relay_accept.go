@@ -102,7 +102,7 @@ func (e *Engine) routeInspected(s *streamClient, l *loop, p *route.Port) {
 		return
 	}
 	if e.cfg.Proxy.IsOwnChallenge(hello) {
-		if _, err := e.terminate(in, e.cfg.TLS); err != nil { // completing the handshake answers the ACME TLS-ALPN-01 challenge
+		if _, err := e.terminate(s, in, e.cfg.TLS); err != nil { // completing the handshake answers the ACME TLS-ALPN-01 challenge
 			e.cfg.Proxy.HandshakeFailed(s.client(), err)
 		}
 		e.dropStreamClient(s)
@@ -184,7 +184,7 @@ func (e *Engine) passToRelay(s *streamClient, l *loop, in *preamble.Conn) {
 	switch {
 	case s.refusal != nil || s.match.Denied:
 	case spec.TerminateTLS && s.isTLS:
-		if s.tls, s.err = e.terminate(in, e.streamTLS(spec)); s.err != nil {
+		if s.tls, s.err = e.terminate(s, in, e.streamTLS(spec)); s.err != nil {
 			s.refusal = proxy.RefuseHandshake
 			break
 		}
@@ -211,11 +211,12 @@ func (e *Engine) streamTLS(spec *state.Stream) *tls.Config {
 	return cfg
 }
 
-// terminate runs the server's side of a TLS handshake over c.
-func (e *Engine) terminate(c net.Conn, cfg *tls.Config) (*tlsConn, error) {
+// terminate runs the server's side of a TLS handshake with s over c.
+func (e *Engine) terminate(s *streamClient, c net.Conn, cfg *tls.Config) (*tlsConn, error) {
 	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
 	defer cancel()
 	limited := e.handshakes.Wrap(keepOpen{c})
+	limited.Socket = s.raw
 	mem := &memConn{Conn: limited}
 	conn := tls.Server(mem, cfg)
 	if err := limited.Handshake(ctx, conn); err != nil {
