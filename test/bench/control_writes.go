@@ -71,8 +71,11 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 			append([]string{"", "p50 ms"}, ratios(turns, func(w writeResult) float64 { return w.p50 })...),
 			append([]string{"", "CPU µs"}, ratios(turns, func(w writeResult) float64 { return w.cpu })...))
 	}
+	if l.cfg.Before != "" { // the report describes only the current build
+		fmt.Fprint(l.log, t)
+	}
 	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s, with the median ratio to the first column in parentheses. CPU is the total of all three nodes, per write or per idle second.\n\n%s",
-		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t), nil
+		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t.without(before)), nil
 }
 
 // writers starts the clusters whose write performance is compared.

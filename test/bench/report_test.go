@@ -111,6 +111,18 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestTable_without(t *testing.T) {
+	t.Parallel()
+	full := table{head: []string{"row", before, "etcd"}, rows: [][]string{{"a", "1", "2"}}}
+	want := table{head: []string{"row", "etcd"}, rows: [][]string{{"a", "2"}}}
+	if got := full.without(before); got.String() != want.String() {
+		t.Errorf("without(%q) =\n%swant\n%s", before, got, want)
+	}
+	if got := want.without(before); got.String() != want.String() {
+		t.Errorf("without a missing column =\n%swant\n%s", got, want)
+	}
+}
+
 func TestSplice(t *testing.T) {
 	t.Parallel()
 	doc := "# Title\n\n" + beginMark + "\nold\n" + endMark + "\nafter\n"
