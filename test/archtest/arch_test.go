@@ -41,7 +41,7 @@ var rules = map[string]rule{
 	"cluster/fence":           {ours: []string{"cluster", "cluster/gossip", "cluster/transport", "state"}},
 	"cluster/gossip":          {others: []string{"github.com/hashicorp/memberlist"}},
 	"health":                  {ours: []string{"state", "internal/fdlimit"}},
-	"internal/handshake":      {},
+	"internal/handshake":      {others: []string{"golang.org/x/sys"}},
 	"internal/handover":       {ours: []string{"internal/listen"}, others: []string{"golang.org/x/sys"}},
 	"internal/hostname":       {others: []string{"golang.org/x/net"}},
 	"proxy":                   {ours: []string{"state", "stats", "proxy/preamble", "proxy/http1", "proxy/reply", "proxy/route", "proxy/action", "proxy/jwks", "proxy/upstream"}},
