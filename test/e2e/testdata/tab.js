@@ -45,11 +45,11 @@ window.tab = {
     control.dispatchEvent(new Event('input', { bubbles: true }));
   },
 
-  submit: () => tab.want(document.querySelector('dialog footer .primary:not([aria-disabled])')).click(),
+  submit: () => tab.want(document.querySelector('dialog[open] footer .primary:not([aria-disabled])')).click(),
 
   // submitted waits for the dialog to close. After an election it retries, as a user would.
   submitted() {
-    if (/leader|Nobody knows/.test(document.querySelector('dialog .alert.bad')?.textContent)) tab.submit();
+    if (/leader|Nobody knows/.test(document.querySelector('dialog[open] .alert.bad')?.textContent)) tab.submit();
     tab.want(!document.querySelector('dialog [aria-busy]'));
   },
 
