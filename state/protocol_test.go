@@ -141,7 +141,7 @@ func frozen(t *testing.T) map[string]uint8 {
 }
 
 // releasedProtocol is the command protocol of the latest release.
-const releasedProtocol = 4
+const releasedProtocol = 5
 
 func frozenLists(t *testing.T, dir string) map[string]uint8 {
 	t.Helper()
@@ -171,7 +171,6 @@ func TestProtocol_everythingHasOne(t *testing.T) {
 		switch got := max(since[thing], since[field], since[kind]); { // a field inherits the protocol version of its kind, and a value that of its field
 		case released && got != old:
 			t.Errorf("newer[%q] = %d: this was released with protocol %d (0 = one of the first two), which stays", thing, got, old)
-		case thing == "command=8" || thing == "command.event": // exempt, because older nodes skip these commands; see TypeEvent
 		case !released && got <= releasedProtocol:
 			t.Errorf("%q is new: nodes of the latest release, whose protocol is %d, would drop or refuse it and come to another state.\n"+
 				"Give it protocol %d in its since tag, its row of kinds or newerValues, and raise CommandProtocol to match.", thing, releasedProtocol, releasedProtocol+1)
