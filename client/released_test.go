@@ -16,13 +16,13 @@ import (
 	"github.com/lbnode/lbnode/test/released"
 )
 
-// The exported names of api and client keep the types and values of earlier releases, so existing programs still
+// The exported names of api, client and sourcesync keep the types and values of earlier releases, so existing programs still
 // compile.
 func TestReleased(t *testing.T) {
 	t.Parallel()
 	const module = "github.com/lbnode/lbnode/"
 	files := map[string]string{} // the compiler's export data file for each package
-	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", module+"api", module+"client")
+	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", module+"api", module+"client", module+"sourcesync")
 	var problems bytes.Buffer
 	list.Stderr = &problems
 	out, err := list.Output()
@@ -35,7 +35,7 @@ func TestReleased(t *testing.T) {
 	}
 	imp := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	var lines []string
-	for _, name := range []string{"api", "client"} {
+	for _, name := range []string{"api", "client", "sourcesync"} {
 		pkg, err := imp.Import(module + name)
 		if err != nil {
 			t.Fatal(err)

@@ -49,6 +49,7 @@ var (
 		"/backends?limit=1000&pool=web-b", "/api/v1/backends", "/api/v1/frontends", "/api/v1/meetings",
 		"/api/v1/recordings?frontend_id=uni-a", "/api/v1/recordings?frontend_id=uni-b",
 		"/networks", "/vips", "/zones", "/issuers",
+		"/listeners", "/streams", "/rollouts", "/sources", "/sources/apps-c/groups",
 	}
 	forms = []string{"/apply/pending", "/cluster", "/cluster/keys", "/nodes", "/snapshot/schedule", "/stats", "/backends/health"}
 )
@@ -66,6 +67,10 @@ var varyingIn = map[string][]string{
 	"/vips":         {"holder", "last", "since", "why", "node_states", "moves"},
 	"/zones":        {"addresses", "delegation"},
 	"/pools":        {"discovery"},
+	"/listeners":    {"nodes", "node_states"},
+	"/streams":      {"nodes", "node_states"},
+	"/sources":      {"problems", "writers"},
+	"/rollouts":     {"evidence"},
 }
 
 // reworded translates the descriptions of route actions from the wording of release 0.2.0 to the current wording.
@@ -441,13 +446,14 @@ func restores(t *testing.T, dir string, h issued) {
 	var was map[string]any
 	readJSON(t, filepath.Join(dir, "answers.json"), &was)
 	indexes := []string{"create_index", "modify_index", "admin_index", "gen", "issued_by"} // log indexes, which differ in the new cluster
-	for _, path := range []string{"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens", "/networks", "/vips", "/zones", "/issuers"} {
+	for _, path := range []string{"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens", "/networks", "/vips", "/zones", "/issuers", "/listeners", "/streams", "/sources"} {
 		if was[path] == nil {
 			continue // the older release did not have this endpoint
 		}
 		var is any
 		n.read(path, &is)
 		c := comparison{touched: h.Expiring, varying: slices.Concat(varying, varyingIn[path], indexes)}
+		c.varying = append(c.varying, "rollout") // backups omit rollouts
 		c.compare("", was[path], is, false)
 		if len(c.lost) > 0 {
 			t.Errorf("the restored backup lacks in %s:\n  %s", path, strings.Join(c.lost[:min(len(c.lost), 12)], "\n  "))
@@ -456,13 +462,41 @@ func restores(t *testing.T, dir string, h issued) {
 	n.acceptsLogins(h)
 }
 
+// addObjects sends the requests in more.json. In a body, "$epoch" stands for the epoch of the last writer's lease.
+func (n *node) addObjects(dir string) {
+	n.t.Helper()
+	var requests []struct {
+		Method, Path string
+		Body         json.RawMessage
+	}
+	readJSON(n.t, filepath.Join(dir, "more.json"), &requests)
+	var lease struct{ Epoch json.Number }
+	for _, r := range requests {
+		a, err := n.call(r.Method, r.Path, bytes.ReplaceAll(r.Body, []byte(`"$epoch"`), []byte(lease.Epoch)))
+		if err != nil || a.status >= 300 {
+			n.t.Fatalf("%s %s = %s, %v", r.Method, r.Path, a, err)
+		}
+		if strings.Contains(r.Path, "/writers/") {
+			a.decode(n.t, &lease)
+		}
+	}
+	eventually(n.t, formTime, "the local CA has issued its certificates", func() error {
+		var list []api.Certificate
+		n.read("/certificates", &list)
+		for _, c := range list {
+			if slices.Contains(c.Issuers, "local") && c.IssuedBy == "" {
+				return fmt.Errorf("%s is not issued", c.ID)
+			}
+		}
+		return nil
+	})
+}
+
 // record updates dir, a copy of an earlier release's test data, to the current version. See testdata/README.md.
 func record(t *testing.T, dir string) {
 	t.Helper()
 	n, _ := openReleased(t, dir)
-	if more, err := os.ReadFile(filepath.Join(dir, "more.json")); err == nil {
-		n.must(200, http.MethodPost, "/apply?confirm_within=24h", more)
-	}
+	n.addObjects(dir)
 	var out strings.Builder
 	for i, path := range slices.Concat(answers, forms) {
 		body := bytes.TrimSpace(n.must(200, http.MethodGet, path, nil).body)

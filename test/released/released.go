@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -53,20 +54,35 @@ func Recording(t testing.TB) string {
 	return dir
 }
 
-// testdata returns the testdata directory at the module root.
+// testdata returns the testdata directory at the root of the repository.
 func testdata(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	for ; err == nil; dir = filepath.Dir(dir) {
-		if _, missing := os.Stat(filepath.Join(dir, "go.mod")); missing == nil {
+		if _, missing := os.Stat(filepath.Join(dir, "CHANGELOG.md")); missing == nil {
 			return filepath.Join(dir, "testdata")
 		}
 		if dir == filepath.Dir(dir) {
-			err = errors.New("no go.mod above the test")
+			err = errors.New("no CHANGELOG.md above the test")
 		}
 	}
 	t.Fatal(err)
 	return ""
+}
+
+// Flags returns a line for each flag in the help text of a command, with the flag's default. In the text, each flag
+// starts a line with two spaces and two hyphens.
+func Flags(command, help string) (lines []string) {
+	_, list, _ := strings.Cut(help, "\nFlags")
+	defaultValue := regexp.MustCompile(`\(default ([^)]*)\)\s*$`)
+	for _, entry := range strings.Split(list, "\n  --")[1:] {
+		value := "none"
+		if m := defaultValue.FindStringSubmatch(entry); m != nil {
+			value = m[1]
+		}
+		lines = append(lines, command+" --"+strings.Fields(entry)[0]+" = default "+value)
+	}
+	return lines
 }
 
 // Lines checks that every line that a release recorded in file is still present in now. Each line has the form "name =

@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/lbnode/lbnode/test/released"
@@ -16,6 +18,13 @@ func TestReleased(t *testing.T) {
 	c.flags(fs)
 	var lines []string
 	fs.VisitAll(func(f *flag.Flag) { lines = append(lines, fmt.Sprintf("--%s = default %q", f.Name, f.DefValue)) })
+	for _, command := range []string{CommandDocker, CommandStop, CommandDrain} {
+		var help strings.Builder
+		if _, err := LoadContainers(command, []string{"--help"}, nil, &help); !errors.Is(err, flag.ErrHelp) {
+			t.Fatalf("lbagent %s --help: %v", command, err)
+		}
+		lines = append(lines, released.Flags(command, help.String())...)
+	}
 	lines = append(lines, "variables begin with = "+envPrefix)
 	for name, old := range fallbacks() {
 		lines = append(lines, "variable for --"+name+" = "+old)
