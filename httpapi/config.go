@@ -49,6 +49,8 @@ type Config struct {
 	Access    Access
 	// KeyFailures asks all nodes which JWT issuers' keys they failed to fetch. The result is keyed by node ID.
 	KeyFailures func(context.Context) map[string][]diagnose.KeyFailure
+	// Conditions asks all nodes for their degraded states. The result is keyed by node ID.
+	Conditions func(context.Context) map[string][]diagnose.Condition
 	// LookupHost returns the IP addresses of a host name. It is used to check that a site's names point to the cluster.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Probe runs a pool's health check against a backend once, and returns the reason if the check fails.
@@ -75,6 +77,7 @@ func DefaultConfig() Config {
 	return Config{
 		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID, NewRequestID: newTimeUUID,
 		KeyFailures:  func(context.Context) map[string][]diagnose.KeyFailure { return nil },
+		Conditions:   func(context.Context) map[string][]diagnose.Condition { return nil },
 		LookupHost:   net.DefaultResolver.LookupHost,
 		Probe:        func(context.Context, *state.Backend, *state.Pool) error { return nil },
 		Room:         func(int) error { return nil },
@@ -115,6 +118,7 @@ func (c Config) Validate() error {
 	need(c.Access.Bootstrap != nil, "Access.Bootstrap")
 	need(c.Access.Limiter != nil, "Access.Limiter")
 	need(c.KeyFailures != nil, "KeyFailures")
+	need(c.Conditions != nil, "Conditions")
 	need(c.LookupHost != nil, "LookupHost")
 	need(c.Probe != nil, "Probe")
 	need(c.Room != nil, "Room")

@@ -47,8 +47,8 @@ func getHealth(c *call) (response, error) {
 	return response{body: out, view: v}, nil
 }
 
-// askNodes collects recent traffic, backup status and failed JWT key fetches from all nodes, and adds them to f. It
-// returns the nodes whose traffic is missing.
+// askNodes collects recent traffic, backup status, failed JWT key fetches and degraded states from all nodes, and adds
+// them to f. It returns the nodes whose traffic is missing.
 func (c *call) askNodes(v *state.View, f *diagnose.Facts) (missing []string) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.StatsTimeout)
 	defer cancel()
@@ -59,6 +59,7 @@ func (c *call) askNodes(v *state.View, f *diagnose.Facts) (missing []string) {
 	calls.Go(func() { backends = c.s.recentTraffic(ctx, stats.Backend) })
 	calls.Go(func() { f.Backups = c.s.cfg.Backups.Statuses(ctx) })
 	calls.Go(func() { f.KeyFailures = c.s.cfg.KeyFailures(ctx) })
+	calls.Go(func() { f.Conditions = c.s.cfg.Conditions(ctx) })
 	calls.Wait()
 
 	f.Routes = map[string]diagnose.Traffic{}

@@ -52,3 +52,9 @@ func (f localStateFile) save(m localState) error {
 	}
 	return nil
 }
+
+func (n *Node) loadLocalState() (err error) {
+	n.localFile = localStateFile{n.cfg.MarksFile()}
+	n.local, err = n.localFile.load()
+	return err
+}

@@ -101,6 +101,7 @@ type Node struct {
 	keyChanges keyChanges
 	sealing    atomic.Pointer[sealingKeys]
 
+	conditions conditions
 	comparison *fsm.Comparison
 	apiTLS     *tls.Config // nil if the admin API uses plain HTTP
 
@@ -161,7 +162,7 @@ func New(cfg config.Config, opts Options) (_ *Node, err error) {
 			err = errors.Join(err, n.close())
 		}
 	}()
-	for _, build := range []func() error{n.buildState, n.buildAccess, n.buildAPITLS, n.listenAPI, n.buildCluster, n.listenSocket, n.buildProxy, n.buildBBB, n.buildHealth, n.buildVIPs, n.buildDNS, n.buildAPI} {
+	for _, build := range []func() error{n.buildState, n.loadLocalState, n.buildAccess, n.buildAPITLS, n.listenAPI, n.buildCluster, n.listenSocket, n.buildProxy, n.buildBBB, n.buildHealth, n.buildVIPs, n.buildDNS, n.buildAPI} {
 		if err := build(); err != nil {
 			return nil, err
 		}

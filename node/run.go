@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"strings"
 	"time"
-
-	"github.com/lbnode/lbnode/internal/systemd"
 )
 
 // Run serves until ctx is done, and then drains the node and stops it. If a component fails, Run stops the node and
@@ -119,78 +117,6 @@ func (n *Node) serveAPI() {
 	if n.socket != nil {
 		serve("admin API socket", func() error { return n.api.Serve(n.socket) })
 	}
-}
-
-// apiGrace is how long a stopping node waits for in-flight admin API requests, so that clients learn the outcome of
-// their writes. It also applies to connections that have not sent a request yet.
-const apiGrace = 2 * time.Second
-
-// drain stops the traffic without losing requests. The node first reports itself unready, asks clients to close their
-// connections and hands over leadership. It closes its listeners last, because clients and upstream balancers need time
-// to notice.
-func (n *Node) drain() {
-	n.log.Info("draining", "node", n.ID(), "timeout", n.cfg.DrainTimeout)
-	n.notifySystemd(systemd.Stopping)
-	told := n.drainer.Stop() // true if the node was already drained, so its clients have already been asked to leave
-	begun := time.Now()
-	n.announce()
-	n.opts.Before.Hurry()
-	n.leaveVIPs()
-	n.engine.Drain()
-	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
-	defer cancel()
-	n.endStreams(ctx)
-	n.resign(ctx)
-	if !told {
-		<-time.After(n.cfg.DrainDelay - time.Since(begun))
-	}
-	n.zones.Leave()
-	ctx, cancel = context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
-	defer cancel()
-	if err := n.engine.Shutdown(ctx); err != nil {
-		n.log.Warn("the drain timeout expired; aborted the remaining requests", "error", err)
-	}
-	n.awaitDelivery(ctx)
-	n.awaitMovedUDP(ctx)
-	n.stopUDP()
-	n.finishBBB(ctx)
-	n.awaitPredecessor(ctx)
-	n.closeAPI()
-}
-
-// resign transfers leadership to another voter, if there is one.
-func (n *Node) resign(ctx context.Context) {
-	if n.cluster.IsLeader() && len(n.cluster.Voters()) > 1 {
-		if err := n.cluster.Transfer(ctx, ""); err != nil {
-			n.log.Warn("cannot transfer leadership; the other nodes will elect a leader", "error", err)
-		}
-	}
-}
-
-func (n *Node) closeAPI() {
-	ctx, cancel := context.WithTimeout(context.Background(), apiGrace)
-	defer cancel()
-	if n.api.Shutdown(ctx) != nil {
-		n.api.Close()
-	}
-}
-
-// vipGrace limits how long a stopping node keeps serving while its virtual IPs move. A move normally takes a tenth of
-// this time.
-const vipGrace = 2 * time.Second
-
-func (n *Node) leaveVIPs() {
-	n.vipsLeaving.Store(true)
-	ctx, cancel := context.WithTimeout(context.Background(), vipGrace)
-	defer cancel()
-	n.vips.Leave(ctx)
-}
-
-// endStreams closes the admin API's event streams, so that their clients reconnect to another node.
-func (n *Node) endStreams(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	n.admin.EndStreams(ctx)
 }
 
 func joinAddrs(addrs []net.Addr) string {

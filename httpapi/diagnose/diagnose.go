@@ -28,6 +28,7 @@ type Facts struct {
 	Routes       map[string]Traffic          // by route ID
 	Backups      map[string]api.BackupStatus // by node ID
 	KeyFailures  map[string][]KeyFailure     // by node ID
+	Conditions   map[string][]Condition      // by node ID
 	Pending      []api.Pending
 	Rollouts     []api.Rollout     // the unfinished rollouts
 	Labels       map[string]string // the names to show for backends with generated IDs, by backend ID
@@ -72,7 +73,7 @@ type Failing struct {
 // Of returns the findings for f, most severe first, with an overall level and a summary.
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
-		f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.sources(), f.rollouts(), f.certificates(), f.unservedCertificates(), f.pending())}
+		f.conditions(), f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.sources(), f.rollouts(), f.certificates(), f.unservedCertificates(), f.pending())}
 	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	for i, o := range out.Findings {
 		out.Findings[i].Requests = requestsQuery(o)

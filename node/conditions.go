@@ -1,0 +1,59 @@
+package node
+
+import (
+	"context"
+
+	"github.com/lbnode/lbnode/cluster"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+	"github.com/lbnode/lbnode/stats/telemetry"
+)
+
+const conditionsMethod = "conditions"
+
+// conditions lists the degraded states in which a node keeps running. Each state is a finding of GET /health and a
+// series of the metric lb_node_degraded.
+type conditions []conditionCheck
+
+type conditionCheck struct {
+	code  string
+	check func() (diagnose.Condition, bool)
+}
+
+// watch adds a degraded state, and may only be called while the node is being built. check reports whether the node is
+// in that state, and must not block. It may leave the condition's Code empty.
+func (c *conditions) watch(code string, check func() (diagnose.Condition, bool)) {
+	*c = append(*c, conditionCheck{code, check})
+}
+
+// current returns the degraded states that the node is in.
+func (c *conditions) current() (out []diagnose.Condition) {
+	for _, w := range *c {
+		if found, ok := w.check(); ok {
+			found.Code = w.code
+			out = append(out, found)
+		}
+	}
+	return out
+}
+
+// WriteMetrics implements [telemetry.Source].
+func (c *conditions) WriteMetrics(w *telemetry.Writer) {
+	if !w.Family("lb_node_degraded", "1 if this node is in the degraded state that the reason label names.", telemetry.Gauge) {
+		return
+	}
+	for _, each := range *c {
+		if !w.Of("reason", each.code) {
+			return
+		}
+		_, active := each.check()
+		w.Bool(active)
+	}
+}
+
+// allConditions returns the degraded states of each node, by node ID. It omits nodes that are down, and nodes of
+// version 0.3.0 and earlier, which do not support the query.
+func (n *Node) allConditions(ctx context.Context) map[string][]diagnose.Condition {
+	out, _ := gather[[]diagnose.Condition](ctx, n.cluster, conditionsMethod, nil, cluster.Others)
+	out[n.ID()] = n.conditions.current()
+	return out
+}
