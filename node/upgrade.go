@@ -98,7 +98,7 @@ func (n *Node) handOver(stop <-chan struct{}, next *handover.Successor, stopLoop
 	n.log.Info("handing over to a new process", "version", next.Version, "pid", next.PID)
 	begun := time.Now()
 	<-time.After(handoverDelay)
-	n.moveVIPs()
+	vips := n.handOverVIPs(next)
 	n.stopHTTP3()
 	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
@@ -113,7 +113,7 @@ func (n *Node) handOver(stop <-chan struct{}, next *handover.Successor, stopLoop
 	take := func(next *handover.Successor) error {
 		ctx, cancel := context.WithTimeout(context.Background(), successorServeTimeout)
 		defer cancel()
-		return next.Take(ctx, n.inFlightByBackend())
+		return next.Take(ctx, n.inFlightByBackend(), vips)
 	}
 	if err := take(next); err != nil {
 		n.log.Error("the new version failed to take over; restarting the current version", "version", next.Version, "error", err)
@@ -160,19 +160,6 @@ func (n *Node) awaitPredecessor(ctx context.Context) {
 	case <-n.opts.Before.Finished():
 	case <-ctx.Done():
 	}
-}
-
-// moveVIPs hands this node's virtual IPs to other nodes before an upgrade, and finishes serving the connections that
-// use them. A virtual IP cannot be passed to the new process.
-func (n *Node) moveVIPs() {
-	if !n.vips.Holds() {
-		return
-	}
-	n.vipsReleased.Store(true)
-	n.leaveVIPs()
-	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout+vipGrace) // allow time to remove the addresses
-	defer cancel()
-	n.vips.Finish(ctx)
 }
 
 // finishRequests waits for the in-flight requests to finish, for at most the drain timeout. It returns an error if the

@@ -16,7 +16,8 @@ import (
 	"sync"
 )
 
-// message is one JSON line sent between the two processes. Only one field is set, except for CanPassSessions.
+// message is one JSON line sent between the two processes. Only one field is set, except for those that
+// accompany Version and Take.
 type message struct {
 	Version string `json:"version,omitempty"` // the new process's version, sent once it has loaded its settings
 	Error   string `json:"error,omitempty"`   // why the new process cannot take over
@@ -27,6 +28,9 @@ type message struct {
 	Take    bool    `json:"take,omitempty"`    // the old process has released its exclusive resources
 	Running Running `json:"running,omitempty"` // the old process's in-flight requests
 	Quiet   bool    `json:"quiet,omitempty"`   // the old process will send no new requests to backends
+
+	InheritsVIPs bool   `json:"inherits_vips,omitempty"` // accompanies Version; see Successor.InheritsVIPs
+	VIPs         []byte `json:"vips,omitempty"`          // accompanies Take; see Predecessor.VIPs
 
 	// CanPassSessions accompanies Version and Take. The fields below are used only if both processes have set it, because
 	// version 0.2.0 would misread them.

@@ -67,7 +67,7 @@ func succeed(p *Predecessor, role string) error {
 	for p.InFlight("b1") > 0 {
 		time.Sleep(time.Millisecond)
 	}
-	fmt.Fprintf(c, "%d before", running)
+	fmt.Fprintf(c, "%d before on %s", running, p.VIPs())
 	return nil
 }
 
@@ -97,10 +97,10 @@ func TestHandover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Version != "v2" {
-		t.Errorf("Version = %q, want v2", s.Version)
+	if s.Version != "v2" || !s.InheritsVIPs {
+		t.Errorf("Version = %q, InheritsVIPs = %t, want v2 and true", s.Version, s.InheritsVIPs)
 	}
-	if err := s.Take(t.Context(), Running{"b1": 3}); err != nil {
+	if err := s.Take(t.Context(), Running{"b1": 3}, []byte("192.0.2.1")); err != nil {
 		t.Fatal(err)
 	}
 	ln.Close()
@@ -136,7 +136,7 @@ func TestHandover(t *testing.T) {
 		})
 	}()
 	b, err := io.ReadAll(c)
-	if err != nil || string(b) != "3 before" {
+	if err != nil || string(b) != "3 before on 192.0.2.1" {
 		t.Errorf("the new process says %q, %v, want what ran when it took over", b, err)
 	}
 	if first, second := <-cuts, <-cuts; first != "b1 true" || second != "b1 false" {
@@ -159,7 +159,7 @@ func TestHandover_fails(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Take(t.Context(), nil); err == nil || !strings.Contains(err.Error(), want) {
+		if err := s.Take(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: Take = %v, want an error with %q", as, err, want)
 		}
 		<-s.gone

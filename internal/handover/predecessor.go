@@ -40,6 +40,7 @@ type Predecessor struct {
 	running Running
 	quiet   bool
 	hurried bool
+	vips    []byte
 
 	sendsSessions bool
 }
@@ -96,7 +97,7 @@ func (p *Predecessor) handleMessage(m message) {
 	defer p.mu.Unlock()
 	switch {
 	case m.Take && !p.taken:
-		p.taken, p.sendsSessions = true, m.CanPassSessions
+		p.taken, p.sendsSessions, p.vips = true, m.CanPassSessions, m.VIPs
 		close(p.take)
 	case m.Quiet:
 		p.quiet = true
@@ -111,7 +112,7 @@ func (p *Predecessor) Await(version string) error {
 	if p == nil {
 		return nil
 	}
-	if err := p.link.send(message{Version: version, CanPassSessions: true}); err != nil {
+	if err := p.link.send(message{Version: version, CanPassSessions: true, InheritsVIPs: true}); err != nil {
 		return fmt.Errorf("contact the old process: %w", err)
 	}
 	select {
@@ -125,6 +126,17 @@ func (p *Predecessor) Await(version string) error {
 			return errors.New("the old process canceled the handover")
 		}
 	}
+}
+
+// VIPs returns the description of the virtual IPs that the old process passed to [Successor.Take], or nil. The result
+// is valid after [Predecessor.Await].
+func (p *Predecessor) VIPs() []byte {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.vips
 }
 
 // Refuse tells the old process why this process cannot take over.

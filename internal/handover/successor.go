@@ -28,6 +28,9 @@ type Config struct {
 type Successor struct {
 	Version string
 	PID     int
+	// InheritsVIPs reports whether the new process can take over virtual IPs that stay on the host. Version 0.3.0 and
+	// earlier cannot.
+	InheritsVIPs bool
 
 	link     *link
 	messages chan message
@@ -55,7 +58,7 @@ func Start(ctx context.Context, cfg Config) (*Successor, error) {
 		s.Stop()
 		return nil, fmt.Errorf("%s failed to start: %w", cfg.Program, err)
 	}
-	s.Version, s.acceptsSessions = m.Version, m.CanPassSessions
+	s.Version, s.acceptsSessions, s.InheritsVIPs = m.Version, m.CanPassSessions, m.InheritsVIPs
 	return s, nil
 }
 
@@ -98,11 +101,11 @@ func (s *Successor) await(ctx context.Context) (message, error) {
 }
 
 // Take tells the new process that the exclusive resources are free, and waits until it is serving. On error, the new
-// process is killed.
-func (s *Successor) Take(ctx context.Context, running Running) error {
+// process is killed. vips describes the virtual IPs that stay on the host, in a format that the caller defines.
+func (s *Successor) Take(ctx context.Context, running Running, vips []byte) error {
 	err := s.link.send(message{Running: running})
 	if err == nil {
-		err = s.link.send(message{Take: true, CanPassSessions: s.acceptsSessions})
+		err = s.link.send(message{Take: true, CanPassSessions: s.acceptsSessions, VIPs: vips})
 	}
 	if err == nil {
 		_, err = s.await(ctx)
