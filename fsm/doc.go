@@ -6,6 +6,8 @@
 // [Comparison] detects nodes whose state has diverged, and [Capacity] rejects writes that would not fit in memory. On the
 // leader, [Reverter] undoes unconfirmed changes and [Reencrypter] re-encrypts secrets after a key rotation.
 //
+// A panic in Apply suspends the FSM instead of ending the process; see [Suspension].
+//
 // The latest view is also saved to a [ViewFile]. After a restart, Raft restores only the last snapshot until it hears
 // from a leader (hashicorp/raft#549), but a node must be able to proxy with its latest configuration even without a
 // leader.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/internal/contain"
+	"github.com/lbnode/lbnode/internal/fault"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -33,6 +35,9 @@ type FSM struct {
 
 	prepared preparations
 
+	suspension atomic.Pointer[Suspension]
+	suspended  chan struct{} // closed when suspension is set
+
 	mu            sync.Mutex // guards the fields below, and is held while view is stored
 	prompt, paced watchers
 	lastPaced     time.Time // when the rate-limited watchers (Store.Watch) last received a view
@@ -49,7 +54,7 @@ type waiter struct {
 
 // NewFSM returns an FSM with an empty view.
 func NewFSM(cfg Config) *FSM {
-	f := &FSM{cfg: cfg}
+	f := &FSM{cfg: cfg, suspended: make(chan struct{})}
 	f.view.Store(state.NewView())
 	return f
 }
@@ -108,6 +113,7 @@ func (f *FSM) await(ctx context.Context, a waiter) *state.View {
 	case v := <-a.view:
 		return v
 	case <-ctx.Done():
+	case <-f.suspended:
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -120,7 +126,7 @@ func (f *FSM) await(ctx context.Context, a waiter) *state.View {
 	}
 }
 
-// Apply implements [raft.FSM]. The response is the encoded [state.Result].
+// Apply implements [raft.FSM]. The response is the encoded [state.Result], or a [*Suspension].
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch implements [raft.BatchingFSM]. Watchers are notified once per batch.
@@ -128,6 +134,9 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // The view loaded from the view file may be ahead of the snapshot that Raft restored. Entries up to the view's index
 // have already been applied, so they are skipped and the state never moves backward.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
+	if f.Suspension() != nil {
+		return f.refuse(make([]any, len(logs)))
+	}
 	responses, v := make([]any, 0, len(logs)), f.View()
 	for f.exact.Load() == 0 {
 		p, ok := f.prepared.take(v, logs)
@@ -149,10 +158,14 @@ func (f *FSM) applyFrom(from *state.View, logs []*raft.Log) []any {
 			responses[i] = []byte(`{}`)
 			continue
 		}
+		fault.At(fault.Crash, l.Data)
 		var err error
 		if v, responses[i], err = f.apply(s, v, l); err != nil {
-			f.applyFrom(from, logs[:i]) // publish the entries that precede the invalid entry, then halt
-			f.halt(fmt.Errorf("log entry %d: %w", l.Index, err))
+			// The sequence may have modified the views of the preceding entries, so apply those again to publish them.
+			copy(responses, f.applyFrom(from, logs[:i]))
+			f.reject(l, err)
+			f.refuse(responses[i:])
+			return responses
 		}
 		if f.hasExactWaiter(v) {
 			f.publish(v)
@@ -165,8 +178,16 @@ func (f *FSM) applyFrom(from *state.View, logs []*raft.Log) []any {
 	return responses
 }
 
-// apply applies one entry and returns the new view and the encoded result. An error means that this node must halt.
-func (f *FSM) apply(s *state.Sequence, v *state.View, l *raft.Log) (*state.View, []byte, error) {
+// apply applies one entry and returns the new view and the encoded result. After an error, which may be a
+// [*contain.Panic], no further entry may be applied.
+func (f *FSM) apply(s *state.Sequence, v *state.View, l *raft.Log) (_ *state.View, _ []byte, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = contain.New(r)
+		}
+	}()
+	fault.At(fault.Apply, l.Data)
+	fault.At(fault.Commit, l.Data)
 	cmd, err := state.Decode(l.Data)
 	if errors.Is(err, state.ErrIgnorable) {
 		f.cfg.Logger.Info("skipped a log entry written by a newer version", "index", l.Index, "error", err)
@@ -191,13 +212,26 @@ func (f *FSM) halt(err error) {
 }
 
 // Snapshot implements [raft.FSM]. It is cheap, because views are immutable and need no copy.
-func (f *FSM) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.View()}, nil }
+func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
+	if s := f.Suspension(); s != nil {
+		return nil, s
+	}
+	return snapshot{f.View()}, nil
+}
 
 // Restore implements [raft.FSM]. A truncated or damaged snapshot leaves the view unchanged. A snapshot from a newer
-// version terminates the process.
+// version terminates the process. A suspended FSM ignores the snapshot, which Raft restores again at the next start.
 func (f *FSM) Restore(r io.ReadCloser) error {
 	defer r.Close()
-	v, err := state.ReadSnapshot(r)
+	if f.Suspension() != nil {
+		return nil
+	}
+	v, err := readSnapshot(r)
+	if p, ok := errors.AsType[*contain.Panic](err); ok {
+		p.Log(f.cfg.Logger, "restore")
+		f.Suspend(fmt.Errorf("restore a snapshot: %w", p))
+		return nil
+	}
 	if err != nil {
 		err = fmt.Errorf("restore a snapshot: %w", err)
 		if errors.Is(err, state.ErrNewerSnapshot) {
@@ -217,11 +251,27 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	return nil
 }
 
+// readSnapshot is like state.ReadSnapshot, but returns a panic as an error.
+func readSnapshot(r io.Reader) (v *state.View, err error) {
+	if p := contain.Call(func() { v, err = state.ReadSnapshot(r) }); p != nil {
+		return nil, p
+	}
+	return v, err
+}
+
+// writeSnapshot is like state.WriteSnapshot, but returns a panic as an error, with its stack.
+func writeSnapshot(w io.Writer, v *state.View) (err error) {
+	if p := contain.Call(func() { err = state.WriteSnapshot(w, v) }); p != nil {
+		return fmt.Errorf("%w\n%s", p, p.Stack)
+	}
+	return err
+}
+
 type snapshot struct{ v *state.View }
 
 // Persist implements [raft.FSMSnapshot]. The view is immutable, so Persist can run concurrently with Apply.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if err := state.WriteSnapshot(sink, s.v); err != nil {
+	if err := writeSnapshot(sink, s.v); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
@@ -233,6 +283,9 @@ func (s snapshot) Release() {}
 // Wait returns once this node has applied the log up to index.
 func (f *FSM) Wait(ctx context.Context, index uint64) error {
 	if v := f.await(ctx, waiter{index: index}); v.Index < index {
+		if s := f.Suspension(); s != nil {
+			return s
+		}
 		return fmt.Errorf("wait for index %d (applied up to %d): %w", index, v.Index, ctx.Err())
 	}
 	return nil

@@ -288,7 +288,7 @@ func TestViewFile_followsAndLoads(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		file.Follow(ctx, s, time.Hour, func(err error) { t.Error(err) })
+		file.Follow(ctx, Following{View: s.View, Interval: time.Hour, Report: func(err error) { t.Error(err) }})
 	}()
 	if _, err := s.Do(t.Context(), putBackend("a", 1)); err != nil {
 		t.Fatal(err)
@@ -313,7 +313,7 @@ func TestViewFile_waitsForTheEndOfABurst(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f, s := newStore(t)
 		file := ViewFile{Path: filepath.Join(t.TempDir(), "view")}
-		go file.Follow(t.Context(), s, time.Second, func(err error) { t.Error(err) })
+		go file.Follow(t.Context(), Following{View: s.View, Interval: time.Second, Report: func(err error) { t.Error(err) }})
 		// after applies the given number of entries, waits a second, and reports whether the file is up to date.
 		after := func(entries uint64) bool {
 			synctest.Wait()

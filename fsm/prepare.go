@@ -34,7 +34,7 @@ type preparations struct {
 // Prepare speculatively applies entries that are being stored, so that [FSM.ApplyBatch] can reuse the result. It is
 // only an optimization: it has no visible effect, and may be called from any goroutine, late, or not at all.
 func (f *FSM) Prepare(logs []*raft.Log) {
-	if len(logs) == 0 {
+	if len(logs) == 0 || f.Suspension() != nil {
 		return
 	}
 	size := 0

@@ -43,6 +43,9 @@ func (s *Store) Wait(ctx context.Context, index uint64) error { return s.fsm.Wai
 // the command is rejected, Do returns the result and its [*state.Refusal] as the error. Other errors come from the
 // [Proposer].
 func (s *Store) Do(ctx context.Context, c state.Command) (state.Result, error) {
+	if why := s.fsm.Suspension(); why != nil {
+		return state.Result{}, why
+	}
 	if s.Admit != nil {
 		if err := s.Admit(s.View(), c); err != nil {
 			return state.Result{}, err
@@ -56,6 +59,9 @@ func (s *Store) Do(ctx context.Context, c state.Command) (state.Result, error) {
 	}
 	res, index, err := s.send(ctx, c)
 	if err != nil {
+		if why := s.fsm.Suspension(); why != nil { // the entry may be in the log, where a fixed version would apply it
+			err = fmt.Errorf("%w: %w", state.ErrOutcomeUnknown, why)
+		}
 		return res, err
 	}
 	if err := s.fsm.Wait(ctx, index); err != nil {
@@ -72,6 +78,11 @@ func (s *Store) send(ctx context.Context, c state.Command) (state.Result, uint64
 	b, err := state.Encode(c)
 	if err != nil {
 		return state.Result{}, 0, err
+	}
+	if len(b) <= maxPreparedBytes { // a trial of a larger command would cost too much time and memory
+		if err := s.fsm.try(b); err != nil {
+			return state.Result{}, 0, err
+		}
 	}
 	if len(b) <= state.MaxEntry || c.Type != state.TypeTxn && c.Type != state.TypeRestore {
 		return s.sendOne(ctx, c, b)

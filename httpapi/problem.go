@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/outcome"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -98,6 +99,15 @@ func problemOf(err error, write bool) api.Problem {
 		set(http.StatusConflict, api.CodeNotSafe)
 	case errors.Is(err, ErrBusy):
 		set(http.StatusServiceUnavailable, api.CodeBusy)
+	case errors.Is(err, outcome.ErrBug):
+		set(http.StatusInternalServerError, api.CodeInternal)
+		p.Detail = "nothing was changed; " + err.Error()
+	case errors.Is(err, outcome.ErrSuspended) && errors.Is(err, state.ErrOutcomeUnknown):
+		set(http.StatusGatewayTimeout, api.CodeOutcomeUnknown)
+		p.Outcome, p.Detail = api.OutcomeUnknown, err.Error()+"; run `lbctl status` for the fix"
+	case errors.Is(err, outcome.ErrSuspended):
+		set(http.StatusServiceUnavailable, api.CodeNotReady)
+		p.Detail = "nothing was changed; " + err.Error() + "; run `lbctl status` for the fix"
 	// Check for an unknown outcome before ErrNoLeader. If an error wraps both, it is safer to report that the write may
 	// have been applied.
 	case errors.Is(err, state.ErrOutcomeUnknown), write && isContext(err) && !errors.Is(err, state.ErrNoLeader):

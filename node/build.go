@@ -26,7 +26,7 @@ func (n *Node) buildAPI() (err error) {
 	n.buildHistory()
 	cfg := httpapi.DefaultConfig()
 	cfg.NodeID, cfg.Version, cfg.Logger = n.ID(), n.opts.Version, n.log
-	cfg.Store, cfg.Cluster, cfg.Stats, cfg.Runtime, cfg.Ready = n.apiStore(), apiCluster{n.cluster}, apiStats{n}, apiRuntime{n}, n.ready
+	cfg.Store, cfg.Cluster, cfg.Stats, cfg.Runtime, cfg.Ready = n.apiStore(), apiCluster{n.cluster}, apiStats{n}, apiRuntime{n}, n.readyForTraffic
 	cfg.Explain, cfg.Listeners, cfg.KeyFailures = apiExplain{n}, n.proxyListeners, n.keyFailures
 	cfg.Loads, cfg.Callbacks, cfg.Meetings = apiLoads{n.loads}, apiCallbacks{n}, apiMeetings{n}
 	cfg.Drain, cfg.Reads, cfg.Keys = apiDrain{n.drains}, apiReads{n.cluster}, apiKeys{n}

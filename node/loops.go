@@ -6,50 +6,55 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/fsm"
+	"github.com/lbnode/lbnode/internal/contain"
+	"github.com/lbnode/lbnode/internal/fault"
 	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/internal/reload"
 	"github.com/lbnode/lbnode/state"
 )
-
-// viewFileInterval is the minimum time between two writes of the file that caches the replicated state on disk.
-const viewFileInterval = time.Second
 
 // pruneInterval is the minimum time between two scans for the counters of deleted objects.
 const pruneInterval = time.Minute
 
 // startLoops starts the background goroutines of all components. They stop when ctx is done.
 func (n *Node) startLoops(ctx context.Context) {
-	n.loops.Go(func() { n.followViews(ctx) })
-	n.loops.Go(func() { n.becomeReady(ctx) })
-	n.loops.Go(func() { n.followMembers(ctx) })
-	n.loops.Go(func() { reload.Follow(ctx, n.files, n.reloads, n.log) })
-	n.loops.Go(func() { n.followTicketKeys(ctx) })
-	n.loops.Go(func() { n.followKeys(ctx) })
-	n.loops.Go(func() { n.followLeadership(ctx) })
-	n.loops.Go(func() {
+	start := func(task string, run func(context.Context)) {
+		n.loops.Go(func() { contain.Restart(ctx, n.log, task, run) })
+	}
+	start("views", n.followViews)
+	start("readiness", n.becomeReady)
+	start("members", n.followMembers)
+	start("files", func(ctx context.Context) { reload.Follow(ctx, n.files, n.reloads, n.log) })
+	start("ticket keys", n.followTicketKeys)
+	start("cluster keys", n.followKeys)
+	start("backups", func(ctx context.Context) {
 		if n.waitForState(ctx) {
 			n.backups.Run(ctx)
 		}
 	})
-	n.loops.Go(func() { n.ports.Run(ctx) })
-	n.loops.Go(func() { n.portReports.run(ctx) })
-	n.loops.Go(func() { n.fence.Run(ctx) })
-	n.loops.Go(func() { n.deadlines.Run(ctx) })
-	n.loops.Go(func() { n.loads.Run(ctx, n.broadcaster(loadMethod, loadTimeout)) })
-	n.loops.Go(func() { n.runHistory(ctx) })
-	n.loops.Go(func() { n.proxy.ShareDebits(ctx, n.broadcaster(debitsMethod, debitsTimeout)) })
-	n.loops.Go(func() { n.bbb.Run(ctx) })
-	n.loops.Go(func() { n.vips.Run(ctx) })
-	n.loops.Go(func() { n.reach.Run(ctx) })
-	n.loops.Go(func() { n.zones.Run(ctx) })
-	n.loops.Go(func() { n.serveDNS(ctx) })
+	start("ports", n.ports.Run)
+	start("port reports", n.portReports.run)
+	start("fence", n.fence.Run)
+	start("drain deadlines", n.deadlines.Run)
+	start("loads", func(ctx context.Context) { n.loads.Run(ctx, n.broadcaster(loadMethod, loadTimeout)) })
+	start("traffic history", n.runHistory)
+	start("rate limits", func(ctx context.Context) { n.proxy.ShareDebits(ctx, n.broadcaster(debitsMethod, debitsTimeout)) })
+	start("BigBlueButton", n.bbb.Run)
+	start("reachability", n.reach.Run)
+	start("zones", n.zones.Run)
+	start("DNS server", n.serveDNS)
+	start("view file", n.saveViews)
+	start("suspension", n.resignIfSuspended)
+	start("event loop monitor", n.watchEventLoops)
+	start("watchdog", n.feedWatchdog)
 	if n.opts.Command != nil { // set only in the real lbnode process; in-process tests must not tune the GC
-		n.loops.Go(func() { memory.Tune(ctx, memory.Limit(), func() uint64 { return n.fsm.View().Index }) })
+		start("memory", func(ctx context.Context) {
+			memory.Tune(ctx, memory.Limit(), func() uint64 { return n.fsm.View().Index })
+		})
 	}
-	n.loops.Go(func() {
-		report := func(err error) { n.log.Error("cannot save the current state to disk", "error", err) }
-		fsm.ViewFile{Path: n.cfg.ViewFile()}.Follow(ctx, n.store, viewFileInterval, report)
-	})
+	// These two cannot be restarted.
+	n.loops.Go(func() { n.followLeadership(ctx) })
+	n.loops.Go(func() { n.vips.Run(ctx) })
 }
 
 // followViews passes each new version of the replicated state to the components that act on it. The proxy is updated
@@ -69,19 +74,19 @@ func (n *Node) followViews(ctx context.Context) {
 		case <-n.keyChanges.views: // a new cluster key may decrypt certificates that could not be loaded before
 			v = n.store.View()
 		}
-		n.certs.Update(v) // certificates must be loaded before the routes that use them
-		if err := n.proxy.Update(v); err != nil {
-			n.log.Error("cannot apply a routing change; the last valid routes stay in effect", "index", v.Index, "error", err)
+		// A panic in one component must not keep the view from the others.
+		contain.Run(n.log, "certificates", func() { n.certs.Update(v) }) // certificates must be loaded before the routes that use them
+		if n.compile(v) == nil {
+			contain.Run(n.log, "ports", func() { n.ports.Update(v) }) // routes must be in effect before their ports open
+			if time.Since(pruned) > pruneInterval {
+				pruned = time.Now()
+				contain.Run(n.log, "counters", func() { n.proxy.PruneStats(v) })
+			}
 		}
-		n.ports.Update(v) // routes must be in effect before their ports open
-		n.closeVotedDown(last, v)
+		contain.Run(n.log, "failed backends", func() { n.closeVotedDown(last, v) })
 		last = v
-		if time.Since(pruned) > pruneInterval {
-			n.proxy.PruneStats(v)
-			pruned = time.Now()
-		}
-		n.deadlines.Update(v)
-		n.health.Update(v)
+		contain.Run(n.log, "drain deadlines", func() { n.deadlines.Update(v) })
+		contain.Run(n.log, "health checks", func() { n.health.Update(v) })
 	}
 }
 
@@ -119,25 +124,40 @@ func (n *Node) followLeadership(ctx context.Context) {
 	}
 }
 
-// lead runs the leader's tasks until the term ends or the node stops.
+// lead runs the leader's tasks until the term ends, the node stops, or its view stops following the log.
 func (n *Node) lead(ctx, term context.Context) {
+	if n.fsm.Suspension() != nil {
+		return
+	}
 	term, cancel := context.WithCancel(term)
-	defer cancel()
-	defer context.AfterFunc(ctx, cancel)()
 	var work sync.WaitGroup
 	defer work.Wait()
-	work.Go(func() { n.reverter().Lead(term) })
-	work.Go(func() { n.drainer.Lead(term) })
-	work.Go(func() { n.bbb.Lead(term) })
-	work.Go(func() { n.vips.Lead(term) })
-	work.Go(func() { n.zones.Lead(term) })
-	work.Go(func() { n.acme.Lead(term) })
-	work.Go(func() { n.discovery.Lead(term) })
-	work.Go(func() { n.rollouts.Lead(term) })
-	work.Go(func() { n.reencrypter().Lead(term) })
-	work.Go(func() { n.comparison.Lead(term, comparedMembers{n}) })
-	if err := n.health.Lead(term); err != nil && term.Err() == nil {
-		n.log.Error("health verdicts are not being committed", "error", err)
+	defer cancel()
+	start := func(task string, run func(context.Context)) {
+		work.Go(func() { contain.Restart(term, n.log, task, run) })
+	}
+	start("confirmations", n.reverter().Lead)
+	start("node drain", n.drainer.Lead)
+	start("BigBlueButton", n.bbb.Lead)
+	start("virtual IP assignment", n.vips.Lead)
+	start("DNS updates", n.zones.Lead)
+	start("ACME", n.acme.Lead)
+	start("discovery", n.discovery.Lead)
+	start("rollouts", n.rollouts.Lead)
+	start("re-encryption", n.reencrypter().Lead)
+	start("state comparison", func(term context.Context) { n.comparison.Lead(term, comparedMembers{n}) })
+	start("health verdicts", func(term context.Context) {
+		if err := n.health.Lead(term); err != nil && term.Err() == nil {
+			n.log.Error("health verdicts are not being committed", "error", err)
+		}
+	})
+	if fault.Enabled {
+		start("faulty controller", n.faultyController)
+	}
+	select {
+	case <-term.Done():
+	case <-ctx.Done():
+	case <-n.fsm.Suspended():
 	}
 }
 

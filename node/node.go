@@ -102,6 +102,8 @@ type Node struct {
 	sealing    atomic.Pointer[sealingKeys]
 
 	conditions conditions
+	bugs       bugs
+	savedGen   uint64 // View.ConfigGen in the view file at startup, or 0 if that file was not used
 	comparison *fsm.Comparison
 	apiTLS     *tls.Config // nil if the admin API uses plain HTTP
 
@@ -162,7 +164,7 @@ func New(cfg config.Config, opts Options) (_ *Node, err error) {
 			err = errors.Join(err, n.close())
 		}
 	}()
-	for _, build := range []func() error{n.buildState, n.loadLocalState, n.buildAccess, n.buildAPITLS, n.listenAPI, n.buildCluster, n.listenSocket, n.buildProxy, n.buildBBB, n.buildHealth, n.buildVIPs, n.buildDNS, n.buildAPI} {
+	for _, build := range []func() error{n.buildState, n.loadLocalState, n.buildAccess, n.buildAPITLS, n.listenAPI, n.buildCluster, n.recordCrashes, n.listenSocket, n.buildProxy, n.buildBBB, n.buildHealth, n.buildVIPs, n.buildDNS, n.buildAPI} {
 		if err := build(); err != nil {
 			return nil, err
 		}

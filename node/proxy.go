@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/discover"
+	"github.com/lbnode/lbnode/internal/fault"
 	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/internal/resolve"
 	"github.com/lbnode/lbnode/proxy"
@@ -40,6 +41,9 @@ func (n *Node) buildProxy() (err error) {
 	n.dataPath.push(func() error { n.names.Close(); return nil })
 	pcfg.Upstream.Names = n.names
 	pcfg.IssuerKeysDir = n.cfg.IssuerKeysDir()
+	if fault.Enabled {
+		pcfg.Actions = faultyActions
+	}
 	if n.proxy, err = proxy.New(pcfg); err != nil {
 		return err
 	}
@@ -75,7 +79,7 @@ func (n *Node) buildProxy() (err error) {
 	n.buildACME()
 	n.buildRollouts()
 	n.discovery = discover.New(discover.Config{NodeID: n.ID(), Store: n.store, Lookup: discover.Resolver{Config: "/etc/resolv.conf"}.Lookup, Log: n.log})
-	return n.proxy.Update(n.fsm.View())
+	return n.compileSavedView()
 }
 
 // isVirtualIP reports whether address is a virtual IP in the last state that this node knows.

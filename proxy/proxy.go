@@ -128,13 +128,15 @@ type Proxy struct {
 	applied      appliedIndex
 	buffered     atomic.Int64 // bytes of memory reserved for buffering bodies; see ReserveBody
 	tokens       atomic.Pointer[challenges]
-	ports        atomic.Pointer[ports] // nil before SetListeners
+	ports        atomic.Pointer[ports]      // nil before SetListeners
+	inEffect     atomic.Pointer[state.View] // the newest view that compiled, or nil
 
 	mu         sync.Mutex // guards the fields below
 	compiler   *route.Compiler
-	compiled   uint64      // configuration version (View.ConfigGen) of the current routing table
+	compiled   uint64      // configuration version (View.ConfigGen) of the last compilation
+	failure    error       // the panic of the last compilation, or nil
 	tokensView *state.View // the view from which the ACME challenge tokens were loaded
-	sticky     uint64      // version of the sticky cookie keys (Set.StickyGen) in the current routing table
+	sticky     uint64      // version of the sticky cookie keys (Set.StickyGen) in the last compilation
 }
 
 // New returns a Proxy. It responds with 503 until the first call to Update.
@@ -162,30 +164,6 @@ func New(cfg Config) (*Proxy, error) {
 	p.workers, p.ioWorkers = newWorkers(computeWorkers(), fail), newWorkers(maxWaitingTasks, fail)
 	p.mounted.Store(&map[string]http.Handler{})
 	return p, nil
-}
-
-// Update applies a view. It always updates the state of the backends, and recompiles the routing table if the
-// configuration changed. After it returns, no new request goes to a backend that the view excludes. In-flight requests
-// are not affected. A view older than the current view is ignored.
-func (p *Proxy) Update(v *state.View) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if v.Index < p.set.Applied() {
-		return nil
-	}
-	p.set.Update(v)
-	if p.tokensView == nil || len(v.Changed(p.tokensView, state.KindCertificate)) > 0 {
-		p.tokens.Store(challengesOf(v))
-	}
-	p.tokensView = v
-	if keys := p.set.StickyGen(); p.table.Load() == nil || v.ConfigGen != p.compiled || keys != p.sticky {
-		p.table.Store(p.compiler.Compile(v))
-		p.compiled, p.sticky = v.ConfigGen, keys
-	} else {
-		p.compiler.Skip(v)
-	}
-	p.applied.set(v.Index)
-	return nil
 }
 
 // SetStickyKeys replaces the keys for sticky cookies. The first key is used for new cookies immediately, but incoming

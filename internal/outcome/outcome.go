@@ -19,6 +19,11 @@ var (
 	// ErrOldMember indicates that a member runs a version that does not support the request. The request was not
 	// executed.
 	ErrOldMember = errors.New("a cluster member runs an older version")
+	// ErrBug indicates that a trial of the request panicked. The request was not executed.
+	ErrBug = errors.New("the change triggers a bug in lbnode")
+	// ErrSuspended indicates that the node has stopped applying the log. The request was not executed, unless the error
+	// also wraps ErrUnknown.
+	ErrSuspended = errors.New("this node has stopped applying changes")
 	// ErrNotSafe indicates that a membership change would make the cluster lose its quorum.
 	ErrNotSafe = errors.New("not safe")
 	// ErrBusy indicates that another membership change is in progress. Nothing was changed.

@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/connlimit"
@@ -25,6 +26,10 @@ type loop struct {
 	shard  int // 1 + the loop's index; selects the loop's copy of the counters
 	stage  int // shutdown stage
 	done   chan struct{}
+
+	// A Monitor reads these two fields from another goroutine.
+	turn     atomic.Uint64 // incremented after and before each poll, so it is odd while the loop is working
+	threadID atomic.Int64  // 0 unless the loop has its own thread
 
 	listeners []*listener
 	clients   map[*client]struct{}
@@ -58,9 +63,11 @@ func (l *loop) run() {
 	defer close(l.done)
 	if l.ep != nil {
 		l.ep.pinThread(l.engine.handshakes.Queuing)
+		l.threadID.Store(int64(currentThreadID()))
 	}
 	for l.stage != stageEnd {
 		evs := l.poll(len(l.rereads) == 0 && len(l.h2.dirty) == 0)
+		l.turn.Add(1)
 		if l.ep == nil {
 			l.runInbox()
 		}
@@ -73,6 +80,7 @@ func (l *loop) run() {
 		l.timers.advance(l.now)
 		l.flushDirty()
 		l.sendWriteBatch() // send the writes queued by timers and HTTP/2 flushes
+		l.turn.Add(1)
 	}
 	l.cleanup()
 }

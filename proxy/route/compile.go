@@ -66,10 +66,21 @@ func (c *Compiler) Debits() *action.Debits { return c.env.Debits }
 
 // NewCompiler returns a Compiler whose tables pick backends from set and record statistics in reg.
 func NewCompiler(set *upstream.Set, reg *stats.Registry) *Compiler {
-	return &Compiler{
-		set: set, reg: reg, env: action.Env{Clients: action.NewClients(), Debits: action.NewDebits(), Logins: action.NewLogins(), Keys: new(jwks.Store), OneReading: oneReading, Networks: map[string]action.Addresses{}}, view: state.NewView(),
-		pools: map[string]*pool{}, fallbackOf: map[string]string{}, rules: map[string]*rule{}, usesNetworks: map[string]bool{}, services: map[string]bool{},
+	c := &Compiler{
+		set: set, reg: reg, env: action.Env{Clients: action.NewClients(), Debits: action.NewDebits(), Logins: action.NewLogins(), Keys: new(jwks.Store), OneReading: oneReading},
 	}
+	c.Reset()
+	return c
+}
+
+// Reset discards what the Compiler has retained from earlier compilations, which a panic may have left inconsistent.
+// The next table is built from scratch. Tables in use are not affected.
+func (c *Compiler) Reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.view, c.table, c.builtIns, c.sites, c.slots = state.NewView(), nil, nil, nil, nil
+	c.pools, c.fallbackOf, c.rules = map[string]*pool{}, map[string]string{}, map[string]*rule{}
+	c.usesNetworks, c.services, c.env.Networks = map[string]bool{}, map[string]bool{}, map[string]action.Addresses{}
 }
 
 // Compile returns the routing table for a view. The upstream.Set must already have been updated with this view or a

@@ -1,0 +1,167 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+	"github.com/lbnode/lbnode/internal/contain"
+	"github.com/lbnode/lbnode/internal/crashlog"
+	"github.com/lbnode/lbnode/state"
+)
+
+const (
+	// crashesToSuspend is the number of consecutive quick crashes after which a node starts without applying the log.
+	crashesToSuspend = 3
+	// panicShownFor is how long a recovered panic remains a finding.
+	panicShownFor = 15 * time.Minute
+	// resignInterval is how often a suspended leader looks for a voter that still applies the log.
+	resignInterval = time.Second
+)
+
+// Codes of the conditions in which a node does not apply the log.
+const (
+	codeApplyStopped = "apply_stopped"
+	codeCrashLoop    = "crash_loop"
+)
+
+// errCrashed is the cause of a suspension after repeated crashes.
+var errCrashed = errors.New("the process has crashed")
+
+// bugs holds what a node knows about its own bugs.
+type bugs struct {
+	panics     contain.Tally
+	crashes    int                        // number of consecutive quick crashes before this process started
+	uncompiled atomic.Pointer[uncompiled] // nil while the newest configuration is in effect
+	stall      atomic.Pointer[stall]      // nil while all event loops make progress
+}
+
+// uncompiled describes a configuration whose compilation panicked.
+type uncompiled struct {
+	index uint64 // log index of the first configuration that did not compile
+	err   error
+	since time.Time
+}
+
+// watchBugs registers the conditions that report bugs, and reads the record of earlier crashes.
+func (n *Node) watchBugs() {
+	n.log = n.bugs.panics.Watch(n.log)
+	var err error
+	if n.bugs.crashes, err = crashlog.Streak(n.cfg.DataDir, time.Now()); err != nil {
+		n.log.Warn("cannot read the record of earlier crashes", "error", err)
+	}
+	n.conditions.watch(codeApplyStopped, n.applyStopped)
+	n.conditions.watch(codeCrashLoop, n.crashLoop)
+	n.conditions.watch("compile_failed", n.compileFailed)
+	n.conditions.watch("event_loop_stalled", n.eventLoopStalled)
+	n.conditions.watch("panic", n.recentPanic)
+}
+
+// recordCrashes makes the runtime record a crash in the data directory, which this process must have locked.
+func (n *Node) recordCrashes() error {
+	if n.opts.Command == nil { // the setting affects the whole process, which in-process tests share
+		return nil
+	}
+	if err := crashlog.Record(n.cfg.DataDir, n.bugs.crashes, time.Now()); err != nil {
+		n.log.Warn("cannot record crashes, so the node will not notice a crash loop", "error", err)
+	}
+	return nil
+}
+
+// compile passes a view to the proxy, and records whether it compiled.
+func (n *Node) compile(v *state.View) error {
+	err := n.proxy.Update(v)
+	switch failed := n.bugs.uncompiled.Load() != nil; {
+	case err != nil && !failed:
+		n.bugs.uncompiled.Store(&uncompiled{v.ConfigGen, err, time.Now()})
+		n.log.Error("cannot apply a routing change; the last valid routes stay in effect", "index", v.ConfigGen, "error", err)
+	case err == nil && failed:
+		n.bugs.uncompiled.Store(nil)
+		n.log.Info("routing changes take effect again", "index", v.ConfigGen)
+	}
+	return err
+}
+
+// resignIfSuspended transfers leadership whenever this node leads without applying the log and another voter applies
+// it, such as one that runs a version without the bug.
+func (n *Node) resignIfSuspended(ctx context.Context) {
+	select {
+	case <-n.fsm.Suspended():
+	case <-ctx.Done():
+		return
+	}
+	suspended := func(c diagnose.Condition) bool { return c.Code == codeApplyStopped || c.Code == codeCrashLoop }
+	for {
+		select {
+		case <-time.After(resignInterval):
+		case <-ctx.Done():
+			return
+		}
+		if !n.cluster.IsLeader() {
+			continue
+		}
+		all := n.allConditions(ctx)
+		for _, id := range n.cluster.Voters() {
+			if list, ok := all[id]; ok && !slices.ContainsFunc(list, suspended) {
+				err := n.cluster.Transfer(ctx, id)
+				if err == nil {
+					break
+				}
+				n.log.Warn("cannot transfer leadership to a node that applies changes", "to", id, "error", err)
+			}
+		}
+	}
+}
+
+func (n *Node) applyStopped() (diagnose.Condition, bool) {
+	s := n.fsm.Suspension()
+	if s == nil || errors.Is(s.Cause, errCrashed) {
+		return diagnose.Condition{}, false
+	}
+	return diagnose.Condition{
+		Level: api.LevelCritical, Since: s.Since,
+		Text: fmt.Sprintf("has stopped applying changes because of a bug (%v), and serves its last configuration", s.Cause),
+		Fix:  fmt.Sprintf("Install a version without the bug. If all nodes have stopped, you can instead discard the change with `lbnode recover --up-to-index %d`; see docs/runbooks/poisoned-change.md.", s.Applied),
+	}, true
+}
+
+func (n *Node) crashLoop() (diagnose.Condition, bool) {
+	s := n.fsm.Suspension()
+	if s == nil || !errors.Is(s.Cause, errCrashed) {
+		return diagnose.Condition{}, false
+	}
+	return diagnose.Condition{
+		Level: api.LevelCritical, Since: s.Since,
+		Text: fmt.Sprintf("crashed %d times in a row, so it serves the saved configuration of log entry %d and applies no changes", n.bugs.crashes, s.Applied),
+		Fix:  "Read " + crashlog.LastFile + " in the node's data directory. Restart the node to make it apply changes again. If it still crashes, see docs/runbooks/poisoned-change.md.",
+	}, true
+}
+
+func (n *Node) compileFailed() (diagnose.Condition, bool) {
+	u := n.bugs.uncompiled.Load()
+	if u == nil {
+		return diagnose.Condition{}, false
+	}
+	return diagnose.Condition{
+		Level: api.LevelCritical, Since: u.since,
+		Text: fmt.Sprintf("cannot compile the configuration since change %d because of a bug (%v), and serves its last routes; new routes, backends and listeners have no effect", u.index, u.err),
+		Fix:  "Find the change with `lbctl history`, and undo it. Please report the bug with the stack in the node's log.",
+	}, true
+}
+
+func (n *Node) recentPanic() (diagnose.Condition, bool) {
+	p := n.bugs.panics.Latest()
+	if p.Count == 0 || time.Since(p.At) > panicShownFor {
+		return diagnose.Condition{}, false
+	}
+	return diagnose.Condition{
+		Level: api.LevelWarning, Since: p.At,
+		Text: fmt.Sprintf("recovered from a panic in %q (%.200q; %d since it started)", p.Task, p.Value, p.Count),
+		Fix:  "This is a bug in lbnode. Please report it with the stack in the node's log. If it began with a change, undo that change.",
+	}, true
+}

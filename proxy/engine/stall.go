@@ -1,0 +1,53 @@
+package engine
+
+import "time"
+
+const (
+	// StallChecks is the number of consecutive checks without progress after which an event loop is stalled.
+	StallChecks = 4
+	// spinTime is the CPU time that a runnable event loop must have used without progress to be stalled.
+	spinTime = time.Second
+)
+
+// Monitor detects event loops that are stuck in one iteration. It does not wake idle loops. It counts checks instead of
+// time, so a process that was paused as a whole does not look stalled. It is not safe for concurrent use.
+type Monitor struct {
+	seen map[*loop]*loopProgress
+}
+
+// loopProgress is what a Monitor has observed of one loop.
+type loopProgress struct {
+	turn   uint64        // loop.turn at the last check
+	checks int           // number of checks since turn changed
+	cpu    time.Duration // CPU time of the loop's thread at the first of those checks
+}
+
+// Monitor returns a Monitor for the loops of a started engine.
+func (e *Engine) Monitor() *Monitor {
+	m := &Monitor{seen: map[*loop]*loopProgress{}}
+	for _, l := range e.allLoops() {
+		m.seen[l] = new(loopProgress)
+	}
+	return m
+}
+
+// Check returns the number of stalled loops. Call it at regular intervals.
+func (m *Monitor) Check() (stalled int) {
+	for l, p := range m.seen {
+		if turn := l.turn.Load(); turn != p.turn || turn%2 == 0 {
+			*p = loopProgress{turn: turn}
+			continue
+		}
+		cpu, runnable := threadUsage(int(l.threadID.Load()))
+		if p.checks++; p.checks == 1 {
+			p.cpu = cpu
+		}
+		if runnable && cpu-p.cpu < spinTime { // the loop is waiting for the CPU, or has not had enough of it to judge
+			p.checks = min(p.checks, StallChecks-2)
+		}
+		if p.checks >= StallChecks {
+			stalled++
+		}
+	}
+	return stalled
+}
