@@ -51,11 +51,17 @@ func derKey(b []byte) string {
 }
 
 // ReadPEM reads a file and decodes it with [DecodePEM].
-func ReadPEM(path string) (string, error) { return read(path, DecodePEM) }
+func ReadPEM(path string) (string, error) { return (*Copies)(nil).ReadPEM(path) }
+
+// ReadPEM is like the function [ReadPEM].
+func (c *Copies) ReadPEM(path string) (string, error) { return c.read(path, DecodePEM) }
 
 // Authorities reads a file of CA certificates.
-func Authorities(path string) (*x509.CertPool, error) {
-	text, err := ReadPEM(path)
+func Authorities(path string) (*x509.CertPool, error) { return (*Copies)(nil).Authorities(path) }
+
+// Authorities is like the function [Authorities].
+func (c *Copies) Authorities(path string) (*x509.CertPool, error) {
+	text, err := c.ReadPEM(path)
 	if err != nil {
 		return nil, err
 	}

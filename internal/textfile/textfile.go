@@ -73,10 +73,13 @@ func decode16(b []byte, order binary.ByteOrder) (string, error) {
 }
 
 // Read reads a file and decodes it with [Decode].
-func Read(path string) (string, error) { return read(path, Decode) }
+func Read(path string) (string, error) { return (*Copies)(nil).Read(path) }
 
-func read(path string, decode func([]byte) (string, error)) (string, error) {
-	b, err := os.ReadFile(path)
+// Read is like the function [Read].
+func (c *Copies) Read(path string) (string, error) { return c.read(path, Decode) }
+
+func (c *Copies) read(path string, decode func([]byte) (string, error)) (string, error) {
+	b, err := c.readFile(path)
 	if err != nil {
 		return "", err
 	}
@@ -88,8 +91,11 @@ func read(path string, decode func([]byte) (string, error)) (string, error) {
 }
 
 // ReadASCII reads a file in which only ASCII characters matter, such as base64 keys. Its comments may use any encoding.
-func ReadASCII(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
+func ReadASCII(path string) ([]byte, error) { return (*Copies)(nil).ReadASCII(path) }
+
+// ReadASCII is like the function [ReadASCII].
+func (c *Copies) ReadASCII(path string) ([]byte, error) {
+	b, err := c.readFile(path)
 	if text, undecoded := Decode(b); undecoded == nil {
 		b = []byte(text)
 	}
@@ -97,8 +103,11 @@ func ReadASCII(path string) ([]byte, error) {
 }
 
 // Secret reads a file that contains a single secret, and trims surrounding whitespace.
-func Secret(path string) (string, error) {
-	text, err := Read(path)
+func Secret(path string) (string, error) { return (*Copies)(nil).Secret(path) }
+
+// Secret is like the function [Secret].
+func (c *Copies) Secret(path string) (string, error) {
+	text, err := c.Read(path)
 	if err != nil {
 		return "", err
 	}

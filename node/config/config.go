@@ -72,6 +72,7 @@ type Config struct {
 	RecordingsMaxUpload int64         // maximum size of an uploaded archive, in bytes
 	DrainDelay          time.Duration // how long to keep accepting connections after SIGTERM
 	DrainTimeout        time.Duration // how long to wait for in-flight requests after DrainDelay
+	UpgradeTimeout      time.Duration // how long a replaced process keeps its active connections
 	Insecure            bool
 	AccessLog           string // AccessLogOff, AccessLogStdout or a file path
 	AccessLogSample     int    // log one in every AccessLogSample requests
@@ -111,6 +112,8 @@ func Default() Config {
 		AccessLog:    AccessLogOff, AccessLogSample: 1,
 		LogFormat: "text",
 		Traces:    Traces{Sample: defaultTraceSample},
+
+		UpgradeTimeout: 24 * time.Hour,
 
 		BackupInterval: time.Hour,
 		BackupKeep:     24,
@@ -177,6 +180,8 @@ func (c Config) checkIdentity() error {
 		return fmt.Errorf("--recordings-max-upload must be at least 1MiB; 4GiB is the default")
 	case c.DrainTimeout < 0:
 		return fmt.Errorf("--drain-timeout must not be negative, got %s", c.DrainTimeout)
+	case c.UpgradeTimeout < 0:
+		return fmt.Errorf("--upgrade-timeout must not be negative, got %s", c.UpgradeTimeout)
 	case c.DrainDelay < 0:
 		return fmt.Errorf("--drain-delay must not be negative, got %s", c.DrainDelay)
 	}

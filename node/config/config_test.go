@@ -27,6 +27,7 @@ func TestLoad_precedence(t *testing.T) {
 	}
 	want := Default()
 	want.Name, want.APIAddr, want.ProxyAddrs = "from-env", "127.0.0.1:9", []string{"127.0.0.1:2", "127.0.0.1:3"}
+	want.UpgradeTimeout = 5 * time.Second
 	want.DrainTimeout, want.NonVoter, want.LogLevel = 5*time.Second, true, -4
 	want.Join = []string{"127.0.0.1:5", "localhost:6", "127.0.0.1:7"}
 	if diff := cmp.Diff(want, c); diff != "" {
@@ -206,5 +207,18 @@ func TestLoad_size(t *testing.T) {
 	var out bytes.Buffer
 	if _, err := Load([]string{"--help"}, nil, &out); !errors.Is(err, flag.ErrHelp) || !strings.Contains(out.String(), "(default 64MiB)") {
 		t.Errorf("usage does not show the default size: %v\n%s", err, out.String())
+	}
+}
+
+func TestLoad_upgradeTimeout(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]time.Duration{
+		"":                    24 * time.Hour,
+		"--drain-timeout 30s": 30 * time.Second,
+		"--drain-timeout 30s --upgrade-timeout 24h": 24 * time.Hour,
+	} {
+		if c, err := Load(strings.Fields(args), nil, nil); err != nil || c.UpgradeTimeout != want {
+			t.Errorf("Load(%q) has the upgrade timeout %s, %v, want %s", args, c.UpgradeTimeout, err, want)
+		}
 	}
 }

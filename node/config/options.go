@@ -88,6 +88,7 @@ func (c *Config) options() []option {
 		byteSize("recordings-max-upload", "maximum size of an uploaded recording archive", &c.RecordingsMaxUpload),
 		duration("drain-delay", "how long to keep accepting connections after SIGTERM while /readyz returns 503, so that clients can move to other nodes", &c.DrainDelay),
 		duration("drain-timeout", "how long to wait for in-flight requests after --drain-delay", &c.DrainTimeout),
+		duration("upgrade-timeout", "how long the old process keeps its active connections after an upgrade or reload; if you set only --drain-timeout, that applies instead", &c.UpgradeTimeout),
 		toggle("insecure", "allow non-loopback cluster and API addresses without a cluster key or tokens; for testing only", &c.Insecure),
 		accessLog("access-log", "where to write the JSON access log: off, stdout, or a file (reopened on SIGHUP)", "off|stdout|FILE", &c.AccessLog),
 		number("access-log-sample", "log one in every N requests; responses with status 500 and above are always logged", &c.AccessLogSample),
@@ -263,8 +264,14 @@ func (f *flagValue) IsBoolFlag() bool   { return f.isBool }
 // Load returns the settings from the defaults, the file named by --config or LBNODE_CONFIG, environ (in the form of
 // [os.Environ]) and args. If args asks for help, Load prints the usage to out and returns [flag.ErrHelp].
 func Load(args, environ []string, out io.Writer) (Config, error) {
+	return LoadFrom(nil, args, environ, out)
+}
+
+// LoadFrom is like [Load], but reads the settings file through files.
+func LoadFrom(files *textfile.Copies, args, environ []string, out io.Writer) (Config, error) {
 	c := Default()
 	opts := c.options()
+	explicit := recordUse(opts)
 	fs := flag.NewFlagSet("lbnode", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	given := make(map[string]*flagValue, len(opts))
@@ -296,7 +303,7 @@ func Load(args, environ []string, out io.Writer) (Config, error) {
 	if *file == "" {
 		*file = env["LBNODE_CONFIG"]
 	}
-	if err := c.readFile(*file, opts); err != nil {
+	if err := c.readFile(files, *file, opts); err != nil {
 		return c, err
 	}
 	for _, o := range opts {
@@ -312,8 +319,34 @@ func Load(args, environ []string, out io.Writer) (Config, error) {
 			}
 		}
 	}
+	if explicit["drain-timeout"] && !explicit["upgrade-timeout"] {
+		c.UpgradeTimeout = c.DrainTimeout
+	}
 	c.warnOfReadableSecrets(opts)
 	return c, c.Validate()
+}
+
+// recordUse returns a set to which each option adds its name when it is set.
+func recordUse(opts []option) map[string]bool {
+	used := map[string]bool{}
+	for i, o := range opts {
+		opts[i].set = func(values []string) error {
+			used[o.name] = true
+			return o.set(values)
+		}
+	}
+	return used
+}
+
+// Changed returns the names of the settings that differ between c and other.
+func (c Config) Changed(other Config) (names []string) {
+	others := other.options()
+	for i, o := range c.options() {
+		if !slices.Equal(o.get(), others[i].get()) {
+			names = append(names, o.name)
+		}
+	}
+	return names
 }
 
 func (c *Config) warnf(format string, args ...any) {
@@ -340,11 +373,11 @@ func variables(environ []string) map[string]string {
 	return env
 }
 
-func (c *Config) readFile(path string, opts []option) error {
+func (c *Config) readFile(files *textfile.Copies, path string, opts []option) error {
 	if path == "" {
 		return nil
 	}
-	text, err := textfile.Read(path)
+	text, err := files.Read(path)
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
