@@ -38,6 +38,8 @@ type Config struct {
 	Requests Requests
 	// Listeners returns this node's proxy addresses. They are used to warn about backends that point back at the node.
 	Listeners func() []netip.AddrPort
+	// JoinFlags holds the flags with which a new node listens for traffic like this one. They complete the join command.
+	JoinFlags []string
 	Loads     Loads
 	Callbacks Callbacks
 	Meetings  Meetings

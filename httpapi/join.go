@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/diagnose"
@@ -17,11 +18,12 @@ func (c *call) joinCommand(f diagnose.Facts) *api.Join {
 		return nil
 	}
 	_, keyless := c.s.cfg.Backups.Box()
-	return joinOf(f.Nodes[self], keyless)
+	return joinOf(f.Nodes[self], keyless, c.s.cfg.JoinFlags)
 }
 
-// joinOf returns the instructions for joining through node n. keyless reports whether the cluster runs without a key.
-func joinOf(n api.Node, keyless bool) *api.Join {
+// joinOf returns the instructions for joining through node n. keyless reports whether the cluster runs without a key,
+// and flags are appended to the command.
+func joinOf(n api.Node, keyless bool, flags []string) *api.Join {
 	host, port, err := net.SplitHostPort(n.Address)
 	if err != nil {
 		return nil
@@ -43,6 +45,6 @@ func joinOf(n api.Node, keyless bool) *api.Join {
 	default:
 		j.Text = "To add a node, copy the cluster key to the new host and run there:"
 	}
-	j.Command = fmt.Sprintf("lbnode --join %s --cluster-addr NEW_HOST_IP:%s %s", target, port, security)
+	j.Command = fmt.Sprintf("lbnode --join %s --cluster-addr NEW_HOST_IP:%s %s", target, port, strings.Join(append([]string{security}, flags...), " "))
 	return j
 }

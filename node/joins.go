@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net/netip"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
@@ -18,4 +19,22 @@ func (n *Node) recordJoin(ctx context.Context, id string) {
 	if _, err := n.store.Do(ctx, cmd); err != nil {
 		n.log.Warn("cannot record a new member in the history", "node", id, "error", err)
 	}
+}
+
+// joinFlags returns the flags with which a node on another host listens for traffic like this node.
+func (n *Node) joinFlags() (flags []string) {
+	add := func(flag string, addrs []string) {
+		for _, addr := range addrs {
+			at, err := netip.ParseAddrPort(addr)
+			switch ip := at.Addr(); {
+			case addr[0] == ':', err == nil && (ip.IsUnspecified() || n.isVirtualIP(ip)):
+				flags = append(flags, flag, ":"+portOf(addr))
+			case err == nil && !ip.IsLoopback():
+				flags = append(flags, flag, "NEW_HOST_IP:"+portOf(addr))
+			}
+		}
+	}
+	add("--proxy-addr", n.cfg.ProxyAddrs)
+	add("--proxy-tls-addr", n.cfg.ProxyTLSAddrs)
+	return flags
 }
