@@ -27,7 +27,13 @@ const (
 
 // watchFiles calls read now, and again whenever one of the files changes or the node is reloaded.
 func (n *Node) watchFiles(flag string, read func() error, paths ...string) error {
-	f, err := reload.New(read, paths...)
+	f, err := reload.New(func() error {
+		err := read()
+		if err == nil {
+			n.opts.Files.Accept(paths...)
+		}
+		return err
+	}, paths...)
 	if err != nil {
 		return fmt.Errorf("%s: %w", flag, err)
 	}
@@ -35,33 +41,38 @@ func (n *Node) watchFiles(flag string, read func() error, paths ...string) error
 	return nil
 }
 
-// Reload reopens the access log and rereads the certificate, token and secret files. cmd/lbnode calls it on SIGHUP.
+// Reload reopens the access log and rereads the certificate, token and secret files. It reports changed settings,
+// but does not apply them. cmd/lbnode calls it on SIGHUP.
 func (n *Node) Reload() {
 	n.reopenAccessLog()
-	select {
-	case n.reloads <- struct{}{}:
-	default: // a reload is already pending
-	}
+	n.opts.Before.Hangup() // the old processes write to the access log too
+	wake(n.reloads)
+	wake(n.settings.check)
 }
 
 // buildAccess loads the bootstrap token. It fails if the admin API would be exposed to the network without
 // authentication.
 func (n *Node) buildAccess() error {
 	v := n.fsm.View()
-	if v.Len(state.KindToken) == 0 && n.cfg.APITokenFile == "" {
+	return n.loadAccess(v.Len(state.KindToken), v.ClusterID)
+}
+
+// loadAccess is like buildAccess, for a cluster with the given number of tokens and ID.
+func (n *Node) loadAccess(tokens int, clusterID string) error {
+	if tokens == 0 && n.cfg.APITokenFile == "" {
 		switch {
 		case n.cfg.B3scaleJWTSecretFile == "" && n.cfg.APIExposed() && !n.cfg.Insecure:
 			return fmt.Errorf("--api-addr %s is not a loopback address, and without tokens anyone who can reach it could change the cluster. "+
 				"Create a token with `lbctl token mint > api.token` and start with --api-token-file api.token, "+
 				"or use a loopback address such as 127.0.0.1:9080 and connect through an SSH tunnel (or use --insecure for testing)", n.cfg.APIAddr)
-		case n.cfg.B3scaleJWTSecretFile != "" && v.ClusterID != "": // warn only after joining: a new node may still get tokens from the cluster
+		case n.cfg.B3scaleJWTSecretFile != "" && clusterID != "": // warn only after joining: a new node may still get tokens from the cluster
 			n.log.Warn("the admin API needs a token because a JWT secret is set, but no token exists yet, so scripts, Prometheus and browsers get status 401. " +
 				"Run `lbctl token create NAME --role ROLE` as root or as the user that runs lbnode; for Prometheus, you can also set --metrics-open")
 		}
 	}
 	if path := n.cfg.APITokenFile; path != "" {
 		return n.watchFiles("--api-token-file", func() error {
-			text, err := readToken(path)
+			text, err := readToken(n.opts.Files, path)
 			if err == nil {
 				n.token.Store(&text)
 			}
@@ -71,8 +82,8 @@ func (n *Node) buildAccess() error {
 	return nil
 }
 
-func readToken(path string) (string, error) {
-	text, err := textfile.Secret(path)
+func readToken(files *textfile.Copies, path string) (string, error) {
+	text, err := files.Secret(path)
 	if err != nil && !errors.Is(err, textfile.ErrEmpty) {
 		return "", err
 	}
@@ -123,7 +134,7 @@ func (n *Node) buildAPITLS() error {
 	}
 	var pool atomic.Pointer[x509.CertPool]
 	err = n.watchFiles("--api-client-ca-file", func() error {
-		p, err := textfile.Authorities(path)
+		p, err := n.opts.Files.Authorities(path)
 		if err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ const b3CommandsMethod = "b3-commands"
 func (n *Node) buildB3API(access httpapi.Access) (http.Handler, error) {
 	if path := n.cfg.B3scaleJWTSecretFile; path != "" {
 		err := n.watchFiles("--b3scale-jwt-secret-file", func() error {
-			secret, err := readJWTSecret(path)
+			secret, err := readJWTSecret(n.opts.Files, path)
 			if err != nil {
 				return err
 			}
@@ -89,8 +89,8 @@ func (n *Node) serveTenant(w http.ResponseWriter, r *http.Request) {
 }
 
 // readJWTSecret reads the signing secret. Like lbagent, it trims surrounding white space.
-func readJWTSecret(path string) ([]byte, error) {
-	text, err := textfile.Secret(path)
+func readJWTSecret(files *textfile.Copies, path string) ([]byte, error) {
+	text, err := files.Secret(path)
 	if errors.Is(err, textfile.ErrEmpty) {
 		return nil, fmt.Errorf("%s must contain the secret (the value of B3SCALE_API_JWT_SECRET); create one with `openssl rand -hex 32`", path)
 	}

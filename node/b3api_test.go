@@ -74,7 +74,7 @@ func TestReadJWTSecret(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readJWTSecret(path); string(got) != want || (err == nil) != (want != "") {
+		if got, err := readJWTSecret(nil, path); string(got) != want || (err == nil) != (want != "") {
 			t.Errorf("%q: %q, %v, want %q", text, got, err, want)
 		}
 	}

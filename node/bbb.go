@@ -12,7 +12,6 @@ import (
 	"github.com/lbnode/lbnode/bbb/recording"
 	"github.com/lbnode/lbnode/bbb/service"
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 )
@@ -46,7 +45,7 @@ func (n *Node) recordingFiles() (recording.Files, error) {
 	c := n.cfg
 	switch {
 	case c.RecordingsBucket != "":
-		text, err := textfile.Secret(c.RecordingsKeyFile)
+		text, err := n.opts.Files.Secret(c.RecordingsKeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("--recordings-key-file: %w", err)
 		}

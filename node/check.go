@@ -20,27 +20,35 @@ import (
 // live node, but it cannot tell whether ports are free or directories are writable.
 func Check(cfg config.Config, log *slog.Logger) error {
 	n := &Node{cfg: cfg, log: log, pairs: map[string]*tlsstore.Pair{}}
+	_, keysErr := readKeys(cfg.ClusterKeyFile)
+	err := n.buildState()
+	if err != nil {
+		err = fmt.Errorf("--data-dir: %w", err)
+	} else {
+		err = n.buildAccess()
+	}
+	n.warnOfForeignAddrs()
+	return errors.Join(keysErr, err, n.checkFiles())
+}
+
+// checkFiles checks the files and directories that the settings refer to, except for the data directory, the cluster key
+// and the API token.
+func (n *Node) checkFiles() error {
+	cfg := n.cfg
 	var errs []error
 	note := func(_ any, err error) { errs = append(errs, err) }
-	note(readKeys(cfg.ClusterKeyFile))
-	if err := n.buildState(); err != nil {
-		errs = append(errs, fmt.Errorf("--data-dir: %w", err))
-	} else {
-		errs = append(errs, n.buildAccess())
-	}
 	if cfg.TLSCertFile != "" {
 		note(n.loadKeyPair("--tls", cfg.TLSCertFile, cfg.TLSKeyFile))
 	}
 	if cfg.B3scaleJWTSecretFile != "" {
-		if _, err := readJWTSecret(cfg.B3scaleJWTSecretFile); err != nil {
+		if _, err := readJWTSecret(nil, cfg.B3scaleJWTSecretFile); err != nil {
 			errs = append(errs, fmt.Errorf("--b3scale-jwt-secret-file: %w", err))
 		}
 	}
 	if cfg.RecordingsBucket != "" {
 		note(n.recordingFiles())
 	}
-	note(readTraceHeaders(cfg.Traces.HeadersFile))
-	n.warnOfForeignAddrs()
+	note(readTraceHeaders(nil, cfg.Traces.HeadersFile))
 	return errors.Join(append(errs, n.buildAPITLS(), checkHook(cfg.VIPHook), checkAccessLog(cfg.AccessLog),
 		checkDir("--backup-dir", cfg.BackupDir), checkDir("--recordings-dir", cfg.RecordingsDir))...)
 }

@@ -24,10 +24,10 @@ func (n *Node) stopHTTP3() {
 	closed := make(chan struct{})
 	go func() { // the engine's shutdown also waits for the ports to close
 		defer close(closed)
-		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.UpgradeTimeout)
 		defer cancel()
 		if err := n.engine.StopHTTP3(ctx); err != nil {
-			n.log.Warn("the drain timeout expired; aborted the remaining HTTP/3 requests", "error", err)
+			n.log.Warn("the upgrade timeout expired; aborted the remaining HTTP/3 requests", "error", err)
 		}
 	}()
 	select {

@@ -63,6 +63,14 @@ func newKeyChanges() keyChanges {
 	return keyChanges{one(), one(), one()}
 }
 
+// wake notifies the reader of a channel with capacity 1, unless a notification is already pending.
+func wake(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
 // followKeys applies changes of the cluster keys to sticky cookies, TLS session tickets and certificates, until ctx is
 // done.
 func (n *Node) followKeys(ctx context.Context) {
@@ -73,10 +81,7 @@ func (n *Node) followKeys(ctx context.Context) {
 			had = has
 			n.proxy.SetStickyKeys(n.stickySecrets())
 			for _, ch := range []chan struct{}{n.keyChanges.tickets, n.keyChanges.views, n.keyChanges.seals} {
-				select {
-				case ch <- struct{}{}:
-				default: // a notification is already pending
-				}
+				wake(ch)
 			}
 		}
 		select {

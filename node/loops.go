@@ -25,6 +25,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	start("readiness", n.becomeReady)
 	start("members", n.followMembers)
 	start("files", func(ctx context.Context) { reload.Follow(ctx, n.files, n.reloads, n.log) })
+	start("settings", n.followSettings)
 	start("ticket keys", n.followTicketKeys)
 	start("cluster keys", n.followKeys)
 	start("backups", func(ctx context.Context) {

@@ -28,6 +28,7 @@ import (
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/reload"
 	"github.com/lbnode/lbnode/internal/resolve"
+	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/accesslog"
@@ -58,7 +59,11 @@ type Options struct {
 	Command []string
 	Before  *handover.Predecessor // the process that this one replaces, or nil
 	Given   *listen.Sockets       // listening sockets inherited at startup, or nil
-	DNS     string                // DNS server that tests use instead of those in resolv.conf
+	// Files reads the settings file and the files that it refers to; see [Files]. It may be nil.
+	Files *textfile.Copies
+	// LoadSettings, if not nil, loads the settings again, to detect changes that have not been applied.
+	LoadSettings func() (config.Config, error)
+	DNS          string // DNS server that tests use instead of those in resolv.conf
 }
 
 // Node is a running lbnode with all its components. Create it with [New], and call [Node.Run] once.
@@ -101,6 +106,7 @@ type Node struct {
 	keyChanges keyChanges
 	sealing    atomic.Pointer[sealingKeys]
 
+	settings   settingsWatch
 	conditions conditions
 	bugs       bugs
 	savedGen   uint64 // View.ConfigGen in the view file at startup, or 0 if that file was not used
@@ -164,7 +170,7 @@ func New(cfg config.Config, opts Options) (_ *Node, err error) {
 			err = errors.Join(err, n.close())
 		}
 	}()
-	for _, build := range []func() error{n.buildState, n.loadLocalState, n.buildAccess, n.buildAPITLS, n.listenAPI, n.buildCluster, n.recordCrashes, n.listenSocket, n.buildProxy, n.buildBBB, n.buildHealth, n.buildVIPs, n.buildDNS, n.buildAPI} {
+	for _, build := range []func() error{n.buildState, n.loadLocalState, n.buildAccess, n.buildAPITLS, n.listenAPI, n.buildCluster, n.recordCrashes, n.listenSocket, n.buildProxy, n.buildBBB, n.buildHealth, n.buildVIPs, n.buildDNS, n.buildAPI, n.buildUpgrades} {
 		if err := build(); err != nil {
 			return nil, err
 		}

@@ -69,7 +69,7 @@ func (n *Node) buildProxy() (err error) {
 	n.dataPath.push(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		if err := eng.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if err := eng.Shutdown(ctx); !errors.Is(err, engine.ErrCutOff) {
 			return err
 		}
 		return nil // ignore the timeout; Node.drain has already logged the requests that were aborted

@@ -40,7 +40,7 @@ func (n *Node) drain() {
 	n.awaitMovedUDP(ctx)
 	n.stopUDP()
 	n.finishBBB(ctx)
-	n.awaitPredecessor(ctx)
+	n.awaitOldProcesses(ctx)
 	n.closeAPI()
 }
 

@@ -14,15 +14,17 @@ func (n *Node) closeVotedDown(old, v *state.View) {
 		}
 		n.engine.CutOffStreams(id)
 		n.udp.CutOff(id)
-		n.opts.Before.CutOffStreams(id) // after an upgrade, the old process may also have connections to this backend
+		n.opts.Before.CutOffStreams(id) // after an upgrade, the old processes may also have connections to this backend
 	}
 }
 
-// cutOffForSuccessor aborts this process's connections to a backend when the new process requests it after an upgrade.
+// cutOffForSuccessor aborts the connections to a backend when the serving process requests it after an upgrade.
 func (n *Node) cutOffForSuccessor(backendID string, streamsOnly bool) {
 	if streamsOnly {
 		n.engine.CutOffStreams(backendID)
+		n.opts.Before.CutOffStreams(backendID)
 	} else {
 		n.engine.CutOff(backendID)
+		n.opts.Before.CutOff(backendID)
 	}
 }

@@ -29,13 +29,16 @@ func (n *Node) buildCertificates() error {
 // loadKeyPair loads a certificate and key, and reloads them when the files change. flags is the common prefix of the two
 // flags, such as "--tls" for --tls-cert-file and --tls-key-file.
 func (n *Node) loadKeyPair(flags, cert, key string) (*tlsstore.Pair, error) {
-	p := &tlsstore.Pair{CertFile: cert, KeyFile: key}
+	p := &tlsstore.Pair{CertFile: cert, KeyFile: key, Files: n.opts.Files}
 	n.pairs[flags+"-cert-file"] = p
 	return p, n.watchFiles(flags+"-cert-file, "+flags+"-key-file", p.Load, cert, key)
 }
 
 // currentKeyring returns the keyring derived from the current cluster keys. open reports whether the current key is the public
 // default key.
+//
+// The keyring can always decrypt with the public default key, so that a cluster that gets its first key can read and
+// re-encrypt its secrets.
 func (n *Node) currentKeyring() (keyring *seal.Keyring, open bool) {
 	ring, made := n.cluster.KeyRing(), n.sealing.Load()
 	if made == nil || !slices.Equal(made.ring, ring) {
@@ -43,7 +46,8 @@ func (n *Node) currentKeyring() (keyring *seal.Keyring, open bool) {
 		for i, k := range ring {
 			keys[i] = k[:]
 		}
-		keyring, err := seal.New(keys...)
+		public := transport.LabKey()
+		keyring, err := seal.New(append(keys, public[:])...)
 		if err != nil { // cannot happen: there is always at least one key of the right length
 			panic(err)
 		}

@@ -23,7 +23,7 @@ func (n *Node) buildTraces(cfg *proxy.Config) error {
 	if err != nil {
 		return err
 	}
-	header, err := readTraceHeaders(settings.HeadersFile)
+	header, err := readTraceHeaders(n.opts.Files, settings.HeadersFile)
 	if err != nil {
 		return err
 	}
@@ -35,12 +35,12 @@ func (n *Node) buildTraces(cfg *proxy.Config) error {
 
 // readTraceHeaders reads a file with one "Name: value" header per line. It returns no headers if path is empty. Errors do
 // not quote the file, because it contains secrets.
-func readTraceHeaders(path string) (http.Header, error) {
+func readTraceHeaders(files *textfile.Copies, path string) (http.Header, error) {
 	header := http.Header{}
 	if path == "" {
 		return header, nil
 	}
-	text, err := textfile.Read(path)
+	text, err := files.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("--trace-headers-file: %w", err)
 	}

@@ -73,7 +73,7 @@ func TestTraces_consistentSampling(t *testing.T) {
 
 func TestReadTraceHeaders_invalid(t *testing.T) {
 	t.Parallel()
-	if _, err := readTraceHeaders(tokenFile(t, "A: b\napi-key=secret")); err == nil || !strings.Contains(err.Error(), "line 2") || strings.Contains(err.Error(), "secret") {
+	if _, err := readTraceHeaders(nil, tokenFile(t, "A: b\napi-key=secret")); err == nil || !strings.Contains(err.Error(), "line 2") || strings.Contains(err.Error(), "secret") {
 		t.Errorf("error = %v, want the line number without the line", err)
 	}
 }

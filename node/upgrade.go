@@ -2,17 +2,20 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
+	"path/filepath"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/systemd"
-	"github.com/lbnode/lbnode/state"
 )
 
 const (
@@ -25,17 +28,37 @@ const (
 	// connections close.
 	handoverDelay = 100 * time.Millisecond
 	resignTimeout = 5 * time.Second
-	// quietAfter is the time for which the old process may still start new requests after its engine begins to shut
-	// down. It must exceed the engine's Limits.QuietTime, after which idle connections are closed.
-	quietAfter = time.Second
-	// idlePoll is how often the old process checks whether any keep-alive connections are left.
-	idlePoll = 50 * time.Millisecond
-	// bbbIdleGrace is how long the old process keeps the idle connections of BigBlueButton clients open.
-	bbbIdleGrace = 300 * time.Millisecond
+	// diskProbeTimeout is how long the data directory may take to store a file before an upgrade.
+	diskProbeTimeout = 3 * time.Second
+	// loopsTimeout limits how long a handover waits for the background goroutines, one of which may hang on the disk.
+	loopsTimeout = 3 * time.Second
+	// retakeDelay is the pause between attempts to start a process after both the new and the current version have failed.
+	retakeDelay = 2 * time.Second
 )
 
 // ownExecutable is the path of the running executable, even if the file on disk has been replaced.
 const ownExecutable = "/proc/self/exe"
+
+// buildUpgrades registers the conditions that upgrades and reloads can cause. It must run after the components have read
+// their files.
+func (n *Node) buildUpgrades() error {
+	n.opts.Files.Settle()
+	n.settings.check = make(chan struct{}, 1)
+	b, _ := briefingOf(n.opts.Before)
+	if b.Failure != "" {
+		wake(n.reloads) // use the certificates and tokens on disk again, if they are valid
+	}
+	failed := diagnose.Condition{
+		Level: api.LevelWarning, Since: n.startedAt,
+		Text: "kept its previous version and settings, because " + b.Failure,
+		Fix:  "correct the problem before the node restarts, and run `lbctl node reload " + n.ID() + "`",
+	}
+	n.conditions.watch("reload_failed", func() (diagnose.Condition, bool) { return failed, b.Failure != "" })
+	n.conditions.watch("settings_not_applied", n.settings.condition)
+	n.conditions.watch("old_processes", n.oldProcessesCondition)
+	n.conditions.watch("old_process_ended", n.endedProcessCondition)
+	return nil
+}
 
 // prepareUpgrade starts the lbnode binary that is now installed. If the new process accepts the settings,
 // prepareUpgrade schedules the handover and returns the new version.
@@ -53,28 +76,60 @@ func (n *Node) prepareUpgrade(ctx context.Context) (version string, err error) {
 			n.upgrading.Store(false)
 		}
 	}()
-	program, err := exec.LookPath(n.opts.Command[0])
-	if err != nil {
-		return "", err
+	if diskStalls(n.cfg.DataDir) {
+		return "", fmt.Errorf("the disk of %s did not respond within %s, so a new process could not load the data; try again when the disk has recovered", n.cfg.DataDir, diskProbeTimeout)
 	}
-	ctx, cancel := context.WithTimeout(ctx, successorStartTimeout)
-	defer cancel()
-	next, err := n.startSuccessor(ctx, program)
+	next, err := n.startSuccessor(ctx, n.opts.Command[0], n.brief())
 	if err != nil {
+		n.log.Warn("rejected an upgrade or reload; nothing was changed", "error", err)
 		return "", err
 	}
 	n.successor <- next
 	return next.Version, nil
 }
 
+// diskStalls reports whether writing a file in dir hangs. A write that fails is no stall.
+func diskStalls(dir string) bool {
+	return !finishes(diskProbeTimeout, func() {
+		if path := filepath.Join(dir, "upgrade.probe"); atomicfile.WriteFile(path, []byte("\n"), atomicfile.Options{}) == nil {
+			_ = os.Remove(path) // the next probe replaces a file that is left over
+		}
+	})
+}
+
+// finishes calls f, and reports whether it has returned within the timeout.
+func finishes(timeout time.Duration, f func()) bool {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+	select {
+	case <-done:
+		return true
+	case <-time.After(timeout):
+		return false
+	}
+}
+
 // startSuccessor starts program with this process's arguments and listening sockets.
-func (n *Node) startSuccessor(ctx context.Context, program string) (*handover.Successor, error) {
+func (n *Node) startSuccessor(ctx context.Context, program string, b briefing) (*handover.Successor, error) {
+	ctx, cancel := context.WithTimeout(ctx, successorStartTimeout)
+	defer cancel()
+	program, err := exec.LookPath(program)
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(b)
+	if err != nil {
+		return nil, err
+	}
 	sockets, err := n.engine.Sockets()
 	if err != nil {
 		return nil, err
 	}
-	if api, err := listen.Files(append([]*listen.Listener{n.apiAddr}, n.bbbListener.sockets...)); err == nil { // on error the sockets are already closed, and the new process binds them itself
-		sockets = append(sockets, api...)
+	if admin, err := listen.Files(append([]*listen.Listener{n.apiAddr}, n.bbbListener.sockets...)); err == nil { // on error the sockets are already closed, and the new process binds them itself
+		sockets = append(sockets, admin...)
 	}
 	defer func() {
 		for _, f := range sockets {
@@ -88,6 +143,7 @@ func (n *Node) startSuccessor(ctx context.Context, program string) (*handover.Su
 	sockets = append(sockets, udpSockets...)
 	return handover.Start(ctx, handover.Config{
 		Program: program, Args: n.opts.Command, Sockets: sockets, Kept: n.opts.Given.Kept(), Sibling: systemd.Supervised(),
+		Version: n.opts.Version, Briefing: text, CutOff: n.cutOffForSuccessor,
 	})
 }
 
@@ -98,33 +154,20 @@ func (n *Node) handOver(stop <-chan struct{}, next *handover.Successor, stopLoop
 	n.log.Info("handing over to a new process", "version", next.Version, "pid", next.PID)
 	begun := time.Now()
 	<-time.After(handoverDelay)
-	vips := n.handOverVIPs(next)
-	n.stopHTTP3()
-	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
-	defer cancel()
-	n.endStreams(ctx)
-	n.resign(ctx)
-	n.closeAPI()
-	stopLoops()
-	n.loops.Wait()
-	if err := n.cleanup.close(); err != nil {
-		n.log.Warn("error while releasing resources for the new process", "error", err)
-	}
-	take := func(next *handover.Successor) error {
-		ctx, cancel := context.WithTimeout(context.Background(), successorServeTimeout)
-		defer cancel()
-		return next.Take(ctx, n.inFlightByBackend(), vips)
-	}
-	if err := take(next); err != nil {
-		n.log.Error("the new version failed to take over; restarting the current version", "version", next.Version, "error", err)
-		ctx, cancel := context.WithTimeout(context.Background(), successorStartTimeout)
-		defer cancel()
-		if next, err = n.startSuccessor(ctx, ownExecutable); err != nil {
+	b := n.brief()
+	vips := n.release(next, stopLoops)
+	if err := n.take(next, vips); err != nil {
+		if next, err = n.fallBack(stop, b, vips, err); err != nil {
+			ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
+			defer cancel()
+			n.opts.Before.Hurry()
+			err = errors.Join(err, n.engine.Shutdown(ctx))
+			n.awaitOldProcesses(ctx)
 			return err
 		}
-		if err := take(next); err != nil {
-			return err
-		}
+	}
+	if err := n.opts.Before.PassOn(next); err != nil {
+		n.log.Warn("cannot pass the older processes on to the new process; this process keeps running until they have finished", "error", err)
 	}
 	n.log.Info("the new process has taken over; this process is finishing its remaining requests", "version", next.Version, "pid", next.PID, "took", time.Since(begun).Round(time.Millisecond))
 	select {
@@ -144,122 +187,65 @@ func (n *Node) handOver(stop <-chan struct{}, next *handover.Successor, stopLoop
 	return n.dataPath.close()
 }
 
-// awaitPredecessor waits until the previous process has finished its requests or ctx is done. systemd kills the
-// previous process as soon as this process exits.
-func (n *Node) awaitPredecessor(ctx context.Context) {
-	if n.opts.Before == nil {
-		return
-	}
-	select {
-	case <-n.opts.Before.Finished():
-		return
-	default:
-	}
-	n.log.Info("waiting for the previous process to finish its requests")
-	select {
-	case <-n.opts.Before.Finished():
-	case <-ctx.Done():
-	}
-}
-
-// finishRequests waits for the in-flight requests to finish, for at most the drain timeout. It returns an error if the
-// new process, next, has exited in the meantime. systemd would not notice that exit, and restarts the node only if this
-// process fails.
-func (n *Node) finishRequests(stop <-chan struct{}, next *handover.Successor) error {
-	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
+// release stops everything but the data path, and frees the resources that only one process can hold. It returns the
+// description of the virtual IPs that stay on this host.
+func (n *Node) release(next *handover.Successor, stopLoops func()) (vips []byte) {
+	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
-	quiet, becomeQuiet := context.WithCancel(context.Background())
-	defer becomeQuiet()
-	done, end := context.WithCancel(context.Background())
-	told := make(chan struct{})
-	defer func() {
-		end()
-		<-told
-	}()
-	go func() {
-		defer close(told)
-		next.Finish(done, quiet, n.inFlightByBackend, n.cutOffForSuccessor)
-	}()
-	n.engine.BeginHandOver()
-	n.handOverUDP(next)
-	n.awaitKeepAlives(stop, next)
-	n.opts.Before.Hurry()
-	defer time.AfterFunc(quietAfter, becomeQuiet).Stop()
-	if err := n.engine.HandOver(ctx); err != nil {
-		n.log.Warn("the drain timeout expired; aborted the remaining requests", "error", err)
+	n.resign(ctx)
+	stopServers := func() {
+		n.stopHTTP3()
+		n.endStreams(context.Background())
+		n.closeAPI()
 	}
-	n.finishBBB(ctx)
-	n.awaitPredecessor(ctx)
-	select {
-	case <-next.Gone():
-		return errors.New("the new process exited right after the upgrade; see its log")
-	default:
-		return nil
+	if next.InheritsVIPs { // no process renews the addresses' leases from handOverVIPs on, so the slow steps come first
+		stopServers()
+		vips = n.handOverVIPs(next)
+	} else { // the addresses move to other nodes, and their clients may take a long time to finish
+		vips = n.handOverVIPs(next)
+		stopServers()
 	}
+	stopLoops()
+	if !finishes(loopsTimeout, n.loops.Wait) {
+		n.log.Warn("some background tasks have not stopped; handing over without them")
+	}
+	if err := n.cleanup.close(); err != nil {
+		n.log.Warn("error while releasing resources for the new process", "error", err)
+	}
+	return vips
 }
 
-// idleGrace returns how long idle connections stay open during an upgrade or after a virtual IP has moved. The rest of
-// the drain timeout is left for their last requests.
-func (n *Node) idleGrace() time.Duration { return n.cfg.DrainTimeout * 4 / 5 }
+// take lets next take over, and waits until it is serving.
+func (n *Node) take(next *handover.Successor, vips []byte) error {
+	ctx, cancel := context.WithTimeout(context.Background(), successorServeTimeout)
+	defer cancel()
+	return next.Take(ctx, n.inFlightByBackend(), vips)
+}
 
-// awaitKeepAlives waits until every keep-alive connection has received a response with "Connection: close", including
-// the connections of this process's predecessor. It gives up early if this process could no longer serve their
-// requests, or if the wait would hold up a shutdown or a backend's drain.
-func (n *Node) awaitKeepAlives(stop <-chan struct{}, next *handover.Successor) {
-	servesBBB := slices.ContainsFunc(slices.Collect(n.fsm.View().Pools()), (*state.Pool).IsBBB)
-	begun := time.Now()
-	timeout := time.After(min(n.idleGrace(), n.proxy.Set().LeaseLeft()-quietAfter))
-	for !next.Hurried() && (n.engine.ExpectsRequests() || !n.opts.Before.Quiet()) {
-		select {
-		case <-time.After(idlePoll):
-			// This process has left the cluster and can no longer serve BigBlueButton API calls, so make those clients
-			// reconnect.
-			if servesBBB && time.Since(begun) > bbbIdleGrace {
-				n.engine.CloseHandlerClients()
+// fallBack finds a process to take over after the successor has failed to. It starts this process's binary with the
+// settings and file contents that this process uses. If that fails too, this process keeps serving traffic, and
+// alternates between that and the installed binary with the files on disk, which the operator may have corrected.
+// fallBack returns an error only if the stop channel is closed.
+func (n *Node) fallBack(stop <-chan struct{}, b briefing, vips []byte, failure error) (*handover.Successor, error) {
+	n.log.Error("the new process failed to take over; restoring the current version and settings", "error", failure)
+	restore := b
+	restore.Failure, restore.Files = failure.Error(), n.opts.Files.Accepted()
+	for attempt := 0; ; attempt++ {
+		program, given := ownExecutable, restore
+		if attempt%2 == 1 {
+			program, given = n.opts.Command[0], b
+		}
+		next, err := n.startSuccessor(context.Background(), program, given)
+		if err == nil {
+			if err = n.take(next, vips); err == nil {
+				return next, nil
 			}
-		case <-timeout:
-			return
+		}
+		n.log.Error("no process can take over; serving traffic with the last configuration, outside the cluster, and retrying", "error", err)
+		select {
 		case <-stop:
-			return
-		case <-next.Gone():
-			return
+			return nil, err
+		case <-time.After(retakeDelay):
 		}
 	}
-}
-
-// inFlightByBackend returns the number of in-flight requests for each backend that has any.
-func (n *Node) inFlightByBackend() handover.Running {
-	out := handover.Running{}
-	for b := range n.fsm.View().Backends() {
-		if c := n.proxy.Set().InFlight(b.ID); c > 0 {
-			out[b.ID] = c
-		}
-	}
-	return out
-}
-
-// traffic implements [drain.Traffic]. It includes the requests of the previous process during an upgrade.
-type traffic struct{ n *Node }
-
-// Applied returns the log index of the configuration that the proxy uses. During an upgrade, it returns 0 while the
-// previous process can still start requests, because that process may use an older configuration.
-func (t traffic) Applied() uint64 {
-	if !t.n.opts.Before.Quiet() {
-		return 0
-	}
-	return t.n.proxy.Set().Applied()
-}
-
-func (t traffic) InFlight(backendID string) int64 {
-	return t.n.proxy.Set().InFlight(backendID) + t.n.opts.Before.InFlight(backendID)
-}
-
-// awaitedTraffic is the [drain.Traffic] that is used while an operator is waiting for a backend to drain.
-type awaitedTraffic struct{ traffic }
-
-// Applied is like traffic.Applied, but also tells the previous process to close its idle client connections, whose next
-// requests could still reach the backend.
-func (t awaitedTraffic) Applied() uint64 {
-	t.n.opts.Before.Hurry()
-	return t.traffic.Applied()
 }

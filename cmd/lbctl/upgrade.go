@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,8 +19,8 @@ func (a *app) upgradeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "upgrade NODE", Short: "Restart a node with the installed binary, without refusing connections",
 		Long: `Restart a node with the binary that is now installed on its host. The new process inherits the listening sockets, and the old
-one finishes its requests within the node's --drain-timeout. Install the new version first. If it fails to start, the old process
-keeps running. Unless you set --timeout, lbctl waits for up to 2 minutes.`,
+one keeps its active connections for up to the node's --upgrade-timeout. Install the new version first. If it fails to start, the
+old version keeps running. Unless you set --timeout, lbctl waits for up to 2 minutes.`,
 		Example: "  lbctl node upgrade n1", Args: wantArgs(1, 1, "NODE"), Annotations: map[string]string{noOverallTimeout: "true"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.restartNode(cmd.Context(), args[0], func(up api.NodeUpgrade) string {
@@ -31,8 +34,9 @@ func (a *app) reloadCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "reload [NODE]", Short: "Apply changes to a node's configuration file, without refusing connections",
 		Long: `Restart a node so that it reads its configuration file again. The default is the node that lbctl is connected to. The new
-process inherits the listening sockets, and the old one finishes its requests within the node's --drain-timeout. If the file is
-not valid, nothing changes. Like lbctl node upgrade, this command starts the binary that is now installed on the node's host.`,
+process inherits the listening sockets, and the old one keeps its active connections for up to the node's --upgrade-timeout. If a
+setting is wrong, the node keeps its current settings, and lbctl prints the reason. Like lbctl node upgrade, this command starts the
+binary that is now installed on the node's host.`,
 		Example: "  lbctl node reload\n  lbctl node reload n2", Args: wantArgs(0, 1, "[NODE]"), Annotations: map[string]string{noOverallTimeout: "true"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -80,6 +84,9 @@ func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeU
 		return err
 	}
 	a.waitForLeader(ctx)
+	if err := a.reportRestart(ctx, id); err != nil {
+		return err
+	}
 	if a.output == formatJSON || a.output == formatYAML {
 		return a.emitDocument(resp.Body)
 	}
@@ -87,6 +94,38 @@ func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeU
 		return fmt.Errorf("version %s failed to start on node %s, which is still running %s; see the node's log", sanitize(up.To), sanitize(up.ID), sanitize(now.Version))
 	}
 	fmt.Fprintln(a.stdout, sanitize(summary(up)))
+	return nil
+}
+
+// outcomeWait limits how long lbctl waits for a restarted node to report its findings.
+const outcomeWait = 5 * time.Second
+
+// reportRestart prints a restarted node's findings about its old processes. It returns an error if the node has gone back
+// to its previous version and settings.
+func (a *app) reportRestart(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, outcomeWait)
+	defer cancel()
+	health, err := fetch[api.ServiceHealth](ctx, a, "/health", nil)
+	for err != nil && a.temporary(err) || err == nil && slices.Contains(health.Missing, id) {
+		if !sleep(ctx, a.pollPause) {
+			err = cmp.Or(err, errors.New("it does not respond"))
+			break
+		}
+		health, err = fetch[api.ServiceHealth](ctx, a, "/health", nil)
+	}
+	if err != nil {
+		a.notef("cannot confirm that node %s has applied its settings: %s; run `lbctl status`", sanitize(id), sanitize(err.Error()))
+		return nil
+	}
+	for _, f := range health.Findings {
+		switch {
+		case f.ID != id:
+		case f.Code == "reload_failed":
+			return errors.New(sanitize(f.Text))
+		case f.Code == "old_processes", f.Code == "old_process_ended":
+			a.notef("%s", sanitize(f.Text))
+		}
+	}
 	return nil
 }
 

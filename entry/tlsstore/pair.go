@@ -11,13 +11,14 @@ import (
 // Pair is a certificate chain and its private key, loaded from PEM files. Its methods are safe for concurrent use.
 type Pair struct {
 	CertFile, KeyFile string
+	Files             *textfile.Copies // reads the files; may be nil
 
 	cert atomic.Pointer[tls.Certificate]
 }
 
 // Load reads the files. On error, the previously loaded certificate stays in use.
 func (p *Pair) Load() error {
-	c, err := ReadPair(p.CertFile, p.KeyFile)
+	c, err := readPair(p.Files, p.CertFile, p.KeyFile)
 	if err != nil {
 		return fmt.Errorf("%s and %s: %w", p.CertFile, p.KeyFile, err)
 	}
@@ -29,12 +30,16 @@ func (p *Pair) Load() error {
 func (p *Pair) Certificate() *tls.Certificate { return p.cert.Load() }
 
 // ReadPair reads a certificate chain and its key in any form that [Tidy] accepts. Both may be in the same file.
-func ReadPair(certFile, keyFile string) (none tls.Certificate, _ error) {
-	chain, err := textfile.ReadPEM(certFile)
+func ReadPair(certFile, keyFile string) (tls.Certificate, error) {
+	return readPair(nil, certFile, keyFile)
+}
+
+func readPair(files *textfile.Copies, certFile, keyFile string) (none tls.Certificate, _ error) {
+	chain, err := files.ReadPEM(certFile)
 	if err != nil {
 		return none, err
 	}
-	key, err := textfile.ReadPEM(keyFile)
+	key, err := files.ReadPEM(keyFile)
 	if err != nil {
 		return none, err
 	}

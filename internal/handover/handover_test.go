@@ -39,6 +39,9 @@ func succeed(p *Predecessor, role string) error {
 	if role == "bad settings" {
 		return errors.New("no such flag")
 	}
+	if got := string(p.Briefing()); got != "hello" {
+		return fmt.Errorf("the briefing is %q", got)
+	}
 	if err := p.Await("v2"); err != nil {
 		return err
 	}
@@ -71,7 +74,7 @@ func succeed(p *Predecessor, role string) error {
 	return nil
 }
 
-func begin(t *testing.T, as string) (*Successor, net.Listener, error) {
+func begin(t *testing.T, as string, cutOff func(string, bool)) (*Successor, net.Listener, error) {
 	t.Helper()
 	t.Setenv(role, as)
 	own, err := os.Executable()
@@ -88,12 +91,17 @@ func begin(t *testing.T, as string) (*Successor, net.Listener, error) {
 		t.Fatal(err)
 	}
 	defer files[0].Close()
-	s, err := Start(t.Context(), Config{Program: own, Args: []string{"new", ls[0].Addr().String()}, Sockets: files})
+	s, err := Start(t.Context(), Config{Program: own, Args: []string{"new", ls[0].Addr().String()}, Sockets: files, Briefing: []byte("hello"), CutOff: cutOff})
 	return s, ls[0], err
 }
 
 func TestHandover(t *testing.T) {
-	s, ln, err := begin(t, "")
+	counts, cuts := make(chan int64, 8), make(chan string, 2)
+	s, ln, err := begin(t, "", func(backend string, streamsOnly bool) {
+		if cuts <- fmt.Sprint(backend, " ", streamsOnly); !streamsOnly {
+			counts <- 0
+		}
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,11 +117,10 @@ func TestHandover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	counts := make(chan int64, 8)
 	for _, n := range []int64{3, 2, 1} {
 		counts <- n
 	}
-	last, cuts := int64(0), make(chan string, 2)
+	last := int64(0)
 	done, end := context.WithCancel(t.Context())
 	quiet, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -129,10 +136,6 @@ func TestHandover(t *testing.T) {
 				return Running{}
 			}
 			return Running{"b1": last}
-		}, func(backend string, streamsOnly bool) {
-			if cuts <- fmt.Sprint(backend, " ", streamsOnly); !streamsOnly {
-				counts <- 0
-			}
 		})
 	}()
 	b, err := io.ReadAll(c)
@@ -150,12 +153,12 @@ func TestHandover(t *testing.T) {
 // If the new process cannot take over, the old process gets the reason and no process is left running.
 func TestHandover_fails(t *testing.T) {
 	for as, want := range map[string]string{"bad settings": "no such flag"} {
-		if s, _, err := begin(t, as); err == nil || !strings.Contains(err.Error(), want) {
+		if s, _, err := begin(t, as, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: Start = %v, %v, want an error with %q", as, s, err, want)
 		}
 	}
 	for as, want := range map[string]string{"newer data": "the data is newer", "crash": errGone.Error()} {
-		s, _, err := begin(t, as)
+		s, _, err := begin(t, as, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,10 +174,10 @@ func TestHandover_fails(t *testing.T) {
 
 // The new process exits if the old process closes the control connection before handing over.
 func TestHandover_calledOff(t *testing.T) {
-	s, _, err := begin(t, "")
+	s, _, err := begin(t, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.link.conn.Close()
+	s.link.Load().conn.Close()
 	<-s.gone
 }

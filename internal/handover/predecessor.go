@@ -5,14 +5,19 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/lbnode/lbnode/internal/listen"
 )
 
 // envVar is the environment variable that marks a process as a replacement. Its value gives the number of inherited
-// sockets and whether a third process also holds them.
+// sockets and whether a third process also holds them, followed by briefedSuffix if the old process sends a briefing.
 const envVar = "LBNODE_HANDOVER"
+
+// briefedSuffix is ignored by version 0.3.0 and earlier.
+const briefedSuffix = ",briefed"
 
 // Off is an environment entry that prevents a process from replacing itself with a new one. A parent sets it so that
 // the child keeps its process ID and the parent can still stop it.
@@ -24,26 +29,32 @@ func MayBeReplaced() bool { return envVar+"="+os.Getenv(envVar) != Off }
 // The file descriptors of the control connection to the old process and of the first inherited socket.
 const firstDescriptor, firstSocket = 3, 4
 
-// Predecessor is the new process's handle to the old process. A nil Predecessor means that there is no old process.
+// Predecessor is the new process's handle to the process that it replaces, and to all earlier processes that still
+// have connections. A nil Predecessor means that there is no old process.
 type Predecessor struct {
 	Sockets *listen.Sockets
 
-	link *link
-	take chan struct{} // closed when the old process has released its exclusive resources
-	gone chan struct{} // closed when the connection to the old process closes
+	link     *link         // to the process that this one replaces
+	briefed  chan struct{} // closed when that process has sent its briefing
+	take     chan struct{} // closed when that process has released its exclusive resources
+	gone     chan struct{} // closed when the connection to that process closes
+	finished chan struct{}
+	finish   func() // closes finished
 
 	batches      chan Batch
 	sessionsDone chan struct{} // closed when ReceiveSessions has returned
 
-	mu      sync.Mutex
-	taken   bool
-	running Running
-	quiet   bool
-	hurried bool
-	vips    []byte
+	mu       sync.Mutex
+	old      []*oldProcess // oldest first
+	ended    *Ended
+	taken    bool
+	briefing []byte
+	vips     []byte
 
 	sendsSessions bool
 }
+
+var errCanceled = errors.New("the old process canceled the handover")
 
 // Inherited returns the process that this process replaces, or nil. It unsets LBNODE_HANDOVER, so it must be called
 // before settings are read from the environment.
@@ -70,40 +81,67 @@ func Inherited() (*Predecessor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newPredecessor(newLink(conn), sockets), nil
+	p := newPredecessor(newLink(conn), sockets)
+	if strings.HasSuffix(value, briefedSuffix) {
+		select {
+		case <-p.briefed:
+		case <-p.gone:
+			return nil, errCanceled
+		}
+	}
+	return p, nil
 }
 
 // newPredecessor starts receiving the old process's messages from l.
 func newPredecessor(l *link, sockets *listen.Sockets) *Predecessor {
-	p := &Predecessor{Sockets: sockets, link: l, take: make(chan struct{}), gone: make(chan struct{})}
+	p := &Predecessor{Sockets: sockets, link: l, briefed: make(chan struct{}), take: make(chan struct{}), finished: make(chan struct{})}
 	p.batches, p.sessionsDone = make(chan Batch), make(chan struct{})
-	go func() {
-		defer close(p.gone)
-		p.link.receive(p.handleMessage)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.running, p.quiet = nil, true
-	}()
+	p.finish = sync.OnceFunc(func() { close(p.finished) })
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o := &oldProcess{link: l}
+	p.follow(o)
+	p.gone = o.gone
 	return p
 }
 
-func (p *Predecessor) handleMessage(m message) {
-	if m.Sessions != nil || m.SessionsEnd {
-		p.deliver(Batch{Table: m.Sessions, Sockets: p.link.sockets})
-		p.link.sockets = nil
+func (p *Predecessor) handleMessage(from *oldProcess, m message) {
+	switch {
+	case m.Earlier != nil:
+		if l := from.link.takeLink(); l != nil {
+			p.adopt(l, m)
+		}
+		return
+	case m.Sessions != nil || m.SessionsEnd:
+		p.deliver(Batch{Table: m.Sessions, Sockets: from.link.sockets})
+		from.link.sockets = nil
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
+	case m.Sender != nil:
+		from.Process, p.briefing = *m.Sender, m.Briefing
+		close(p.briefed)
 	case m.Take && !p.taken:
+		from.Replaced = time.Now()
 		p.taken, p.sendsSessions, p.vips = true, m.CanPassSessions, m.VIPs
 		close(p.take)
 	case m.Quiet:
-		p.quiet = true
+		from.quiet = true
 	case !m.Take:
-		p.running = m.Running
+		from.running = m.Running
 	}
+}
+
+// Briefing returns the old process's [Config.Briefing]. It returns nil if that process runs version 0.3.0 or earlier.
+func (p *Predecessor) Briefing() []byte {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.briefing
 }
 
 // Await tells the old process that this process has loaded its settings, and waits until the old process has released
@@ -112,7 +150,7 @@ func (p *Predecessor) Await(version string) error {
 	if p == nil {
 		return nil
 	}
-	if err := p.link.send(message{Version: version, CanPassSessions: true, InheritsVIPs: true}); err != nil {
+	if err := p.link.send(message{Version: version, CanPassSessions: true, InheritsVIPs: true, AdoptsProcesses: true}); err != nil {
 		return fmt.Errorf("contact the old process: %w", err)
 	}
 	select {
@@ -123,7 +161,7 @@ func (p *Predecessor) Await(version string) error {
 		case <-p.take:
 			return nil
 		default:
-			return errors.New("the old process canceled the handover")
+			return errCanceled
 		}
 	}
 }
@@ -150,57 +188,5 @@ func (p *Predecessor) Refuse(err error) {
 func (p *Predecessor) Serving() {
 	if p != nil {
 		_ = p.link.send(message{Serving: true}) // fails only if the old process has exited
-	}
-}
-
-// InFlight returns the number of requests that the old process still has in flight to a backend.
-func (p *Predecessor) InFlight(backend string) int64 {
-	if p == nil {
-		return 0
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.running[backend]
-}
-
-// Quiet reports whether the old process has stopped starting new requests.
-func (p *Predecessor) Quiet() bool {
-	if p == nil {
-		return true
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.quiet
-}
-
-// Hurry asks the old process to close its idle client connections, so that it stops starting new requests sooner; see
-// [Predecessor.Quiet].
-func (p *Predecessor) Hurry() {
-	if p == nil {
-		return
-	}
-	p.mu.Lock()
-	needed := !p.quiet && !p.hurried
-	p.hurried = true
-	p.mu.Unlock()
-	if needed {
-		_ = p.link.send(message{Hurry: true}) // fails only if the old process has exited
-	}
-}
-
-// Finished returns a channel that is closed when the old process has finished its requests or has exited.
-func (p *Predecessor) Finished() <-chan struct{} { return p.gone }
-
-// CutOff asks the old process to abort its in-flight requests to a backend.
-func (p *Predecessor) CutOff(backend string) {
-	if p.InFlight(backend) > 0 {
-		_ = p.link.send(message{CutOff: backend}) // fails only if the old process has exited, which also ends its requests
-	}
-}
-
-// CutOffStreams asks the old process to abort its stream connections to a backend, but not its HTTP requests.
-func (p *Predecessor) CutOffStreams(backend string) {
-	if p.InFlight(backend) > 0 {
-		_ = p.link.send(message{CutOff: streamsPrefix + backend}) // fails only if the old process has exited, which also ends its connections
 	}
 }

@@ -33,6 +33,36 @@ func (l *link) sendSockets(m message, sockets []int) error {
 	return errors.Join(err, l.conn.SetWriteDeadline(time.Time{}))
 }
 
+// connect gives the processes at the far ends of two links a connection to each other.
+func connect(next *link, introduction message, old *link) error {
+	pair, err := socketPair()
+	if err != nil {
+		return err
+	}
+	defer closeSockets(pair[:])
+	if err := next.sendSockets(introduction, pair[:1]); err != nil {
+		return err
+	}
+	_ = old.sendSockets(message{Relink: true}, pair[1:]) // if the old process has exited, the next one sees the connection close
+	return nil
+}
+
+// takeLink returns the connection that arrived with the current message. It returns nil if this process had no free
+// descriptor for it; the other end then sees the connection close.
+func (l *link) takeLink() *link {
+	if len(l.sockets) == 0 {
+		return nil
+	}
+	f := os.NewFile(uintptr(l.sockets[0]), "link")
+	defer f.Close() // FileConn duplicates the descriptor
+	l.sockets = l.sockets[1:]
+	conn, err := net.FileConn(f)
+	if err != nil {
+		return nil
+	}
+	return newLink(conn)
+}
+
 // Read reads from the connection, and appends the descriptors that arrive with the data to l.sockets.
 func (l *link) Read(b []byte) (int, error) {
 	oob := make([]byte, syscall.CmsgSpace(MaxBatch*4))

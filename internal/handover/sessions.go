@@ -31,7 +31,7 @@ func (s *Successor) AcceptsSessions() bool { return s.acceptsSessions }
 func (s *Successor) SendSessions(b Batch) (adopted []int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sessionTimeout)
 	defer cancel()
-	if err := s.link.sendSockets(message{Sessions: b.Table}, b.Sockets); err != nil {
+	if err := s.link.Load().sendSockets(message{Sessions: b.Table}, b.Sockets); err != nil {
 		return nil, fmt.Errorf("send sockets to the new process: %w", err)
 	}
 	m, err := s.await(ctx)
@@ -40,7 +40,7 @@ func (s *Successor) SendSessions(b Batch) (adopted []int, err error) {
 
 // EndSessions tells the new process that no more sessions will follow.
 func (s *Successor) EndSessions() {
-	_ = s.link.send(message{SessionsEnd: true}) // fails only if the link is closed, which also ends the transfer
+	_ = s.link.Load().send(message{SessionsEnd: true}) // fails only if the link is closed, which also ends the transfer
 }
 
 // SendsSessions reports whether the old process will pass on its UDP sessions. The result is valid after

@@ -29,9 +29,7 @@ func connectedPair(t *testing.T) (*Successor, *Predecessor) {
 		t.Cleanup(func() { conn.Close() })
 		links[i] = newLink(conn)
 	}
-	s := &Successor{link: links[0], messages: make(chan message, 4)}
-	s.receiveMessages()
-	return s, newPredecessor(links[1], nil)
+	return newSuccessor(links[0], nil), newPredecessor(links[1], nil)
 }
 
 func TestSessions(t *testing.T) {
@@ -66,7 +64,7 @@ func TestSessions(t *testing.T) {
 
 func TestSessions_oldProcessExits(t *testing.T) {
 	s, p := connectedPair(t)
-	s.link.conn.Close()
+	s.link.Load().conn.Close()
 	if err := p.ReceiveSessions(nil); err == nil || !strings.Contains(err.Error(), "closed the connection") {
 		t.Errorf("ReceiveSessions() = %v, want an error about the closed connection", err)
 	}

@@ -19,7 +19,7 @@ func TestStart_sibling(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Start(t.Context(), Config{Program: own, Args: []string{"new"}, Sibling: true})
+	s, err := Start(t.Context(), Config{Program: own, Args: []string{"new"}, Sibling: true, Briefing: []byte("hello")})
 	if err != nil {
 		t.Fatal(err)
 	}

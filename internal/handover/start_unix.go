@@ -40,7 +40,7 @@ func start(cfg Config) (*Successor, error) {
 	if cfg.Kept {
 		kept = 1
 	}
-	env = append(env, fmt.Sprintf("%s=%d,%d", envVar, len(cfg.Sockets), kept))
+	env = append(env, fmt.Sprintf("%s=%d,%d%s", envVar, len(cfg.Sockets), kept, briefedSuffix))
 	spawn := startChild
 	if cfg.Sibling {
 		spawn = startSibling
@@ -50,8 +50,8 @@ func start(cfg Config) (*Successor, error) {
 		conn.Close()
 		return nil, err
 	}
-	s := &Successor{PID: p.Pid, link: newLink(conn), messages: make(chan message, 4), gone: p.gone, process: p.Process}
-	s.receiveMessages()
+	s := newSuccessor(newLink(conn), cfg.CutOff)
+	s.PID, s.gone, s.process = p.Pid, p.gone, p.Process
 	return s, nil
 }
 

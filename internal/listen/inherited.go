@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 )
 
 // Sockets holds listening sockets inherited from another process: either systemd socket activation or the node being
@@ -156,26 +155,27 @@ func Files(of []*Listener) (files []*os.File, err error) {
 	return files, nil
 }
 
-// CheckFree returns an error if addr is neither inherited nor free to bind. An address that is not on this host is
-// accepted, because it may be a virtual IP.
-func (s *Sockets) CheckFree(addr string) error {
+// CheckFree returns an error if addr is neither inherited nor free to bind.
+func (c Config) CheckFree(addr string) error {
 	want, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
 		return err
 	}
-	if s != nil {
+	if s := c.Given; s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if slices.ContainsFunc(s.free, func(ln *net.TCPListener) bool { return boundTo(want, ln.Addr()) }) {
 			return nil
 		}
 	}
-	ln, err := bind(addr, nil)
-	switch {
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil
-	case err != nil:
+	ln, err := c.Bind(addr, nil)
+	if err != nil {
 		return err
 	}
 	return ln.Close()
+}
+
+// CheckFree is like [Config.CheckFree], but accepts any address that is not on this host.
+func (s *Sockets) CheckFree(addr string) error {
+	return Config{Given: s, Virtual: func(netip.Addr) bool { return true }}.CheckFree(addr)
 }
