@@ -63,8 +63,8 @@ func (p *Predecessor) adopt(l *link, m message) {
 		go oldest.abort()
 	}
 	p.mu.Unlock()
-	if len(serving) > MaxOldProcesses/2 {
-		p.Hurry() // processes that have only idle connections must not displace a process with active ones
+	if len(serving) > MaxOldProcesses/2 { // processes that have only idle connections must not displace one with active ones
+		p.hurry(func(o *oldProcess) bool { return o.link != p.link })
 	}
 }
 
@@ -181,10 +181,12 @@ func (p *Predecessor) Quiet() bool {
 
 // Hurry asks the old processes to close their idle client connections, so that they stop starting new requests sooner;
 // see [Predecessor.Quiet].
-func (p *Predecessor) Hurry() {
+func (p *Predecessor) Hurry() { p.hurry(func(*oldProcess) bool { return true }) }
+
+func (p *Predecessor) hurry(selected func(*oldProcess) bool) {
 	for _, o := range p.selectOld(func(o *oldProcess) bool {
-		needed := !o.quiet && !o.hurried
-		o.hurried = true
+		needed := selected(o) && !o.quiet && !o.hurried
+		o.hurried = o.hurried || needed
 		return needed
 	}) {
 		o.link.command(message{Hurry: true})
