@@ -63,8 +63,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case "rejoin":
 		return runRejoin(ctx, args, stdout, stderr)
 	case "guard":
-		if err := guard.Run(args, os.Stdin, stderr); err != nil {
-			fmt.Fprintln(stderr, "lbnode:", err)
+		out := queueLog(stderr, "text") // the guard must kill a suspended node even if it cannot say so
+		defer out.Flush()
+		if err := guard.Run(args, os.Stdin, out); err != nil {
+			fmt.Fprintln(out, "lbnode:", err)
 			return exitUsage
 		}
 		return exitOK
@@ -118,7 +120,9 @@ func runNode(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // serve runs a node until ctx is done or the node fails, and returns the exit code.
 func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, stderr io.Writer) int {
-	log := telemetry.NewLogger(stderr, cfg.LogFormat, cfg.LogLevel)
+	out := queueLog(stderr, cfg.LogFormat)
+	defer out.Flush()
+	log := telemetry.NewLogger(out, cfg.LogFormat, cfg.LogLevel)
 	for _, text := range cfg.Warnings {
 		log.Warn("possible mistake in the settings", "warning", text)
 	}
@@ -126,7 +130,8 @@ func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, st
 	opts.Version, opts.Logger, opts.Stdout, opts.Guard = buildinfo.Version(), log, stdout, guardCommand()
 	if err := runWith(ctx, cfg, opts); err != nil {
 		opts.Before.Refuse(err)
-		fmt.Fprintln(stderr, "lbnode:", err)
+		out.Flush() // make room in the queue
+		fmt.Fprintln(out, "lbnode:", err)
 		return exitFailed
 	}
 	return exitOK
