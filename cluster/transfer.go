@@ -33,9 +33,9 @@ func (n *Node) serveTransfer(ctx context.Context, _ transport.Peer, req transfer
 	return empty{}, n.transferAsLeader(ctx, req.To)
 }
 
-// transferAsLeader transfers this node's leadership. Raft hangs permanently if the target does not accept entries, so
-// the target must be reachable and up to date. If Raft hangs anyway, the node fails instead of rejecting writes
-// forever.
+// transferAsLeader transfers this node's leadership. Raft rejects writes during a transfer, and can hang if the target
+// does not accept entries, so the target must have just shown that it does. If Raft hangs anyway, the node fails instead
+// of rejecting writes forever.
 func (n *Node) transferAsLeader(ctx context.Context, to string) error {
 	if _, ok := n.lead.ready(ctx); !ok {
 		return fmt.Errorf("%w: %s is not the leader", errNotAccepted, n.ID())
@@ -52,27 +52,63 @@ func (n *Node) handOver(ctx context.Context, to string) error {
 		return err
 	}
 	defer n.unlockMembership()
-	n.refreshPeers(ctx)
 	const attempts = 3
 	var err error
 	for range attempts {
+		asked := time.Now()
+		n.refreshPeers(ctx)
 		var target raft.Server
-		if target, err = n.successor(to); err != nil {
+		if target, err = n.successor(to, asked); err != nil {
 			return err
 		}
-		if err = n.tryTransfer(ctx, target); err == nil || ctx.Err() != nil {
+		if err = n.awaitReplication(ctx, string(target.ID)); err != nil {
 			return err
+		}
+		if err = n.tryTransfer(ctx, target); err == nil {
+			return nil
 		}
 		n.log.Warn("leadership transfer failed", "to", string(target.ID), "error", err)
-		if !n.awaitTransferEnd(ctx) {
-			return nil
+		// The wait outlives ctx. Otherwise, a caller with a short deadline would restart the clock with each call, and a
+		// stuck transfer would never be detected.
+		stillLeads := make(chan bool, 1)
+		if !n.spawn(func() { stillLeads <- n.awaitTransferEnd(n.ctx) }) {
+			return err
+		}
+		select {
+		case leads := <-stillLeads:
+			if !leads {
+				return nil
+			}
+		case <-ctx.Done():
+			return err
 		}
 	}
 	return fmt.Errorf("transfer leadership: %w", err)
 }
 
-// successor validates the requested transfer target, or picks the best voter if to is empty.
-func (n *Node) successor(to string) (best raft.Server, err error) {
+// awaitReplication waits until a voter reports that it follows this node and has stored the log as it is now. A voter
+// that responds to polls may still accept no entries, because its disk is stalled or Raft is pausing after failed calls.
+func (n *Node) awaitReplication(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.RPC)
+	defer cancel()
+	r := n.raft.Load()
+	asked, term, last := time.Now(), r.CurrentTerm(), r.LastIndex()
+	for ; ctx.Err() == nil; sleep(ctx, 10*time.Millisecond) {
+		n.pollPeer(ctx, id)
+		if p := n.peers.get(id); !p.lastSeen.Before(asked) && p.Term >= term && p.Last >= last {
+			return nil
+		}
+	}
+	return errLagging(id)
+}
+
+func errLagging(id string) error {
+	return fmt.Errorf("%w: %s is unreachable or has not caught up with the log", ErrNotSafe, id)
+}
+
+// successor validates the requested transfer target, or picks the best voter if to is empty. A voter qualifies only if
+// it has responded since the time asked, because a dead voter counts as up until a poll times out.
+func (n *Node) successor(to string, asked time.Time) (best raft.Server, err error) {
 	var bestLast uint64
 	var bestFull bool
 	last := n.raft.Load().LastIndex()
@@ -82,13 +118,13 @@ func (n *Node) successor(to string) (best raft.Server, err error) {
 			continue
 		}
 		p := n.peers.get(id)
-		switch fit := p.up && p.Last+maxCatchUpLag >= last; {
+		switch fit := p.up && !p.lastSeen.Before(asked) && p.Last+maxCatchUpLag >= last; {
 		case p.QuarantinedAt > 0:
 			if to != "" {
 				return best, fmt.Errorf("%w: %s cannot become the leader: %w", ErrNotSafe, to, errQuarantined)
 			}
 		case to != "" && !fit:
-			return best, fmt.Errorf("%w: %s is unreachable or has not caught up with the log", ErrNotSafe, to)
+			return best, errLagging(to)
 		case fit && (best.ID == "" || bestFull && !p.Full || bestFull == p.Full && p.Last > bestLast):
 			best, bestLast, bestFull = s, p.Last, p.Full
 		}
