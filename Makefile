@@ -14,7 +14,7 @@ TESTFLAGS := -count=1 -vet=off
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
-.PHONY: all build run cross soak crowd lint fmt fuzz docs packages release bench clean
+.PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release bench clean
 .PHONY: lbkube test-lbkube conformance
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
@@ -23,6 +23,9 @@ all: build
 
 build: ## build static binaries in bin/
 	$(GO) build -buildvcs=auto -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+
+build-faults: build ## build bin/faults/lbnode, which has the injected bugs of internal/fault
+	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o bin/faults/ ./cmd/lbnode
 
 lbkube: ## build bin/lbkube, which is a separate module so that lbnode does not depend on Kubernetes
 	$(GO) build -C lbkube -buildvcs=auto -ldflags '$(LDFLAGS)' -o ../bin/ .
@@ -69,10 +72,20 @@ test-e2e-portable: build
 
 SOAK_SECONDS ?= 600
 SOAK_SEED ?= $(shell date +%s)
-soak: ## inject network, disk, process and membership faults into in-process and real clusters, for SOAK_SECONDS each
+soak: build-faults ## inject network, disk, process and membership faults into in-process and real clusters, for SOAK_SECONDS each
 	@echo "SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED)"
 	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$((2*$(SOAK_SECONDS)+900))s -run '^TestSoak' ./cluster ./health
-	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+2400))s -run '^TestSoak' ./test/e2e
+	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test -count=1 -v -timeout $$(($(SOAK_SECONDS)+2400))s -parallel 3 -run '^TestSoak' ./test/e2e -e2e.bin '$(CURDIR)/bin'
+
+soak-pairs: build-faults ## run only the part of soak that combines the faults of make availability; needs root
+	SOAK_SECONDS=$(SOAK_SECONDS) SOAK_SEED=$(SOAK_SEED) $(GO) test $(TESTFLAGS) -v -timeout $$(($(SOAK_SECONDS)+900))s -run '^TestSoak_faultPairs$$' ./test/e2e -e2e.bin '$(CURDIR)/bin' $(E2EFLAGS)
+
+# SCENARIOS is a regular expression. Only a run of all scenarios with this tree's binaries updates the manual.
+SCENARIOS ?= .
+BIN ?= $(CURDIR)/bin
+TABLE = $(if $(filter-out . $(CURDIR)/bin,$(SCENARIOS) $(BIN)),,$(CURDIR)/docs/internals/reliability.md)
+availability: build-faults ## measure outages alongside keepalived with HAProxy, and update docs/internals/reliability.md; needs root
+	$(GO) test $(TESTFLAGS) -v -timeout 40m -run '^TestAvailability$$' ./test/e2e -e2e.bin '$(abspath $(BIN))' -e2e.availability '$(SCENARIOS)' -e2e.table '$(TABLE)' $(E2EFLAGS)
 
 conformance: ## run the Gateway API conformance suite and other tests of lbkube against a real Kubernetes API server; needs root
 	GO=$(GO) scripts/conformance $(CONFORMANCEFLAGS)

@@ -1,0 +1,194 @@
+package e2e
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+var (
+	scenariosFlag = flag.String("e2e.availability", "", "compare outages with keepalived's in the scenarios whose IDs match this regular expression")
+	testbedsFlag  = flag.Int("e2e.testbeds", 4, "number of availability scenarios that run at the same time")
+	tableFlag     = flag.String("e2e.table", "", "Markdown file in which to replace the availability table")
+)
+
+const (
+	outageMargin = time.Second // by which lbnode's outage may exceed keepalived's
+
+	tableBegin = "<!-- begin: make availability -->\n"
+	tableEnd   = "<!-- end: make availability -->\n"
+)
+
+// TestAvailability measures the outage of each scenario in [badDays] for lbnode's default mode, for without_quorum:
+// claim, and for keepalived with HAProxy. See availabilityRow.misses for the target.
+func TestAvailability(t *testing.T) {
+	if *scenariosFlag == "" {
+		t.Skip("part of make availability")
+	}
+	selected, err := regexp.Compile(*scenariosFlag)
+	if err != nil {
+		t.Fatal(err)
+	}
+	days := slices.DeleteFunc(badDays(), func(d badDay) bool { return !selected.MatchString(d.id) })
+	if len(days) == 0 {
+		t.Fatalf("no scenario matches %q", selected)
+	}
+	rows, slots := make([]availabilityRow, len(days)), make(chan struct{}, max(*testbedsFlag, 1))
+	var wg sync.WaitGroup
+	for i, day := range days {
+		rows[i].badDay = day
+		slots <- struct{}{}
+		wg.Go(func() { // t.Parallel would limit the scenarios, which mostly wait, to the number of cores
+			defer func() { <-slots }()
+			t.Run(day.id, rows[i].measure)
+		})
+		pause(t.Context(), time.Second) // setting up is the busiest part of a scenario
+	}
+	wg.Wait()
+	table := availabilityTable(rows)
+	fmt.Print("\n", table, "\n")
+	if *tableFlag != "" {
+		replaceTable(t, *tableFlag, table)
+	}
+}
+
+// In a few scenarios, service returns and the default mode never has two holders. This test checks no times, so it
+// also passes on a busy machine.
+func TestAvailability_serviceReturns(t *testing.T) {
+	t.Parallel()
+	for _, day := range badDays() {
+		if !slices.Contains([]string{"pair-holder-lost", "stall-holder-lost", "cluster-network-holder-lost"}, day.id) {
+			continue
+		}
+		t.Run(day.id, func(t *testing.T) {
+			t.Parallel()
+			b := day.begin(t)
+			if b.claim == nil {
+				t.Fatal("lbnode rejects without_quorum: claim")
+			}
+			want := b.addresses()
+			if day.minority {
+				want = want[1:]
+			}
+			b.wait(1.5) // until no successful request from before the fault counts
+			eventually(t, bedTimeout, "service returns", func() error { return serving(want...) })
+			if two := b.results()[b.strict.name].twoHolders; two > 0 {
+				t.Errorf("the default mode had two holders for %s", two)
+			}
+		})
+	}
+}
+
+// begin starts a testbed and causes the scenario's fault.
+func (d badDay) begin(t *testing.T) *testbed {
+	t.Helper()
+	b := newTestbed(t, d.bed)
+	if d.prepare != nil {
+		d.prepare(b)
+	}
+	b.measure()
+	d.fault(b)
+	return b
+}
+
+// availabilityRow is a scenario with its results by address, which are nil if it could not be measured.
+type availabilityRow struct {
+	badDay
+	results map[string]bedResult
+}
+
+func (r *availabilityRow) measure(t *testing.T) {
+	b := r.begin(t)
+	b.wait(r.watch)
+	r.results = b.results()
+	t.Log(r)
+	for _, miss := range r.misses() {
+		t.Error(miss)
+	}
+	if r.writes {
+		eventually(t, 30*time.Second, "the cluster accepts changes", func() error { return b.tryPut("/pools/afterward", "{}") })
+	}
+}
+
+// misses returns the ways in which lbnode missed its target: to be at most outageMargin worse than keepalived, in the
+// default mode only if a majority is alive, and never to have two holders in the default mode.
+func (r *availabilityRow) misses() (misses []string) {
+	peer := r.results["keepalived"]
+	for _, mode := range []string{"default", "claim"} {
+		got, measured := r.results[mode]
+		if measured && !(r.minority && mode == "default") && got.outage > peer.outage+outageMargin {
+			misses = append(misses, fmt.Sprintf("mode %s: the outage was %s, and keepalived's was %s", mode, got.outage, peer.outage))
+		}
+	}
+	if two := r.results["default"].twoHolders; two > 0 {
+		misses = append(misses, fmt.Sprintf("the default mode had two holders for %s", two))
+	}
+	return misses
+}
+
+// String returns the row in Markdown.
+func (r *availabilityRow) String() string {
+	cells := []string{r.title}
+	for _, name := range []string{"default", "claim", "keepalived"} {
+		cell := "n/a"
+		if result, ok := r.results[name]; ok {
+			cell = result.String()
+		}
+		cells = append(cells, cell)
+	}
+	target := "met"
+	switch {
+	case r.results == nil:
+		target = "not measured"
+	case len(r.misses()) > 0:
+		target = "**missed**"
+	}
+	if r.minority {
+		cells[0] += " †"
+	}
+	return "| " + strings.Join(append(cells, target), " | ") + " |"
+}
+
+func (r bedResult) String() string {
+	text := fmt.Sprintf("%.1f", r.outage.Seconds())
+	if r.down {
+		text = fmt.Sprintf("down (%.0f)", r.outage.Seconds())
+	}
+	if r.twoHolders > 0 {
+		text += fmt.Sprintf(", two holders for %.1f", cmp.Or(r.twoHolders.Round(bedRequestEvery), bedRequestEvery).Seconds())
+	}
+	return text
+}
+
+func availabilityTable(rows []availabilityRow) string {
+	var table strings.Builder
+	table.WriteString("| Scenario | Default | `claim` | keepalived | Target |\n|---|--:|--:|--:|---|\n")
+	for _, r := range rows {
+		fmt.Fprintln(&table, &r)
+	}
+	return table.String()
+}
+
+// replaceTable replaces the text between the markers in a file.
+func replaceTable(t *testing.T, file, table string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, _ := strings.Cut(string(text), tableBegin)
+	_, after, found := strings.Cut(rest, tableEnd)
+	if !found {
+		t.Fatalf("%s needs these lines around the table:\n%s%s", file, tableBegin, tableEnd)
+	}
+	if err := os.WriteFile(file, []byte(before+tableBegin+table+tableEnd+after), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,78 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/miekg/dns"
+)
+
+const bedBackendPort = 9000
+
+// bedBackend is a backend on the switch of a [testbed]. It never responds to /other/hang, and its response to
+// /other/endless never ends.
+type bedBackend struct {
+	bed          *testbed
+	id, pool, ip string
+	delay        atomic.Int64 // of /page, in nanoseconds
+	server       *http.Server
+}
+
+func (b *testbed) startBackends() {
+	for i, pool := range []string{"web", "web", "web", "other"} {
+		s := &bedBackend{bed: b, id: fmt.Sprint("b", i+1), pool: pool, ip: fmt.Sprint("10.199.2.", 241+i)}
+		b.ip(b.sw(), "addr add %s/24 dev brb", s.ip)
+		s.start()
+		b.t.Cleanup(s.stop)
+		b.backends = append(b.backends, s)
+	}
+	b.startDNS()
+}
+
+func (s *bedBackend) addr() string { return fmt.Sprint(s.ip, ":", bedBackendPort) }
+
+func (s *bedBackend) start() {
+	var ln net.Listener
+	s.bed.check(inNetns(s.bed.sw(), func() (err error) { ln, err = net.Listen("tcp", s.addr()); return err }))
+	s.server = &http.Server{Handler: s}
+	go s.server.Serve(ln)
+}
+
+func (s *bedBackend) stop() { s.server.Close() }
+
+func (s *bedBackend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch r.URL.Path {
+	case "/page":
+		pause(r.Context(), time.Duration(s.delay.Load()))
+	case "/other/hang":
+		<-r.Context().Done()
+	case "/other/endless":
+		for block := make([]byte, 16<<10); ; {
+			if _, err := w.Write(block); err != nil {
+				return
+			}
+		}
+	}
+	io.WriteString(w, s.id)
+}
+
+// startDNS runs a name server on the gateway, in which every name has the address of b.dnsAnswer.
+func (b *testbed) startDNS() {
+	b.dnsAnswer.Store(b.backends[0])
+	var conn net.PacketConn
+	b.check(inNetns(b.sw(), func() (err error) { conn, err = net.ListenPacket("udp", bedGateway+":53"); return err }))
+	b.t.Cleanup(func() { conn.Close() })
+	go dns.ActivateAndServe(nil, conn, dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		reply := new(dns.Msg).SetReply(query)
+		reply.Authoritative, reply.RecursionAvailable = true, true
+		if q := query.Question[0]; q.Qtype == dns.TypeA {
+			header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 1}
+			reply.Answer = []dns.RR{&dns.A{Hdr: header, A: net.ParseIP(b.dnsAnswer.Load().ip)}}
+		}
+		w.WriteMsg(reply)
+	}))
+}
