@@ -75,7 +75,7 @@ func (n *Node) recordCrashes() error {
 
 // compile passes a view to the proxy, and records whether it compiled.
 func (n *Node) compile(v *state.View) error {
-	err := n.proxy.Update(v)
+	err := n.proxy.UpdateLocal(v, n.leaderless.overlay(v))
 	switch failed := n.bugs.uncompiled.Load() != nil; {
 	case err != nil && !failed:
 		n.bugs.uncompiled.Store(&uncompiled{v.ConfigGen, err, time.Now()})

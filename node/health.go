@@ -7,7 +7,8 @@ import (
 	"github.com/lbnode/lbnode/internal/fdlimit"
 )
 
-func (n *Node) buildHealth() (err error) {
+// healthConfig returns the settings of this node's health checks, without the Peers.
+func (n *Node) healthConfig() health.Config {
 	cfg := health.DefaultConfig()
 	cfg.Concurrency = min(cfg.Concurrency, fdlimit.Current().Probes())
 	cfg.NodeID, cfg.Version, cfg.Logger = n.ID(), n.opts.Version, n.log
@@ -16,7 +17,12 @@ func (n *Node) buildHealth() (err error) {
 	cfg.ClientCertificate, cfg.BBB = n.certs.ByID, n.bbb.Check
 	cfg.Dial = n.names.Dialer(health.Dialer())
 	cfg.InFlight, cfg.Applied = traffic{n}.InFlight, traffic{n}.Applied
-	peers := &healthPeers{c: n.cluster}
+	return cfg
+}
+
+func (n *Node) buildHealth() (err error) {
+	n.conditions.watch("acting_alone", n.checkLeaderless)
+	cfg, peers := n.healthConfig(), &healthPeers{c: n.cluster}
 	cfg.Peers = peers
 	if n.health, err = health.New(cfg); err != nil {
 		return err

@@ -24,6 +24,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	start("views", n.followViews)
 	start("readiness", n.becomeReady)
 	start("members", n.followMembers)
+	start("acting without a leader", n.actWithoutLeader)
 	start("files", func(ctx context.Context) { reload.Follow(ctx, n.files, n.reloads, n.log) })
 	start("settings", n.followSettings)
 	start("ticket keys", n.followTicketKeys)
@@ -74,7 +75,10 @@ func (n *Node) followViews(ctx context.Context) {
 			v = next
 		case <-n.keyChanges.views: // a new cluster key may decrypt certificates that could not be loaded before
 			v = n.store.View()
+		case <-n.leaderless.changed:
+			v = n.store.View()
 		}
+		served := n.leaderless.overlay(v)
 		// A panic in one component must not keep the view from the others.
 		contain.Run(n.log, "certificates", func() { n.certs.Update(v) }) // certificates must be loaded before the routes that use them
 		if n.compile(v) == nil {
@@ -84,8 +88,8 @@ func (n *Node) followViews(ctx context.Context) {
 				contain.Run(n.log, "counters", func() { n.proxy.PruneStats(v) })
 			}
 		}
-		contain.Run(n.log, "failed backends", func() { n.closeVotedDown(last, v) })
-		last = v
+		contain.Run(n.log, "failed backends", func() { n.closeVotedDown(last, served) })
+		last = served
 		contain.Run(n.log, "drain deadlines", func() { n.deadlines.Update(v) })
 		contain.Run(n.log, "health checks", func() { n.health.Update(v) })
 	}

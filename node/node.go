@@ -41,6 +41,7 @@ import (
 	"github.com/lbnode/lbnode/rollout"
 	"github.com/lbnode/lbnode/state/backup"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/stats/telemetry"
 	"github.com/lbnode/lbnode/stats/timeline"
 )
 
@@ -50,6 +51,8 @@ type Options struct {
 	Logger  *slog.Logger
 	Timing  cluster.Timing // the zero value selects the defaults
 	Stdout  io.Writer      // destination of --access-log stdout; nil means os.Stdout
+	// LogQueue, if not nil, is the queue that Logger writes to.
+	LogQueue *telemetry.LogQueue
 	// CompareEvery is the minimum time between two comparisons of the members' states. Zero selects the default.
 	CompareEvery time.Duration
 	// Guard is the command line that starts the guard process (see package guard). If nil, no guard is started.
@@ -108,6 +111,7 @@ type Node struct {
 
 	settings   settingsWatch
 	conditions conditions
+	leaderless leaderless
 	bugs       bugs
 	savedGen   uint64 // View.ConfigGen in the view file at startup, or 0 if that file was not used
 	comparison *fsm.Comparison
@@ -165,6 +169,8 @@ func (s *stack) close() error {
 // damaged or belongs to another node. On error, everything that New opened is closed again.
 func New(cfg config.Config, opts Options) (_ *Node, err error) {
 	n := &Node{cfg: cfg, opts: opts, log: opts.Logger, fatal: make(chan error, 1), reloads: make(chan struct{}, 1), leave: make(chan struct{}, 1), successor: make(chan *handover.Successor, 1), startedAt: time.Now(), keyChanges: newKeyChanges(), pairs: map[string]*tlsstore.Pair{}}
+	n.leaderless.fork = newFork()
+	n.watchLog()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())

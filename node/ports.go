@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/route"
@@ -16,7 +17,11 @@ import (
 
 // buildPorts creates the components that open ports at run time and report their state to the other nodes.
 func (n *Node) buildPorts() {
-	n.ports = ports.NewKeeper(ports.Config{Engine: n.buildUDP(), Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), Changed: n.portsChanged, Logger: n.log})
+	n.ports = ports.NewKeeper(ports.Config{
+		Engine: n.buildUDP(), Allowed: n.cfg.AllowedPorts, Reserved: n.reservedPorts(), MaxSockets: fdlimit.Current().Ports(), Budget: n.engine,
+		Changed: n.portsChanged, Logger: n.log,
+	})
+	n.conditions.watch("descriptors_scarce", n.checkDescriptors)
 	n.portReports = &portReports{cluster: n.cluster, keeper: n.ports, started: n.startedAt.UnixMilli(), byNode: map[string]nodePorts{}}
 	handleJSON(n.cluster, portsMethod, n.portReports.receive)
 }

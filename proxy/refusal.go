@@ -59,6 +59,10 @@ var (
 	}
 )
 
+// RefusePoolShare is the Refusal for a request whose pool holds too many of the node's file descriptors. It closes the
+// connection, which frees another descriptor.
+var RefusePoolShare = refusal(503, "no_socket", "this node is short of file descriptors, and the route's pool has too many requests in flight", stats.Internal, true)
+
 // RefusalOf returns the response for a request whose last attempt ended with k. It returns nil for OK and ClientGone.
 func RefusalOf(k upstream.Kind) *Refusal { return byKind[k] }
 

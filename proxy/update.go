@@ -11,7 +11,11 @@ import (
 //
 // If the compilation panics, the last table stays in effect. Update logs the panic, and returns it until a later
 // configuration compiles.
-func (p *Proxy) Update(v *state.View) error {
+func (p *Proxy) Update(v *state.View) error { return p.UpdateLocal(v, v) }
+
+// UpdateLocal is like Update for a view v that adds this node's own changes to the view stored. [Proxy.InEffect] then
+// returns stored, so that those changes are never saved.
+func (p *Proxy) UpdateLocal(stored, v *state.View) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if v.Index < p.set.Applied() && p.table.Load() != nil {
@@ -23,7 +27,7 @@ func (p *Proxy) Update(v *state.View) error {
 		p.compiler.Reset()
 	}
 	if p.failure == nil {
-		p.inEffect.Store(v)
+		p.inEffect.Store(stored)
 	}
 	p.applied.set(v.Index)
 	return p.failure

@@ -127,6 +127,7 @@ func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, st
 		log.Warn("possible mistake in the settings", "warning", text)
 	}
 	addSpareProcessor()
+	opts.LogQueue = out
 	opts.Version, opts.Logger, opts.Stdout, opts.Guard = buildinfo.Version(), log, stdout, guardCommand()
 	if err := runWith(ctx, cfg, opts); err != nil {
 		opts.Before.Refuse(err)

@@ -13,8 +13,8 @@ import (
 //
 // Some descriptors are reserved for the node's essential work: the Raft log, snapshots, cluster connections and the
 // API. Clients get two thirds of the rest, because most client connections are idle, and backends get one third.
-// Descriptors are not counted. The kernel always assigns the lowest free number, so a new descriptor's number is a
-// lower bound on how many are in use.
+// The proxy engine counts its descriptors against [Limit.Traffic]. Other code checks the number of each new descriptor:
+// the kernel always assigns the lowest free number, so it is a lower bound on how many are in use.
 type Limit int
 
 // errFiles indicates that the only file descriptors left are those reserved for the node's essential work.
@@ -22,6 +22,13 @@ var errFiles = fmt.Errorf("%w (the remaining descriptors are reserved)", syscall
 
 // Reserve returns the number of descriptors that client and backend connections may not use.
 func (f Limit) Reserve() int { return max(int(f)/16, 32) }
+
+// Traffic returns the number of descriptors that clients, backend connections and ports share, or 0 if they are not
+// counted. It leaves out the reserve, and half as much again for the descriptors that every node keeps open.
+func (f Limit) Traffic() int { return max(int(f)-f.Reserve()*3/2, 0) }
+
+// Ports returns the maximum number of sockets for listeners and streams, or 0 if there is no limit.
+func (f Limit) Ports() int { return f.Traffic() / 2 }
 
 // Clients returns the maximum number of client connections. It lowers the configured limit if necessary, to leave
 // descriptors for backend connections.

@@ -14,6 +14,9 @@ import (
 // request head, and parsed reports whether scratch.req still holds this request. The result is the unconsumed part of
 // rest, or nil if the client connection is closing.
 func (e *exchange) tryBackends(rest []byte, parsed bool) []byte {
+	if e.core.Attempts() == 0 && e.exceedsShare() {
+		return e.rejectEarly(proxy.RefusePoolShare, rest)
+	}
 	for {
 		a, f := e.core.Next(e.ready)
 		if f == proxy.Parked {

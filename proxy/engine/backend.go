@@ -119,7 +119,10 @@ func (bc *backendConn) close() {
 		bc.closeNotify()
 	}
 	bc.closeSocket()
-	delete(l.backends.conns, bc)
+	if _, dialed := l.backends.conns[bc]; dialed { // a connection to an in-process handler has no descriptor
+		delete(l.backends.conns, bc)
+		l.engine.fds.backends.Add(-1)
+	}
 	bc.reset()
 	l.backends.freeConns.put(bc)
 }

@@ -72,6 +72,7 @@ func (p *connGroup) dialAsync(bs *backendStream, timeout time.Duration) {
 		owner = bs.backend.ref()
 	}
 	p.dialing++
+	l.engine.fds.backends.Add(1)
 	l.engine.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(l.engine.ctx, timeout)
 		defer cancel()
@@ -131,6 +132,7 @@ func handshakeBackend(ctx context.Context, raw net.Conn, k groupKey, hello []byt
 func (p *connGroup) handleDialed(owner slotRef, m dialedConn, err error) {
 	defer p.dropIfUnused()
 	p.dialing--
+	p.loop.engine.fds.backends.Add(-1)
 	bs, own := p.first(), p.key.exclusive()
 	if own {
 		bs = nil

@@ -45,6 +45,7 @@ type Engine struct {
 	responseLimits http1.Limits // size limits for response heads
 	maxIdle        int
 	files          fdlimit.Limit
+	fds            descriptors
 	connect        func(ctx context.Context, network, address string) (net.Conn, error)
 	newRing        func() (*ring, error)
 	idleTimeout    time.Duration
@@ -99,8 +100,9 @@ func New(cfg Config) (*Engine, error) {
 		responseLimits: http1.ResponseLimits(min(int(up.MaxHeaderBytes), readSize/2)),
 		total:          cfg.Proxy.Stats().Total(), recorder: cfg.Proxy.Recorder(), sampler: cfg.Proxy.Sampler(),
 		maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
-		connect: up.Names.Dialer(&net.Dialer{ControlContext: rejectStreamLoop}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
+		connect: up.Names.Dialer(&net.Dialer{ControlContext: checkDial(up.Files)}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
 	}
+	e.fds.budget = up.Files.Traffic()
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
 	if cfg.PlainCalls {
 		e.newRing = func() (*ring, error) { return nil, errPlainCalls }

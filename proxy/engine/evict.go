@@ -65,12 +65,12 @@ func (e *Engine) AcquireSession() bool { return e.acquire(netip.Addr{}) == connl
 func (e *Engine) ReleaseSession() { e.connLimit.Release(netip.Addr{}) }
 
 func (e *Engine) acquire(client netip.Addr) connlimit.Verdict {
-	v := e.connLimit.Acquire(client)
+	v := e.tryAcquire(client)
 	for range 3 { // retry, because another new connection may take the freed slot
 		if v != connlimit.Full || !e.closeIdlest() {
 			break
 		}
-		v = e.connLimit.Acquire(client)
+		v = e.tryAcquire(client)
 	}
 	return v
 }

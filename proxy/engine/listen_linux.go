@@ -140,9 +140,9 @@ func (ln *listener) acceptSome() bool {
 		noDelay(fd)
 		a := l.engine.arrive(ln.binding, addrPort(&sa).Addr())
 		client := a.limitKey()
-		v := l.engine.connLimit.Acquire(client)
+		v := l.engine.tryAcquire(client)
 		if v == connlimit.Full && l.closeIdlest() {
-			v = l.engine.connLimit.Acquire(client)
+			v = l.engine.tryAcquire(client)
 		}
 		switch {
 		case v == connlimit.Full && ln.awaitFreeSlot(fd, a):

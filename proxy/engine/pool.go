@@ -249,6 +249,7 @@ func (b *backendPool) add(ep *upstream.Endpoint, h connHandle) (*backendConn, er
 	}
 	bc.endpoint, bc.created = ep, l.now
 	b.conns[bc] = struct{}{}
+	l.engine.fds.backends.Add(1)
 	return bc, nil
 }
 

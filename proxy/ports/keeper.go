@@ -33,6 +33,9 @@ type Config struct {
 	// Reserved lists the addresses of the node's other servers. The Keeper never binds them, because at startup it
 	// could otherwise take an address before the server that needs it.
 	Reserved []Reserved
+	// MaxSockets limits the number of sockets that the Keeper opens. Zero means no limit.
+	MaxSockets int
+	Budget     Budget // may be nil
 	// Changed, if not nil, is called after the report has changed. It must not block.
 	Changed func()
 	Logger  *slog.Logger

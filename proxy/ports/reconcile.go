@@ -18,6 +18,7 @@ func (k *Keeper) reconcile() {
 	k.status, k.failed = map[string]Status{}, nil
 	groups := map[key][]Want{} // keyed by port, in the form of its wildcard address
 	shared := make([][]Want, len(k.fixed))
+	var permitted []Want
 	for _, w := range append(fixedHTTP3Wants(k.fixed), k.wants...) {
 		if k.shareFixed(w, shared) {
 			continue
@@ -26,6 +27,9 @@ func (k *Keeper) reconcile() {
 			k.record(w, netip.AddrPort{}, err)
 			continue
 		}
+		permitted = append(permitted, w)
+	}
+	for _, w := range k.withinShare(permitted) {
 		at := key{Addr("", int(w.Addr.Port())), w.Protocol.IsUDP()}
 		groups[at] = append(groups[at], w)
 	}
@@ -162,7 +166,7 @@ func (k *Keeper) openSocket(s Socket, wants []Want) (out outcome) {
 	if old, ok := k.open[s.key()]; ok && s.Protocol.IsUDP() && old.Protocol != s.Protocol { // UDP streams and HTTP/3 have separate sockets
 		k.closeSocket(old)
 	}
-	if err := k.cfg.Engine.OpenPort(s); err != nil {
+	if err := k.openPort(s); err != nil {
 		out.err = explainBindError(s, err)
 		return out
 	}
@@ -176,6 +180,9 @@ func (k *Keeper) openSocket(s Socket, wants []Want) (out outcome) {
 func (k *Keeper) closeSocket(s Socket) {
 	k.cfg.Engine.ClosePort(s)
 	delete(k.open, s.key())
+	if k.cfg.Budget != nil {
+		k.cfg.Budget.ReleasePort()
+	}
 	k.cfg.Logger.Info("closed a port", "addr", s.HostPort(), "protocol", s.Protocol)
 }
 

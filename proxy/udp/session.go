@@ -80,6 +80,10 @@ func (f *flow) admit(m *route.StreamMatch) bool {
 		s.finish(refused(refusal))
 		return false
 	}
+	if s.exchange.Target.Runtime.HoldsMostClients() {
+		s.finish(refused(proxy.RefusePoolShare))
+		return false
+	}
 	if !server.cfg.Limit.AcquireSession() {
 		s.finish(refused(proxy.RefuseNodeFull))
 		return false

@@ -19,7 +19,8 @@ type Pool struct {
 	ejected   atomic.Int32
 	budget    budget
 	keepAlive KeepAlive
-	sampler   atomic.Pointer[sampler] // nil unless the pool has a rollout
+	sampler   atomic.Pointer[sampler]     // nil unless the pool has a rollout
+	members   atomic.Pointer[[]*HotState] // the backends in the current view; nil before the first one
 
 	counts  queueCounts
 	waiting atomic.Int32

@@ -90,6 +90,7 @@ type Set struct {
 	pools         map[string]*Pool
 	view          *state.View          // the last view applied; the next view is compared with it
 	leaving       map[*Upstream]bool   // removed backends that still have in-flight requests
+	resized       map[*Pool]bool       // pools that have gained or lost a backend during the current update
 	numbers       int                  // how many values of Endpoint.Number have been allocated
 	unused        []int                // Endpoint.Number values of removed backends, available for reuse
 	users         map[transportKey]int // number of upstreams that use each transport
@@ -107,7 +108,7 @@ func NewSet(cfg Config) (*Set, error) {
 	}
 	s := &Set{
 		cfg: cfg, start: time.Now(), pools: map[string]*Pool{}, view: state.NewView(),
-		leaving: map[*Upstream]bool{}, users: map[transportKey]int{},
+		leaving: map[*Upstream]bool{}, resized: map[*Pool]bool{}, users: map[transportKey]int{},
 		byID: map[string]*Upstream{}, transports: map[transportKey]*transport{}, pendingVetoes: map[string]veto{},
 	}
 	s.SetStickyKeys(cfg.StickyKeys)

@@ -55,6 +55,7 @@ func (s *Set) update(v *state.View) int {
 			s.unused = append(s.unused, u.number)
 		}
 	}
+	s.listMembers(v)
 	s.sweep()
 	s.updateSamplers(v)
 	s.dispatchWaiters(seen)
@@ -136,11 +137,13 @@ func (s *Set) move(u *Upstream, to *Pool) {
 	from := u.currentPool.Load()
 	if u.backend != nil && from != to { // a new upstream is not counted in any pool yet
 		from.size.Add(-1)
+		s.resized[from] = true
 		s.dropPoolIfUnused(from)
 	}
 	if to != nil {
 		if u.backend == nil || from != to {
 			to.size.Add(1)
+			s.resized[to] = true
 		}
 		u.currentPool.Store(to)
 	}

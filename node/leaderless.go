@@ -1,0 +1,132 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/discover"
+	"github.com/lbnode/lbnode/health"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+	"github.com/lbnode/lbnode/internal/contain"
+)
+
+const (
+	leaderPoll = 500 * time.Millisecond
+	// leaderPatience is how long a node waits for a working leader before it acts on its own. Elections take less.
+	leaderPatience = 3 * time.Second
+	// leaderCatchUp is how long a node keeps its own results after a leader is back, unless stored ones replace them
+	// earlier. The leader needs that time to repeat the lookups and collect the votes.
+	leaderCatchUp = 30 * time.Second
+)
+
+// leaderless is the state of a node that may have to act without a leader. Such a node runs the leader's health verdicts
+// and DNS discovery for itself, as a cluster of one whose log is the fork.
+type leaderless struct {
+	*fork
+	since atomic.Pointer[time.Time] // when the leader last worked; nil while it works
+}
+
+// leaderWatch decides whether a node has a working leader.
+type leaderWatch struct {
+	applied uint64
+	worked  time.Time
+}
+
+// observe records the results of [cluster.Node.Progress], and reports whether the leader has worked recently. A leader
+// works if this node has applied its whole log or is advancing through it.
+func (w *leaderWatch) observe(now time.Time, applied, last uint64, led bool) bool {
+	if led && (applied >= last || applied > w.applied) {
+		w.worked = now
+	}
+	w.applied = applied
+	return now.Sub(w.worked) < leaderPatience
+}
+
+// actWithoutLeader follows this node's own health checks and DNS lookups whenever there is no working leader.
+func (n *Node) actWithoutLeader(ctx context.Context) {
+	if !n.waitForState(ctx) {
+		return
+	}
+	tick := time.NewTicker(leaderPoll)
+	defer tick.Stop()
+	w := leaderWatch{worked: time.Now()}
+	// await returns once the leader's state is the wanted one, or ctx is done.
+	await := func(ctx context.Context, want bool) {
+		for {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				return
+			}
+			if applied, last, led := n.cluster.Progress(); w.observe(time.Now(), applied, last, led && n.fsm.Suspension() == nil) == want {
+				return
+			}
+		}
+	}
+	for await(ctx, false); ctx.Err() == nil; {
+		n.log.Warn("no working leader; following this node's own health checks and DNS lookups")
+		n.runAlone(ctx, w.worked, func() { await(ctx, true) })
+		if ctx.Err() != nil {
+			return
+		}
+		n.log.Info("a leader is working again; returning to the cluster's health verdicts and DNS discovery")
+		catchUp, cancel := context.WithTimeout(ctx, leaderCatchUp)
+		await(catchUp, false)
+		expired := catchUp.Err() != nil
+		cancel()
+		if expired && ctx.Err() == nil {
+			n.leaderless.discard()
+			await(ctx, false)
+		}
+	}
+}
+
+// runAlone applies this node's own health verdicts and DNS lookups to the fork until wait returns.
+func (n *Node) runAlone(ctx context.Context, since time.Time, wait func()) {
+	n.leaderless.since.Store(&since)
+	defer n.leaderless.since.Store(nil)
+	own, log := n.leaderless.fork, n.log.With("scope", "this node")
+	defer own.open()()
+	cfg := n.healthConfig().Alone()
+	cfg.Committer, cfg.Logger, cfg.Concurrency = own, log, max(cfg.Concurrency/2, 1)
+	checks, err := health.New(cfg)
+	if err != nil {
+		log.Error("cannot start this node's own health checks", "error", err)
+		wait()
+		return
+	}
+	defer checks.Close()
+	checks.Start()
+
+	var work sync.WaitGroup
+	defer work.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	start := func(task string, run func(context.Context)) {
+		work.Go(func() { contain.Restart(ctx, n.log, task, run) })
+	}
+	start("own health checks", func(ctx context.Context) {
+		for v := range own.Watch(ctx) {
+			checks.Update(v)
+		}
+	})
+	start("own health verdicts", func(ctx context.Context) { _ = checks.Lead(ctx) }) // fails only after Close
+	start("own discovery", discover.New(discover.Config{NodeID: n.ID(), Store: own, Lookup: discover.Resolver{Config: "/etc/resolv.conf"}.Lookup, Log: log}).Lead)
+	wait()
+}
+
+// checkLeaderless reports whether the node acts on its own.
+func (n *Node) checkLeaderless() (diagnose.Condition, bool) {
+	since := n.leaderless.since.Load()
+	if since == nil {
+		return diagnose.Condition{}, false
+	}
+	return diagnose.Condition{
+		Level: api.LevelWarning, Since: *since,
+		Text: "gets no changes from a leader, so it follows its own health checks and DNS lookups; the backends that lbctl shows may differ from those that it uses",
+		Fix:  "Restore a majority of the voters, or fix the other findings for this node. The node then returns to the cluster's verdicts by itself.",
+	}, true
+}

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+	"github.com/lbnode/lbnode/internal/fdlimit"
+	"github.com/lbnode/lbnode/stats/telemetry"
+)
+
+// shortageMemory is how long a node reports scarce descriptors after it last rejected traffic for that reason.
+const shortageMemory = time.Minute
+
+// checkDescriptors reports whether the node is rejecting traffic for lack of file descriptors.
+func (n *Node) checkDescriptors() (diagnose.Condition, bool) {
+	at, pool := n.engine.LastShortage()
+	if at.IsZero() || time.Since(at) > shortageMemory {
+		return diagnose.Condition{}, false
+	}
+	c := diagnose.Condition{
+		Level: api.LevelCritical,
+		Text:  fmt.Sprintf("has refused connections in the last minute, because its open file limit of %d is nearly used up", fdlimit.Current()),
+		Fix:   "Raise the limit (LimitNOFILE or ulimit -n) and restart the node.",
+	}
+	if pool != "" {
+		c.Text = fmt.Sprintf("has rejected requests for pool %s in the last minute, because that pool holds too much of the open file limit of %d", pool, fdlimit.Current())
+		c.Fix = "If the pool's backends hang, set a timeout with `lbctl set route ROUTE --timeout-first-byte 30s`. Otherwise raise the limit (LimitNOFILE or ulimit -n) and restart the node."
+	}
+	return c, true
+}
+
+// watchLog registers the condition for a failing log. A node without a LogQueue gets an unused one for its metrics.
+func (n *Node) watchLog() {
+	n.opts.LogQueue = cmp.Or(n.opts.LogQueue, telemetry.NewLogQueue(io.Discard, ""))
+	n.conditions.watch("log_blocked", n.checkLog)
+}
+
+// checkLog reports whether the node's log is losing lines or is blocked.
+func (n *Node) checkLog() (diagnose.Condition, bool) {
+	since, failing := n.opts.LogQueue.Failing()
+	return diagnose.Condition{
+		Level: api.LevelWarning, Since: since,
+		Text: "cannot write its log, because its standard error is blocked or closed; it keeps serving and drops the lines that it cannot queue",
+		Fix:  "Check the program that reads the log, such as journald or the container runtime. If the pipe is closed, restart the node.",
+	}, failing
+}
