@@ -32,6 +32,9 @@ func runContainers(ctx context.Context, args, environ []string, stdout, stderr i
 		return fail(exitUsage, err)
 	}
 	defer c.Close()
+	queue := telemetry.QueueProcessLog(stderr, opts.LogFormat)
+	defer queue.Flush()
+	stderr = queue
 	log := telemetry.NewLogger(stderr, opts.LogFormat, opts.LogLevel)
 	for _, text := range opts.Warnings {
 		log.Warn(text)

@@ -49,6 +49,9 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		fmt.Fprintln(stderr, "lbagent:", err)
 		return exitUsage
 	}
+	queue := telemetry.QueueProcessLog(stderr, cfg.LogFormat)
+	defer queue.Flush()
+	stderr = queue
 	log := telemetry.NewLogger(stderr, cfg.LogFormat, cfg.LogLevel)
 	for _, text := range cfg.Warnings {
 		log.Warn(text)

@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case "rejoin":
 		return runRejoin(ctx, args, stdout, stderr)
 	case "guard":
-		out := queueLog(stderr, "text") // the guard must kill a suspended node even if it cannot say so
+		out := telemetry.QueueProcessLog(stderr, "text") // the guard must kill a suspended node even if it cannot say so
 		defer out.Flush()
 		if err := guard.Run(args, os.Stdin, out); err != nil {
 			fmt.Fprintln(out, "lbnode:", err)
@@ -120,7 +120,7 @@ func runNode(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // serve runs a node until ctx is done or the node fails, and returns the exit code.
 func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, stderr io.Writer) int {
-	out := queueLog(stderr, cfg.LogFormat)
+	out := telemetry.QueueProcessLog(stderr, cfg.LogFormat)
 	defer out.Flush()
 	log := telemetry.NewLogger(out, cfg.LogFormat, cfg.LogLevel)
 	for _, text := range cfg.Warnings {

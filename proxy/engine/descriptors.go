@@ -38,6 +38,12 @@ func (d *descriptors) noteRefusal(pool string) {
 	}
 }
 
+// descriptorBudget returns the number of descriptors for traffic. [fdlimit.Limit.Traffic] allows for two event loops.
+// Each further loop has a poller, a ring, wake-up descriptors and a socket for each address.
+func descriptorBudget(files fdlimit.Limit, cfg Config) int {
+	return max(files.Traffic()-max(cfg.Loops-2, 0)*(4+len(cfg.Addrs)), files.Traffic()/4)
+}
+
 // freeDescriptors returns the number of descriptors that are left for traffic.
 func (e *Engine) freeDescriptors() int {
 	if e.fds.budget == 0 {
@@ -60,14 +66,15 @@ func (e *Engine) tryAcquire(client netip.Addr) connlimit.Verdict {
 	return e.connLimit.Acquire(client)
 }
 
-// requestReclaim asks the next loop to close idle backend connections or, if very few descriptors are left, an idle
+// requestReclaim asks the next loop to close idle backend connections and, if very few descriptors are left, an idle
 // client.
 func (e *Engine) requestReclaim() {
 	l := e.loops[int(e.nextEvictor.Add(1))%len(e.loops)]
 	l.post(func() {
 		if b := &l.backends; b.numIdle > len(b.conns)/64 {
 			b.closeOldest()
-		} else if e.freeDescriptors() < e.files.Reserve() {
+		}
+		if e.freeDescriptors() < e.files.Reserve() {
 			l.closeIdlest()
 		}
 	})
@@ -98,8 +105,8 @@ func (e *exchange) exceedsShare() bool {
 }
 
 // checkDial returns the ControlContext function for backend connections that a goroutine dials.
-func checkDial(files fdlimit.Limit) func(context.Context, string, string, syscall.RawConn) error {
-	checkReserve := files.Control(func() {})
+func (e *Engine) checkDial() func(context.Context, string, string, syscall.RawConn) error {
+	checkReserve := e.files.Control(e.requestReclaim)
 	return func(ctx context.Context, network, address string, c syscall.RawConn) error {
 		if err := checkReserve(network, address, c); err != nil {
 			return err

@@ -100,9 +100,9 @@ func New(cfg Config) (*Engine, error) {
 		responseLimits: http1.ResponseLimits(min(int(up.MaxHeaderBytes), readSize/2)),
 		total:          cfg.Proxy.Stats().Total(), recorder: cfg.Proxy.Recorder(), sampler: cfg.Proxy.Sampler(),
 		maxIdle: max(up.MaxIdlePerBackend/cfg.Loops, 1), idleTimeout: up.IdleTimeout, files: up.Files,
-		connect: up.Names.Dialer(&net.Dialer{ControlContext: checkDial(up.Files)}), growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
+		growth: cfg.Proxy.Set().Growth(), handshakes: handshake.NewLimiter(),
 	}
-	e.fds.budget = up.Files.Traffic()
+	e.fds.budget, e.connect = descriptorBudget(up.Files, cfg), up.Names.Dialer(&net.Dialer{ControlContext: e.checkDial()})
 	e.newRing = func() (*ring, error) { return newRing(sendRecv) }
 	if cfg.PlainCalls {
 		e.newRing = func() (*ring, error) { return nil, errPlainCalls }

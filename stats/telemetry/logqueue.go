@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"log"
 	"log/slog"
+	"os"
+	"os/signal"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -36,6 +40,15 @@ type LogQueue struct {
 // NewLogQueue returns a queue that writes to out. format is the log's format, as for [NewLogger].
 func NewLogQueue(out io.Writer, format string) *LogQueue {
 	return &LogQueue{out: out, direct: NewLogger(out, format, slog.LevelWarn).Handler()}
+}
+
+// QueueProcessLog returns a queue for the process's standard error. It also sends the output of package log there, and
+// keeps a closed standard output or error from ending the process. The caller must flush the queue before exiting.
+func QueueProcessLog(stderr io.Writer, format string) *LogQueue {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // unlike signal.Ignore, this does not affect child processes
+	q := NewLogQueue(stderr, format)
+	log.SetOutput(q)
+	return q
 }
 
 // Write queues one line.
