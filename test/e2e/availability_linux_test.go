@@ -107,7 +107,11 @@ type availabilityRow struct {
 func (r *availabilityRow) measure(t *testing.T) {
 	b := r.begin(t)
 	b.wait(r.watch)
-	r.results = b.results()
+	results := b.results()
+	if r.panics && !slices.ContainsFunc(b.hosts, func(h *bedHost) bool { return strings.Contains(h.log(), "injected fault") }) {
+		t.Fatal("no node has hit the injected bug")
+	}
+	r.results = results
 	t.Log(r)
 	for _, miss := range r.misses() {
 		t.Error(miss)
@@ -149,6 +153,8 @@ func (r *availabilityRow) String() string {
 		target = "not measured"
 	case len(r.misses()) > 0:
 		target = "**missed**"
+	case r.minority && len(r.results) < 3: // an older version, which lacks the only mode that has a target
+		target = "n/a"
 	}
 	if r.minority {
 		cells[0] += " †"

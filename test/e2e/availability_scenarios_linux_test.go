@@ -17,6 +17,7 @@ type badDay struct {
 	watch     float64 // seconds that are measured after fault has returned
 	minority  bool    // no majority of the nodes can communicate, so the default mode may be down
 	writes    bool    // the cluster must accept changes afterward
+	panics    bool    // a node must log the panic of an injected bug
 }
 
 func badDays() []badDay {
@@ -34,6 +35,7 @@ func hostDays() []badDay {
 			id: "holder-returns", title: "The same, and it returns after 6 s", watch: 8, writes: true,
 			fault: func(b *testbed) { loseHolder(b); b.wait(6); b.powerOn(b.hosts[0]) },
 		},
+		{id: "holder-lost-lease", title: "Holder and leader loses power, with `lease: 2s`", prepare: (*testbed).longLease, fault: loseHolder, watch: 8},
 		{id: "proxy-killed", title: "Holder's proxy is killed", fault: func(b *testbed) { b.hosts[0].signalProxies(syscall.SIGKILL) }, watch: 8},
 		{
 			id: "proxy-frozen", title: "Holder's proxy is frozen", bed: testbedConfig{trackProxy: true}, watch: 10,
@@ -188,16 +190,16 @@ func bugDays() []badDay {
 		return func(b *testbed) { b.put("/routes/bug", bugRoute(bug)); b.wait(0.5) }
 	}
 	return []badDay{
-		{id: "panic-apply", title: "Panic in `Apply`", bed: buggy, fault: pool("fault-apply"), watch: 8, writes: true},
-		{id: "panic-commit", title: "Panic in `Apply` of a committed entry", bed: buggy, fault: pool("fault-commit"), watch: 8},
-		{id: "crash-commit", title: "A committed entry crashes every node", bed: buggy, fault: pool("fault-crash"), watch: 20},
-		{id: "panic-compile", title: "Panic in table compilation", bed: buggy, fault: func(b *testbed) { b.poison("/routes/bug", bugRoute("fault-compile")) }, watch: 8, writes: true},
-		{id: "panic-controller", title: "Panic in a leader's controller", bed: buggy, fault: pool("fault-controller"), watch: 8, writes: true},
+		{id: "panic-apply", title: "Panic in `Apply`", bed: buggy, panics: true, fault: pool("fault-apply"), watch: 8, writes: true},
+		{id: "panic-commit", title: "Panic in `Apply` of a committed entry", bed: buggy, panics: true, fault: pool("fault-commit"), watch: 8},
+		{id: "crash-commit", title: "A committed entry crashes every node", bed: buggy, panics: true, fault: pool("fault-crash"), watch: 20},
+		{id: "panic-compile", title: "Panic in table compilation", bed: buggy, panics: true, fault: func(b *testbed) { b.poison("/routes/bug", bugRoute("fault-compile")) }, watch: 8, writes: true},
+		{id: "panic-controller", title: "Panic in a leader's controller", bed: buggy, panics: true, fault: pool("fault-controller"), watch: 8, writes: true},
 		{
-			id: "panic-request", title: "Panic on a request, every second", bed: buggy, prepare: route("fault-request"), watch: 2,
+			id: "panic-request", title: "Panic on a request, every second", bed: buggy, panics: true, prepare: route("fault-request"), watch: 2,
 			fault: func(b *testbed) { b.during(10, b.every(time.Second, func() { b.triggerBug("fault-request") })) },
 		},
-		{id: "crash-request", title: "A request crashes the holder", bed: buggy, prepare: route("fault-exit"), fault: func(b *testbed) { b.triggerBug("fault-exit") }, watch: 8},
+		{id: "crash-request", title: "A request crashes the holder", bed: buggy, panics: true, prepare: route("fault-exit"), fault: func(b *testbed) { b.triggerBug("fault-exit") }, watch: 8},
 		{
 			id: "loops-hang", title: "Holder's event loops hang", bed: testbedConfig{faultsBuild: true, trackProxy: true}, prepare: route("fault-hang"), watch: 15,
 			fault: func(b *testbed) {
@@ -246,6 +248,7 @@ func operatorDays() []badDay {
 
 func overloadDays() []badDay {
 	scarce := testbedConfig{descriptors: 1024}
+	stutter := func(b *testbed) { b.during(20, b.stutter(b.hosts[0])) }
 	holding := func(count int, text string) func(*testbed) {
 		return func(b *testbed) { b.hold(count, text, b.strict, b.peer) }
 	}
@@ -267,7 +270,9 @@ func overloadDays() []badDay {
 			fault: func(b *testbed) { b.backends[1].stop(); b.backends[2].stop() },
 		},
 		{id: "slow-backend", title: "One of three backends takes 5 s, for 9 s", fault: func(b *testbed) { b.backends[0].delay.Store(int64(5 * time.Second)) }, watch: 9},
-		{id: "starved", title: "Each program limited to 5 % of a core", fault: (*testbed).starveCPU, watch: 30},
+		{id: "starved", title: "Each program limited to 5 % of a core for 20 s", fault: (*testbed).starveCPU, watch: 20},
+		{id: "pauses", title: "Holder pauses for 0.7 s every 3 s, for 20 s", fault: stutter, watch: 3},
+		{id: "pauses-lease", title: "The same, with `lease: 2s`", prepare: (*testbed).longLease, fault: stutter, watch: 3},
 		{id: "slow-headers", title: "1,100 slow-header clients, 1,024 descriptors", bed: scarce, fault: holding(1100, "GET / HTTP/1.1\r\n"), watch: 13},
 		{id: "hung-pool", title: "700 requests to another pool hang, same limit", bed: scarce, fault: holding(700, "GET /other/hang HTTP/1.1\r\nHost: a\r\n\r\n"), watch: 12, writes: true},
 		{

@@ -279,15 +279,15 @@ func (s *pairSoak) cleanUp() {
 // memorySample is a node's use of resources after a round.
 type memorySample struct {
 	at                      time.Duration // since the start of the soak
-	rss, heapGoal           float64       // MiB; the garbage collector's goal is twice the live heap
+	rss, anonymous, heap    float64       // MiB; anonymous is the RSS without mapped files, and the heap includes garbage
 	goroutines, descriptors float64
 	uptime                  time.Duration
 	index                   uint64
 }
 
 func (m memorySample) String() string {
-	return fmt.Sprintf("%s: RSS %.1f MiB, heap goal %.1f MiB, %.0f goroutines, %.0f descriptors, log index %d, up %s",
-		m.at.Round(time.Second), m.rss, m.heapGoal, m.goroutines, m.descriptors, m.index, m.uptime.Round(time.Second))
+	return fmt.Sprintf("%s: RSS %.1f MiB (%.1f anonymous), heap %.1f MiB, %.0f goroutines, %.0f descriptors, log index %d, up %s",
+		m.at.Round(time.Second), m.rss, m.anonymous, m.heap, m.goroutines, m.descriptors, m.index, m.uptime.Round(time.Second))
 }
 
 func (s *pairSoak) sampleMemory(at time.Duration) {
@@ -307,9 +307,14 @@ func (s *pairSoak) sampleMemory(at time.Duration) {
 			values[name], _ = strconv.ParseFloat(value, 64)
 		}
 		m := memorySample{
-			at: at, rss: values["process_resident_memory_bytes"] / (1 << 20), heapGoal: values["go_memstats_next_gc_bytes"] / (1 << 20),
+			at: at, rss: values["process_resident_memory_bytes"] / (1 << 20), heap: values["go_memstats_heap_alloc_bytes"] / (1 << 20),
 			goroutines: values["go_goroutines"], descriptors: values["process_open_fds"],
 			uptime: time.Since(time.Unix(int64(values["process_start_time_seconds"]), 0)), index: st.Index,
+		}
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.lbnode.main.Load()))
+		if _, rest, ok := strings.Cut(string(status), "RssAnon:"); ok {
+			kib, _ := strconv.ParseFloat(strings.Fields(rest)[0], 64)
+			m.anonymous = kib / 1024
 		}
 		s.t.Logf("    %s at %s", h.name, m)
 		if h == s.hosts[2] {
@@ -318,12 +323,11 @@ func (s *pairSoak) sampleMemory(at time.Duration) {
 	}
 }
 
-// memoryTrend describes the sample with the median heap in each tenth of the samples.
+// memoryTrend describes the sample with the smallest heap, and so the least garbage, in each tenth of the samples.
 func memoryTrend(samples []memorySample) string {
 	text := "memory of n3, which no fault restarts:"
 	for part := range slices.Chunk(samples, len(samples)/10+1) {
-		slices.SortFunc(part, func(a, b memorySample) int { return cmp.Compare(a.heapGoal, b.heapGoal) })
-		text += fmt.Sprint("\n", part[len(part)/2])
+		text += fmt.Sprint("\n", slices.MinFunc(part, func(a, b memorySample) int { return cmp.Compare(a.heap, b.heap) }))
 	}
 	return text
 }

@@ -168,6 +168,29 @@ func (h *bedHost) signalProxies(sig syscall.Signal) {
 	h.haproxy.signalAll(sig)
 }
 
+// stutter pauses all programs of the host for 0.7 s in every 3 s, as an overloaded hypervisor does.
+func (b *testbed) stutter(h *bedHost) (end func()) {
+	return b.every(3*time.Second, func() {
+		h.note("pause")
+		for _, s := range h.services() {
+			s.signalAll(syscall.SIGSTOP)
+			defer s.signalAll(syscall.SIGCONT)
+		}
+		b.wait(0.7)
+	})
+}
+
+// longLease gives lbnode's addresses a lease of 2 s.
+func (b *testbed) longLease() {
+	if b.claim == nil {
+		b.t.Skip("this version has no setting for the lease")
+	}
+	for _, a := range b.vips() {
+		b.hosts[0].must(2, http.MethodPatch, "/vips/"+a.name, `{"lease":"2s"}`)
+	}
+	b.wait(2)
+}
+
 // upgrade replaces the processes of both proxies.
 func (h *bedHost) upgrade() error {
 	h.haproxy.signal(syscall.SIGUSR2)
