@@ -57,6 +57,8 @@ func (n *Node) finishRequests(stop <-chan struct{}, next *handover.Successor) er
 	n.awaitKeepAlives(ctx, stop, next)
 	n.opts.Before.Hurry()
 	defer time.AfterFunc(quietAfter, becomeQuiet).Stop()
+	// By then, no request is left to connect to a backend, and lookups would only overwrite the serving process's cache.
+	defer time.AfterFunc(quietAfter+n.cfg.DrainTimeout, n.names.Close).Stop()
 	if err := n.engine.HandOver(ctx); err != nil {
 		n.log.Warn("the replaced process has aborted its remaining requests", "pid", os.Getpid(), "reason", context.Cause(ctx))
 	}
@@ -90,7 +92,7 @@ func (n *Node) awaitLimit(ctx context.Context, stop <-chan struct{}, next *hando
 		case <-limit:
 			return errors.New("the upgrade timeout expired")
 		case <-next.Aborted():
-			return fmt.Errorf("the node has stopped, or has more than %d old processes", handover.MaxOldProcesses)
+			return fmt.Errorf("the node was stopped or downgraded, or has more than %d old processes", handover.MaxOldProcesses)
 		case <-ctx.Done():
 			return nil
 		}

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
 	"syscall"
 
 	"github.com/lbnode/lbnode/cluster/transport"
@@ -106,7 +105,8 @@ func runNode(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "lbnode:", err)
 		return exitUsage
 	}
-	cfg, err := config.Load(args, os.Environ(), stdout)
+	files := node.Files(before)
+	cfg, err := config.LoadFrom(files, args, os.Environ(), stdout)
 	if errors.Is(err, flag.ErrHelp) {
 		return exitOK
 	}
@@ -115,7 +115,8 @@ func runNode(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "lbnode:", err)
 		return exitUsage
 	}
-	return serve(ctx, cfg, node.Options{Command: command, Before: before}, stdout, stderr)
+	again := func() (config.Config, error) { return config.Load(args, os.Environ(), io.Discard) }
+	return serve(ctx, cfg, node.Options{Command: command, Before: before, Files: files, LoadSettings: again}, stdout, stderr)
 }
 
 // serve runs a node until ctx is done or the node fails, and returns the exit code.
@@ -139,8 +140,7 @@ func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, st
 }
 
 func runWith(ctx context.Context, cfg config.Config, opts node.Options) (err error) {
-	if err := checkNewPorts(cfg, opts.Before); err != nil {
-		opts.Before.Refuse(err)
+	if err := node.Preflight(cfg, opts.Before); err != nil {
 		return err
 	}
 	if err := opts.Before.Await(opts.Version); err != nil {
@@ -155,20 +155,6 @@ func runWith(ctx context.Context, cfg config.Config, opts node.Options) (err err
 	}
 	defer onHangup(n.Reload)()
 	return n.Run(ctx)
-}
-
-// checkNewPorts returns an error if an upgrade or reload adds a proxy address that cannot be bound. The previous process
-// can then keep serving, whereas a failure after the handover would stop the node.
-func checkNewPorts(cfg config.Config, before *handover.Predecessor) error {
-	if before == nil {
-		return nil
-	}
-	for _, addr := range slices.Concat(cfg.ProxyAddrs, cfg.ProxyTLSAddrs) {
-		if err := before.Sockets.CheckFree(addr); err != nil {
-			return fmt.Errorf("cannot listen on the proxy address %s: %w; choose another address, or restart the node if the node itself is using the port", addr, err)
-		}
-	}
-	return nil
 }
 
 // givenSockets returns the listening sockets inherited from the previous process in an upgrade, or else from systemd.

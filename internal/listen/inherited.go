@@ -174,8 +174,3 @@ func (c Config) CheckFree(addr string) error {
 	}
 	return ln.Close()
 }
-
-// CheckFree is like [Config.CheckFree], but accepts any address that is not on this host.
-func (s *Sockets) CheckFree(addr string) error {
-	return Config{Given: s, Virtual: func(netip.Addr) bool { return true }}.CheckFree(addr)
-}
