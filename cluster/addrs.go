@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -24,14 +26,14 @@ const peersFile = "peers.json"
 // nodes move, and are useless if all nodes move at once. So each node announces its own address, the other nodes relay
 // it, and the last known addresses are saved to disk.
 type addressBook struct {
-	path string
-	self string
+	path    string
+	self    string
+	written string // contents of the file as last written; used only by save
 	// configured returns a node's address in Raft's configuration. It is used only if no other address is known.
 	configured func(id string) string
 
 	mu      sync.Mutex
 	entries map[string]addressClaim
-	written string            // contents of the file as last written
 	gossip  map[string]string // addresses of live members according to gossip, by node ID
 }
 
@@ -44,21 +46,20 @@ type addressClaim struct {
 	Proto uint8 `json:"proto,omitempty"`
 }
 
-func openAddressBook(path, self string) (*addressBook, error) {
+func openAddressBook(path, self string, log *slog.Logger) *addressBook {
 	b := &addressBook{path: path, self: self, entries: make(map[string]addressClaim), gossip: make(map[string]string)}
 	b.configured = func(string) string { return "" }
 	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return b, nil
+	if err == nil {
+		err = json.Unmarshal(data, &b.entries)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read known peers: %w", err)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the saved addresses are only hints
+		log.Warn("cannot read the known peers; using the addresses in the Raft configuration", "file", path, "error", err)
 	}
-	// The saved addresses are only hints, so a corrupt file is treated as empty.
-	if err := json.Unmarshal(data, &b.entries); err != nil || b.entries == nil {
+	if err != nil || b.entries == nil {
 		b.entries = make(map[string]addressClaim)
 	}
-	return b, nil
+	return b
 }
 
 // merge adds newer claims to the address book and reports whether another node's entry changed.
@@ -173,23 +174,49 @@ func (b *addressBook) otherAddrs() []string {
 	return slices.Sorted(maps.Keys(seen))
 }
 
-// pruneAndSave removes nodes that are not members and saves the address book to disk.
-func (b *addressBook) pruneAndSave(members []raft.Server) error {
+// prune removes the nodes that are not members.
+func (b *addressBook) prune(members []raft.Server) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	maps.DeleteFunc(b.entries, func(id string, _ addressClaim) bool {
 		return id != b.self && !isMember(members, id)
 	})
-	data, err := json.MarshalIndent(b.entries, "", "  ")
-	same := string(data) == b.written
-	b.written = string(data)
-	b.mu.Unlock()
+}
+
+// save writes the address book to disk if it has changed. It must not be called concurrently.
+func (b *addressBook) save() error {
+	data, err := json.MarshalIndent(b.claims(), "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode known peers: %w", err)
 	}
-	if same {
+	if string(data) == b.written {
 		return nil
 	}
-	return disk.WriteFile(b.path, append(data, '\n'))
+	if err := disk.WriteFile(b.path, append(data, '\n')); err != nil {
+		return err
+	}
+	b.written = string(data)
+	return nil
+}
+
+// savePeers keeps the address book on disk up to date. It has its own goroutine, so that polls never wait for the disk.
+func (n *Node) savePeers() {
+	tick := time.NewTicker(n.timing.Poll)
+	defer tick.Stop()
+	for failed := false; n.ctx.Err() == nil; {
+		select {
+		case <-tick.C:
+		case <-n.ctx.Done():
+		}
+		if len(n.servers()) == 0 {
+			continue
+		}
+		err := n.book.save()
+		if err != nil && !failed {
+			n.log.Warn("failed to save the list of known peers", "error", err)
+		}
+		failed = err != nil
+	}
 }
 
 // ServerAddr implements raft.ServerAddressProvider.

@@ -138,6 +138,7 @@ func TestBootstrapExpect_missedStart(t *testing.T) {
 	// Stop node c, which has saved its promise to join the cluster but has no Raft log yet.
 	_ = c.Stop(t.Context())
 	b.start()
+	must(t, a.store.Open())
 	if err := a.formCluster(servers, id); err != nil {
 		t.Fatalf("form: %v", err)
 	}
@@ -178,6 +179,7 @@ func TestBootstrap_interrupted(t *testing.T) {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()
 			m := prepare(t, testConfig(t, "a"))
+			must(t, m.store.Open())
 			id := newUUID()
 			must(t, m.dir.Update(func(i *disk.Identity) {
 				i.ClusterID, i.Phase, i.Servers = id, disk.PhaseForming, []disk.Server{{ID: "a", Addr: m.Advertise()}}

@@ -46,7 +46,7 @@ type Config struct {
 	TrailingLogs      uint64 // log entries kept after a snapshot is taken; defaults to 10240
 
 	// Reserve is the number of bytes to set aside in the data directory for when the disk fills up. If it is 0, a full
-	// disk is a fatal error.
+	// disk pauses the node.
 	Reserve int64
 	// Essential, if set, reports whether a command must be accepted even when the disk is full. This is meant for
 	// commands that the nodes issue themselves, not for operators' changes.
@@ -90,7 +90,7 @@ type Timing struct {
 	RPC          time.Duration // timeout for one RPC between two nodes
 	Poll         time.Duration // how often members poll each other's status
 	Stabilize    time.Duration // how long a new node must be reachable before it becomes a voter
-	StoreStall   time.Duration // a disk write that takes longer than this is a fatal error
+	StoreStall   time.Duration // a disk write that takes longer than this pauses the node; see Node.DiskFault
 	Retry        time.Duration // initial delay between join attempts; doubles up to 16 times this value
 }
 

@@ -9,9 +9,9 @@ import (
 // Raft writes new entries to the leader's disk before it sends them to the followers, so a commit waits for two disk
 // writes in sequence. This file sends the entries while the leader is still writing them. That is safe (Ongaro's
 // thesis, §10.2.1) provided the leader never stores different entries at those indexes in the same term. It never does,
-// because entries are sent only once the log store can no longer reject them, and a failed write is fatal. Raft sees a
-// follower's response only when it tries to send the same entries itself, so the leader's write still precedes the
-// commit.
+// because entries are sent only once the log store can no longer reject them, and a failed write is repeated with the
+// same entries. Raft sees a follower's response only when it tries to send the same entries itself, so the leader's
+// write still precedes the commit.
 
 // replicateEarly is called just before log entries are written to disk. On the leader, it sends them to each follower
 // that has all preceding entries. It does not block.

@@ -32,9 +32,9 @@ var (
 	ErrForeignStore = disk.ErrForeign
 	// ErrStoreInUse means that another process has locked the data directory.
 	ErrStoreInUse = disk.ErrInUse
-	// ErrStoreFailed means that a disk operation on the Raft log failed or timed out. The process must exit, and the
-	// outcome of the interrupted write is unknown.
-	ErrStoreFailed = disk.ErrFailed
+	// ErrDiskFault means that this node rejected a request because its disk is stalled, failing or damaged. It is
+	// returned together with ErrNoLeader or ErrOutcomeUnknown.
+	ErrDiskFault = errors.New("disk fault")
 	// ErrStoreFull means that the disks of the leader and of all other eligible voters are full. The request was not
 	// carried out.
 	ErrStoreFull = outcome.ErrStoreFull

@@ -16,9 +16,14 @@ func (t *raftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 //
 // The main loop may be waiting for the disk, and a leader that gets no timely responses steps down. So a heartbeat for
 // the current term is acknowledged immediately. Raft accepts every such heartbeat, and the response only extends the
-// leader's lease: commits and linearizable reads do not depend on it.
+// leader's lease: commits and linearizable reads do not depend on it. A paused node rejects heartbeats, so a leader
+// steps down if a majority of the disks has a fault.
 func (b *inbox) heartbeat(rpc raft.RPC) {
 	defer metrics.MeasureSince([]string{"raft", "rpc", "processHeartbeat"}, time.Now()) // the metric that Raft's own handler would emit
+	if b.paused() {
+		rpc.Respond(nil, errPaused)
+		return
+	}
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	r := b.raft()
 	if !ok || r == nil || req.Term != r.CurrentTerm() {

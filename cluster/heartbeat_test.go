@@ -140,7 +140,7 @@ func TestAppendEntries_deposed(t *testing.T) {
 	a := start(t, withoutTimers(t, "a")) // node a is still in term 1
 	trans := &raftTransport{
 		NetworkTransport: newScriptedPeer(t, a).trans, alive: map[raft.ServerID]chan struct{}{},
-		deposed: func(term uint64) bool { return term < 3 },
+		deposed: func(term uint64) bool { return term < 3 }, paused: a.paused,
 	}
 	mixed := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raftProtocol}, Term: 2, PrevLogEntry: 1, PrevLogTerm: 1,

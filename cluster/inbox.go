@@ -28,6 +28,8 @@ type inbox struct {
 	drop         func(id raft.ServerID) // closes all Raft connections to a node
 	stallTimeout time.Duration          // how long to wait for more data in the middle of a snapshot
 	done         <-chan struct{}
+	paused       func() bool // reports whether the disk has a fault
+	campaigning  func() bool // reports whether this node is a candidate that is waiting for its disk
 
 	deliverMu sync.Mutex // serializes requests from Raft's transport and the extra replication connections
 }
@@ -53,6 +55,10 @@ func (b *inbox) deliver(rpc raft.RPC) {
 	case *raft.AppendEntriesRequest:
 		rpc.Command = b.skipApplied(req)
 	case *raft.RequestPreVoteRequest:
+		if b.campaigning() { // Raft would grant the pre-vote after the write, and the two candidates would split the vote
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raftProtocol}, Term: req.Term}, nil)
+			return
+		}
 		req.ID = b.candidateID(req.ID, req.LastLogIndex, req.LastLogTerm)
 	case *raft.RequestVoteRequest:
 		req.ID = b.candidateID(req.ID, req.LastLogIndex, req.LastLogTerm)

@@ -63,7 +63,7 @@ func (n *Node) joinLoop() {
 		err := n.tryJoin(n.ctx)
 		n.setJoinError(err)
 		switch {
-		case errors.Is(err, ErrJoinRefused), errors.Is(err, ErrStoreFailed):
+		case errors.Is(err, ErrJoinRefused):
 			n.fail(err)
 			return
 		case err != nil && joinReason(err) != logged && n.ctx.Err() == nil:
@@ -226,11 +226,11 @@ func describeClusters(clusters map[string][]string) string {
 
 // adoptCluster starts Raft on a node that is a founding member of the given cluster.
 func (n *Node) adoptCluster(clusterID string) error {
-	err := n.dir.Update(func(id *disk.Identity) {
+	err := n.store.UpdateIdentity(func(id *disk.Identity) {
 		id.ClusterID, id.Phase, id.NonVoter = clusterID, disk.PhaseJoining, n.cfg.NonVoter
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
+		return err
 	}
 	n.log.Info("joining the new cluster", "cluster", clusterID)
 	return n.runOrFail()
@@ -243,11 +243,11 @@ func (n *Node) join(ctx context.Context, step string, addrs []string) error {
 	if err != nil || step == stepAdd {
 		return err
 	}
-	err = n.dir.Update(func(id *disk.Identity) {
+	err = n.store.UpdateIdentity(func(id *disk.Identity) {
 		id.ClusterID, id.Phase, id.NonVoter, id.NotBefore = resp.ClusterID, disk.PhaseJoining, n.cfg.NonVoter, resp.ConfIndex
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
+		return err
 	}
 	n.log.Info("joining", "cluster", resp.ClusterID)
 	if err := n.runOrFail(); err != nil {

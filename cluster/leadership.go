@@ -159,7 +159,9 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 				return term, true
 			}
 		}
-		if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(begun) > n.stuckAfter() {
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || n.paused() {
+			begun = time.Now()
+		} else if time.Since(begun) > n.stuckAfter() {
 			n.fail(fmt.Errorf("%w: an unfinished leadership transfer is blocking all writes", ErrStuck))
 			return 0, false
 		}
@@ -283,7 +285,7 @@ func (n *Node) LeaderTerms() <-chan Term {
 // Timing.Lease. Use ConfirmLead to be certain.
 func (n *Node) IsLeader() bool {
 	r := n.raft.Load()
-	return r != nil && r.State() == raft.Leader && !n.halted()
+	return r != nil && r.State() == raft.Leader && !n.halted() && !n.paused()
 }
 
 // sleep waits until d has elapsed or ctx is done.

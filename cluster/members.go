@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/gossip"
 )
 
@@ -32,6 +33,9 @@ type Member struct {
 // not block.
 func (n *Node) Members() []Member {
 	leader, _ := n.leader()
+	if n.paused() {
+		leader, _ = n.PolledLeader()
+	}
 	heard, overview := n.gossipMembers(), n.peers.get(leader).Overview
 	var all []Member
 	for _, s := range n.servers() {
@@ -43,7 +47,7 @@ func (n *Node) Members() []Member {
 			m.Status, m.AppliedIndex, m.StoreFull, meta = string(gossip.Alive), n.applied(), n.space.Full(), n.states.currentMeta()
 		} else {
 			p := n.peers.get(id)
-			if !gossiped || p.up && g.Status != gossip.Alive {
+			if !gossiped || p.reachable && g.Status != gossip.Alive {
 				meta = p.Meta
 			}
 			m.Status, m.LastContact, m.AppliedIndex, m.StoreFull = memberStatus(g.Status, n.live(id), !p.lastSeen.IsZero()), -1, p.Applied, p.Full
@@ -105,6 +109,7 @@ type Status struct {
 	Healthy            bool // there is a leader and every voter is reachable
 
 	LastContact time.Duration // time since the last contact with the leader; 0 on the leader, negative if never
+	DiskFault   error         // why this node cannot store changes, or nil
 }
 
 // Status returns this node's current status. It does not block.
@@ -112,11 +117,11 @@ func (n *Node) Status() Status {
 	id := n.dir.Identity()
 	s := Status{ClusterID: id.ClusterID, NodeID: id.NodeID, State: "joining", LastContact: -1}
 	r := n.raft.Load()
-	if r == nil {
-		return s
+	if f := n.store.Fault(); f != nil {
+		s.DiskFault = f.Err
 	}
 	s.LeaderID, s.LeaderAddr = n.leader()
-	s.Term, s.CommitIndex, s.LastIndex, s.AppliedIndex = r.CurrentTerm(), r.CommitIndex(), r.LastIndex(), n.applied()
+	paused := 0
 	for _, srv := range n.servers() {
 		if srv.Suffrage != raft.Voter {
 			continue
@@ -124,14 +129,24 @@ func (n *Node) Status() Status {
 		s.Voters++
 		if n.live(string(srv.ID)) {
 			s.LiveVoters++
+			if n.peers.get(string(srv.ID)).Paused || string(srv.ID) == n.ID() && n.paused() {
+				paused++
+			}
 		}
 	}
-	s.FailureTolerance = max(0, s.LiveVoters-(s.Voters/2+1))
+	s.FailureTolerance = max(0, s.LiveVoters-paused-(s.Voters/2+1))
 	s.Healthy = s.LeaderID != "" && s.LiveVoters == s.Voters && s.Voters > 0
+	if r == nil {
+		if id.Phase == disk.PhaseMember {
+			s.State = "follower"
+		}
+		return s
+	}
+	s.Term, s.CommitIndex, s.LastIndex, s.AppliedIndex = r.CurrentTerm(), r.CommitIndex(), r.LastIndex(), n.applied()
 	switch state := r.State(); {
 	case n.halted() || state == raft.Shutdown:
 		s.State = "stopped"
-	case state == raft.Leader:
+	case state == raft.Leader && !n.paused():
 		s.State, s.LastContact = "leader", 0
 	case !n.isJoined.Load():
 	case state == raft.Candidate:

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -34,11 +33,13 @@ type Node struct {
 	book  *addressBook
 	fsm   *fsm
 
-	notices *notifier
+	notices     *notifier
+	elections   electionTimer
+	diskChanged changeSignal // notified when the disk's fault begins, changes or ends
 
 	spaceKick chan struct{} // makes watchSpace check the disk immediately
 
-	raft     atomic.Pointer[raft.Raft] // nil until the node has a cluster ID
+	raft     atomic.Pointer[raft.Raft] // nil until the node has a cluster ID and a writable log
 	gossip   atomic.Pointer[gossip.Gossip]
 	joined   chan struct{} // closed once the node is in Raft's configuration
 	isJoined atomic.Bool   // set when joined is closed
@@ -46,7 +47,7 @@ type Node struct {
 	quarantinedAt atomic.Uint64 // log index at which the state diverged, or 0; see Quarantine
 
 	committedVoters atomic.Pointer[[]string] // voters in the latest configuration known to be committed
-	lastVoters      atomic.Pointer[decodedVoters]
+	learned         atomic.Pointer[leaderMembership]
 	joinMu          sync.Mutex // held during a join attempt, which may start Raft and gossip
 	lastListed      sync.Map   // maps a node ID to the index of the newest committed configuration that lists it
 
@@ -135,8 +136,9 @@ func (s *subscribers) notify() {
 	}
 }
 
-// New locks and validates the data directory and listens on the cluster port. The node does not contact other nodes
-// until Start is called. If New fails, it releases everything it opened.
+// New locks and validates the data directory and listens on the cluster port. It writes only to a new data directory,
+// and a member's damaged log is not an error; see DiskFault. The node does not contact other nodes until Start is
+// called. If New fails, it releases everything it opened.
 func New(cfg Config) (_ *Node, err error) {
 	return newNode(cfg, nil)
 }
@@ -159,6 +161,7 @@ func newNode(cfg Config, wrap func(disk.Backend) disk.Backend) (_ *Node, err err
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lead.init(n)
+	n.elections = electionTimer{base: n.timing.Election, raft: n.raft.Load, log: n.log}
 	n.notices = &notifier{committed: n.committedIn, followers: map[raft.ServerID]*replica{}}
 	n.states = gossipStates{meta: cfg.Meta, states: make(map[string]gossip.State), send: make(map[string]func([]byte))}
 	n.states.meta.Voter = false // the Voter flag is set later, from Raft's configuration
@@ -182,27 +185,21 @@ func newNode(cfg Config, wrap func(disk.Backend) disk.Backend) (_ *Node, err err
 		return nil, err
 	}
 	n.space = disk.NewSpace(n.dir, disk.SpaceConfig{Reserve: n.cfg.Reserve, Free: n.cfg.freeSpace, Logger: n.log, OnChange: n.changes.notify})
-	n.store, err = disk.OpenStore(disk.StoreConfig{
-		Dir: n.dir, Stall: n.timing.StoreStall, OnFail: n.fail, Space: n.space,
+	n.store, err = disk.LoadStore(disk.StoreConfig{
+		Dir: n.dir, Stall: n.timing.StoreStall, Retry: 3 * n.timing.Heartbeat, OnFault: n.diskChanged.notify, Space: n.space,
 		RaftLogger: newHCLog(n.log), Wrap: wrap,
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.space.Open()
-	if n.book, err = openAddressBook(n.dir.File(peersFile), n.cfg.NodeID); err != nil {
-		return nil, err
-	}
+	n.book = openAddressBook(n.dir.File(peersFile), n.cfg.NodeID, n.log)
 	n.book.configured = n.configuredAddr
-	now := uint64(max(time.Now().Unix(), 0))
-	if err := n.dir.Update(func(id *disk.Identity) { id.Epoch = max(id.Epoch+1, now) }); err != nil {
-		return nil, err
-	}
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
 	n.handleRPC()
-	n.book.setOwn(addressClaim{Addr: n.mux.Advertise(), Epoch: n.dir.Identity().Epoch, Proto: n.cfg.Meta.Proto[1]})
+	epoch := max(n.dir.Identity().Epoch+1, uint64(max(time.Now().Unix(), 0)))
+	n.book.setOwn(addressClaim{Addr: n.mux.Advertise(), Epoch: epoch, Proto: n.cfg.Meta.Proto[1]})
 	return n, nil
 }
 
@@ -236,56 +233,6 @@ func (n *Node) listen() error {
 	}
 }
 
-// Start resumes the membership stored in the data directory. If there is none, it bootstraps or joins a cluster as
-// configured. Start does not wait for the join to complete; use Joined for that. ctx applies only to Start itself.
-func (n *Node) Start(ctx context.Context) error {
-	if n.stopping.Load() {
-		return ErrStopped
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if !n.started.CompareAndSwap(false, true) {
-		return errors.New("cluster node was already started")
-	}
-	id := n.dir.Identity()
-	if id.Replaces != "" {
-		n.spawn(n.finishRejoin)
-	}
-	switch {
-	case id.Phase == disk.PhaseNew && id.Replaces != "" && len(n.cfg.Join) == 0:
-		return fmt.Errorf("this node must join a cluster to replace %q: start it with --join and the cluster address of a member", id.Replaces)
-	case id.Phase != disk.PhaseNew:
-		n.log.Info("resuming membership", "node", id.NodeID, "cluster", id.ClusterID, "phase", string(id.Phase))
-		if err := n.resume(id); err != nil {
-			return err
-		}
-	case len(n.cfg.Join) == 0 && n.cfg.BootstrapExpect <= 1:
-		if err := n.formCluster([]disk.Server{{ID: id.NodeID, Addr: n.mux.Advertise()}}, newUUID()); err != nil {
-			return err
-		}
-	default:
-		n.spawn(n.joinLoop)
-	}
-	return nil
-}
-
-// resume restarts a node whose data directory already belongs to a cluster.
-func (n *Node) resume(id disk.Identity) error {
-	if id.Phase == disk.PhaseForming {
-		if err := n.bootstrap(id); err != nil {
-			return err
-		}
-	}
-	if err := n.run(); err != nil {
-		return err
-	}
-	if id.Phase == disk.PhaseJoining {
-		n.spawn(n.joinLoop)
-	}
-	return nil
-}
-
 // fail reports the first fatal error and disconnects the node from Raft. Otherwise, its heartbeats would keep it the
 // leader until the process exits.
 func (n *Node) fail(err error) {
@@ -311,8 +258,8 @@ func (n *Node) fence() {
 }
 
 // Failed returns a channel that delivers at most one fatal error, after which the process must exit. The error is
-// ErrStoreFailed for a disk failure, ErrStuck if Raft is stuck, ErrJoinRefused if the cluster rejects this node, or
-// ErrRemoved if the node was removed, which is a normal exit.
+// ErrStuck if Raft is stuck, ErrJoinRefused if the cluster rejects this node, the reason why Raft could not start, or
+// ErrRemoved if the node was removed, which is a normal exit. A disk fault is not fatal.
 func (n *Node) Failed() <-chan error { return n.failed }
 
 // spawn runs f in a goroutine that Stop waits for. After Stop, it returns false without running f.

@@ -151,9 +151,9 @@ func TestRejoin(t *testing.T) {
 	if err := os.Truncate(c.dir.File(raftDir, boltFile), 4096); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := New(withFSM(c.cfg)); !errors.Is(err, ErrDamagedStore) || !strings.Contains(err.Error(), "lbnode rejoin --data-dir "+c.cfg.DataDir) {
-		t.Errorf("a start on it = %v, want the command that helps", err)
-	}
+	damaged := c.again(nil)
+	wantError(t, damaged.DiskFault().Err, ErrDamagedStore, "lbnode rejoin --data-dir "+c.cfg.DataDir)
+	damaged.kill()
 	out, err := Rejoin(RejoinConfig{DataDir: c.cfg.DataDir, Now: time.Now()})
 	if err != nil || out.Old != "c" || out.New != "c-r2" || !errors.Is(out.Damage, ErrDamagedStore) {
 		t.Fatalf("Rejoin = %+v, %v", out, err)

@@ -25,6 +25,7 @@ type statusRequest struct {
 	// Digest is a hash of the member addresses that the caller knows. If both nodes have the same digest, the Known
 	// field is omitted. Version 0.1.0 sends no digest.
 	Digest uint64 `json:"digest,omitempty"`
+	Paused bool   `json:"paused,omitempty"` // the caller's disk has a fault, so a leader includes the Members field
 }
 
 // nodeStatus is a node's response to a statusRequest.
@@ -44,6 +45,9 @@ type nodeStatus struct {
 	Commit     uint64 `json:"commit,omitempty"`
 	Applied    uint64 `json:"applied,omitempty"` // last index applied by the state machine
 	Last       uint64 `json:"last,omitempty"`
+
+	Paused  bool             `json:"paused,omitempty"`  // see Node.DiskFault
+	Members *disk.Membership `json:"members,omitempty"` // the leader's committed configuration
 
 	QuarantinedAt uint64 `json:"quarantined_at,omitempty"` // see Node.Quarantine
 
@@ -81,6 +85,9 @@ func (n *Node) serveStatus(_ context.Context, p transport.Peer, req statusReques
 		if s.Digest = n.book.digest(); s.Digest != req.Digest {
 			s.Known = n.book.claims()
 		}
+		if req.Paused {
+			s.Members = n.committedMembership(s)
+		}
 		if n.IsLeader() {
 			s.Overview = n.peers.overview()
 		}
@@ -95,7 +102,7 @@ func (n *Node) ownStatus(id disk.Identity) nodeStatus {
 	s := nodeStatus{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, Phase: id.Phase, NonVoter: id.NonVoter,
 		Expect: n.cfg.BootstrapExpect, Claim: n.book.own(), Meta: n.states.currentMeta(),
-		Keys: n.keys.get().summary(), QuarantinedAt: n.quarantinedAt.Load(),
+		Keys: n.keys.get().summary(), QuarantinedAt: n.quarantinedAt.Load(), Paused: n.paused(),
 	}
 	r := n.raft.Load()
 	if r == nil {
@@ -134,7 +141,7 @@ func (n *Node) fetchStatusWithDigest(ctx context.Context, addr string, digest ui
 	ctx, cancel := context.WithTimeout(ctx, n.timing.RPC)
 	defer cancel()
 	id := n.dir.Identity()
-	req := statusRequest{Phase: id.Phase, Expect: n.cfg.BootstrapExpect, Claim: n.book.own()}
+	req := statusRequest{Phase: id.Phase, Expect: n.cfg.BootstrapExpect, Claim: n.book.own(), Paused: n.paused()}
 	if id.ClusterID != "" {
 		if req.Digest = n.book.digest(); req.Digest != digest {
 			req.Known = n.book.claims()
@@ -145,6 +152,7 @@ func (n *Node) fetchStatusWithDigest(ctx context.Context, addr string, digest ui
 		return s, err
 	}
 	if id.ClusterID != "" && s.ClusterID == id.ClusterID {
+		n.learnMembership(s)
 		n.mergeClaims(s.NodeID, s.Claim, s.Known)
 		n.checkRemoval(id, s)
 		n.catchUpKeys(ctx, addr, s.Keys)
@@ -175,11 +183,12 @@ type peerTable struct {
 
 type peer struct {
 	nodeStatus
-	inFlight chan struct{} // closed when the in-flight poll finishes; nil if there is none
-	lastSeen time.Time     // time of the last response, or zero
-	upSince  time.Time     // start of the current run of successful polls
-	up       bool          // the last poll succeeded
-	tried    bool          // at least one poll has finished, successfully or not
+	inFlight  chan struct{} // closed when the in-flight poll finishes; nil if there is none
+	lastSeen  time.Time     // time of the last response, or zero
+	upSince   time.Time     // start of the current run of successful polls
+	reachable bool          // the last poll succeeded
+	up        bool          // the member is reachable and not paused, so it takes part in Raft
+	tried     bool          // at least one poll has finished, successfully or not
 }
 
 // finishPoll wakes the goroutines that are waiting for the in-flight poll.
@@ -222,7 +231,7 @@ func (t *peerTable) end(id string, s nodeStatus, ok bool, now time.Time) (change
 	p.finishPoll()
 	p.tried, s.Known = true, nil
 	if !ok {
-		changed, p.up = p.up, false
+		changed, p.reachable, p.up = p.reachable, false, false
 		return changed
 	}
 	if !p.up {
@@ -232,8 +241,8 @@ func (t *peerTable) end(id string, s nodeStatus, ok bool, now time.Time) (change
 	if p.Keys.supersedes(s.Keys) {
 		s.Keys = p.Keys
 	}
-	changed = !p.up || p.State != s.State || p.Full != s.Full || p.Meta != s.Meta
-	p.nodeStatus, p.lastSeen, p.up = s, now, true
+	changed = !p.reachable || p.Paused != s.Paused || p.State != s.State || p.Full != s.Full || p.Meta != s.Meta
+	p.nodeStatus, p.lastSeen, p.reachable, p.up = s, now, true, !s.Paused
 	return changed
 }
 
@@ -286,7 +295,9 @@ func (n *Node) poll() {
 
 func (n *Node) pollOnce(round int) {
 	servers := n.servers()
-	n.checkJoined()
+	if !n.paused() || n.dir.Identity().Phase == disk.PhaseMember { // completing a join writes to the disk
+		n.checkJoined()
+	}
 	n.pruneNonMembers(servers)
 	leader, _ := n.leader()
 	r := pollRound{number: round, self: n.ID(), leader: leader, servers: servers, peer: n.peers.get, gossip: n.gossipMembers()}
@@ -304,7 +315,11 @@ func (n *Node) pollOnce(round int) {
 // address. Overlapping requests would each need a new connection, and on a busy machine the TLS handshakes could starve
 // each other and the election.
 func (n *Node) pollSeeds(members []raft.Server) {
-	for _, addr := range resolveAddrs(n.ctx, n.cfg.Join) {
+	addrs := resolveAddrs(n.ctx, n.cfg.Join)
+	if len(members) == 0 { // the log may be damaged, and a leader can supply the members
+		addrs = append(addrs, n.book.otherAddrs()...)
+	}
+	for _, addr := range addrs {
 		if addr == n.Advertise() || slices.ContainsFunc(members, func(s raft.Server) bool { return n.book.lookup(string(s.ID)) == addr }) {
 			continue
 		}
@@ -323,9 +338,7 @@ func (n *Node) pruneNonMembers(servers []raft.Server) {
 		return
 	}
 	n.peers.prune(servers)
-	if err := n.book.pruneAndSave(servers); err != nil {
-		n.log.Warn("failed to save the list of known peers", "error", err)
-	}
+	n.book.prune(servers)
 }
 
 func isMember(servers []raft.Server, id string) bool {
@@ -366,7 +379,7 @@ func (n *Node) refreshPeers(ctx context.Context) {
 			if !n.spawn(func() {
 				defer wg.Done()
 				for range 2 {
-					if n.pollPeer(ctx, id); n.peers.get(id).up {
+					if n.pollPeer(ctx, id); n.peers.get(id).reachable {
 						return
 					}
 				}
@@ -389,7 +402,7 @@ func (n *Node) live(id string) bool {
 		leader, _ := n.leader()
 		return id == leader
 	}
-	return p.up || !p.lastSeen.IsZero() && time.Since(p.lastSeen) < 2*n.timing.Poll
+	return p.reachable || !p.lastSeen.IsZero() && time.Since(p.lastSeen) < 2*n.timing.Poll
 }
 
 // resolveAddrs replaces each host name in addrs with all of its IP addresses.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/transport"
 )
 
@@ -64,6 +65,9 @@ func (n *Node) onLeader(ctx context.Context, local func(context.Context) error, 
 		if n.stopping.Load() || n.halted() {
 			return fmt.Errorf("%w: %w", ErrNoLeader, ErrStopped)
 		}
+		if f := n.store.Fault(); f != nil && f.Kind != disk.Stalled { // only a stall is likely to end soon
+			return fmt.Errorf("%w: %w", ErrNoLeader, err)
+		}
 		select {
 		case <-changed:
 		case <-time.After(50 * time.Millisecond):
@@ -78,6 +82,9 @@ func (n *Node) onLeader(ctx context.Context, local func(context.Context) error, 
 func (n *Node) leaderOnce(ctx context.Context, local func(context.Context) error, remote func(context.Context, string) error) error {
 	if n.stopping.Load() || n.halted() {
 		return errNotAccepted
+	}
+	if err := n.diskError(); err != nil {
+		return fmt.Errorf("%w: %w", errNotAccepted, err)
 	}
 	switch id, addr := n.leader(); {
 	case ctx.Err() != nil:

@@ -113,8 +113,7 @@ func TestPropose_newMemberDead(t *testing.T) {
 	waitVoters(t, []*member{a, b, c}, "a", "b", "c")
 	eventually(t, "it is on every disk what c understands", func() bool {
 		for _, m := range []*member{a, b} {
-			onDisk, err := openAddressBook(m.dir.File(peersFile), m.ID())
-			must(t, err)
+			onDisk := openAddressBook(m.dir.File(peersFile), m.ID(), m.Node.log)
 			if onDisk.protocolOf("c") != 2 {
 				return false
 			}

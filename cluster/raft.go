@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strconv"
 
 	"github.com/hashicorp/raft"
@@ -24,15 +25,16 @@ func (n *Node) run() error {
 		return err
 	}
 	n.raft.Store(r)
+	if n.ctx.Err() != nil { // Stop may have given up waiting for a stalled disk
+		r.Shutdown()
+		return ErrStopped
+	}
 	n.checkJoined()
-	if err := n.startGossip(id); err != nil {
+	if err := n.connect(); err != nil {
 		return err
 	}
 	n.spawn(n.watchLeader)
 	n.spawn(n.lead.run)
-	n.spawn(n.poll)
-	n.spawn(n.watchGossip)
-	n.spawn(n.watchSpace)
 	n.raftChanged.notify()
 	return nil
 }
@@ -41,7 +43,7 @@ func (n *Node) run() error {
 // cannot be undone.
 func (n *Node) runOrFail() error {
 	err := n.run()
-	if err != nil {
+	if err != nil && n.ctx.Err() == nil {
 		n.fail(err)
 	}
 	return err
@@ -88,6 +90,7 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 	})
 	n.notices.connect = func(id raft.ServerID) *feed { return n.startFeed(trans, id) }
 	trans.lead, trans.deposed, trans.quarantined, trans.notices = n.leadsWith, n.pastTerm, n.quarantined, n.notices
+	trans.paused, trans.elections = n.paused, &n.elections
 	n.fsm.onCommit = n.notices.commit
 	prepare := n.startPreparing()
 	n.store.Log.OnStore = func(logs []*raft.Log) {
@@ -97,13 +100,18 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 	requests := &inbox{
 		in: trans.NetworkTransport.Consumer(), out: make(chan raft.RPC), log: n.store.Log, raft: n.raft.Load,
 		drop: layer.drop, stallTimeout: n.timing.RPC, done: layer.ctx.Done(), heartbeats: make(chan raft.RPC, 1),
+		paused: n.paused, campaigning: n.elections.campaigning,
 	}
 	trans.NetworkTransport.SetHeartbeatHandler(requests.heartbeat)
 	trans.inbox = requests.out
 	n.spawn(requests.run)
+	n.spawn(func() { n.rejectWhilePaused(layer.ctx, requests.in) })
 	n.spawn(func() { n.acceptFeeds(layer, requests) })
 	n.spawn(func() { n.watchLeaderExit(requests.startElection) })
 	n.layer.Store(layer)
+	if n.halted() { // Stop or fail may have run before there was a layer to close
+		layer.fence()
+	}
 	defer func() {
 		// NewRaft panics on a log that it cannot read.
 		if p := recover(); p != nil {
@@ -113,12 +121,25 @@ func (n *Node) startRaft() (_ *raft.Raft, err error) {
 			_ = trans.Close()
 		}
 	}()
-	r, err := raft.NewRaft(n.raftConfig(), n.fsm.wrap(), n.store.Log, n.store, n.store.Snapshots, trans)
+	r, err := raft.NewRaft(n.raftConfig(), n.fsm.wrap(), exitingLog{n.store.Log}, timedStore{n.store, &n.elections}, n.store.Snapshots, trans)
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", cmp.Or(n.fsm.restoreErr, err))
 	}
 	n.fsm.running.Store(true)
 	return r, nil
+}
+
+// exitingLog is the log store that Raft uses.
+type exitingLog struct{ *disk.Log }
+
+// GetLog implements raft.LogStore. If Stop releases a read that was blocked by a disk fault, GetLog ends the calling
+// goroutine, because Raft would panic on the error.
+func (l exitingLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.Log.GetLog(index, entry)
+	if errors.Is(err, disk.ErrFailed) {
+		runtime.Goexit()
+	}
+	return err
 }
 
 // leadsWith reports whether this node is the leader in the given term and peer is a member.
@@ -137,10 +158,13 @@ func (n *Node) pastTerm(term uint64) bool {
 	return r != nil && r.CurrentTerm() > term
 }
 
-// servers returns the members in Raft's latest configuration, or nil if there is none.
+// servers returns the members in the latest configuration, or nil if there is none. It does not block.
 func (n *Node) servers() []raft.Server {
 	r := n.raft.Load()
-	if r == nil {
+	if r == nil || n.paused() {
+		if m, _ := n.membership(); m != nil {
+			return m.Servers
+		}
 		return nil
 	}
 	f := r.GetConfiguration() // returns a cached copy without blocking
@@ -165,10 +189,11 @@ func (n *Node) configuredAddr(id string) string {
 	return string(s.Address)
 }
 
-// leader returns the ID and address of the current leader, or empty strings if no leader is known.
+// leader returns the ID and address of the current leader, or empty strings if no leader is known or the
+// node is paused.
 func (n *Node) leader() (id, addr string) {
 	r := n.raft.Load()
-	if r == nil || n.halted() {
+	if r == nil || n.halted() || n.paused() {
 		return "", ""
 	}
 	a, i := r.LeaderWithID()
@@ -208,6 +233,9 @@ func (n *Node) watchLeader() {
 	for {
 		select {
 		case <-ch:
+			if id, _ := n.leader(); id != "" {
+				n.elections.reset()
+			}
 			n.raftChanged.notify()
 			n.changes.notify()
 		case <-n.ctx.Done():
@@ -230,12 +258,11 @@ func (n *Node) onConfiguration(index uint64, conf raft.Configuration) {
 	case id.Phase == disk.PhaseRemoved, in && index <= id.NotBefore:
 		return
 	case in && id.Phase != disk.PhaseMember:
-		err := n.dir.Update(func(id *disk.Identity) {
+		err := n.store.UpdateIdentity(func(id *disk.Identity) {
 			id.Phase, id.MemberSince, id.Servers, id.Promise = disk.PhaseMember, index, nil, ""
 		})
 		if err != nil {
-			n.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err))
-			return
+			return // the node is stopping
 		}
 		n.log.Info("joined the cluster", "cluster", id.ClusterID, "index", index)
 		n.markJoined()
@@ -258,7 +285,7 @@ func (n *Node) checkJoined() {
 	case disk.PhaseJoining:
 		// A configuration from a snapshot is always committed. For a configuration in the log, Raft calls
 		// onConfiguration once it is committed.
-		if c := n.store.SnapshotConfIndex(); c > 0 && c == n.store.ConfIndex() && lastSnapshot(n.raft.Load()) >= c {
+		if r, c := n.raft.Load(), n.store.SnapshotConfIndex(); r != nil && c > 0 && c == n.store.ConfIndex() && lastSnapshot(r) >= c {
 			n.onConfiguration(c, raft.Configuration{Servers: n.servers()})
 		}
 	}
@@ -272,9 +299,11 @@ func (n *Node) markJoined() {
 
 // markRemoved records that this node is no longer a member and reports ErrRemoved on Failed.
 func (n *Node) markRemoved(why string) {
-	if err := n.dir.Update(func(id *disk.Identity) { id.Phase = disk.PhaseRemoved }); err != nil {
-		n.log.Error("failed to record the removal in the data directory", "error", err)
-	}
+	runWithTimeout(context.Background(), n.timing.StoreStall, func() {
+		if err := n.dir.Update(func(id *disk.Identity) { id.Phase = disk.PhaseRemoved }); err != nil {
+			n.log.Error("failed to record the removal in the data directory", "error", err)
+		}
+	})
 	if n.leaving.Load() {
 		why = "the node asked to leave the cluster"
 	}

@@ -121,9 +121,8 @@ func (n *Node) finishRejoin() {
 		err := n.Remove(ctx, old, false)
 		cancel()
 		if err == nil || errors.Is(err, ErrUnknownNode) {
-			if err := n.dir.Update(func(id *disk.Identity) { id.Replaces = "" }); err != nil {
-				n.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err))
-				return
+			if err := n.store.UpdateIdentity(func(id *disk.Identity) { id.Replaces = "" }); err != nil {
+				return // the node is stopping
 			}
 			n.log.Info("removed this node's previous identity from the cluster", "node", n.ID(), "removed", old)
 			return

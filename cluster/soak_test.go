@@ -57,10 +57,9 @@ type soakNode struct {
 	comparison *lbfsm.Comparison
 
 	hangUp context.CancelFunc // closes the node's connections immediately, even over cut links
-	bolt   disk.Backend
-	fault  chan func() error // the next disk write runs this function
-	dead   atomic.Bool       // the node was told to stop
-	gone   atomic.Bool       // the node has stopped
+	fault  chan func() error  // the next disk write runs this function
+	dead   atomic.Bool        // the node was told to stop
+	gone   atomic.Bool        // the node has stopped
 }
 
 func (n *soakNode) kill() {
@@ -132,7 +131,6 @@ func (c *soakCluster) run(cfg Config) *soakNode {
 		return b
 	}
 	node, err := newNode(cfg, func(s disk.Backend) disk.Backend {
-		n.bolt = s
 		return &changeWatch{faultyStore: faultyStore{s, n.fault}, n: n, t: c.t}
 	})
 	must(c.t, err)
@@ -311,25 +309,16 @@ func soakFaults() []soakFault {
 	}
 }
 
-// failDisk fails one of the leader's disk writes, and then restarts the leader.
+// failDisk fails one of the leader's disk writes. The node repeats the write and resumes.
 func failDisk(c *soakCluster, hold func()) {
 	leader, _ := c.leader()
 	select {
 	case leader.fault <- func() error { return errors.New("fdatasync: input/output error") }:
 	default:
 	}
-	select {
-	case err := <-leader.Failed():
-		if !errors.Is(err, ErrStoreFailed) {
-			c.t.Errorf("%s: %v", leader.cfg.NodeID, err)
-		}
-	case <-time.After(testTimeout):
-		c.t.Errorf("%s does not report the failure of its disk", leader.cfg.NodeID)
-	}
-	leader.kill()
-	must(c.t, leader.bolt.Close()) // simulate process exit; the node never closes a failed store
+	eventually(c.t, "a write has failed", func() bool { return len(leader.fault) == 0 })
 	hold()
-	c.again(leader)
+	eventually(c.t, "the node has resumed", func() bool { return !leader.paused() })
 }
 
 func TestSoak(t *testing.T) {

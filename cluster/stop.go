@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
 // Timeouts for the steps of Stop. Their sum is below the stop timeout of common init systems.
@@ -43,18 +45,20 @@ func (n *Node) doStop(ctx context.Context, graceful bool) error {
 	n.closed = true
 	n.lifeMu.Unlock()
 	n.cancel()
+	n.fence() // Raft may have started before the cancellation
+	n.store.Release()
 	var errs []error
 	if !graceful {
 		errs = append(errs, n.mux.Close())
 	}
 	// Wait for a join attempt in progress, which could otherwise start Raft and gossip on a closed store.
-	runWithTimeout(context.Background(), shutdownTimeout, func() {
+	n.awaitStop(func() {
 		n.joinMu.Lock()
 		defer n.joinMu.Unlock()
 		n.fence()
 	})
 	down := n.shutdownRaft()
-	if !down {
+	if !down && !n.paused() {
 		errs = append(errs, errors.New("raft did not stop in time"))
 	}
 	close(n.lead.raftDone)
@@ -67,7 +71,7 @@ func (n *Node) doStop(ctx context.Context, graceful bool) error {
 	if graceful {
 		errs = append(errs, n.mux.Close())
 	}
-	if !runWithTimeout(context.Background(), shutdownTimeout, n.wg.Wait) {
+	if !n.awaitStop(n.wg.Wait) && !n.paused() {
 		errs = append(errs, errors.New("goroutines did not stop in time"))
 	}
 	// Leave the store open if Raft may still be using it. Closing it could block on a hung disk, and the process is
@@ -105,12 +109,32 @@ func (n *Node) shutdownRaft() bool {
 		return true
 	}
 	f := r.Shutdown()
-	n.store.Release()
-	down := runWithTimeout(context.Background(), shutdownTimeout, func() { _ = f.Error() })
+	down := n.awaitStop(func() { _ = f.Error() })
 	// Wait only briefly, because Raft never completes the futures of entries that it had not yet passed to the state
 	// machine.
 	n.calls.wait(context.Background(), 100*time.Millisecond)
 	return down
+}
+
+// awaitStop runs f and reports whether it finished in time. It gives up early if the disk is stalled, because nothing
+// can interrupt a goroutine that is in a system call.
+func (n *Node) awaitStop(f func()) bool {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+	for deadline := time.Now().Add(shutdownTimeout); time.Now().Before(deadline); {
+		select {
+		case <-done:
+			return true
+		case <-time.After(250 * time.Millisecond):
+		}
+		if fault := n.store.Fault(); fault != nil && fault.Kind == disk.Stalled {
+			break
+		}
+	}
+	return false
 }
 
 // closeStore closes the Raft store if it was opened.

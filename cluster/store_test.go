@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -74,7 +73,7 @@ func only(t *testing.T, pattern string) string {
 	return m[len(m)-1]
 }
 
-func TestNew_refusesBadDirectory(t *testing.T) {
+func TestNew_badDirectory(t *testing.T) {
 	t.Parallel()
 	otherDir, _ := usedDir(t)
 	for _, tc := range []struct {
@@ -153,8 +152,19 @@ func TestNew_refusesBadDirectory(t *testing.T) {
 			tc.damage(t, dir, &cfg)
 			before := tree(t, dir)
 			m, err := tryPrepare(t, cfg)
+			// With a damaged log or snapshot, the node starts without Raft. All other problems prevent the start.
+			if starts := tc.kind == ErrDamagedStore && !strings.HasPrefix(tc.name, "identity"); starts != (m != nil) {
+				t.Fatalf("New = %v, want a node: %v", err, starts)
+			}
 			if m != nil {
-				t.Fatal("the directory was taken")
+				m.start()
+				m.waitJoined()
+				if _, sets := m.VoterSet(); m.raft.Load() != nil || fmt.Sprint(sets) != "[[a]]" {
+					t.Errorf("Raft runs: %v, voters = %v; want no Raft and [[a]]", m.raft.Load() != nil, sets)
+				}
+				_, _, err = m.Propose(t.Context(), []byte("x"))
+				wantError(t, err, ErrNoLeader)
+				must(t, m.Stop(t.Context()))
 			}
 			wantError(t, err, tc.kind, tc.says...)
 			if !strings.Contains(err.Error(), dir) {
@@ -244,89 +254,6 @@ func withFaults(t *testing.T, cfg Config) (*member, chan func() error) {
 	m.Node = n
 	t.Cleanup(m.kill)
 	return m, fault
-}
-
-func TestStoreFailure(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name  string
-		fault func(release chan struct{}) func() error
-		says  string
-	}{
-		{"error", func(chan struct{}) func() error {
-			return func() error { return errors.New("fdatasync: input/output error") }
-		}, "fdatasync: input/output error"},
-		{"hang", func(release chan struct{}) func() error {
-			return func() error { <-release; return nil }
-		}, "did not return within 2s"},
-		{"panic", func(chan struct{}) func() error { return func() error { panic("page 7 already freed") } }, "page 7 already freed"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			cfg := testConfig(t, "a")
-			cfg.Timing.StoreStall = 2 * time.Second
-			a, fault := withFaults(t, cfg)
-			a.start()
-			a.waitJoined()
-			b, c := join(t, "b", a), join(t, "c", a)
-			rest := []*member{b, c}
-			waitVoters(t, []*member{a, b, c}, "a", "b", "c")
-			if leaderOf(t, []*member{a, b, c}) != a {
-				must(t, b.Transfer(t.Context(), "a"))
-			}
-			term := <-a.LeaderTerms()
-			release := make(chan struct{})
-			defer close(release)
-			fault <- tc.fault(release)
-			_, _, err := a.Propose(t.Context(), []byte("in doubt"))
-			wantError(t, err, ErrOutcomeUnknown)
-			wantError(t, a.failure(), ErrStoreFailed, tc.says)
-			select {
-			case <-term.Ctx.Done():
-			case <-time.After(testTimeout):
-				t.Fatal("the failed node still believes that it leads")
-			}
-			b.propose("by the others")
-			leaderOf(t, rest)
-			// After the failure, the node rejects all reads and writes.
-			_, _, err = a.Propose(t.Context(), []byte("more"))
-			wantError(t, err, ErrNoLeader)
-			if s := a.Status(); s.State != "stopped" || a.IsLeader() {
-				t.Errorf("state = %s", s.State)
-			}
-		})
-	}
-}
-
-// A leader that cannot store a membership change fails, and restarts with the configuration in its log.
-func TestStoreFailure_configuration(t *testing.T) {
-	t.Parallel()
-	a, fault := withFaults(t, testConfig(t, "a"))
-	a.start()
-	a.waitJoined()
-	b, c := join(t, "b", a), join(t, "c", a)
-	all := []*member{a, b, c}
-	waitVoters(t, all, "a", "b", "c")
-	if leaderOf(t, all) != a {
-		must(t, b.Transfer(t.Context(), "a"))
-		eventually(t, "a leads", a.lead.established)
-	}
-	fault <- func() error { return errors.New("no space left on device") }
-	wantError(t, a.Remove(t.Context(), "c", false), ErrOutcomeUnknown)
-	wantError(t, a.failure(), ErrStoreFailed, "no space left on device")
-	if got := a.servers(); len(got) != 3 || a.IsLeader() {
-		t.Errorf("it goes by the configuration %v, and leads: %v", got, a.IsLeader())
-	}
-	b.propose("without a")
-	a.kill()
-	dir := filepath.Join(t.TempDir(), "a") // restart from a copy, because this process still has the data directory open
-	must(t, os.CopyFS(dir, os.DirFS(a.cfg.DataDir)))
-	a = a.again(func(cfg *Config) { cfg.DataDir = dir })
-	all[0] = a
-	waitVoters(t, all, "a", "b", "c")
-	must(t, b.Transfer(t.Context(), "a"))
-	a.propose("with all of them")
-	sameState(t, all)
 }
 
 func TestIdentity_hostName(t *testing.T) {

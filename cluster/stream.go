@@ -183,6 +183,8 @@ type raftTransport struct {
 	deposed func(term uint64) bool
 	// quarantined reports whether this node's state differs from the majority's.
 	quarantined func() bool
+	paused      func() bool // reports whether the disk has a fault
+	elections   *electionTimer
 	notices     *notifier // sends commit index updates to followers; may be nil
 
 	mu    sync.Mutex
@@ -223,7 +225,10 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	}
 	for {
 		back := t.nextHeartbeat(id)
-		err := t.NetworkTransport.AppendEntries(id, target, req, resp)
+		err := errPaused
+		if !t.paused() {
+			err = t.NetworkTransport.AppendEntries(id, target, req, resp)
+		}
 		switch {
 		case heartbeat && err == nil:
 			t.heartbeatSucceeded(id)

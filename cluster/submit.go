@@ -61,14 +61,23 @@ func (n *Node) apply(ctx context.Context, cmds ...[]byte) []result {
 
 // awaitResult waits for the result of a command that is queued for Raft or in flight.
 func (n *Node) awaitResult(ctx context.Context, p *proposal) result {
-	why := ErrStopped
-	select {
-	case <-p.done:
-		return p.result
-	case <-ctx.Done():
-		why = ctx.Err()
-	case <-n.ctx.Done():
-	case <-n.isFailed:
+	var why error
+	for why == nil {
+		changed := n.diskChanged.wait()
+		if why = n.diskError(); why != nil {
+			break
+		}
+		select {
+		case <-p.done:
+			return p.result
+		case <-changed:
+		case <-ctx.Done():
+			why = ctx.Err()
+		case <-n.ctx.Done():
+			why = ErrStopped
+		case <-n.isFailed:
+			why = ErrStopped
+		}
 	}
 	if n.batches.withdraw(toRaft, p) {
 		return result{err: fmt.Errorf("%w: %w", errNotAccepted, why)}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -62,11 +63,7 @@ func survey(d *disk.Dir) (Survey, error) {
 	for _, m := range log.Conf.Servers {
 		out.Members = append(out.Members, SurveyMember{ID: string(m.ID), Addr: string(m.Address), Voter: m.Suffrage == raft.Voter, Self: string(m.ID) == out.NodeID})
 	}
-	book, err := openAddressBook(d.File(peersFile), id.NodeID)
-	if err != nil {
-		return out, err
-	}
-	out.probeMembers(book)
+	out.probeMembers(openAddressBook(d.File(peersFile), id.NodeID, slog.Default()))
 	return out, nil
 }
 

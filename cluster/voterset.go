@@ -1,61 +1,65 @@
 package cluster
 
 import (
-	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lbnode/lbnode/cluster/disk"
 )
 
-// VoterSet returns the voters in the newest configuration in this node's log, and that configuration's index. An
+// VoterSet returns the voters in the newest configuration that this node knows, and that configuration's index. An
 // uncommitted configuration may be rolled back, so until it is committed, sets also contains the previous voters. A
-// caller that needs mutual exclusion must get a majority in every set. sets is nil if the node has no log.
+// caller that needs mutual exclusion must get a majority in every set.
+//
+// VoterSet never waits for the disk or for Raft. sets is nil if the node has not joined a cluster, or if its log is
+// damaged and neither identity.json nor a leader has supplied the configuration.
 func (n *Node) VoterSet() (index uint64, sets [][]string) {
-	r := n.raft.Load()
-	if r == nil {
+	m, committed := n.membership()
+	if m == nil {
 		return 0, nil
 	}
-	for {
-		index = n.store.ConfIndex()
-		newest, err := n.votersAt(index)
-		if n.store.ConfIndex() != index {
-			continue
-		}
-		if err != nil || len(newest) == 0 {
-			return 0, nil
-		}
-		sets = [][]string{newest}
-		if before := n.committedVoters.Load(); before != nil && r.CommitIndex() < index && !slices.Equal(*before, newest) {
-			sets = append(sets, *before)
-		}
-		return index, sets
+	newest := votersIn(raft.Configuration{Servers: m.Servers})
+	sets = [][]string{newest}
+	if before := n.committedVoters.Load(); before != nil && !committed && !slices.Equal(*before, newest) {
+		sets = append(sets, *before)
 	}
+	return m.Index, sets
 }
 
-// votersAt returns the voters in the configuration at a log index. It reads the log, because Raft does not expose the
-// index of its current configuration.
-func (n *Node) votersAt(index uint64) ([]string, error) {
-	var l raft.Log
-	switch err := n.store.Log.GetLog(index, &l); {
-	case errors.Is(err, raft.ErrLogNotFound): // the entry was compacted into a snapshot, so it is committed
-		return n.Voters(), nil
-	case err != nil:
-		return nil, err
-	}
-	last := n.lastVoters.Load()
-	if last == nil || !bytes.Equal(last.entry, l.Data) {
-		last = &decodedVoters{l.Data, votersIn(raft.DecodeConfiguration(l.Data))}
-		n.lastVoters.Store(last)
-	}
-	return slices.Clone(last.voters), nil
+// leaderMembership is a committed configuration that a paused node has received from a leader.
+type leaderMembership struct {
+	disk.Membership
+	upTo uint64 // the leader's commit index; the log has no newer configuration up to this index
 }
 
-// decodedVoters caches the last decoded configuration, because VoterSet is called for every lease renewal of every
-// member.
-type decodedVoters struct {
-	entry  []byte
-	voters []string
+// membership returns the newest configuration that this node knows, or nil, and reports whether it is known to be
+// committed.
+func (n *Node) membership() (m *disk.Membership, committed bool) {
+	m = n.store.Membership()
+	if l := n.learned.Load(); l != nil && (m == nil || m.Index <= l.upTo) {
+		return &l.Membership, true
+	}
+	r := n.raft.Load()
+	return m, m != nil && (m.Index <= n.store.SnapshotConfIndex() || r != nil && r.CommitIndex() >= m.Index)
+}
+
+// committedMembership returns the configuration to send to a paused node. s is this node's status. It returns nil
+// unless this node is the leader and its latest configuration is committed.
+func (n *Node) committedMembership(s nodeStatus) *disk.Membership {
+	if m := n.store.Membership(); s.Leads && m != nil && m.Index == s.ConfIndex {
+		return m
+	}
+	return nil
+}
+
+// learnMembership records the configuration in a leader's status, so that a node that cannot store its log still
+// follows membership changes.
+func (n *Node) learnMembership(s nodeStatus) {
+	if old := n.learned.Load(); s.Members != nil && (old == nil || s.Commit > old.upTo) {
+		n.learned.CompareAndSwap(old, &leaderMembership{*s.Members, s.Commit})
+		n.changes.notify()
+	}
 }
 
 func votersIn(conf raft.Configuration) []string {

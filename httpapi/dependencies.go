@@ -58,6 +58,7 @@ type ClusterStatus struct {
 	Voters, LiveVoters, FailureTolerance       int
 	Healthy                                    bool
 	LastContact                                time.Duration // negative if unknown
+	DiskFault                                  error         // why this node cannot store changes, or nil
 }
 
 // Member is one node of the cluster. It has the same fields as cluster.Member, so the two types are convertible.

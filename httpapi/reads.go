@@ -49,6 +49,9 @@ func (c *call) catchUp(e endpoint) error {
 	if err := c.checkQuarantine(e); err != nil {
 		return err
 	}
+	if err := c.checkDisk(e); err != nil {
+		return err
+	}
 	if !e.isRead() {
 		return nil
 	}

@@ -75,6 +75,9 @@ type apiCluster struct{ c *cluster.Node }
 // of additional voters that may fail.
 func (a apiCluster) Status() httpapi.ClusterStatus {
 	st := httpapi.ClusterStatus(a.c.Status())
+	if st.DiskFault != nil { // this node's Raft knows no leader, but the cluster may have one
+		st.LeaderID, st.LeaderAddr = a.c.PolledLeader()
+	}
 	st.Healthy = st.LeaderID != "" && st.LiveVoters > st.Voters/2
 	return st
 }

@@ -34,6 +34,10 @@ func (n *Node) buildCluster() error {
 		defer cancel()
 		return n.cluster.Stop(ctx)
 	})
+	if err := n.diskFault(); err != nil && n.fsm.View().ClusterID == "" { // no intact copy of the state is left to serve
+		return err
+	}
+	n.watchDisk()
 	n.store = fsm.NewStore(n.fsm, n.cluster, time.Now)
 	n.store.Admit = n.capacity().Admit
 	n.buildComparison()

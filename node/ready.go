@@ -1,17 +1,22 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/internal/systemd"
 )
 
-// catchUpTimeout limits how long a restarted node stays unready while it catches up with the leader. If there is no
-// leader, cluster.Timing.NoLeaderWait applies instead.
-const catchUpTimeout = 10 * time.Second
+const (
+	// catchUpTimeout limits how long a restarted node stays unready while it catches up with the leader.
+	catchUpTimeout = 10 * time.Second
+	// leaderGrace is how long a restarted node stays unready if there is no sign of a leader.
+	leaderGrace = time.Second
+)
 
 // becomeReady marks the node ready once its proxy has applied everything that the cluster had committed when the node
 // started. Before that, the proxy could send requests to backends that no longer exist. If there is no leader, the node
@@ -29,12 +34,29 @@ func (n *Node) becomeReady(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	err := apiReads{n.cluster}.CatchUp(ctx, api.ReadLeader)
-	if err == nil {
-		err = n.proxy.Await(ctx, n.store.View().Index)
-	}
+	err := n.catchUp(ctx)
+	err = cmp.Or(err, n.proxy.Await(ctx, n.store.View().Index))
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		n.log.Warn("could not catch up with the cluster; serving the local copy of the configuration, which may be stale", "index", n.store.View().Index, "error", err)
+	}
+}
+
+// catchUp waits until this node has applied everything that the leader has committed. After leaderGrace, it gives up as
+// soon as no leader is in sight.
+func (n *Node) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	n.loops.Go(func() { done <- apiReads{n.cluster}.CatchUp(ctx, api.ReadLeader) })
+	for wait := leaderGrace; ; wait = leaderGrace / 10 {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(wait):
+		}
+		if !n.cluster.ExpectsLeader() {
+			return cmp.Or(n.diskFault(), cluster.ErrNoLeader)
+		}
 	}
 }
 

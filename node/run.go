@@ -39,8 +39,33 @@ func (n *Node) Run(ctx context.Context) error {
 		n.abandon()
 		return failure
 	}
-	n.loops.Wait()
-	return n.close()
+	return n.finish()
+}
+
+// finish waits for the stopped loops and closes the node. Several components save a file when they stop, which never
+// ends on a stalled disk, so each step has a time limit.
+func (n *Node) finish() error {
+	limit := abandonTimeout
+	if n.diskFault() != nil {
+		limit = time.Second
+	}
+	wait := func() error { n.loops.Wait(); return nil }
+	return errors.Join(n.within(limit, "stop the background tasks", wait),
+		n.within(2*abandonTimeout, "close the data directory", n.cleanup.close),
+		n.within(limit+2*time.Second, "close the proxy", n.dataPath.close))
+}
+
+// within returns the result of a shutdown step. If the step takes longer than limit, it logs a warning and returns nil.
+func (n *Node) within(limit time.Duration, step string, f func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- f() }()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(limit):
+		n.log.Warn("a shutdown step timed out and was skipped; the disk may be stalled", "step", step, "limit", limit)
+		return nil
+	}
 }
 
 // abandonTimeout limits the shutdown of a failed node. A goroutine that is stuck, for example on an unresponsive disk,

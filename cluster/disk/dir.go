@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/atomicfile"
@@ -30,8 +31,8 @@ type Dir struct {
 	path string
 	lock *os.File
 
-	mu sync.Mutex
-	id Identity
+	mu sync.Mutex // serializes writes of the identity
+	id atomic.Pointer[Identity]
 }
 
 // Open locks dir, checks its format and reads the identity. In an empty directory, it creates the format and identity
@@ -117,7 +118,7 @@ func WriteFile(path string, data []byte) error {
 
 // lockDir locks the data directory. It waits up to one second in case the previous process is still exiting.
 func lockDir(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := openLock(path)
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
@@ -140,9 +141,30 @@ func lockDir(path string) (*os.File, error) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	// The PID is only used in error messages, so write errors are ignored.
-	_ = f.Truncate(0)
-	_, _ = f.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
+	// The PID is only used in error messages, so write errors are ignored, and a stalled write is not awaited.
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		_ = f.Truncate(0)
+		_, _ = f.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
+	}()
+	select {
+	case <-written:
+	case <-time.After(100 * time.Millisecond):
+	}
+	return f, nil
+}
+
+// openLock opens the lock file, and does not modify the disk if the file exists. It prefers write access, which NFS
+// requires for an exclusive lock.
+func openLock(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	}
+	if err != nil {
+		return os.Open(path)
+	}
 	return f, nil
 }
 

@@ -4,6 +4,6 @@
 // validates them completely before Raft uses them. [Space] keeps a reserve file so that a full disk does not corrupt
 // the log. Package cluster is the only caller.
 //
-// The package does no networking. It never modifies the data in a directory that fails validation, and it never uses a
-// store again after an operation on the store has failed.
+// The package does no networking. It never modifies the data in a directory that fails validation. A write that fails
+// is repeated until it succeeds, and the store reports a [Fault] meanwhile.
 package disk

@@ -11,7 +11,7 @@ var (
 	ErrForeign = errors.New("foreign data directory")
 	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = errors.New("data directory in use")
-	// ErrFailed means that the disk failed or stalled. The outcome of the write is unknown.
+	// ErrFailed means that the store was closed before an operation succeeded. The outcome of a write is unknown.
 	ErrFailed = errors.New("raft store failed")
 	// ErrRemoved means that the node is no longer a member of its cluster.
 	ErrRemoved = errors.New("node was removed from the cluster")

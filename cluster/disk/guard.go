@@ -20,95 +20,58 @@ type Backend interface {
 	Close() error
 }
 
-// guardedStore wraps the bbolt store and treats the first error or stalled write as fatal.
+// guardedStore wraps the bbolt store so that Raft never sees a disk error. Raft panics on some errors, and after others
+// it assumes that nothing was written, although a failed fsync may still have committed.
 //
-// Raft sends heartbeats from separate goroutines, so a leader with a hung disk would otherwise stay the leader and
-// stall the whole cluster. After an error, the contents of the file are unknown: a failed fsync may still have
-// committed, and a briefly full disk may have accepted later writes but not earlier ones. So the store is never used
-// again. Callers block until Release or Close, because Raft panics on some errors and retries forever on others.
+// A failed write is repeated on the reopened file until it succeeds, so to Raft it is just a slow write. Every write is
+// idempotent. A failed read means that the log is damaged, and blocks all callers until Release or Close.
 //
 // guardedStore also adds a checksum to each log entry and verifies it on every read, because bbolt does not checksum
 // data.
 type guardedStore struct {
-	inner  Backend
-	limit  time.Duration
-	onFail func(error) // called once; must not block
+	open   func() (Backend, error)
+	limit  time.Duration     // a write that takes longer is stalled
+	pause  time.Duration     // time between two attempts of a write; 0 makes the first error final
+	onFail func(error) error // called once, when the store becomes unusable; returns the error for the Fault
+	onConf func() error      // called before a write that changed the latest configuration returns; may be nil
 
-	failed   atomic.Bool
+	writeMu sync.Mutex   // held during each attempt to write; guards suspect
+	suspect bool         // the last write failed, so the file must be reopened
+	innerMu sync.RWMutex // changing inner requires both locks
+	inner   Backend      // nil while the file is closed
+
+	faults   faults
+	failed   atomic.Bool // the store is unusable
 	failOnce sync.Once
 	closed   chan struct{}
 
-	last     atomic.Uint64 // log index of the last entry that is a command or a Raft configuration
-	conf     atomic.Uint64 // log index of the latest Raft configuration
-	snapConf atomic.Uint64 // log index of the Raft configuration in the newest snapshot
-	confMu   sync.Mutex    // serializes changes to conf
+	last     atomic.Uint64              // log index of the last entry that is a command or a Raft configuration
+	conf     atomic.Pointer[Membership] // the latest Raft configuration
+	snapConf atomic.Pointer[Membership] // the Raft configuration in the newest snapshot
+	confMu   sync.Mutex                 // serializes changes to conf and snapConf
 }
 
 // errNotFound is the error text by which Raft recognizes a missing key in a StableStore.
 const errNotFound = "not found"
 
-// stallTicks is the number of timer ticks after which a write counts as stalled. Counting ticks instead of elapsed time
-// avoids a false alarm when the process is suspended during a write, because only one tick fires on resume.
-const stallTicks = 8
+// errCorrupt marks a write error that a retry cannot fix.
+var errCorrupt = errors.New("the log is unusable")
 
-// trip marks the store as failed. The first call passes err to the onFail callback.
-func (g *guardedStore) trip(err error) {
-	g.failOnce.Do(func() {
-		g.failed.Store(true)
-		g.onFail(fmt.Errorf("%w: %w", ErrFailed, err))
-	})
+// slowFactor multiplies the stall limit for operations that write much data, such as a compaction.
+const slowFactor = 5
+
+// Fault returns the most severe current fault, or nil if the disk works. It does not block.
+func (g *guardedStore) Fault() *Fault { return g.faults.worst.Load() }
+
+// trip marks the store as unusable, and blocks until Release or Close is called.
+func (g *guardedStore) trip(err error) error {
+	g.failOnce.Do(func() { g.markDamaged(g.onFail(err)) })
+	return g.park()
 }
 
-// do runs one store operation with the given timeout. It returns "not found" errors to the caller. On any other error,
-// it marks the store as failed and blocks until Release or Close is called.
-func (g *guardedStore) do(op string, limit time.Duration, f func() error) error {
-	if g.failed.Load() {
-		return g.park()
-	}
-	stop := g.watch(op, limit)
-	err := protect(f)
-	stop()
-	harmless := err == nil || errors.Is(err, raft.ErrLogNotFound) || err.Error() == errNotFound
-	if !harmless {
-		g.trip(fmt.Errorf("%s: %w", op, err))
-	}
-	if g.failed.Load() {
-		return g.park()
-	}
-	return err
-}
-
-// watch starts a watchdog timer that marks the store as failed unless stop is called within limit. A limit of 0
-// disables the watchdog.
-func (g *guardedStore) watch(op string, limit time.Duration) (stop func()) {
-	if limit == 0 {
-		return func() {}
-	}
-	var mu sync.Mutex
-	var timer *time.Timer
-	ticks, done := 0, false
-	tick := func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if done {
-			return
-		}
-		if ticks++; ticks >= stallTicks {
-			done = true
-			g.trip(fmt.Errorf("%s did not return within %v", op, limit))
-			return
-		}
-		timer.Reset(limit / stallTicks)
-	}
-	mu.Lock()
-	timer = time.AfterFunc(limit/stallTicks, tick)
-	mu.Unlock()
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		done = true
-		timer.Stop()
-	}
+func (g *guardedStore) markDamaged(err error) {
+	g.failed.Store(true)
+	g.faults.set(new(operation), Damaged, err)
 }
 
 // park blocks the caller until Release or Close is called.
@@ -117,13 +80,135 @@ func (g *guardedStore) park() error {
 	return ErrFailed
 }
 
+// wait waits for the next attempt. It returns false if Release or Close is called first.
+func (g *guardedStore) wait() bool {
+	select {
+	case <-time.After(g.pause):
+		return true
+	case <-g.closed:
+		return false
+	}
+}
+
+// read calls f, and waits first if the file is closed. It returns "not found" errors to the caller.
+func (g *guardedStore) read(op string, f func(Backend) error) error {
+	for !g.failed.Load() {
+		g.innerMu.RLock()
+		b, err := g.inner, error(nil)
+		if b != nil {
+			err = protect(func() error { return f(b) })
+		}
+		g.innerMu.RUnlock()
+		switch {
+		case b == nil:
+			if !g.wait() {
+				return ErrFailed
+			}
+		case err == nil, errors.Is(err, raft.ErrLogNotFound), err.Error() == errNotFound:
+			return err
+		default:
+			return g.trip(fmt.Errorf("%s: %w", op, err))
+		}
+	}
+	return g.park()
+}
+
+// retry calls f until it succeeds, and reports a fault while f is stalled or failing. Its only error is ErrFailed, after
+// Release or Close.
+func (g *guardedStore) retry(name string, limit time.Duration, f func() error) error {
+	op := &operation{name}
+	for again := false; !g.failed.Load(); again = true {
+		stop := g.watch(op, limit)
+		err := f()
+		switch stalled := stop(); {
+		case err == nil:
+			if stalled || again {
+				g.clearLater(op)
+			}
+			return nil
+		case g.pause == 0, errors.Is(err, errCorrupt):
+			return g.trip(fmt.Errorf("%s: %w", name, err))
+		}
+		g.faults.set(op, Failing, fmt.Errorf("%s: %w", name, err))
+		if !g.wait() {
+			return ErrFailed
+		}
+	}
+	return g.park()
+}
+
+func (g *guardedStore) watch(op *operation, limit time.Duration) (stop func() bool) {
+	return watch(limit, func() { g.faults.set(op, Stalled, fmt.Errorf("%s did not return within %v", op.name, limit)) })
+}
+
+// clearLater ends an operation's fault after a pause. Without the pause, a leader whose writes all take slightly longer
+// than the limit would never be silent for long enough to be replaced.
+func (g *guardedStore) clearLater(op *operation) {
+	time.AfterFunc(g.pause, func() { g.faults.clear(op) })
+}
+
+// watchSlow calls f once, and reports a fault while f is stalled.
+func (g *guardedStore) watchSlow(name string, f func()) {
+	op := &operation{name}
+	stop := g.watch(op, slowFactor*g.limit)
+	if f(); stop() {
+		g.clearLater(op)
+	}
+}
+
+// write calls f with the open file until f succeeds.
+func (g *guardedStore) write(op string, limit time.Duration, f func(Backend) error) error {
+	return g.retry(op, limit, func() error {
+		g.writeMu.Lock()
+		defer g.writeMu.Unlock()
+		err := protect(func() error {
+			if err := g.ensureOpen(); err != nil {
+				return err
+			}
+			return f(g.inner)
+		})
+		g.suspect = err != nil
+		return err
+	})
+}
+
+// ensureOpen opens the file if it is closed, and reopens it after a failed write. The caller must hold writeMu.
+func (g *guardedStore) ensureOpen() error {
+	if g.inner != nil && !g.suspect {
+		return nil
+	}
+	select {
+	case <-g.closed:
+		return ErrFailed
+	default:
+	}
+	if g.failed.Load() {
+		return errCorrupt
+	}
+	if old := g.swap(nil); old != nil {
+		if err := old.Close(); err != nil {
+			return err
+		}
+	}
+	b, err := g.open()
+	g.swap(b)
+	return err
+}
+
+func (g *guardedStore) swap(b Backend) (old Backend) {
+	g.innerMu.Lock()
+	defer g.innerMu.Unlock()
+	old, g.inner = g.inner, b
+	return old
+}
+
 // protect runs f and converts a panic to an error. This includes a memory fault from accessing a mapped page beyond the
 // end of the file.
 func protect(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("bbolt panicked: %v", p)
+			err = fmt.Errorf("%w: bbolt panicked: %v", errCorrupt, p)
 		}
 	}()
 	return f()
@@ -139,31 +224,36 @@ func (g *guardedStore) Release() {
 	}
 }
 
-// Close closes the file. A failed store is left open, because bbolt may still hold its locks.
+// Close closes the file. The file stays open if a write is stalled or the store is damaged, because bbolt may still hold
+// its locks.
 func (g *guardedStore) Close() error {
 	g.Release()
-	if g.failed.Load() {
+	if g.failed.Load() || !g.writeMu.TryLock() {
 		return nil
 	}
-	return g.inner.Close()
+	defer g.writeMu.Unlock()
+	if b := g.swap(nil); b != nil {
+		return b.Close()
+	}
+	return nil
 }
 
 // FirstIndex implements raft.LogStore.
 func (g *guardedStore) FirstIndex() (i uint64, err error) {
-	err = g.do("read first index", 0, func() (err error) { i, err = g.inner.FirstIndex(); return err })
+	err = g.read("read first index", func(b Backend) (err error) { i, err = b.FirstIndex(); return err })
 	return i, err
 }
 
 // LastIndex implements raft.LogStore.
 func (g *guardedStore) LastIndex() (i uint64, err error) {
-	err = g.do("read last index", 0, func() (err error) { i, err = g.inner.LastIndex(); return err })
+	err = g.read("read last index", func(b Backend) (err error) { i, err = b.LastIndex(); return err })
 	return i, err
 }
 
 // GetLog implements raft.LogStore.
 func (g *guardedStore) GetLog(index uint64, l *raft.Log) error {
-	return g.do("read log entry", 0, func() error {
-		if err := g.inner.GetLog(index, l); err != nil {
+	return g.read("read log entry", func(b Backend) error {
+		if err := b.GetLog(index, l); err != nil {
 			return err
 		}
 		if err := unseal(l); err != nil {
@@ -182,128 +272,66 @@ func (g *guardedStore) StoreLogs(logs []*raft.Log) error {
 	for i, l := range logs {
 		sealed[i] = seal(l)
 	}
-	if err := g.do("store log entries", g.limit, func() error { return g.inner.StoreLogs(sealed) }); err != nil {
+	if err := g.write("store log entries", g.limit, func(b Backend) error { return b.StoreLogs(sealed) }); err != nil {
 		return err
 	}
+	before := g.conf.Load()
 	for _, l := range logs {
 		g.trackEntry(l)
 	}
-	return nil
+	return g.reportConf(before)
+}
+
+// reportConf calls onConf if the latest configuration is no longer before.
+func (g *guardedStore) reportConf(before *Membership) error {
+	if g.onConf == nil || g.conf.Load() == before {
+		return nil
+	}
+	return g.onConf()
 }
 
 // DeleteRange implements raft.LogStore. It has a longer timeout than other writes, because compaction deletes thousands
 // of entries at once.
 func (g *guardedStore) DeleteRange(lo, hi uint64) error {
-	if err := g.do("delete log entries", 5*g.limit, func() error { return g.inner.DeleteRange(lo, hi) }); err != nil {
+	if err := g.write("delete log entries", slowFactor*g.limit, func(b Backend) error { return b.DeleteRange(lo, hi) }); err != nil {
 		return err
 	}
-	return g.trackDeletion(lo, hi)
+	before := g.conf.Load()
+	if err := g.trackDeletion(lo, hi); err != nil {
+		return err
+	}
+	return g.reportConf(before)
 }
 
 // Set implements raft.StableStore.
 func (g *guardedStore) Set(key, val []byte) error {
-	return g.write("store "+string(key), func() error { return g.inner.Set(key, val) })
+	return g.setStable(key, func(b Backend) error { return b.Set(key, val) })
 }
 
 // SetUint64 implements raft.StableStore.
 func (g *guardedStore) SetUint64(key []byte, val uint64) error {
-	return g.write("store "+string(key), func() error { return g.inner.SetUint64(key, val) })
+	return g.setStable(key, func(b Backend) error { return b.SetUint64(key, val) })
 }
 
-// write performs a raft.StableStore write. If the store has failed, write blocks until Release and then returns nil,
-// because Raft panics if it cannot store its term. Hiding the error is safe because the node is already disconnected.
-func (g *guardedStore) write(op string, f func() error) error {
-	err := g.do(op, g.limit, f)
-	if errors.Is(err, ErrFailed) {
-		return nil
+// setStable performs a raft.StableStore write. After Release, it returns nil even if the write has failed, because Raft
+// panics if it cannot store its term. Hiding the error is safe because the node is already disconnected.
+func (g *guardedStore) setStable(key []byte, f func(Backend) error) error {
+	if err := g.write("store "+string(key), g.limit, f); !errors.Is(err, ErrFailed) {
+		return err
 	}
-	return err
+	return nil
 }
 
 // Get implements raft.StableStore.
 func (g *guardedStore) Get(key []byte) (val []byte, err error) {
-	err = g.do("read "+string(key), 0, func() (err error) { val, err = g.inner.Get(key); return err })
+	err = g.read("read "+string(key), func(b Backend) (err error) { val, err = b.Get(key); return err })
 	return val, err
 }
 
 // GetUint64 implements raft.StableStore.
 func (g *guardedStore) GetUint64(key []byte) (val uint64, err error) {
-	err = g.do("read "+string(key), 0, func() (err error) { val, err = g.inner.GetUint64(key); return err })
+	err = g.read("read "+string(key), func(b Backend) (err error) { val, err = b.GetUint64(key); return err })
 	return val, err
-}
-
-// trackEntry updates the indexes of the latest command and configuration entries.
-func (g *guardedStore) trackEntry(l *raft.Log) {
-	switch l.Type {
-	case raft.LogConfiguration:
-		g.trackConf(l.Index)
-		storeMax(&g.last, l.Index)
-	case raft.LogCommand:
-		storeMax(&g.last, l.Index)
-	}
-}
-
-func (g *guardedStore) trackConf(index uint64) {
-	g.confMu.Lock()
-	defer g.confMu.Unlock()
-	g.conf.Store(max(g.conf.Load(), index))
-}
-
-// trackSnapshot records the index of the configuration in a snapshot.
-func (g *guardedStore) trackSnapshot(confIndex uint64) {
-	storeMax(&g.snapConf, confIndex)
-	g.trackConf(confIndex)
-}
-
-// trackDeletion updates the indexes of the latest command and the latest Raft configuration after log entries lo to hi
-// were deleted. If either was among them, it searches the remaining log backward for the previous one, and falls back
-// to the snapshot's configuration.
-func (g *guardedStore) trackDeletion(lo, hi uint64) error {
-	g.confMu.Lock()
-	defer g.confMu.Unlock()
-	conf, last := g.conf.Load(), g.last.Load()
-	noConf, noLast := lo <= conf && conf <= hi, lo <= last && last <= hi
-	if !noConf && !noLast {
-		return nil
-	}
-	first, err := g.FirstIndex()
-	if err != nil {
-		return err
-	}
-	newConf, newLast := g.snapConf.Load(), uint64(0)
-	for i := lo - 1; (noConf || noLast) && first > 0 && i >= first; i-- {
-		var l raft.Log
-		err := g.GetLog(i, &l)
-		if errors.Is(err, raft.ErrLogNotFound) {
-			break // stop at a gap in the log; a snapshot covers the entries before it
-		}
-		if err != nil {
-			return err
-		}
-		if noLast && (l.Type == raft.LogCommand || l.Type == raft.LogConfiguration) {
-			newLast, noLast = i, false
-		}
-		if noConf && l.Type == raft.LogConfiguration {
-			newConf, noConf = i, false
-		}
-	}
-	if lo <= conf && conf <= hi {
-		g.conf.Store(newConf)
-	}
-	if lo <= last && last <= hi {
-		g.last.CompareAndSwap(last, newLast) // keep the current index if a concurrent write has changed it
-	}
-	return nil
-}
-
-// storeMax atomically sets a to the maximum of a and v.
-func storeMax(a *atomic.Uint64, v uint64) {
-	for {
-		old := a.Load()
-		if v <= old || a.CompareAndSwap(old, v) {
-			return
-		}
-	}
 }
 
 // On disk, the Extensions field of each log entry starts with a seal: a version byte and a CRC-32C of the entry's

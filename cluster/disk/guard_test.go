@@ -3,32 +3,11 @@ package disk
 import (
 	"bytes"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
-
-// A write that is slow but within the limit must not fail the store, but a stalled write must.
-func TestWatchdog_slowIsNotHung(t *testing.T) {
-	t.Parallel()
-	failed := make(chan error, 1)
-	g := &guardedStore{limit: 400 * time.Millisecond, onFail: func(err error) { failed <- err }, closed: make(chan struct{})}
-	for range 3 {
-		stop := g.watch("write", g.limit)
-		timer := time.NewTimer(100 * time.Millisecond)
-		<-timer.C
-		stop()
-	}
-	stop := g.watch("the slow one", g.limit)
-	defer stop()
-	begun := time.Now()
-	err := <-failed
-	if took := time.Since(begun); took < g.limit-20*time.Millisecond || !strings.Contains(err.Error(), "the slow one did not return") {
-		t.Errorf("failed after %v: %v", took, err)
-	}
-}
 
 func TestSeal(t *testing.T) {
 	t.Parallel()
@@ -59,17 +38,17 @@ func TestForget(t *testing.T) {
 	t.Parallel()
 	bolt, err := openBolt(filepath.Join(t.TempDir(), "raft.db"), readWrite)
 	must(t, err)
-	g := &guardedStore{inner: bolt, limit: time.Second, onFail: func(err error) { t.Error(err) }, closed: make(chan struct{})}
+	g := &guardedStore{inner: bolt, limit: time.Second, onFail: func(err error) error { t.Error(err); return err }, closed: make(chan struct{})}
 	defer g.Close()
 	for i, typ := range []raft.LogType{
 		raft.LogConfiguration, raft.LogCommand, raft.LogCommand, raft.LogConfiguration, raft.LogNoop, raft.LogBarrier,
 		raft.LogCommand, raft.LogConfiguration, raft.LogCommand, raft.LogCommand, raft.LogBarrier,
 	} {
-		must(t, g.StoreLog(&raft.Log{Index: uint64(i) + 1, Term: 1, Type: typ}))
+		must(t, g.StoreLog(&raft.Log{Index: uint64(i) + 1, Term: 1, Type: typ, Data: raft.EncodeConfiguration(raft.Configuration{})}))
 	}
 	check := func(conf, last uint64) {
 		t.Helper()
-		if gotConf, gotLast := g.conf.Load(), g.last.Load(); gotConf != conf || gotLast != last {
+		if gotConf, gotLast := g.conf.Load().index(), g.last.Load(); gotConf != conf || gotLast != last {
 			t.Fatalf("configuration at %d, last entry of interest at %d; want %d, %d", gotConf, gotLast, conf, last)
 		}
 	}
@@ -78,7 +57,7 @@ func TestForget(t *testing.T) {
 	check(8, 9)
 	must(t, g.DeleteRange(7, 9)) // delete the latest configuration entry too
 	check(4, 4)
-	g.trackSnapshot(4)
+	g.trackSnapshot(&Membership{Index: 4})
 	must(t, g.DeleteRange(1, 5)) // compact the log; the configuration remains in the snapshot
 	check(4, 0)
 	must(t, g.DeleteRange(6, 6))

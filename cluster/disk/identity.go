@@ -55,6 +55,9 @@ type Identity struct {
 	// QuarantinedAt is the log index at which this node's state differed from the
 	// majority's, or 0. See cluster.Node.Quarantine.
 	QuarantinedAt uint64 `json:"quarantined_at,omitempty"`
+	// Members is a copy of the latest Raft configuration, for a node whose log is damaged. Versions up to 0.3.0 would
+	// not update the copy, but they drop it when they start.
+	Members *Membership `json:"members,omitempty"`
 }
 
 // nodeIDPattern matches a valid node ID. All IDs in the admin API have this syntax.
@@ -100,22 +103,23 @@ func (d *Dir) load(want string) error {
 	if id.Phase == PhaseRemoved {
 		return fmt.Errorf("%w: according to %s, node %q was removed from cluster %s: to join again, move %s aside and start with --join", ErrRemoved, path, id.NodeID, id.ClusterID, d.path)
 	}
-	d.id = id
+	d.id.Store(&id)
 	return nil
 }
 
-// Identity returns the current identity.
+// Identity returns the current identity. It does not block.
 func (d *Dir) Identity() Identity {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.id
+	if id := d.id.Load(); id != nil {
+		return *id
+	}
+	return Identity{}
 }
 
 // Update changes the identity durably. On error, the identity in memory is unchanged.
 func (d *Dir) Update(change func(*Identity)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := d.id
+	next := d.Identity()
 	change(&next)
 	return d.save(next)
 }
@@ -128,7 +132,7 @@ func (d *Dir) save(id Identity) error {
 	if err := WriteFile(d.File(identityFile), append(b, '\n')); err != nil {
 		return err
 	}
-	d.id = id
+	d.id.Store(&id)
 	return nil
 }
 

@@ -2,11 +2,9 @@ package disk
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
@@ -28,17 +26,12 @@ func (d *Dir) Inspect() (v Summary, found bool, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && d.Identity().Phase == PhaseNew {
 		return v, false, nil
 	}
-	if err := checkBolt(path); err != nil {
-		return v, false, d.damaged(path, err)
-	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(d.File(raftDir), snapshotsKept, hclog.NewNullLogger())
+	s, err := LoadStore(StoreConfig{Dir: d})
 	if err != nil {
-		return v, false, fmt.Errorf("snapshots in %s: %w", d.File(raftDir), err)
-	}
-	s := &Store{guardedStore: &guardedStore{onFail: func(error) {}, closed: make(chan struct{})}}
-	s.Snapshots = &Snapshots{SnapshotStore: files, installed: s.trackSnapshot}
-	if err := s.check(d, path); err != nil {
 		return v, false, err
+	}
+	if f := s.Fault(); f != nil {
+		return v, false, f.Err
 	}
 	log, err := openBolt(path, readOnly)
 	if err != nil {
@@ -57,14 +50,10 @@ func (v *Summary) read(s *Store, log Backend) error {
 	if v.Term, err = log.GetUint64(keyTerm); err != nil && err.Error() != errNotFound {
 		return err
 	}
-	snaps, err := s.Snapshots.List()
-	if err != nil {
-		return err
-	}
-	if len(snaps) > 0 {
-		v.SnapshotIndex, v.SnapshotTerm = snaps[0].Index, snaps[0].Term
+	if snap := s.snapshot; snap != nil {
+		v.SnapshotIndex, v.SnapshotTerm = snap.Index, snap.Term
 		v.LastIndex, v.LastTerm = v.SnapshotIndex, v.SnapshotTerm
-		v.Conf, v.ConfIndex = snaps[0].Configuration, snaps[0].ConfigurationIndex
+		v.Conf, v.ConfIndex = snap.Configuration, snap.ConfigurationIndex
 	}
 	last, err := log.LastIndex()
 	if err != nil {

@@ -18,15 +18,14 @@ import (
 //   - Entries that replace a truncated tail are never rejected, because Raft keeps its old last index until they
 //     are stored. DeleteRange therefore checks for space before it truncates.
 //
-// If one of those writes then fails, the node fails. guardedStore blocks Raft until the process exits, and the next
-// process reads the configuration from the log.
+// If one of those writes then fails, guardedStore blocks Raft and repeats the write.
 type Log struct {
 	*raft.LogCache
 	guard     *guardedStore
 	space     *Space
 	truncated atomic.Bool // the log was truncated, and the next entries replace its tail
 	// OnStore, if set, is called before entries are written, once they can no longer be rejected. If the write then
-	// fails, the whole store fails.
+	// fails, it is repeated with the same entries.
 	OnStore func([]*raft.Log)
 }
 

@@ -12,8 +12,8 @@ import (
 // reserveFile is the name of the file that reserves disk space in the data directory.
 const reserveFile = "reserve"
 
-// Space monitors the free disk space of the data directory. bbolt handles a full disk badly: a later write may succeed
-// after an earlier one has failed, so any write error is fatal to the store.
+// Space monitors the free disk space of the data directory. A write to the log that fails on a full disk
+// takes the node out of Raft until the write succeeds.
 //
 // To avoid that, Space keeps a reserve file. When the free space falls below a quarter of the reserve, it deletes the
 // file and reports the disk as full. As the leader, the node then rejects operators' changes, while elections, health
@@ -49,7 +49,9 @@ func NewSpace(d *Dir, cfg SpaceConfig) *Space {
 	if cfg.Free == nil {
 		cfg.Free = freeSpace
 	}
-	return &Space{dir: d.path, path: d.File(reserveFile), reserve: cfg.Reserve, free: cfg.Free, log: cfg.Logger, onChange: cfg.OnChange}
+	s := &Space{dir: d.path, path: d.File(reserveFile), reserve: cfg.Reserve, free: cfg.Free, log: cfg.Logger, onChange: cfg.OnChange}
+	s.lastFree.Store(-1)
+	return s
 }
 
 // Free returns the current number of free bytes, or -1 if unknown.
@@ -74,7 +76,6 @@ func (s *Space) floor() int64 {
 
 // Open creates the reserve file. If there is not enough space, it marks the disk as full.
 func (s *Space) Open() {
-	s.lastFree.Store(-1)
 	st, err := os.Stat(s.path)
 	if s.reserve == 0 {
 		if err == nil {

@@ -126,7 +126,7 @@ func TestRaftLog_room(t *testing.T) {
 	d.left.Store(10 * testReserve)
 	bolt, err := openBolt(filepath.Join(t.TempDir(), "raft.db"), readWrite)
 	must(t, err)
-	g := &guardedStore{inner: bolt, limit: time.Second, onFail: func(err error) { t.Error(err) }, closed: make(chan struct{})}
+	g := &guardedStore{inner: bolt, limit: time.Second, onFail: func(err error) error { t.Error(err); return err }, closed: make(chan struct{})}
 	defer g.Close()
 	log, err := newRaftLog(g, testSpace(t, d))
 	must(t, err)
@@ -135,6 +135,9 @@ func TestRaftLog_room(t *testing.T) {
 		var logs []*raft.Log
 		for i, typ := range types {
 			logs = append(logs, &raft.Log{Index: next + uint64(i), Term: 1, Type: typ, Data: make([]byte, size)})
+			if typ == raft.LogConfiguration {
+				logs[i].Data = append(raft.EncodeConfiguration(raft.Configuration{}), logs[i].Data...)
+			}
 		}
 		err := log.StoreLogs(logs)
 		if err == nil {

@@ -1,12 +1,11 @@
 package disk
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,69 +24,103 @@ var (
 	keyVoteTerm  = []byte("LastVoteTerm")
 )
 
-// snapshotsKept is how many snapshots stay on disk.
-const snapshotsKept = 2
-
 // Store holds Raft's log, stable store and snapshots. It implements raft.StableStore. Raft must use the Log field as
 // its log store, because Log adds the cache and the free space check.
 //
-// The first failed or stalled operation calls [StoreConfig.OnFail]. From then on, every operation blocks until Release
-// or Close.
+// Operations block while the disk is stalled or failing, and Fault reports why. Release and Close unblock them, unless
+// they are in a system call.
 type Store struct {
 	*guardedStore
 	Log       *Log
 	Snapshots *Snapshots
+
+	cfg      StoreConfig
+	snapshot *raft.SnapshotMeta // the newest snapshot when the store was loaded, or nil
 }
 
-var _ raft.SnapshotStore = (*Snapshots)(nil)
-
-// StoreConfig configures [OpenStore].
+// StoreConfig configures [LoadStore] and [OpenStore].
 type StoreConfig struct {
 	Dir        *Dir
-	Stall      time.Duration // a write that takes longer fails the store; 0 means no limit
-	OnFail     func(error)   // called once, on the first failure; must not block
+	Stall      time.Duration // a write that takes longer is reported as a fault; 0 means no limit
+	Retry      time.Duration // how often a failed write is repeated; 0 makes the store unusable after the first error
+	OnFault    func()        // if set, called when the kind of Fault changes; must not block
+	OnFail     func(error)   // if set, called once when an operation makes the store unusable; must not block
 	Space      *Space        // nil means that free space is not checked
 	RaftLogger hclog.Logger  // for Raft's snapshot store
 
-	// Wrap, if set, wraps the bbolt store. Tests use it to inject faults.
+	// Wrap, if set, wraps the bbolt store each time it is opened. Tests use it to inject faults.
 	Wrap func(Backend) Backend
 }
 
-// OpenStore validates the entire log and all snapshots, and opens them if they are intact. Otherwise it leaves them
-// unchanged and returns an error with the damaged file and how to recover.
-func OpenStore(cfg StoreConfig) (_ *Store, err error) {
+// LoadStore validates the entire log and all snapshots, and writes nothing. If a member's files are damaged, it returns
+// a store whose Fault names the damaged file and the repair. The store must be opened before Raft uses it.
+func LoadStore(cfg StoreConfig) (_ *Store, err error) {
 	d := cfg.Dir
-	path := d.File(raftDir, boltFile)
-	if err := os.MkdirAll(d.File(raftDir), 0o700); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
+	file := &logFile{path: d.File(raftDir, boltFile), wrap: cfg.Wrap}
+	s := &Store{cfg: cfg, guardedStore: &guardedStore{open: file.open, limit: cfg.Stall, pause: cfg.Retry, closed: make(chan struct{})}}
+	s.onConf, s.Snapshots = s.copyMembership, &Snapshots{store: s}
+	s.onFail = func(err error) error {
+		if s.cfg.OnFail != nil {
+			s.cfg.OnFail(fmt.Errorf("%w: %w", ErrFailed, err))
+		}
+		return d.damaged(file.path, err)
 	}
-	if st, err := os.Stat(path); d.Identity().Phase == PhaseMember && (err != nil || st.Size() == 0) {
-		return nil, d.damaged(path, fmt.Errorf("missing or empty, but %s lists this node as a cluster member", d.File(identityFile)))
-	}
-	if err := checkBolt(path); err != nil {
-		return nil, d.damaged(path, err)
-	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(d.File(raftDir), snapshotsKept, cfg.RaftLogger)
-	if err != nil {
-		return nil, fmt.Errorf("snapshots in %s: %w", d.File(raftDir), err)
-	}
-	s := &Store{guardedStore: &guardedStore{limit: cfg.Stall, onFail: cfg.OnFail, closed: make(chan struct{})}}
-	s.Snapshots = &Snapshots{SnapshotStore: files, installed: s.trackSnapshot}
 	if s.Log, err = newRaftLog(s.guardedStore, cfg.Space); err != nil {
 		return nil, fmt.Errorf("log cache: %w", err)
 	}
-	if err := s.check(d, path); err != nil {
+	file.known, err = s.check(d, file.path)
+	if errors.Is(err, ErrDamaged) && !errors.Is(err, fs.ErrPermission) && d.Identity().Phase == PhaseMember {
+		s.markDamaged(err)
+		s.conf.Store(d.Identity().membership())
+	} else if err != nil {
 		return nil, err
 	}
-	bolt, err := openBolt(path, readWrite)
+	s.faults.onChange = cfg.OnFault
+	return s, nil
+}
+
+// Open opens the store for writing. It blocks until the disk accepts writes, or until Release or Close is called.
+func (s *Store) Open() error {
+	dir := s.cfg.Dir.File(raftDir)
+	if s.cfg.Space != nil {
+		s.watchSlow("create the reserve", s.cfg.Space.Open)
+	}
+	err := s.retry("open the snapshots", s.limit, func() (err error) {
+		if err = os.MkdirAll(dir, 0o700); err == nil {
+			s.Snapshots.SnapshotStore, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, s.cfg.RaftLogger)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.write("open the log", 2*s.limit, func(Backend) error { return nil }); err != nil { // opening takes up to five fsyncs
+		return err
+	}
+	return s.copyMembership()
+}
+
+// OpenStore loads and opens a store for a command that works on a stopped node. If the files are damaged, it leaves them
+// unchanged and returns an error.
+func OpenStore(cfg StoreConfig) (*Store, error) {
+	s, err := LoadStore(cfg)
 	if err != nil {
 		return nil, err
 	}
-	s.inner = bolt
-	if cfg.Wrap != nil {
-		s.inner = cfg.Wrap(s.inner)
+	if f := s.Fault(); f != nil {
+		return nil, f.Err
 	}
+	s.cfg.OnFail = func(failure error) { err = failure; s.Release() }
+	if s.Open() != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	s.cfg.OnFail = cfg.OnFail
 	return s, nil
+}
+
+// UpdateIdentity is like [Dir.Update], but repeats a failed write as the log does. change may be called several times.
+func (s *Store) UpdateIdentity(change func(*Identity)) error {
+	return s.retry("store the identity", 2*s.limit, func() error { return s.cfg.Dir.Update(change) })
 }
 
 // openMode specifies whether openBolt opens the file read-only.
@@ -117,68 +150,47 @@ func openBolt(path string, mode openMode) (*raftboltdb.BoltStore, error) {
 	return s, nil
 }
 
-// check validates the snapshots and the log. It opens the log read-only, because bbolt modifies a file when it opens it
-// for writing.
-func (s *Store) check(d *Dir, path string) error {
-	snap, file, err := checkSnapshots(d, s.Snapshots)
+// check validates the snapshots and the log, and returns the log's file, or nil if the data directory is new. It opens
+// the log read-only, because bbolt modifies a file when it opens it for writing.
+func (s *Store) check(d *Dir, path string) (fs.FileInfo, error) {
+	snap, file, err := checkSnapshots(d)
 	if err != nil {
-		return d.damaged(file, err)
+		return nil, d.damaged(file, err)
 	}
-	if st, err := os.Stat(path); err != nil || st.Size() == 0 {
-		if snap != nil {
-			return d.damaged(path, errors.New("missing or empty, although there are snapshots"))
-		}
-		return nil // no log and no snapshots, so the data directory is new
+	if err := checkBolt(path); err != nil {
+		return nil, d.damaged(path, err)
+	}
+	st, err := os.Stat(path)
+	switch {
+	case err == nil && st.Size() > 0:
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil, d.damaged(path, err)
+	case d.Identity().Phase == PhaseMember:
+		return nil, d.damaged(path, fmt.Errorf("missing or empty, but %s lists this node as a cluster member", d.File(identityFile)))
+	case snap != nil:
+		return nil, d.damaged(path, errors.New("missing or empty, although there are snapshots"))
+	default:
+		return nil, nil
 	}
 	ro, err := openBolt(path, readOnly)
+	if errors.Is(err, ErrInUse) {
+		return nil, err
+	}
 	if err != nil {
-		return err
+		return nil, d.damaged(path, err)
 	}
 	defer ro.Close()
 	err = protect(func() error {
-		if err := s.checkLog(ro, snap); err != nil {
-			return d.damaged(path, err)
+		if err := checkOwner(ro, d, snap); err != nil {
+			return err
 		}
-		return s.checkOwner(ro, d, path)
+		return s.checkLog(ro, snap)
 	})
-	if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
-		return d.damaged(path, err)
+	if err != nil && !errors.Is(err, ErrForeign) {
+		return nil, d.damaged(path, err)
 	}
-	return err
-}
-
-// checkSnapshots reads every snapshot completely and returns the newest one. On error, it returns the path of the
-// damaged file. It does not fall back to an older snapshot, because the log may not reach back that far.
-func checkSnapshots(d *Dir, files raft.SnapshotStore) (newest *raft.SnapshotMeta, file string, err error) {
-	dir := d.File(raftDir, "snapshots")
-	list, err := files.List()
-	if err != nil {
-		return nil, dir, err
-	}
-	known := make(map[string]bool, len(list))
-	for _, m := range list {
-		known[m.ID] = true
-		_, r, err := files.Open(m.ID)
-		if err != nil {
-			return nil, filepath.Join(dir, m.ID), err
-		}
-		_ = r.Close()
-	}
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, dir, err
-	}
-	for _, e := range entries {
-		// The snapshot store's List method silently omits snapshots with unreadable metadata, so look for them here. It
-		// also omits unfinished (.tmp) snapshots and those beyond snapshotsKept, which are harmless.
-		if e.IsDir() && !strings.HasSuffix(e.Name(), ".tmp") && !known[e.Name()] && len(list) < snapshotsKept {
-			return nil, filepath.Join(dir, e.Name(), "meta.json"), errors.New("missing or unreadable")
-		}
-	}
-	if len(list) == 0 {
-		return nil, "", nil
-	}
-	return list[0], "", nil
+	s.snapshot = snap
+	return st, err
 }
 
 // checkLog reads every log entry and verifies its checksum. The log must continue from the snapshot without a gap, and
@@ -195,7 +207,7 @@ func (s *Store) checkLog(log Backend, snap *raft.SnapshotMeta) error {
 	}
 	var start, term uint64
 	if snap != nil {
-		s.trackSnapshot(snap.ConfigurationIndex)
+		s.trackSnapshot(&Membership{Index: snap.ConfigurationIndex, Servers: snap.Configuration.Servers})
 		start = snap.Index
 		storeMax(&s.Snapshots.newest, start)
 	}
@@ -227,8 +239,8 @@ func (s *Store) checkLog(log Backend, snap *raft.SnapshotMeta) error {
 }
 
 // checkOwner verifies that the log belongs to the node and cluster in identity.json.
-func (s *Store) checkOwner(log Backend, d *Dir, path string) error {
-	id := d.Identity()
+func checkOwner(log Backend, d *Dir, snap *raft.SnapshotMeta) error {
+	id, path := d.Identity(), d.File(raftDir, boltFile)
 	for _, k := range []struct {
 		key        []byte
 		what, want string
@@ -242,26 +254,29 @@ func (s *Store) checkOwner(log Backend, d *Dir, path string) error {
 				ErrForeign, path, k.what, got, d.File(identityFile), k.want)
 		}
 	}
-	has, err := raft.HasExistingState(log, log, s.Snapshots)
+	has, err := raft.HasExistingState(log, log, raft.NewDiscardSnapshotStore())
 	if err != nil {
 		return err
 	}
+	has = has || snap != nil
 	if id.Phase == PhaseNew && has {
 		return fmt.Errorf("%w: %s has a log, but %s describes a new node: restore the matching identity.json, or move %s aside", ErrForeign, path, d.File(identityFile), d.path)
 	}
 	if id.Phase == PhaseMember && !has {
-		return d.damaged(path, fmt.Errorf("the log is empty, but %s lists this node as a cluster member", d.File(identityFile)))
+		return fmt.Errorf("the log is empty, but %s lists this node as a cluster member", d.File(identityFile))
 	}
 	return nil
 }
 
 // Own records the node ID and the cluster ID in the log, which ties the log to identity.json.
 func (s *Store) Own(id Identity) error {
-	if err := s.Set(keyNodeID, []byte(id.NodeID)); err != nil {
-		return fmt.Errorf("record the node id in the log: %w", err)
-	}
-	if err := s.Set(keyClusterID, []byte(id.ClusterID)); err != nil {
-		return fmt.Errorf("record the cluster id in the log: %w", err)
+	for _, k := range [][2][]byte{{keyNodeID, []byte(id.NodeID)}, {keyClusterID, []byte(id.ClusterID)}} {
+		if has, err := s.Get(k[0]); err == nil && bytes.Equal(has, k[1]) {
+			continue
+		}
+		if err := s.write("store "+string(k[0]), s.limit, func(b Backend) error { return b.Set(k[0], k[1]) }); err != nil {
+			return fmt.Errorf("record %s in the log: %w", k[0], err)
+		}
 	}
 	return nil
 }
@@ -306,46 +321,6 @@ func (s *Store) UndoPartialBootstrap() error {
 	return nil
 }
 
-// ConfIndex returns the index of the latest configuration, committed or not.
-func (s *Store) ConfIndex() uint64 { return s.conf.Load() }
-
-// SnapshotConfIndex returns the index of the configuration in the newest snapshot.
-func (s *Store) SnapshotConfIndex() uint64 { return s.snapConf.Load() }
-
 // LastFSMIndex returns the index of the last entry in the log that the state machine will see:
 // a command or a configuration.
 func (s *Store) LastFSMIndex() uint64 { return s.last.Load() }
-
-// Snapshots is a raft.SnapshotStore that tracks the indexes of its snapshots.
-type Snapshots struct {
-	raft.SnapshotStore
-	installed func(confIndex uint64)
-	newest    atomic.Uint64 // upper bound for the index of all snapshots, including unfinished ones
-}
-
-// MaxIndex returns an upper bound for the index of all snapshots, including unfinished ones.
-func (s *Snapshots) MaxIndex() uint64 { return s.newest.Load() }
-
-// Create implements raft.SnapshotStore.
-func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	storeMax(&s.newest, index)
-	sink, err := s.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
-	if err != nil {
-		return nil, err
-	}
-	return &snapshotSink{SnapshotSink: sink, done: func() { s.installed(confIndex) }}, nil
-}
-
-type snapshotSink struct {
-	raft.SnapshotSink
-	done func()
-}
-
-// Close implements raft.SnapshotSink.
-func (s *snapshotSink) Close() error {
-	if err := s.SnapshotSink.Close(); err != nil {
-		return err
-	}
-	s.done()
-	return nil
-}
