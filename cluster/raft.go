@@ -26,8 +26,7 @@ func (n *Node) run() error {
 	}
 	n.raft.Store(r)
 	if n.ctx.Err() != nil { // Stop may have given up waiting for a stalled disk
-		r.Shutdown()
-		return ErrStopped
+		return errors.Join(ErrStopped, r.Shutdown().Error())
 	}
 	n.checkJoined()
 	if err := n.connect(); err != nil {

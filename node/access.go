@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 
 	"github.com/lbnode/lbnode/httpapi"
-	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/internal/reload"
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/state"
@@ -169,7 +168,7 @@ const socketFile = "api.sock"
 // listenSocket opens the admin API's Unix socket. A failure is only a warning, because the API remains available over
 // TCP. The node must already hold the data directory's lock, so that it cannot replace another node's socket.
 func (n *Node) listenSocket() error {
-	s, err := listen.NewUnix(filepath.Join(n.cfg.DataDir, socketFile))
+	s, err := createSocket(filepath.Join(n.cfg.DataDir, socketFile))
 	if err != nil {
 		n.log.Warn("cannot create the admin API socket in the data directory, so lbctl on this host needs a token like any other client; --api-token-file provides one", "error", err)
 		return nil
@@ -177,7 +176,7 @@ func (n *Node) listenSocket() error {
 	n.socket = s
 	n.cleanup.push(func() error {
 		if err := os.Remove(s.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+			n.log.Warn("cannot remove the admin API socket", "error", err) // harmless, because the next start replaces it
 		}
 		return ignoreClosed(s.Close())
 	})

@@ -1,9 +1,13 @@
 package node
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/httpapi/diagnose"
+	"github.com/lbnode/lbnode/internal/listen"
 )
 
 // watchDisk registers the states in which the node serves its last configuration because it cannot store changes.
@@ -37,4 +41,30 @@ func (n *Node) diskFault() error {
 		return f.Err
 	}
 	return nil
+}
+
+// createSocket is like [listen.NewUnix], but gives up if the disk is stalled.
+func createSocket(path string) (*listen.Unix, error) {
+	type result struct {
+		s   *listen.Unix
+		err error
+	}
+	created, late := make(chan result), make(chan struct{})
+	go func() {
+		s, err := listen.NewUnix(path)
+		select {
+		case created <- result{s, err}:
+		case <-late:
+			if err == nil {
+				s.Close()
+			}
+		}
+	}()
+	select {
+	case r := <-created:
+		return r.s, r.err
+	case <-time.After(saveTimeout):
+		close(late)
+		return nil, fmt.Errorf("create %s: the disk did not respond within %v", path, saveTimeout)
+	}
 }

@@ -21,7 +21,7 @@ func (n *Node) buildDrains() {
 	n.deadlines = drain.NewDeadlines(n.endDrain)
 	n.drainer = drain.NewSwitch(drain.SwitchConfig{
 		Cluster: n.cluster, Engine: n.engine, Log: n.log, Announce: n.announce,
-		Drained: n.local.Drained, Keep: func(drained bool) error { return n.setLocal(func(m *localState) { m.Drained = drained }) },
+		Drained: n.local.Drained, Keep: n.keepDrained,
 	})
 }
 

@@ -121,22 +121,6 @@ func (n *Node) draining() bool {
 	return n.drainer != nil && (n.drainer.Stopping() || n.drainer.Drained())
 }
 
-// setLocal applies change to the local state and saves the result to disk.
-func (n *Node) setLocal(change func(*localState)) error {
-	n.localMu.Lock()
-	defer n.localMu.Unlock()
-	next := n.local
-	change(&next)
-	if next == n.local {
-		return nil
-	}
-	if err := n.localFile.save(next); err != nil {
-		return err
-	}
-	n.local = next
-	return nil
-}
-
 // leaveCluster removes this node from the cluster after it has drained. It retries while the cluster is busy or has no
 // leader.
 func (n *Node) leaveCluster() error {

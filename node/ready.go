@@ -34,16 +34,16 @@ func (n *Node) becomeReady(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	err := n.catchUp(ctx)
+	err := n.awaitLeaderState(ctx)
 	err = cmp.Or(err, n.proxy.Await(ctx, n.store.View().Index))
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		n.log.Warn("could not catch up with the cluster; serving the local copy of the configuration, which may be stale", "index", n.store.View().Index, "error", err)
 	}
 }
 
-// catchUp waits until this node has applied everything that the leader has committed. After leaderGrace, it gives up as
-// soon as no leader is in sight.
-func (n *Node) catchUp(ctx context.Context) error {
+// awaitLeaderState waits until this node has applied everything that the leader has committed. After leaderGrace, it
+// gives up as soon as no leader is in sight.
+func (n *Node) awaitLeaderState(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)

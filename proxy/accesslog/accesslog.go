@@ -71,7 +71,8 @@ type Log struct {
 
 var _ proxy.AccessLog = (*Log)(nil)
 
-// New opens the log and starts its writer goroutine.
+// New opens the log and starts its writer goroutine. If the disk is read-only, full or failing, the log drops its lines
+// until the file can be opened.
 func New(cfg Config) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -79,7 +80,10 @@ func New(cfg Config) (*Log, error) {
 	l := &Log{cfg: cfg, queue: make(chan proxy.Entry, queueSize), reopen: make(chan chan error), done: make(chan struct{})}
 	l.buf = bufio.NewWriterSize(cfg.Out, 64<<10)
 	if cfg.Path != "" {
-		if err := l.open(); err != nil {
+		if err := l.open(); isDiskFault(err) {
+			l.cfg.Out = lateFile{l}
+			l.handleWriteError(err)
+		} else if err != nil {
 			return nil, err
 		}
 	}
@@ -89,7 +93,7 @@ func New(cfg Config) (*Log, error) {
 
 // open opens Path and switches the output to it. On error the old file stays in use.
 func (l *Log) open() error {
-	f, err := os.OpenFile(l.cfg.Path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
+	f, err := openFile(l.cfg.Path)
 	if err != nil {
 		return fmt.Errorf("open access log: %w", err)
 	}

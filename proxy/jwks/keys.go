@@ -53,7 +53,8 @@ type Keys struct {
 	client *http.Client
 	log    *slog.Logger
 	file   savedSet
-	logged time.Time // when a failure was last logged; only the running fetch uses it
+	saving sync.Mutex // held while file is written
+	logged time.Time  // when a failure was last logged; only the running fetch uses it
 	header atomic.Pointer[knownHeader]
 
 	mu      sync.Mutex // guards the fields below
@@ -156,7 +157,7 @@ func (k *Keys) fetch(ctx context.Context) {
 	switch {
 	case canceled:
 	case err == nil:
-		fileErr = k.file.save(keys)
+		fileErr = k.save(keys)
 		if k.Err() != nil {
 			k.log.Info("fetched the JWT issuer's keys after an earlier failure")
 		}
@@ -187,6 +188,28 @@ func (k *Keys) fetch(ctx context.Context) {
 	if keys != nil && !sameKeys(k.keys, keys) {
 		k.keys = keys
 		k.gen++
+	}
+}
+
+// saveTimeout limits how long new keys, and the requests that need them, wait for the disk.
+const saveTimeout = 500 * time.Millisecond
+
+// save writes the keys to the file. After saveTimeout, the write continues in the background.
+func (k *Keys) save(keys []jose.JSONWebKey) error {
+	if !k.saving.TryLock() {
+		return errors.New("the previous write has not finished")
+	}
+	done := make(chan error, 1)
+	go func() {
+		err := k.file.save(keys)
+		k.saving.Unlock()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(saveTimeout):
+		return fmt.Errorf("the disk did not respond within %v", saveTimeout)
 	}
 }
 

@@ -1,11 +1,13 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -154,4 +156,122 @@ func TestDisk_full(t *testing.T) {
 	traffic.stop()
 	traffic.wantAtMost(t, 0, time.Time{}, c.nodes...)
 	c.same()
+}
+
+// rejectsChanges waits until the node rejects a change because of its disk, with an error that contains why.
+func (n *node) rejectsChanges(why string) {
+	n.t.Helper()
+	eventually(n.t, formTime, n.name+" rejects changes", func() error {
+		a, err := n.call(http.MethodPut, "/frontends/until-rejected", `{}`)
+		if err != nil {
+			return err
+		}
+		if a.status == http.StatusServiceUnavailable {
+			if p := a.problem(n.t); p.Code == api.CodeNotReady && p.Outcome == api.OutcomeNotApplied && strings.Contains(p.Detail, why) {
+				return nil
+			}
+		}
+		return fmt.Errorf("PUT = %s", a)
+	})
+}
+
+// reportsAbout waits until the node's GET /health has a finding with the given code about a member.
+func (n *node) reportsAbout(code string, about *node) {
+	n.t.Helper()
+	eventually(n.t, formTime, n.name+" reports "+code, func() error {
+		a, err := n.call(http.MethodGet, "/health", nil)
+		if err != nil {
+			return err
+		}
+		var health struct{ Findings []api.Finding }
+		if err := json.Unmarshal(a.body, &health); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(health.Findings, func(f api.Finding) bool { return f.Code == code && f.ID == about.name }) {
+			return fmt.Errorf("GET /health = %s", a)
+		}
+		return nil
+	})
+}
+
+func (d *smallDisk) remount(flags uintptr) {
+	d.t.Helper()
+	if err := syscall.Mount("", d.dir, "", syscall.MS_REMOUNT|flags, ""); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// All nodes start, serve and stop on a read-only disk, and accept changes once it is writable.
+func TestDisk_readOnly(t *testing.T) {
+	t.Parallel()
+	d, c := newSmallDisk(t), &cluster{t: t}
+	for i := range 3 {
+		name := fmt.Sprintf("n%d", i+1)
+		n := newNode(t, name, "--disk-reserve", "1MiB", "--access-log", filepath.Join(d.dir, name+".log"))
+		if n.dir = filepath.Join(d.dir, name); i > 0 {
+			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
+		}
+		c.nodes = append(c.nodes, n)
+		n.start()
+	}
+	c.formed(c.nodes...)
+	backends := c.serve(2)
+	for _, n := range c.nodes {
+		n.term(formTime)
+		write(t, filepath.Join(d.dir, n.name+".log"), "")
+	}
+	d.remount(syscall.MS_RDONLY)
+	for _, n := range c.nodes {
+		n.start()
+	}
+	for _, n := range c.nodes {
+		n.rejectsChanges("read-only file system")
+		c.nodes[0].reportsAbout("disk_failing", n)
+	}
+	c.nodes[2].term(formTime)
+	c.nodes[2].start()
+	c.reach(backends, c.nodes...)
+
+	traffic := startLoad(t, "/", c.nodes...)
+	d.remount(0)
+	put(t, c.nodes[0], "writable", formTime)
+	c.formed(c.nodes...)
+	eventually(t, formTime, "the access log resumes", func() error {
+		if b, err := os.ReadFile(filepath.Join(d.dir, "n1.log")); len(b) == 0 {
+			return fmt.Errorf("it is empty (%v)", err)
+		}
+		return nil
+	})
+	traffic.stop()
+	traffic.wantAtMost(t, 0, time.Time{}, c.nodes...)
+	c.same()
+}
+
+// Nodes with a damaged log serve their saved view and do not vote.
+func TestDisk_damagedLogs(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	backends := c.serve(2)
+	for _, n := range c.nodes {
+		n.term(formTime)
+	}
+	for _, n := range c.nodes[1:] {
+		truncate(t, filepath.Join(n.dir, "raft", "raft.db"))
+		write(t, filepath.Join(n.dir, "marks.json"), "")
+		write(t, filepath.Join(n.dir, "peers.json"), "{")
+	}
+	for _, n := range c.nodes {
+		n.start()
+	}
+	c.reach(backends, c.nodes...)
+	for _, n := range c.nodes[1:] {
+		n.rejectsChanges("lbnode rejoin")
+		c.nodes[0].reportsAbout("log_damaged", n)
+		n.must(200, http.MethodGet, "/snapshot", nil)
+	}
+	c.nodes[0].must(503, http.MethodPut, "/frontends/no-quorum", `{}`)
+	for _, n := range c.nodes {
+		n.must(200, http.MethodGet, "/readyz", nil)
+		n.term(formTime)
+	}
 }

@@ -21,21 +21,20 @@ func canInject() bool {
 	return err == nil && os.Geteuid() == 0
 }
 
-// failDisk injects a fault, in the syntax of strace -e inject, into the running process and waits until the process
-// exits because of it.
-func (n *node) failDisk(fault string) {
+// failDisk injects a fault, in the syntax of strace -e inject, into the running process and waits until the node has
+// paused because of it.
+func (n *node) failDisk(fault string) (release func()) {
 	n.t.Helper()
-	release := n.inject(fault)
-	eventually(n.t, formTime, n.name+" gives up in this life", func() error {
-		if log := n.logSince(); !strings.Contains(log, "lbnode: raft store failed") {
+	const paused = "changes are paused on this node"
+	before := strings.Count(n.logSince(), paused)
+	release = n.inject(fault)
+	eventually(n.t, formTime, n.name+" pauses", func() error {
+		if log := n.logSince(); strings.Count(log, paused) == before {
 			return fmt.Errorf("its log:\n%s", log)
 		}
 		return nil
 	})
-	release() // the process cannot exit while strace delays a system call
-	if code := n.wait(formTime); code == 0 {
-		n.t.Errorf("%s ended with code 0", n.name)
-	}
+	return release
 }
 
 // inject makes system calls of the running process fail until release is called.
@@ -68,18 +67,18 @@ func (n *node) inject(fault string) (release func()) {
 	return release
 }
 
-// A disk that fails or hangs stops only its own node. An unacknowledged write has an unknown outcome, the other nodes
-// continue within seconds, and the node restarts with its data.
+// A disk that fails or hangs pauses changes on its own node, which keeps serving. The other nodes continue within
+// seconds, and the node resumes by itself.
 func TestDisk_faults(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "strace")
 	if !canInject() {
 		t.Skip("needs root to make system calls fail")
 	}
-	for _, tc := range []struct{ name, fault, says string }{
-		{"fsync error", "fdatasync:error=EIO", "input/output error"},
-		{"hang", "fdatasync:delay_enter=60000000", "did not return within"}, // the 60 s delay outlasts the test's timeout
-		{"no space", "pwrite64:error=ENOSPC", "no space left"},
+	for _, tc := range []struct{ name, fault, says, code string }{
+		{"fsync error", "fdatasync:error=EIO", "input/output error", "disk_failing"},
+		{"hang", "fdatasync:delay_enter=60000000", "did not return within", "disk_stalled"}, // the 60 s delay outlasts the test's timeout
+		{"no space", "pwrite64:error=ENOSPC", "no space left", "disk_failing"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -88,25 +87,22 @@ func TestDisk_faults(t *testing.T) {
 			put(t, c.nodes[0], "before", formTime)
 			leader := c.leader()
 			rest := c.except(leader)
-			l := startLoad(t, "/", rest...)
+			l := startLoad(t, "/", c.nodes...)
 			l.more(t, 20, rest...)
 			release := leader.inject(tc.fault)
 			took := put(t, rest[0], "other-leader", formTime)
 			t.Logf("%s: write again after %s", tc.name, took.Round(time.Millisecond))
-			leader.logged(formTime, "lbnode: raft store failed", tc.says)
-			release() // the process cannot exit while strace delays a system call
-			if code := leader.wait(formTime); code == 0 {
-				t.Errorf("%s ended with code 0", leader.name)
-			}
-			l.more(t, 20, rest...)
-			leader.start()
+			leader.rejectsChanges(tc.says)
+			rest[0].reportsAbout(tc.code, leader)
+			l.more(t, 20, c.nodes...)
+			release()
+			put(t, leader, "resumed", formTime)
 			c.formed(c.nodes...)
 			l.stop()
-			l.wantAtMost(t, 0, time.Time{}, rest...)
+			l.wantAtMost(t, 0, time.Time{}, c.nodes...)
 			for _, n := range c.nodes {
 				n.must(200, http.MethodGet, "/frontends/other-leader?consistency=linearizable", nil)
 			}
-			put(t, leader, fmt.Sprintf("back-%d", len(c.nodes)), formTime)
 			c.same()
 		})
 	}

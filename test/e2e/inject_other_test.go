@@ -4,4 +4,7 @@ package e2e
 
 func canInject() bool { return false }
 
-func (n *node) failDisk(string) { n.t.Fatal("system calls cannot be made to fail here") }
+func (n *node) failDisk(string) (release func()) {
+	n.t.Fatal("system calls cannot be made to fail here")
+	return nil
+}

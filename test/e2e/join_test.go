@@ -236,7 +236,7 @@ func dirContent(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// A node neither starts from nor overwrites a damaged or foreign data directory. The error names the file and the fix.
+// A node neither starts from nor overwrites a foreign data directory, or one without an intact copy of the state. The error names the file and the fix.
 func TestDataDir_damagedOrForeign(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
@@ -258,7 +258,6 @@ func TestDataDir_damagedOrForeign(t *testing.T) {
 		{"bit flipped in the log", func(t *testing.T, n *node) { flip(t, filepath.Join(n.dir, db), "kept") }, []string{db, "aside"}},
 		{"log missing", func(t *testing.T, n *node) { remove(t, filepath.Join(n.dir, db)) }, []string{db, "aside"}},
 		{"identity garbled", func(t *testing.T, n *node) { truncate(t, filepath.Join(n.dir, identity)) }, []string{identity, "aside"}},
-		{"view damaged", func(t *testing.T, n *node) { flip(t, n.viewFile(), "kept") }, []string{"view.snap", "away"}},
 		{"other name", func(t *testing.T, n *node) { n.name = "renamed" }, []string{"n1", "renamed", "--name"}},
 		{"log of another node", func(t *testing.T, n *node) {
 			copyFile(t, filepath.Join(other.dir, db), filepath.Join(n.dir, db))
@@ -270,6 +269,7 @@ func TestDataDir_damagedOrForeign(t *testing.T) {
 			if err := os.CopyFS(n.dir, os.DirFS(origin.dir)); err != nil {
 				t.Fatal(err)
 			}
+			dropViews(t, n)
 			tc.hurt(t, n)
 			n.refuses(tc.words...)
 		})
@@ -293,6 +293,14 @@ func TestDataDir_inUse(t *testing.T) {
 		t.Errorf("the second process ended with code %d, want an error that says who holds %s:\n%s", code, second.dir, log)
 	}
 	c.formed(c.nodes[0])
+}
+
+func dropViews(t *testing.T, n *node) {
+	t.Helper()
+	views, _ := filepath.Glob(n.viewFile() + "*")
+	for _, path := range views {
+		remove(t, path)
+	}
 }
 
 func truncate(t *testing.T, path string) {

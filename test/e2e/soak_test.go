@@ -347,13 +347,11 @@ func soakFaults() []soakFault {
 	return faults
 }
 
-// diskFault returns a fault that makes a node's system calls fail, waits for the node to exit, and restarts it.
+// diskFault returns a fault that makes a node's system calls fail for a while. The node resumes by itself.
 func diskFault(pick func(*cluster) *node, fault string) func(*soaker, func()) {
 	return func(s *soaker, hold func()) {
-		n := pick(s.c)
-		n.failDisk(fault)
+		defer pick(s.c).failDisk(fault)()
 		hold()
-		n.start()
 	}
 }
 
