@@ -29,7 +29,7 @@ func TestGolden_sequences(t *testing.T) {
 			"lbctl node leave n3", "lbctl node leave nope", "lbctl node remove n3", "lbctl node remove n3", "lbctl node remove", "lbctl --dry node leave n2",
 			"lbctl --dry node remove n2 --force", "lbctl nodes", "lbctl node evict n2",
 		}},
-		{"node-upgrade", nil, []string{"lbctl node upgrade n2", "lbctl node upgrade n2 -o json", "lbctl node upgrade nope", "lbctl --dry node upgrade n2", "lbctl node upgrade"}},
+		{"node-upgrade", func(w *world) { w.fake.Update(func(f *apitest.Fake) { f.Missing = nil }) }, []string{"lbctl node upgrade n2", "lbctl node upgrade n2 -o json", "lbctl node upgrade nope", "lbctl --dry node upgrade n2", "lbctl node upgrade"}},
 		{"node-unsafe", func(w *world) {
 			w.fake.Update(func(f *apitest.Fake) {
 				f.ClusterErr = fmt.Errorf("%w: without n2 1 of 2 voters would be left", httpapi.ErrNotSafe)

@@ -115,7 +115,6 @@ func (a *app) reportRestart(ctx context.Context, id string) error {
 	}
 	if err != nil {
 		a.notef("cannot confirm that node %s has applied its settings: %s; run `lbctl status`", sanitize(id), sanitize(err.Error()))
-		return nil
 	}
 	for _, f := range health.Findings {
 		switch {
