@@ -125,13 +125,19 @@ func (f *filter) attach(route *netlink.Handle, link int) error {
 
 // add attaches the ingress and egress programs. It returns EEXIST if both were already attached.
 func (f *filter) add(route *netlink.Handle, link int) error {
-	in, out := place(link, netlink.HANDLE_MIN_INGRESS), place(link, netlink.HANDLE_MIN_EGRESS)
-	in.Fd, in.Name = f.in.FD(), ingress.name
-	out.Fd, out.Name = f.out.FD(), egress.name
+	in, out := f.hooks(link)
 	if err := route.FilterAdd(in); err != nil && !errors.Is(err, unix.EEXIST) {
 		return err
 	}
 	return route.FilterAdd(out)
+}
+
+// hooks returns the tc filters that run the programs on an interface.
+func (f *filter) hooks(link int) (in, out *netlink.BpfFilter) {
+	in, out = place(link, netlink.HANDLE_MIN_INGRESS), place(link, netlink.HANDLE_MIN_EGRESS)
+	in.Fd, in.Name = f.in.FD(), ingress.name
+	out.Fd, out.Name = f.out.FD(), egress.name
+	return in, out
 }
 
 // detach removes the filter from an interface, even if an earlier process attached it.

@@ -65,6 +65,17 @@ const (
 	Announced          // the address is on an interface, for a routing daemon to announce
 )
 
+// MaxDetached is how long addresses stay on their interfaces after [Gate.Detach].
+const MaxDetached = 10 * time.Second
+
+// Detached is an address that the previous process has left in the kernel.
+type Detached struct {
+	Address netip.Addr `json:"address"`
+	Link    Link       `json:"link"`
+	Permit  Permit     `json:"permit"`
+	Anycast bool       `json:"anycast"` // the address is Announced, and has no Permit
+}
+
 // Config configures [Open]. The zero value is valid.
 type Config struct {
 	// Logger receives the gate's log messages. If nil, they are discarded.
@@ -72,6 +83,8 @@ type Config struct {
 	// Ports are the TCP ports that this process listens on. Permit.AcceptUntil and Permit.ForwardUntil apply only to these ports. The
 	// host's firewall may forward other ports, and the filter cannot see such connections.
 	Ports []uint16
+	// Inherited lists the addresses that the gate holds from the start, without interrupting their traffic.
+	Inherited []Detached
 	// Conflict, if set, is called when another host announces an address that this host holds. It must not block or
 	// call the Gate.
 	Conflict func(address netip.Addr, link Link, other net.HardwareAddr)

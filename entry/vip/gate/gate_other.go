@@ -35,6 +35,7 @@ func (*Gate) SetPorts([]uint16) error                      { return ErrUnsupport
 func (*Gate) SetFlows(netip.Addr, []Flow) error            { return ErrUnsupported }
 func (*Gate) Exact() bool                                  { return false }
 func (*Gate) Inexact() error                               { return ErrUnsupported }
+func (*Gate) Detach() error                                { return nil }
 func (*Gate) Close() error                                 { return nil }
 func (*Gate) Taken(context.Context, netip.Addr, Link) (net.HardwareAddr, error) {
 	return nil, ErrUnsupported

@@ -223,12 +223,13 @@ func checkUsable(l *netlink.LinkAttrs) error {
 const (
 	lifetime      = 2 // in seconds; the kernel may remove the address up to 0.5 s late
 	shortLifetime = 1
+	maxLifetime   = int(MaxDetached / time.Second)
 )
 
 // isManaged reports whether this package added the address, in this process or an earlier one. Such addresses are
-// recognized by being deprecated and expiring within 2 seconds.
+// recognized by being deprecated and expiring within seconds.
 func isManaged(a netlink.Addr) bool {
-	return prefixOf(a).IsSingleIP() && a.PreferedLft == 0 && a.ValidLft > 0 && a.ValidLft <= lifetime
+	return prefixOf(a).IsSingleIP() && a.PreferedLft == 0 && a.ValidLft > 0 && a.ValidLft <= maxLifetime
 }
 
 // putAddress adds an address to an interface with the given lifetime, or renews its lifetime.

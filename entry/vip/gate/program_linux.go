@@ -198,8 +198,12 @@ func (p *program) findAddress(d direction) {
 	p.do(
 		asm.Mov.Reg(packet, asm.R1),
 		asm.Mov.Imm(asm.R0, 0),
-		asm.StoreMem(asm.RFP, stackKey, asm.R0, asm.DWord),
-		asm.StoreMem(asm.RFP, stackKey+8, asm.R0, asm.DWord),
+	)
+	// Without CAP_PERFMON, the verifier rejects a program that passes uninitialized stack memory to a helper.
+	for offset := int16(stackNow); offset < 0; offset += 8 {
+		p.do(asm.StoreMem(asm.RFP, offset, asm.R0, asm.DWord))
+	}
+	p.do(
 		asm.Mov.Imm32(asm.R0, mapped),
 		asm.StoreMem(asm.RFP, stackKey+8, asm.R0, asm.Word),
 

@@ -152,7 +152,7 @@ func usesLoopback(address netip.Addr, p Permit) bool { return address.Is6() && p
 // fresh reports whether an address is on the interface and has most of its lifetime left.
 func (v view) fresh(address netip.Addr, link Link) bool {
 	return slices.ContainsFunc(v.addresses, func(a netlink.Addr) bool {
-		return a.LinkIndex == link.Index && a.ValidLft >= lifetime && prefixOf(a).Addr() == address
+		return a.LinkIndex == link.Index && a.ValidLft == lifetime && prefixOf(a).Addr() == address
 	})
 }
 
@@ -237,15 +237,18 @@ func mayHold(pid int32) bool {
 	return err != nil || capabilities&(1<<unix.CAP_NET_ADMIN) != 0
 }
 
-// sweep removes the addresses, routes and filters that an earlier process left behind. It removes the addresses first,
-// because the kernel would respond for them once the filters are gone.
+// sweep removes the addresses, routes and filters that an earlier process left behind, except for those in
+// Config.Inherited. It removes the addresses first, because the kernel would respond for them once the filters are gone.
 func (g *Gate) sweep() error {
 	v, err := g.host.currentView()
 	if err != nil {
 		return err
 	}
+	inherited := func(a netip.Addr) bool {
+		return slices.ContainsFunc(g.cfg.Inherited, func(d Detached) bool { return d.Address == a })
+	}
 	for _, a := range v.addresses {
-		if l := v.link(a.LinkIndex); l != nil && isManaged(a) {
+		if l := v.link(a.LinkIndex); l != nil && isManaged(a) && !inherited(prefixOf(a).Addr()) {
 			if err := g.host.removeAddress(prefixOf(a).Addr(), Link{Name: l.Name, Index: l.Index}); err != nil {
 				return err
 			}
@@ -254,8 +257,12 @@ func (g *Gate) sweep() error {
 	if err := g.sweepRoutes(); err != nil {
 		return err
 	}
+	guarded, err := g.inherit(v)
+	if err != nil {
+		return err
+	}
 	for _, l := range v.links {
-		if l.Flags&net.FlagLoopback == 0 {
+		if l.Flags&net.FlagLoopback == 0 && !guarded[l.Index] {
 			detach(g.route, l.Index)
 		}
 	}

@@ -34,8 +34,7 @@ const (
 // Config configures [New]. All fields are required.
 type Config struct {
 	Program string
-	// Epoch returns the Raft log index at which an address was assigned to this node, or 0 if it is not assigned to
-	// this node.
+	// Epoch returns the Raft log index at which this node became the holder of an address, or 0 if there is none yet.
 	Epoch  func(netip.Addr) uint64
 	Logger *slog.Logger
 }
@@ -71,6 +70,12 @@ func (g *Gate) Close() error {
 	err := g.Gate.Close()
 	g.hook.close(held)
 	return err
+}
+
+// Detach leaves the addresses to a new process, without releasing them.
+func (g *Gate) Detach() error {
+	defer g.hook.close(nil)
+	return g.Gate.Detach()
 }
 
 // run runs the hook program until it exits or ctx is done.
