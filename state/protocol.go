@@ -29,7 +29,7 @@ import (
 
 // CommandProtocol is the highest command protocol that this program supports. It is incremented by the first change
 // after a release that older versions would not understand.
-const CommandProtocol = 5
+const CommandProtocol = 6
 
 // FirstProtocol is the command protocol of the first release. Apply uses the same rules for all protocols up to this
 // one.
@@ -63,6 +63,8 @@ func newerValues() map[string]uint8 {
 		"route.redirect.host={subdomain}":        4,
 
 		"issuer.directory=local": 5,
+
+		"vip.without_quorum=claim": 6,
 	}
 	for _, t := range serviceChecks() {
 		out["pool.health.type="+string(t)] = 5

@@ -28,6 +28,13 @@ type WithoutQuorum string
 const (
 	QuorumRelease WithoutQuorum = "release" // release the address, so that two nodes never hold it at once
 	QuorumKeep    WithoutQuorum = "keep"    // the node keeps the address until it sees another node using it
+	QuorumClaim   WithoutQuorum = "claim"   // like keep, and a node also takes the address if no host answers for it
+)
+
+// Limits of VIPSpec.Lease.
+const (
+	DefaultVIPLease = Duration(700 * time.Millisecond) // also the minimum
+	maxVIPLease     = Duration(30 * time.Second)
 )
 
 // VIPSpec is the configuration of a virtual IP, which fails over between nodes.
@@ -39,6 +46,8 @@ type VIPSpec struct {
 
 	Mode          VIPMode       `json:"mode"`
 	WithoutQuorum WithoutQuorum `json:"without_quorum"`
+	// Lease is how long a holder may use the address without a reply from the voters; 0 means DefaultVIPLease.
+	Lease Duration `json:"lease,omitzero" since:"6"`
 }
 
 // VIPStatus records which node is assigned a virtual IP. That node must still obtain a lease from the voters before it
@@ -145,8 +154,14 @@ func (s *VIPSpec) Validate() []FieldError {
 		c.add("/interface", "must be the name of a network interface, such as eth0, got %q", s.Interface)
 	}
 	oneOf(&c, "/mode", s.Mode, []VIPMode{VIPNeighbour, VIPAnycast})
-	oneOf(&c, "/without_quorum", s.WithoutQuorum, []WithoutQuorum{QuorumRelease, QuorumKeep})
-	if s.Mode == VIPAnycast && s.WithoutQuorum == QuorumKeep {
+	oneOf(&c, "/without_quorum", s.WithoutQuorum, []WithoutQuorum{QuorumRelease, QuorumKeep, QuorumClaim})
+	if s.Lease != 0 {
+		c.duration("/lease", s.Lease, DefaultVIPLease, maxVIPLease)
+	}
+	if s.Mode == VIPAnycast && s.Lease != 0 {
+		c.add("/lease", "must be omitted in mode %s, which uses no lease", VIPAnycast)
+	}
+	if s.Mode == VIPAnycast && (s.WithoutQuorum == QuorumKeep || s.WithoutQuorum == QuorumClaim) {
 		c.add("/without_quorum", "must be %s in mode %s, which does not use the quorum: every usable node holds the address", QuorumRelease, VIPAnycast)
 	}
 	if len(s.Nodes) > maxTags {

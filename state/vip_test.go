@@ -38,7 +38,7 @@ func TestVIP_refuses(t *testing.T) {
 		`{"address":"::2","nodes":["N 1"]}`:  `/nodes/0 must be the name of a node, got "N 1"`,
 
 		`{"address":"::2","mode":"bgp"}`:                             `/mode must be one of neighbour, anycast, got "bgp"`,
-		`{"address":"::2","without_quorum":"stay"}`:                  `/without_quorum must be one of release, keep, got "stay"`,
+		`{"address":"::2","without_quorum":"stay"}`:                  `/without_quorum must be one of release, keep, claim, got "stay"`,
 		`{"address":"::2","mode":"anycast","without_quorum":"keep"}`: `/without_quorum must be release in mode anycast`,
 	} {
 		_, errs := decodeSpec(KindVIP, "x", []byte(value), nil)
