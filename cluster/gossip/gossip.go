@@ -35,6 +35,7 @@ type Gossip struct {
 	logs     *logWriter
 	instance uint64 // random ID of this process
 	list     *memberlist.Memberlist
+	network  *network
 	keyring  *memberlist.Keyring
 	table    *table
 
@@ -115,7 +116,7 @@ func New(cfg Config) (*Gossip, error) {
 		g.cancel()
 		return nil, err
 	}
-	mc.Transport = nw
+	mc.Transport, g.network = nw, nw
 	mc.BindPort = int(nw.advertise.Port())
 	mc.Logger = log.New(g.logs, "", 0)
 	d := delegate{g}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -26,6 +27,8 @@ type network struct {
 	listener  net.Listener
 	timeout   time.Duration
 	pass      func(addr string) bool // packet filter for tests; see Config.Pass
+
+	divert atomic.Pointer[func([]byte, func([]byte)) bool] // see Gossip.Divert
 
 	packets  chan *memberlist.Packet
 	incoming chan net.Conn
@@ -181,7 +184,7 @@ func (n *network) readPackets() {
 			}
 			continue
 		}
-		if size == 0 {
+		if size == 0 || n.diverted(buf[:size], from) {
 			continue
 		}
 		p := &memberlist.Packet{

@@ -103,6 +103,9 @@ func (k Key) Fingerprint() string {
 // Gossip derives the AES-256 key for gossip encryption.
 func (k Key) Gossip() []byte { return k.derive("lbnode/1 gossip", 32) }
 
+// Datagram derives the 32-byte key for package datagram.
+func (k Key) Datagram() []byte { return k.derive("lbnode/1 datagram", 32) }
+
 // Sticky derives the 32-byte key that signs sticky session cookies.
 func (k Key) Sticky() []byte { return k.derive("lbnode/1 sticky cookie", 32) }
 

@@ -1,0 +1,214 @@
+// Package datagram exchanges small requests and replies between nodes over UDP.
+//
+// Unlike a TCP connection, a request can use several networks at once, and a lost packet costs milliseconds. In return,
+// a request may be handled more than once and out of order.
+//
+// Packets are encrypted and authenticated with the cluster key, and are valid only for one receiver in one cluster. A
+// reply repeats its request's random ID. A request repeats a token from a recent reply, so a recorded request is useless
+// after two seconds. The package opens no sockets: the caller sends the packets, and passes those that arrive to
+// [Endpoint.Receive].
+package datagram
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/chacha20poly1305"
+)
+
+// MaxBody is the size limit of a request. Larger ones would need too many IP fragments.
+const MaxBody = 8 << 10
+
+const (
+	// magic is the first byte of every packet. No memberlist packet starts with it, so both can share a socket.
+	magic = 0xDB
+	// tokenLife is how long a token is accepted.
+	tokenLife = 2 * time.Second
+	// resendInterval is the time between two copies of a request to a node that has replied recently.
+	resendInterval = 25 * time.Millisecond
+)
+
+// The kinds of message.
+const (
+	kindRequest = iota
+	kindReply
+	kindRetry // the request's token was not valid
+)
+
+// ErrTooLarge means that a request exceeds MaxBody.
+var ErrTooLarge = errors.New("datagram: the request is too large")
+
+// Config configures [New]. All fields are required, and the functions must be safe for concurrent use.
+type Config struct {
+	NodeID    string
+	ClusterID func() string
+	// Keys returns the 32-byte keys. The first one encrypts, and all are accepted.
+	Keys func() [][]byte
+	// Handle responds to a request. It must not block. After an error, no reply is sent.
+	Handle func(from string, request []byte) ([]byte, error)
+}
+
+// Endpoint sends and answers one node's requests. Its methods are safe for concurrent use.
+type Endpoint struct {
+	cfg     Config
+	secret  [8]byte // distinguishes this Endpoint's tokens
+	started time.Time
+
+	mu    sync.Mutex
+	calls map[[8]byte]chan message
+	peers map[string]peer
+}
+
+type peer struct {
+	token   [16]byte
+	replied time.Time
+}
+
+// message is the plaintext of a packet.
+type message struct {
+	kind  byte
+	id    [8]byte
+	token [16]byte // the receiver's token in a request, and the sender's otherwise
+	from  string
+	body  []byte
+}
+
+// New returns an Endpoint.
+func New(cfg Config) *Endpoint {
+	e := &Endpoint{cfg: cfg, started: time.Now(), calls: map[[8]byte]chan message{}, peers: map[string]peer{}}
+	rand.Read(e.secret[:])
+	return e
+}
+
+// Is reports whether a packet belongs to this protocol.
+func Is(packet []byte) bool { return len(packet) > 0 && packet[0] == magic }
+
+// Works reports whether a node has replied within the last two seconds.
+func (e *Endpoint) Works(node string) bool { return time.Since(e.peer(node).replied) < tokenLife }
+
+func (e *Endpoint) peer(node string) peer {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.peers[node]
+}
+
+// Call sends a request to a node and waits for the reply until ctx is done. send must deliver a packet over every path
+// to that node. The request is repeated only while [Endpoint.Works] is true, so a dead node causes little traffic.
+func (e *Endpoint) Call(ctx context.Context, node string, request []byte, send func(packet []byte)) ([]byte, error) {
+	if len(request) > MaxBody {
+		return nil, ErrTooLarge
+	}
+	m, replies := message{kind: kindRequest, body: request}, make(chan message, 1)
+	rand.Read(m.id[:])
+	e.mu.Lock()
+	e.calls[m.id] = replies
+	e.mu.Unlock()
+	defer func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		delete(e.calls, m.id)
+	}()
+	resend := time.NewTicker(resendInterval)
+	defer resend.Stop()
+	for due := true; ; {
+		if due {
+			m.token = e.peer(node).token
+			send(e.seal(m, node))
+		}
+		select {
+		case r := <-replies:
+			if r.kind == kindReply {
+				return r.body, nil
+			}
+			due = true
+		case <-resend.C:
+			due = e.Works(node)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// Receive handles a packet, and calls reply if it is a request. It ignores packets that are not authentic.
+func (e *Endpoint) Receive(packet []byte, reply func(packet []byte)) {
+	m, ok := e.open(packet)
+	if !ok {
+		return
+	}
+	if m.kind != kindRequest {
+		e.deliver(m)
+		return
+	}
+	now := time.Since(e.started)
+	r := message{kind: kindRetry, id: m.id, token: [16]byte(binary.BigEndian.AppendUint64(e.secret[:8:8], uint64(now)))}
+	if bytes.HasPrefix(m.token[:], e.secret[:]) && now-time.Duration(binary.BigEndian.Uint64(m.token[8:])) < tokenLife {
+		body, err := e.cfg.Handle(m.from, m.body)
+		if err != nil {
+			return
+		}
+		r.kind, r.body = kindReply, body
+	}
+	reply(e.seal(r, m.from))
+}
+
+// deliver passes a reply to the call that waits for it.
+func (e *Endpoint) deliver(m message) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	replies := e.calls[m.id]
+	if replies == nil {
+		return
+	}
+	p := e.peers[m.from]
+	if p.token = m.token; m.kind == kindReply {
+		p.replied = time.Now()
+	}
+	e.peers[m.from] = p
+	select {
+	case replies <- m:
+	default:
+	}
+}
+
+// seal returns the packet that carries m to a node.
+func (e *Endpoint) seal(m message, to string) []byte {
+	aead, err := chacha20poly1305.NewX(e.cfg.Keys()[0])
+	if err != nil {
+		panic(err) // Config.Keys returned a key of the wrong size
+	}
+	plain := append(append([]byte{m.kind}, m.id[:]...), m.token[:]...)
+	plain = append(append(append(plain, e.cfg.NodeID...), 0), m.body...)
+	packet := make([]byte, 1+aead.NonceSize(), 1+aead.NonceSize()+len(plain)+aead.Overhead())
+	packet[0] = magic
+	rand.Read(packet[1:])
+	return aead.Seal(packet, packet[1:], plain, e.audience(to))
+}
+
+// open decrypts a packet, and reports whether it is authentic and meant for this node.
+func (e *Endpoint) open(packet []byte) (m message, ok bool) {
+	const header, fixed = 1 + chacha20poly1305.NonceSizeX, 1 + len(m.id) + len(m.token)
+	if len(packet) < header {
+		return m, false
+	}
+	for _, key := range e.cfg.Keys() {
+		aead, err := chacha20poly1305.NewX(key)
+		if err != nil {
+			panic(err) // Config.Keys returned a key of the wrong size
+		}
+		plain, err := aead.Open(nil, packet[1:header], packet[header:], e.audience(e.cfg.NodeID))
+		if err != nil || len(plain) < fixed {
+			continue
+		}
+		from, body, ok := bytes.Cut(plain[fixed:], []byte{0})
+		return message{plain[0], [8]byte(plain[1:]), [16]byte(plain[1+len(m.id):]), string(from), body}, ok
+	}
+	return m, false
+}
+
+// audience returns the data that binds a packet to its cluster and receiver.
+func (e *Endpoint) audience(node string) []byte { return []byte(e.cfg.ClusterID() + "\x00" + node) }
