@@ -18,7 +18,12 @@ type VIP struct {
 	Mode string `json:"mode" enum:"neighbour,anycast"`
 	// What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there
 	// are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two.
-	WithoutQuorum string `json:"without_quorum" enum:"release,keep"`
+	// With claim, a node also takes the address if no host answers for it, so the last node serves. As with VRRP, there
+	// are two holders while the network of the address is split.
+	WithoutQuorum string `json:"without_quorum" enum:"release,keep,claim"`
+	// How long the holder may use the address without a reply from the voters, from 700ms (the default) to 30s. A longer
+	// lease tolerates longer pauses of the holder or the network, and delays a failover by as much.
+	Lease string `json:"lease,omitempty" ref:"Duration"`
 
 	// The node that holds the address, if any.
 	Holder string `json:"holder"`
@@ -50,6 +55,7 @@ const (
 const (
 	QuorumRelease = "release" // the holder gives up the address, so there are never two holders
 	QuorumKeep    = "keep"    // the holder keeps the address until it learns of a new holder, so there may be two
+	QuorumClaim   = "claim"   // like QuorumKeep, and a node also takes the address if no host answers for it
 )
 
 // VIPMove records one move of a virtual IP from one node to another.
@@ -85,4 +91,5 @@ type VIPInput struct {
 
 	Mode          string `json:"mode,omitempty"`
 	WithoutQuorum string `json:"without_quorum,omitempty"`
+	Lease         string `json:"lease,omitempty"`
 }

@@ -27,7 +27,11 @@ func getHealth(c *call) (response, error) {
 		f.Certificates = append(f.Certificates, certificateResponse(v, cert, f.Now))
 	}
 	for o := range v.All(state.KindVIP) {
-		f.VIPs = append(f.VIPs, vipResponse(o.(*state.VIP), c.s.cfg.VIPs.Nodes(o.(*state.VIP))))
+		nodes := c.s.cfg.VIPs.Nodes(o.(*state.VIP))
+		f.VIPs = append(f.VIPs, vipResponse(o.(*state.VIP), nodes))
+		if slices.ContainsFunc(nodes, func(n VIPNode) bool { return n.Elsewhere }) {
+			f.AnsweredVIPs = append(f.AnsweredVIPs, o.ObjectID())
+		}
 	}
 	c.s.addListenerFacts(v, &f)
 	for s := range v.Streams() {

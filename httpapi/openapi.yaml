@@ -373,6 +373,34 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Unknown"}
+  /vips/{id}/claim:
+    parameters:
+      - {$ref: "#/components/parameters/ID"}
+    post:
+      operationId: claimVip
+      tags: [vips]
+      summary: Let this node take a virtual address without a quorum
+      description: |
+        The node that receives the request treats the address as if it had `without_quorum: claim`, until the quorum returns or
+        the node restarts. It takes the address after a few seconds, unless another host answers for it. If the node has a
+        quorum or cannot hold the address, the response is 409 with the reason.
+      responses:
+        "200":
+          description: The virtual address
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestId"}
+            X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+            X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+            X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+            X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Vip"}
+        "403": {$ref: "#/components/responses/CrossOrigin"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "500": {$ref: "#/components/responses/Internal"}
   /settings:
     get:
       operationId: getSettings

@@ -23,6 +23,8 @@ type VIPs interface {
 	Impaired() map[string]string
 	// Move returns the change that assigns an address to a node, or an error that explains why the node cannot hold it.
 	Move(v *state.VIP, to, why string) (state.VIPChange, error)
+	// Claim makes this node claim an address until the quorum returns, or returns an error that explains why it cannot.
+	Claim(v *state.VIP) error
 }
 
 // VIPNode reports whether a node holds a virtual address, and if not, why.
@@ -32,6 +34,8 @@ type VIPNode struct {
 	Why         string // why the node does not hold the address
 	Able        bool   // the node is eligible to hold the address
 	Connections int    // connections still open after the address moved away; -1 if the node no longer serves it
+	TookOver    bool   // the node holds the address, and the replicated state does not say so yet
+	Elsewhere   bool   // a host whose heartbeats do not arrive answers for the address
 }
 
 func vips() resource {
@@ -46,7 +50,9 @@ func vips() resource {
 }
 
 func vipEndpoints(res resource) []endpoint {
-	return append(res.collection(), endpoint{method: http.MethodPost, path: res.path + "/{id}/move", handle: moveVIP})
+	return append(res.collection(),
+		endpoint{method: http.MethodPost, path: res.path + "/{id}/move", handle: moveVIP},
+		endpoint{method: http.MethodPost, path: res.path + "/{id}/claim", handle: claimVIP})
 }
 
 func vipResponse(v *state.VIP, nodes []VIPNode) api.VIP {
@@ -56,7 +62,13 @@ func vipResponse(v *state.VIP, nodes []VIPNode) api.VIP {
 		Holder: v.Holder, Since: v.Since.UTC(), Why: v.Why, NodeStates: make([]api.VIPNode, len(nodes)), Moves: make([]api.VIPMove, len(v.Moves)),
 		Owner: v.OwnedBy(), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 	}
+	if v.Lease != 0 {
+		out.Lease = v.Lease.String()
+	}
 	for i, n := range nodes {
+		if n.TookOver {
+			out.Holder, out.Why = n.Node, "it took over without the leader"
+		}
 		out.NodeStates[i] = api.VIPNode{Node: n.Node, Holds: n.Holds, Able: n.Able, Why: n.Why, Connections: max(n.Connections, 0)}
 		if n.Connections >= 0 && n.Node == v.Last {
 			out.Last = v.Last
@@ -150,4 +162,20 @@ func moveVIP(c *call) (response, error) {
 	}
 	c.recordEvent(ctx, fmt.Sprintf("moved vip %s to node %s", id, in.To))
 	return c.object(view, now), nil
+}
+
+// claimVIP handles POST /vips/{id}/claim. It changes nothing in the replicated state, so it works without a quorum.
+func claimVIP(c *call) (response, error) {
+	res := resourceOf(state.KindVIP)
+	id, v, err := res.target(c)
+	if err != nil {
+		return response{}, err
+	}
+	if v == nil {
+		return response{}, res.notFound(id)
+	}
+	if err := c.s.cfg.VIPs.Claim(v.(*state.VIP)); err != nil {
+		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: err.Error()}
+	}
+	return c.object(c.s.cfg.Store.View(), v), nil
 }

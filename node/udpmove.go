@@ -108,7 +108,7 @@ func (n *Node) udpConnections(address netip.Addr) int {
 // idle or ctx is done.
 func (n *Node) awaitMovedUDP(ctx context.Context) {
 	for v := range n.fsm.View().VIPs() {
-		if v.Last == n.ID() && n.udp.Count(v.IP()) > 0 {
+		if v.Mode != state.VIPAnycast && n.udp.Count(v.IP()) > 0 {
 			n.vips.Finish(ctx)
 			return
 		}

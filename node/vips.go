@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,13 +46,20 @@ func (n *Node) buildVIPs() error {
 		return err
 	}
 	n.buildReach()
+	n.watchVIPs()
+	inherited, err := vip.DecodeInheritance(n.opts.Before.VIPs())
+	if err != nil {
+		return err
+	}
+	peers := &vipPeers{Node: n.cluster}
 	n.vips = vip.New(vip.Config{
-		Node: n.ID(), Peers: vipPeers{n.cluster}, Store: n.store, Now: gate.Now, Log: n.log,
+		Node: n.ID(), Peers: peers, Store: n.store, Now: gate.Now, Log: n.log,
+		Inherited: inherited, Serving: n.cluster.Joined(), Blind: n.cfg.VIPHook != "", Behind: n.behind,
 		Open: func(conflict func(netip.Addr, gate.Link, net.HardwareAddr)) (vip.Gate, error) {
 			if n.cfg.VIP == config.VIPOff {
 				return nil, errVIPOff
 			}
-			g, err := n.openGate(gate.Config{Logger: n.log, Conflict: conflict})
+			g, err := n.openGate(gate.Config{Logger: n.log, Conflict: conflict, Inherited: inherited.Addresses(), Ports: n.tcpPorts()})
 			if err != nil {
 				return nil, err // avoid returning a nil *gate.Gate in a non-nil interface
 			}
@@ -63,19 +71,34 @@ func (n *Node) buildVIPs() error {
 		},
 		Ready: func() (bool, string) {
 			ok, why := n.ready()
+			if len(inherited.Addresses()) > 0 && !n.caughtUp.Load() && !n.draining() {
+				return true, "" // the previous process had caught up, and the addresses should stay
+			}
 			return ok, strings.Join(why, "; ")
 		},
-		Unreachable: n.reach.Problem, Serves: n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout + resetTime, Drain: n.drainVIP,
+		Unreachable: func() string { return cmp.Or(n.stalled(), n.reach.Problem()) },
+		Serves:      n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout + resetTime, Drain: n.drainVIP,
 		QUICPrefix: quic.IDPrefix, UDPConnections: n.udpConnections, Sessions: vipSessions{n},
-		Remembered: n.local.LongestLease,
+		Remembered: n.longestLease(),
 		Remember:   func(d time.Duration) error { return n.setLocal(func(m *localState) { m.LongestLease = d }) },
 	})
 	n.cluster.Handle(flowsMethod, n.listFlows)
-	n.cluster.Handle(beatMethod, func(_ context.Context, p transport.Peer, beat []byte) ([]byte, error) {
-		return n.vips.Answer(p.NodeID, beat)
-	})
+	peers.beats = n.cluster.NewBeats(beatMethod, n.vips.Answer)
 	return nil
 }
+
+// longestLease returns the longest lease that this node may have granted before it started. The configured leases count
+// too, in case the saved duration was lost.
+func (n *Node) longestLease() time.Duration {
+	longest := n.local.LongestLease
+	for v := range n.fsm.View().VIPs() {
+		longest = max(longest, time.Duration(v.Lease))
+	}
+	return longest
+}
+
+// behind reports whether this node cannot apply changes.
+func (n *Node) behind() bool { return n.fsm.Suspension() != nil }
 
 // buildReach creates the component that detects whether this node is cut off from backends that other nodes reach.
 func (n *Node) buildReach() {
@@ -125,7 +148,7 @@ func (n *Node) drainVIP(address netip.Addr, draining bool) {
 // the proxy has closed, or until ctx is done. A slow client can be several megabytes behind.
 func (n *Node) awaitDelivery(ctx context.Context) {
 	for v := range n.fsm.View().VIPs() {
-		if v.Holder != n.ID() && v.Last != n.ID() || !n.delivering(v.IP()) {
+		if v.Mode == state.VIPAnycast || !n.delivering(v.IP()) {
 			continue
 		}
 		n.log.Info("waiting for the clients of a virtual address to receive their remaining data", "address", v.Address)
@@ -151,13 +174,14 @@ func (n *Node) delivering(address netip.Addr) bool {
 	return count > 0
 }
 
-// guardedGate is a [vip.Gate] whose Close method also stops the guard process (see package guard).
+// guardedGate is a [vip.Gate] whose Close and Detach methods also stop the guard process (see package guard).
 type guardedGate struct {
 	vip.Gate
 	guard *guard.Guard
 }
 
-func (g guardedGate) Close() error { return errors.Join(g.Gate.Close(), g.guard.Close()) }
+func (g guardedGate) Detach() error { return errors.Join(g.Gate.Detach(), g.guard.Close()) }
+func (g guardedGate) Close() error  { return errors.Join(g.Gate.Close(), g.guard.Close()) }
 
 // whyNotServed returns "" if the proxy accepts connections on address, and otherwise the reason why it does not.
 func (n *Node) whyNotServed(address netip.Addr) string {
@@ -172,13 +196,20 @@ func (n *Node) whyNotServed(address netip.Addr) string {
 }
 
 // vipPeers implements [vip.Peers].
-type vipPeers struct{ *cluster.Node }
-
-func (p vipPeers) Ask(ctx context.Context, node string, beat []byte) ([]byte, error) {
-	return p.Call(ctx, node, beatMethod, beat)
+type vipPeers struct {
+	*cluster.Node
+	beats *cluster.Beats
 }
 
-func (p vipPeers) Members() []string { return p.MemberIDs() }
+func (p *vipPeers) Ask(ctx context.Context, node string, via []netip.Addr, beat []byte) ([]byte, error) {
+	return p.beats.Call(ctx, node, via, beat)
+}
+
+func (p *vipPeers) Bids(node string) bool { return p.beats.Supported(node) }
+
+func (p *vipPeers) Listen(own []netip.Prefix) { p.beats.Listen(own) }
+
+func (p *vipPeers) Members() []string { return p.MemberIDs() }
 
 type apiVIPs struct{ k *vip.Keeper }
 
@@ -189,6 +220,8 @@ func (a apiVIPs) Nodes(v *state.VIP) []httpapi.VIPNode {
 	}
 	return out
 }
+
+func (a apiVIPs) Claim(v *state.VIP) error { return a.k.Claim(v) }
 
 func (a apiVIPs) Impaired() map[string]string { return a.k.Impaired() }
 
@@ -201,18 +234,7 @@ func (n *Node) withHook(g *gate.Gate) vip.Gate {
 	if n.cfg.VIPHook == "" {
 		return g
 	}
-	return hook.New(g, hook.Config{Program: n.cfg.VIPHook, Epoch: n.epochOf, Logger: n.log})
-}
-
-// epochOf returns the epoch number of the virtual IP's assignment to this node, or 0 if address is not assigned to this
-// node.
-func (n *Node) epochOf(address netip.Addr) uint64 {
-	for v := range n.fsm.View().VIPs() {
-		if v.IP() == address && v.Holder == n.ID() {
-			return v.Epoch
-		}
-	}
-	return 0
+	return hook.New(g, hook.Config{Program: n.cfg.VIPHook, Epoch: n.vips.Epoch, Logger: n.log})
 }
 
 // checkHook verifies that the --vip-hook program exists.

@@ -2,20 +2,37 @@ package node
 
 import (
 	"context"
+	"runtime"
 
 	"github.com/lbnode/lbnode/internal/handover"
 )
 
-// handOverVIPs hands this node's virtual IPs to other nodes before an upgrade, and finishes serving the connections that
-// use them. A virtual IP cannot be passed to the new process.
+// handOverVIPs prepares this node's virtual IPs for an upgrade. They stay on the node if the new process can inherit
+// them and the voters grant leases that cover the gap. Otherwise they move to other nodes, and handOverVIPs finishes
+// serving the connections that use them. It returns the state of the leases for the new process.
 func (n *Node) handOverVIPs(next *handover.Successor) []byte {
-	if !n.vips.Holds() {
+	n.keepOrMoveVIPs(next)
+	if runtime.GOOS != "linux" { // elsewhere, processes do not share a monotonic clock
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), vipGrace)
+	defer cancel()
+	return n.vips.Bequeath(ctx)
+}
+
+func (n *Node) keepOrMoveVIPs(next *handover.Successor) {
+	if !n.vips.Holds() {
+		return
+	}
+	pausing, cancel := context.WithTimeout(context.Background(), vipGrace)
+	defer cancel()
+	if next.InheritsVIPs && n.vips.Pause(pausing) {
+		return
+	}
+	n.log.Warn("the virtual addresses cannot stay on this node during the upgrade; their connections end at the drain timeout", "new_version", next.Version)
 	n.vipsReleased.Store(true)
 	n.leaveVIPs()
 	ctx, cancel := context.WithTimeout(context.Background(), n.cfg.DrainTimeout+vipGrace) // allow time to remove the addresses
 	defer cancel()
 	n.vips.Finish(ctx)
-	return nil
 }

@@ -40,7 +40,7 @@ func flagChoices() map[string]string {
 		"rate-per": "route client_ip user header:", "rate-scope": "node cluster", "client-certificate": "required optional",
 		"recording-visibility": "unpublished published protected public public_protected",
 		"challenge":            "http-01 tls-alpn-01 dns-01", "directory": "letsencrypt letsencrypt-staging zerossl google", "key-type": "ecdsa rsa",
-		"dns-algorithm": hmac, "update-algorithm": hmac, "mode": "neighbour anycast", "without-quorum": "release keep", "point": "nodes vips",
+		"dns-algorithm": hmac, "update-algorithm": hmac, "mode": "neighbour anycast", "without-quorum": "release keep claim", "point": "nodes vips",
 	}
 }
 

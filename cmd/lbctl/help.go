@@ -31,7 +31,7 @@ func commandSections() []section {
 	return []section{
 		{"Publish sites", "expose unexpose deploy rollout"},
 		{"Inspect", "status show top tail explain watch history"},
-		{"Change", "add set delete enable disable maintenance rollback move renew"},
+		{"Change", "add set delete enable disable maintenance rollback move claim renew"},
 		{"Configuration files", "example export plan apply confirm import"},
 		{"Cluster administration", "cluster node token snapshot"},
 		{"BigBlueButton", "end callback"},

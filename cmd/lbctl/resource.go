@@ -36,6 +36,9 @@ type resource struct {
 	// find, if set, replaces the default lookup by id.
 	find func(ctx context.Context, a *app, ref string) (*client.Response, error)
 
+	// advise, if set, prints advice about an object that add has created from doc.
+	advise func(a *app, id string, doc map[string]any)
+
 	// settle, if set, waits until a write has taken effect. Setting it adds a --wait flag to the commands, with the
 	// until field as its help text.
 	settle func(ctx context.Context, a *app, id string) error

@@ -23,7 +23,8 @@ func vipResource() *resource {
 			{flag: "interface", path: "interface", usage: "network interface for the address (default: the one whose subnet contains it)"},
 			{flag: "nodes", path: "nodes", typ: listField, usage: "eligible nodes, in order of preference (default all); replaces the whole list"},
 			{flag: "mode", path: "mode", usage: "neighbour: one node at a time holds the address, using ARP or NDP; anycast: every usable node holds it, for a routing daemon to announce"},
-			{flag: "without-quorum", path: "without_quorum", usage: "what to do when quorum is lost: release (no node holds the address) or keep (the current holder keeps it, so two nodes may hold it until they can communicate again)"},
+			{flag: "without-quorum", path: "without_quorum", usage: "what to do when quorum is lost: release (no node holds the address), keep (the current holder keeps it) or claim (recommended: the last node serves it); with keep and claim, two nodes may hold it while the network is split"},
+			{flag: "lease", path: "lease", usage: "how long the holder may use the address without a reply from the voters; a longer lease tolerates longer pauses and fails over later (default 700ms)"},
 		},
 		place: func(doc map[string]any, arg string) error {
 			if !put(doc, []string{"address"}, arg) {
@@ -31,6 +32,7 @@ func vipResource() *resource {
 			}
 			return nil
 		},
+		advise:   (*app).recommendClaim,
 		describe: textOf(describeVIP),
 		table:    tableOf(vipColumns),
 	}
@@ -82,6 +84,7 @@ func describeVIP(a *app, v api.VIP) {
 		{"Interface", v.Interface},
 		{"Mode", v.Mode},
 		{"Without quorum", withoutQuorum(v)},
+		{"Lease", v.Lease},
 		{"Owner", sourceText(v.Owner)},
 		{"Modified at", strconv.FormatUint(v.ModifyIndex, 10)},
 	})
@@ -116,6 +119,8 @@ func withoutQuorum(v api.VIP) string {
 		return ""
 	case v.WithoutQuorum == api.QuorumKeep:
 		return "keep: the holder keeps the address, so two nodes may hold it"
+	case v.WithoutQuorum == api.QuorumClaim:
+		return "claim: the last node serves the address, so two nodes may hold it while its network is split"
 	}
 	return v.WithoutQuorum
 }

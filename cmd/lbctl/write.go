@@ -114,6 +114,9 @@ func (a *app) create(ctx context.Context, n *resource, doc map[string]any) error
 	if err := a.result(n, resp.Body, text); err != nil {
 		return err
 	}
+	if n.advise != nil {
+		n.advise(a, h.ID, doc)
+	}
 	return a.printShares(n, doc, resp)
 }
 

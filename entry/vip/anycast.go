@@ -71,7 +71,7 @@ func (k *Keeper) driveAnycast(work *sync.WaitGroup, address netip.Addr, a *anyca
 func (k *Keeper) place(work *sync.WaitGroup, address netip.Addr, a *anycast, p gate.Presence) {
 	a.busy, a.placedAt = true, k.cfg.Now()
 	g, link := k.gate, a.link
-	work.Go(func() {
+	k.spawn(work, func() {
 		err := g.Place(address, link, p)
 		k.mu.Lock()
 		defer k.mu.Unlock()

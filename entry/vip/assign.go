@@ -35,6 +35,10 @@ type Table struct {
 	// Named records when this node learned each virtual IP's current holder. The holder's earlier heartbeats are
 	// ignored when deciding whether to move the address.
 	Named map[string]time.Duration
+	// Bidding is true if the nodes take over addresses by themselves.
+	Bidding bool
+	// Held records when a live node was last known to hold each virtual IP.
+	Held map[string]time.Duration
 	// Uneven is when the addresses became unevenly distributed among the nodes, or 0 if they are balanced.
 	Uneven time.Duration
 }
@@ -52,9 +56,12 @@ func (s *Seen) noteLoss(now time.Duration) {
 }
 
 // heardUntil returns the time from which the node's heartbeat timeout is measured: the arrival of its last heartbeat,
-// plus slowInterval if the node is sending at the reduced rate.
+// plus any delay that the heartbeat announced.
 func (s *Seen) heardUntil() time.Duration {
-	if s.Beat.Slow {
+	switch {
+	case s.Beat.Pause:
+		return s.At + pauseLease
+	case s.Beat.Slow:
 		return s.At + slowInterval
 	}
 	return s.At
@@ -100,7 +107,7 @@ func (b Beat) unableReason(vip string) string {
 // The results of Seen.rank, from best to worst.
 const (
 	rankStable   = iota
-	rankRecent   // the node has just become ready or recovered
+	rankRecent   // the node has just become ready or recovered, or cannot apply changes
 	rankFlapping // the node keeps losing addresses or becoming impaired
 )
 
@@ -117,7 +124,7 @@ func (s *Seen) rank(now time.Duration) int {
 	switch {
 	case lost >= maxLosses && now-last < down:
 		return rankFlapping
-	case now-s.Since < steadyAfter:
+	case now-s.Since < steadyAfter, s.Beat.Behind:
 		return rankRecent
 	}
 	return rankStable
@@ -153,8 +160,26 @@ type assigner struct {
 	load  map[string]int // number of virtual IPs that each node holds
 }
 
-// reassign decides whether one address needs a new holder.
+// reassign decides whether the replicated state must name another holder for an address.
 func (a *assigner) reassign(v *state.VIP) (state.VIPChange, bool) {
+	if ch, ok := a.record(v); ok {
+		return ch, true
+	}
+	ch, ok := a.move(v)
+	if ok && ch.Holder != "" && !a.serves(v) && a.leftToBidders(v) {
+		return ch, false
+	}
+	return ch, ok
+}
+
+// serves reports whether the node that is assigned an address can still serve it, even if it should not.
+func (a *assigner) serves(v *state.VIP) bool {
+	holder := a.table.Nodes[v.Holder]
+	return holder != nil && !a.table.silent(a.now, v.Holder) && holder.Beat.unableReason(v.ID) == ""
+}
+
+// move decides whether an address needs a new holder.
+func (a *assigner) move(v *state.VIP) (state.VIPChange, bool) {
 	ch := state.VIPChange{ID: v.ID, Was: v.Epoch}
 	why := ""
 	gone := a.table.silent(a.now, v.Holder)
@@ -218,25 +243,35 @@ func (a *assigner) probePending(v *state.VIP) bool {
 	return false
 }
 
-// best returns the best new holder for an address, or "". It prefers less impaired nodes, then stable nodes, then the
-// order of the virtual IP's node list, then nodes with fewer addresses. Ties are broken by a hash of the two IDs.
+// best returns the best new holder for an address, or "".
 func (a *assigner) best(v *state.VIP) string {
-	best, least := "", []int(nil)
-	holder := a.table.Nodes[v.Holder]
-	stillServes := holder != nil && !a.table.silent(a.now, v.Holder) && v.Allows(v.Holder) && holder.Beat.unableReason(v.ID) == ""
-	for id, s := range a.table.Nodes {
-		if id == v.Holder || a.table.unableReason(a.now, id, v) != "" {
-			continue
-		}
-		if s.Beat.Isolated && stillServes {
-			continue // even a draining holder is better than a node that clients cannot reach
-		}
-		order := []int{int(s.Beat.impairment()), s.rank(a.now), slices.Index(v.Nodes, id), a.load[id], int(mix(v.ID, id))}
-		if best == "" || slices.Compare(order, least) < 0 {
-			best, least = id, order
+	stillServes := a.serves(v) && v.Allows(v.Holder)
+	for _, id := range a.candidates(v) {
+		b := a.table.Nodes[id].Beat
+		// Even a draining holder is better than a node that clients cannot reach, or that cannot get a lease.
+		if id != v.Holder && (!stillServes || !b.Isolated && (!b.Alone || v.WithoutQuorum == state.QuorumClaim)) {
+			return id
 		}
 	}
-	return best
+	return ""
+}
+
+// candidates returns the nodes that can take an address, best first. It prefers nodes that have a quorum, then less
+// impaired nodes, then stable nodes, then the order of the virtual IP's node list, then nodes with fewer addresses. Ties
+// are broken by a hash of the two IDs.
+func (a *assigner) candidates(v *state.VIP) (out []string) {
+	order := map[string][]int{}
+	for id, s := range a.table.Nodes {
+		if a.table.unableReason(a.now, id, v) != "" || s.Beat.Pause {
+			continue
+		}
+		out, order[id] = append(out, id), []int{0, int(s.Beat.impairment()), s.rank(a.now), slices.Index(v.Nodes, id), a.load[id], int(mix(v.ID, id))}
+		if s.Beat.Alone {
+			order[id][0] = 1
+		}
+	}
+	slices.SortFunc(out, func(x, y string) int { return slices.Compare(order[x], order[y]) })
+	return out
 }
 
 func mix(a, b string) uint32 {

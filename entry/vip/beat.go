@@ -9,6 +9,10 @@ import (
 // Beat is the heartbeat that each node sends to every other member several times per second. It carries the node's
 // status, its lease requests and its released leases.
 type Beat struct {
+	// Process identifies the sending process, which owns the leases. It is empty in version 0.3.0 and earlier.
+	Process string        `json:"process,omitempty"`
+	Sent    time.Duration `json:"sent,omitempty"` // the sender's clock, which orders the heartbeats of one process
+
 	Ready bool   `json:"ready"`         // the node can take client traffic
 	Why   string `json:"why,omitempty"` // why the node is not ready
 	Entry Entry  `json:"entry,omitzero"`
@@ -19,19 +23,25 @@ type Beat struct {
 	Impaired string    `json:"impaired,omitempty"`
 	Isolated bool      `json:"isolated,omitempty"` // the node is impaired because clients cannot reach it
 	Networks []Network `json:"networks,omitempty"`
+	Alone    bool      `json:"alone,omitempty"`  // the node gets no replies from a majority of the voters
+	Behind   bool      `json:"behind,omitempty"` // the node cannot apply changes, so it would not learn of an assignment
 
 	Gate   string            `json:"gate,omitempty"`   // why the node cannot hold any address; empty if it can
 	Unable map[string]string `json:"unable,omitempty"` // why the node cannot hold each virtual IP, keyed by ID; "" if it can
-	Lasts  time.Duration     `json:"lasts,omitempty"`  // maximum time from a lease request until the node's kernel stops using the address
+	Lasts  time.Duration     `json:"lasts,omitempty"`  // the longest Claim.Lasts that the node may request
 
-	Asks     []Claim `json:"asks,omitempty"`     // leases that the node requests or renews
-	Released []Claim `json:"released,omitempty"` // leases that the node has permanently given up
+	Asks []Claim `json:"asks,omitempty"` // leases that the node requests or renews for addresses assigned to it
+	// Bids are requests without an assignment. They are separate from Asks, because a voter of version 0.3.0 would take
+	// all requests with the same epoch for those of one holder.
+	Bids     []Claim `json:"bids,omitempty"`
+	Released []Claim `json:"released,omitempty"` // leases that the node has given up
 
 	Holds   map[string]string `json:"holds,omitempty"`   // MAC address (interface name for anycast) of each virtual IP in use
 	Lingers map[string]int    `json:"lingers,omitempty"` // open connection count for each virtual IP that moved to another node
 	Kept    []string          `json:"kept,omitempty"`    // virtual IPs that the node holds without a quorum
 
-	Slow bool `json:"slow,omitempty"` // the next heartbeat is sent after slowInterval
+	Slow  bool `json:"slow,omitempty"`  // the next heartbeat is sent after slowInterval
+	Pause bool `json:"pause,omitempty"` // an upgrade may delay the next heartbeat by up to pauseLease
 }
 
 // Entry is a node's public addresses and ports, which are used in DNS responses. The leader commits it; see
@@ -43,17 +53,35 @@ type Entry struct {
 	DNS       bool     `json:"dns,omitempty"` // the node runs a name server for the cluster's zones
 }
 
-// Claim identifies one assignment of an address to a holder. Epoch is the log index of that assignment.
+// Claim is a request for the lease on an address, or its release.
 type Claim struct {
 	Address netip.Addr `json:"address"`
-	Epoch   uint64     `json:"epoch"`
+	// Epoch is the log index of the newest assignment that the sender knows. In a release it is 0, unless the sender
+	// will never again request the address as the holder of that assignment.
+	Epoch uint64 `json:"epoch"`
+	// Try numbers a process's attempts to hold addresses, so that a delayed message cannot affect a later attempt.
+	Try   uint64        `json:"try,omitempty"`
+	Lasts time.Duration `json:"lasts,omitempty"` // maximum time from the request until the sender's kernel stops using the address
+
+	slack time.Duration // the part of Lasts for which the sender's kernel may exceed a permit
 }
 
-// reply is the response to a Beat. Grants has one element for each of the beat's Asks, in the same order.
+// complete returns c with the fields that version 0.3.0 and earlier do not send.
+func (b Beat) complete(c Claim) Claim {
+	if b.Process == "" {
+		c.Try, c.Lasts = c.Epoch, b.Lasts
+	}
+	return c
+}
+
+// reply is the response to a Beat. Grants and Bids have one element for each of the beat's Asks and Bids, in the same
+// order.
 type reply struct {
 	Index     uint64     `json:"index,omitempty"` // log index of the newest voter configuration that the responder knows
 	Voters    [][]string `json:"voters,omitempty"`
 	Grants    []Answer   `json:"grants,omitempty"`
+	Bids      []Answer   `json:"bids,omitempty"`
+	Twin      bool       `json:"twin,omitempty"`      // an older process runs under the sender's node ID
 	Bystander bool       `json:"bystander,omitempty"` // the responder is a non-voter without virtual IPs in a large cluster
 }
 

@@ -1,9 +1,9 @@
 // Package vip manages virtual IPs, ensuring that each is held by at most one node at a time.
 //
-// The replicated state names the node that should hold an address. That node also needs a lease from a majority of the
-// voters. Each [Voter] grants an address to one node at a time and keeps its grants in memory, so renewing a lease
-// needs no leader. The kernel enforces the end of the lease (see package gate), so even a frozen process cannot keep an
-// address.
+// A node needs a lease from a majority of the voters to hold an address. Each [Voter] grants an address to one process
+// at a time and keeps its grants in memory, so neither keeping an address nor taking it over needs a leader or a disk.
+// The replicated state plans moves, and records takeovers afterward. The kernel enforces the end of the lease (see
+// package gate), so even a frozen process cannot keep an address.
 //
 // A [Keeper] runs this protocol on each node. It exchanges heartbeats ([Beat]) with the other members, adds and removes
 // addresses through the gate, and on the leader commits the changes that [Assign] returns. Addresses move away from

@@ -12,34 +12,52 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// hold is the local state of a virtual IP that is assigned to this node, or whose connections it still serves after a
-// move.
+// hold is the local state of a virtual IP that this node holds or requests, or whose connections it still serves after
+// a move.
 type hold struct {
-	vip    string
-	link   gate.Link
-	lease  lease
-	wanted bool // the replicated state assigns the address to this node
-	open   bool // this host is currently allowed to answer ARP and NDP for the address
+	vip      string
+	link     gate.Link
+	lease    lease
+	length   time.Duration // the virtual IP's lease setting
+	wanted   bool          // this node holds or requests the address
+	assigned bool          // the replicated state assigns the address to this node; otherwise the node bids for it
+	open     bool          // this host is currently allowed to answer ARP and NDP for the address
+	tenure
 
+	permit      gate.Permit   // the last permit that the kernel accepted
 	until       time.Duration // when the kernel's permission to use the address expires
 	linger      time.Duration // deadline for serving existing connections after the address has moved; otherwise 0
 	lingerSince time.Duration
 	connections int
 	counted     time.Duration
 
-	// State for "without_quorum: keep"; see noquorum.go.
-	hadLease     bool          // the node has had a lease since the address was assigned to it
-	kept         bool          // the node currently holds the address without a lease
-	yields       bool          // this node must give up the address because another holder was detected
-	quorumLostAt time.Duration // when the quorum was last seen to be lost
-	probing      bool          // a network probe for another holder is in progress
-	freeAt       time.Duration // when a probe last found the address unused
-
 	deferredAt time.Duration // when a voter last answered a lease request by telling this node to wait
 	busy       bool          // a goroutine is currently updating the address in the kernel
 	announce   time.Duration
 	step       int // number of gratuitous ARP or neighbor advertisements sent so far
 	warned     time.Duration
+	probedAt   time.Duration // see Keeper.probeConflicts
+}
+
+// tenure is the state of one attempt to hold an address, from the first request until the release.
+type tenure struct {
+	since    time.Duration
+	openedAt time.Duration
+	hadLease bool // the node has held the address
+	stale    bool // a voter knows of a newer assignment
+	defers   bool // the node gives way to another node's request
+
+	kept   bool // the node currently holds the address without a lease; see noquorum.go
+	yields bool // the node must give up the address because another holder was detected
+
+	overdue   time.Duration // since when the leader should have moved the address; see Keeper.stepsAside
+	handsOver bool          // the node has stepped aside, and keeps serving its connections
+
+	long      bool // voters may have granted pauseLease
+	inherited bool // this process has not renewed the previous process's permit yet
+
+	conflictAt   time.Duration // when another host last announced the address
+	conflictWith string        // that host's MAC address
 }
 
 func (h *hold) lingers(now time.Duration) bool { return !h.wanted && now < h.linger }
@@ -61,116 +79,6 @@ func (h *hold) announceAgain(now time.Duration) {
 	}
 }
 
-// check is the result of testing whether this node can hold a virtual IP.
-type check struct {
-	epoch   uint64
-	why     string // why the node cannot hold the address; empty if it can
-	link    gate.Link
-	at      time.Duration
-	probing bool          // a network probe for another holder is in progress
-	free    bool          // the probe found the address unused
-	retryAt time.Duration // the check is not repeated before this time
-}
-
-// failureBackoff is how long a node waits before retrying an address that it failed to hold or that another host uses.
-const failureBackoff = 10 * time.Second
-
-// reasonProbing is the reason that a node reports while it probes the network for a new address. Other nodes compare
-// against this text, so it must not change.
-const reasonProbing = "it asks the network whether somebody has the address"
-
-// updateChecks determines which virtual IPs this node is able to hold.
-func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *state.View, now time.Duration) {
-	for id := range k.checks {
-		if _, ok := v.VIP(id); !ok {
-			delete(k.checks, id)
-		}
-	}
-	if k.gate == nil {
-		return
-	}
-	for vip := range v.VIPs() {
-		c := k.checks[vip.ID]
-		if c == nil || c.epoch != vip.Epoch && vip.Unused() {
-			c = &check{epoch: vip.Epoch}
-			k.checks[vip.ID] = c
-		}
-		if now < c.retryAt || c.at != 0 && now-c.at < beatInterval-tick {
-			continue
-		}
-		c.at, c.epoch = now, vip.Epoch
-		find := k.gate.Find
-		if vip.Mode == state.VIPAnycast {
-			find = k.gate.FindAnycast
-		}
-		link, err := find(vip.IP(), vip.Interface)
-		if err == nil { // on error, keep the last known interface, so that failing pings reveal a down link
-			c.link = link
-		}
-		switch {
-		case err != nil:
-			c.why = err.Error()
-		case k.cfg.Serves(vip.IP()) != "":
-			c.why = k.cfg.Serves(vip.IP())
-		case vip.Unused() && !c.free && vip.Mode != state.VIPAnycast:
-			c.why = reasonProbing
-			k.probe(ctx, work, vip, c)
-		default:
-			c.why = ""
-		}
-	}
-}
-
-// probe checks in the background whether another host uses an address that has never been assigned.
-func (k *Keeper) probe(ctx context.Context, work *sync.WaitGroup, vip *state.VIP, c *check) {
-	if c.probing {
-		return
-	}
-	c.probing = true
-	g, link := k.gate, c.link
-	work.Go(func() {
-		mac, err := g.Taken(ctx, vip.IP(), link)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		c.probing = false
-		switch {
-		case err != nil:
-			c.why, c.retryAt = err.Error(), k.cfg.Now()+time.Second
-		case mac != nil:
-			c.why, c.retryAt = "another host has the address: "+mac.String()+" on "+link.Name, k.cfg.Now()+failureBackoff
-		default:
-			c.free, c.at = true, 0
-		}
-		k.wakeUp()
-	})
-}
-
-// syncHolds updates k.holds to match the assignments in the replicated state.
-func (k *Keeper) syncHolds(v *state.View) {
-	for _, h := range k.holds {
-		h.wanted = false
-	}
-	for vip := range v.VIPs() {
-		if vip.Holder != k.cfg.Node || k.gate == nil {
-			continue
-		}
-		h := k.holds[vip.IP()]
-		if h == nil {
-			h = &hold{}
-			k.holds[vip.IP()] = h
-		}
-		if h.vip, h.wanted = vip.ID, true; h.lease.epoch != vip.Epoch {
-			h.lease, h.hadLease, h.kept, h.yields = lease{epoch: vip.Epoch}, false, false, false
-			k.beatNow()
-		}
-	}
-	for _, h := range k.holds {
-		if c := k.checks[h.vip]; c != nil && c.why == "" {
-			h.followLink(c.link)
-		}
-	}
-}
-
 // followLink updates the hold's interface. If the MAC address has changed, as it can on a bond or bridge, the
 // announcements start again.
 func (h *hold) followLink(link gate.Link) {
@@ -189,24 +97,26 @@ func (k *Keeper) drive(ctx context.Context, work *sync.WaitGroup, v *state.View,
 		return
 	}
 	vip, _ := v.VIP(h.vip)
-	c := k.checks[h.vip]
-	until := h.lease.until(k.electorate.sets(now))
+	var until time.Duration
 	if h.wanted {
-		until = k.extendWithoutQuorum(ctx, work, vip, h, until, now)
+		h.long = h.long || k.pausing
+		if now < h.until && !h.kept || k.electorate.settled(now, k.voter.Longest) {
+			until = h.lease.until(k.electorate.sets(now))
+		}
+		until = min(k.extendWithoutQuorum(vip, h, until, now), now+k.lengthOf(h))
 	}
+	planned := vip != nil && vip.IP() == address && (h.handsOver || vip.Last == k.cfg.Node && vip.Epoch != h.lease.epoch)
 	switch {
-	case h.wanted && (c != nil && c.why != "" || h.yields) && (h.open || !h.lease.released): // this node can no longer hold the address
-		k.closeGate(ctx, work, address, h, now)
-	case h.wanted && until > now:
+	case until > now:
 		k.renew(ctx, work, vip, address, h, until)
 	case h.wanted: // no valid lease; the kernel stops using the address on its own
 		h.open = h.open && h.until > now
-	case h.open && vip != nil && vip.Last == k.cfg.Node && vip.IP() == address && k.gate.Exact():
+	case h.open && planned && !h.yields && k.gate.Exact():
 		k.beginLinger(work, address, h, now)
-	case h.open || h.linger == 0:
-		k.closeGate(ctx, work, address, h, now)
-	case !h.lingers(now):
-		k.closeGate(ctx, work, address, h, now)
+	case h.open || !h.lingers(now):
+		k.closeGate(ctx, work, address, h)
+	case !h.lease.released: // the node had requested the address again
+		k.release(address, h)
 	case now-h.counted > 500*time.Millisecond:
 		k.countConnections(work, address, h, now)
 	}
@@ -215,7 +125,7 @@ func (k *Keeper) drive(ctx context.Context, work *sync.WaitGroup, v *state.View,
 // renew permits the use of the address until the lease ends, and announces the address when due.
 func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP, address netip.Addr, h *hold, until time.Duration) {
 	now := k.cfg.Now()
-	forwardUntil, mac := k.previousHolder(vip, now)
+	previous, forwardUntil, mac := k.previousHolder(vip, h, now)
 	due := h.open && now >= h.announce
 	if h.open && until == h.until && !due {
 		return
@@ -227,13 +137,13 @@ func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 	}
 	const margin = 300 * time.Millisecond // stop accepting TCP connections early, so fewer hang if this process freezes
 	p := gate.Permit{AnswerUntil: until, UseUntil: until, AcceptUntil: until - margin, ForwardUntil: forwardUntil, MAC: mac}
-	takesOver := begins && !h.hadLease && forwardUntil > 0
+	takesOver := (begins && !h.hadLease || h.inherited) && forwardUntil > 0
 	if forwardUntil > 0 {
-		p.QUICPrefix = k.cfg.QUICPrefix(vip.Last)
+		p.QUICPrefix = k.cfg.QUICPrefix(previous)
 	}
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		if takesOver {
-			k.forwardSessions(ctx, g, address, vip.Last)
+			k.forwardSessions(ctx, g, address, previous)
 		}
 		err := g.Set(address, link, p)
 		announced := due && err == nil && g.Announce(address, link) == nil // Announce fails if the lease has just expired
@@ -245,37 +155,63 @@ func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 				k.failed(vip.ID, address, h, err)
 				return
 			}
-			h.open, h.hadLease, h.until, h.linger = true, true, until, 0
-			if announced {
-				h.step++
-				h.announce = k.cfg.Now() + announcements(h.step)
-			}
+			k.renewed(h, p, announced)
 			if begins {
-				k.cfg.Drain(address, false)
-				if vip.Last == "" {
-					k.counters.Failures++
-				} else {
-					k.counters.Planned++
-				}
-				k.cfg.Log.Info("acquired virtual address", "vip", vip.ID, "address", address.String(), "interface", link.Name)
-				k.beatNow()
+				k.acquired(address, h, previous != "")
 			}
 		}
 	})
 }
 
-// previousHolder returns the MAC address of the node that still serves connections after a planned move, and the time
+// renewed records that the kernel has accepted a permit.
+func (k *Keeper) renewed(h *hold, p gate.Permit, announced bool) {
+	now := k.cfg.Now()
+	h.open, h.hadLease, h.inherited, h.permit, h.until, h.linger = true, true, false, p, p.AnswerUntil, 0
+	if h.long && !k.pausing && h.until <= now+h.length {
+		k.tries++
+		h.long = false
+		h.lease.shorten(k.tries, h.until)
+	}
+	if announced {
+		h.step++
+		h.announce = now + announcements(h.step)
+		if h.kept {
+			h.announce = min(h.announce, now+keptAnnounce)
+		}
+	}
+}
+
+// acquired records that this node has begun to answer for an address.
+func (k *Keeper) acquired(address netip.Addr, h *hold, planned bool) {
+	h.openedAt = k.cfg.Now()
+	k.cfg.Drain(address, false)
+	if planned {
+		k.counters.Planned++
+	} else {
+		k.counters.Failures++
+	}
+	k.cfg.Log.Info("acquired virtual address", "vip", h.vip, "address", address.String(), "interface", h.link.Name)
+	k.beatNow()
+}
+
+// previousHolder returns the node that still serves connections after a planned move, its MAC address, and the time
 // until which packets may be forwarded to it.
-func (k *Keeper) previousHolder(vip *state.VIP, now time.Duration) (until time.Duration, mac [6]byte) {
-	s := k.table.Nodes[vip.Last]
-	if vip.Last == "" || s == nil {
-		return 0, mac
+func (k *Keeper) previousHolder(vip *state.VIP, h *hold, now time.Duration) (id string, until time.Duration, mac [6]byte) {
+	if id = vip.Last; !h.assigned {
+		id = k.table.lingerer(now, vip.ID)
+	}
+	s := k.table.Nodes[id]
+	if s == nil || id == k.cfg.Node {
+		return "", 0, mac
 	}
 	hw, err := net.ParseMAC(s.Beat.Holds[vip.ID])
-	if err != nil || len(hw) != 6 || now-s.At > silenceTimeout {
-		return 0, mac
+	if err != nil || len(hw) != 6 || now-s.heardUntil() > silenceTimeout {
+		return id, 0, mac
 	}
-	return s.At + silenceTimeout + beatInterval, [6]byte(hw)
+	if until = s.heardUntil() + silenceTimeout + beatInterval; k.pausing {
+		until += pauseLease
+	}
+	return id, until, [6]byte(hw)
 }
 
 // failed records that an address could not be configured, so that the next call to Keeper.step releases it.
@@ -291,18 +227,19 @@ func (k *Keeper) failed(vip string, address netip.Addr, h *hold, err error) {
 // only after the kernel has the new permit.
 func (k *Keeper) beginLinger(work *sync.WaitGroup, address netip.Addr, h *hold, now time.Duration) {
 	h.linger, h.lingerSince, h.counted = now+k.cfg.Linger, now, now
-	p, epoch := gate.Permit{UseUntil: h.linger, AcceptUntil: h.linger}, h.lease.epoch
+	p := gate.Permit{UseUntil: h.linger, AcceptUntil: h.linger}
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		err := g.Set(address, link, p)
 		n, _ := k.connectionsTo(g, address) // this count is only displayed, and countConnections repeats it
 		return func() {
 			if h.connections = n; err != nil {
 				k.cfg.Log.Warn("failed to keep the connections of a moving virtual address", "vip", h.vip, "error", err)
-				h.linger = 0
+				h.linger, h.yields = 0, true
 				return
 			}
+			h.permit = p
 			k.cfg.Drain(address, true)
-			k.release(address, h, epoch)
+			k.release(address, h)
 		}
 	})
 }
@@ -328,8 +265,7 @@ func (k *Keeper) connectionsTo(g Gate, address netip.Addr) (int, error) {
 }
 
 // closeGate removes the address from this host and then releases its lease.
-func (k *Keeper) closeGate(ctx context.Context, work *sync.WaitGroup, address netip.Addr, h *hold, _ time.Duration) {
-	epoch := h.lease.epoch
+func (k *Keeper) closeGate(ctx context.Context, work *sync.WaitGroup, address netip.Addr, h *hold) {
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		err := g.Set(address, link, gate.Permit{})
 		k.forwardSessions(ctx, g, address, "")
@@ -338,23 +274,26 @@ func (k *Keeper) closeGate(ctx context.Context, work *sync.WaitGroup, address ne
 				k.cfg.Log.Error("failed to remove a virtual address; the packet filter drops its traffic", "address", address.String(), "error", err)
 			}
 			k.cfg.Drain(address, false)
-			k.release(address, h, epoch)
-			if !h.wanted {
-				delete(k.holds, address)
-				work.Go(func() { k.cfg.Sessions.End(address) })
+			if !h.lease.released {
+				k.release(address, h)
 			}
+			delete(k.holds, address)
+			k.spawn(work, func() { k.cfg.Sessions.End(address) })
 		}
 	})
 }
 
-// release permanently gives up the lease for one assignment of an address, identified by epoch, and notifies the
-// voters.
-func (k *Keeper) release(address netip.Addr, h *hold, epoch uint64) {
-	h.open = false
-	if h.lease.epoch == epoch {
-		h.lease.released = true
+// release gives up the lease on an address and notifies the voters.
+func (k *Keeper) release(address netip.Addr, h *hold) {
+	h.open, h.until, h.lease.released = false, 0, true
+	r := release{Claim{Address: address, Try: h.lease.try}, k.cfg.Now()}
+	if c := k.checks[h.vip]; h.assigned && !h.defers {
+		// A voter of version 0.3.0 understands only releases that end an assignment.
+		if r.Epoch = h.lease.epoch; c != nil {
+			c.spent = h.lease.epoch
+		}
 	}
-	k.released[address] = release{max(epoch, k.released[address].epoch), k.cfg.Now()}
+	k.released[address] = r
 	k.beatNow()
 }
 
@@ -363,12 +302,15 @@ func (k *Keeper) release(address netip.Addr, h *hold, epoch uint64) {
 func (k *Keeper) callGate(work *sync.WaitGroup, h *hold, do func(Gate, gate.Link) (after func())) {
 	h.busy = true
 	g, link := k.gate, h.link
-	work.Go(func() {
-		after := do(g, link)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		h.busy = false
-		after()
-		k.wakeUp()
+	k.spawn(work, func() {
+		after := func() {}
+		defer func() { // also after a panic, which must not leave the address busy
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			h.busy = false
+			after()
+			k.wakeUp()
+		}()
+		after = do(g, link)
 	})
 }

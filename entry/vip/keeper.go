@@ -2,8 +2,6 @@ package vip
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -12,14 +10,20 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
 // Peers provides access to the cluster's members. Its methods must be safe for concurrent use, and only Ask may block.
 type Peers interface {
-	// Ask sends a heartbeat to a member and returns the response from that member's [Keeper.Answer].
-	Ask(ctx context.Context, node string, beat []byte) ([]byte, error)
+	// Ask sends a heartbeat to a member and returns the response from that member's [Keeper.Answer]. via lists the
+	// member's addresses on the networks of the virtual IPs, which the heartbeat may also use.
+	Ask(ctx context.Context, node string, via []netip.Addr, beat []byte) ([]byte, error)
+	// Listen sets this node's own addresses on those networks.
+	Listen(own []netip.Prefix)
 	Members() []string
+	// Bids reports whether a member is known to run version 0.4.0 or later.
+	Bids(node string) bool
 	// VoterSet returns the sets of Raft voters, and the log index of the newest set. A lease must be granted by a
 	// majority of each set.
 	VoterSet() (index uint64, sets [][]string)
@@ -36,8 +40,10 @@ type Gate interface {
 	Gateway(link gate.Link) netip.Addr
 	Connections(address netip.Addr) (int, error)
 	Exact() bool
+	Inexact() error
 	FindAnycast(address netip.Addr, name string) (gate.Link, error)
 	Place(address netip.Addr, link gate.Link, p gate.Presence) error
+	Detach() error
 	Close() error
 }
 
@@ -48,7 +54,7 @@ type Store interface {
 	Do(ctx context.Context, c state.Command) (state.Result, error)
 }
 
-// Config configures [New]. All fields except Remembered are required.
+// Config configures [New]. All functions and interfaces are required.
 type Config struct {
 	Node  string
 	Peers Peers
@@ -59,6 +65,10 @@ type Config struct {
 	Ready func() (bool, string)
 	// Unreachable describes backends that other nodes reach and this node does not, or returns "" if there are none.
 	Unreachable func() string
+	// Behind reports whether this node is unable to apply changes.
+	Behind func() bool
+	// Blind is true if the network does not show whether another host has an address.
+	Blind bool
 	// Serves returns why the proxy does not listen on an address, or "" if it does.
 	Serves func(netip.Addr) string
 	Entry  func() Entry  // returns this node's public addresses and ports
@@ -74,21 +84,42 @@ type Config struct {
 	Now            func() time.Duration
 	Log            *slog.Logger
 
-	// Remembered is the longest lease duration that this node granted before it restarted. Remember saves a longer
-	// duration to disk before such a lease is granted.
+	// Remembered is the longest lease duration that this node granted before it restarted. Remember saves that
+	// duration to disk, and may block.
 	Remembered time.Duration
 	Remember   func(time.Duration) error
+	// Inherited is the state of the process that this one replaces, or nil. Open must pass its addresses to the gate.
+	Inherited *Inheritance
+	// Serving is closed when the inheritance may be used. Until then, another process gets the same inheritance if this
+	// one fails to start.
+	Serving <-chan struct{}
 }
 
-// Keeper runs the virtual IP protocol on one node. It grants leases, holds the addresses that are assigned to this node
-// while it has a lease, and assigns addresses when this node is the leader.
+// Keeper runs the virtual IP protocol on one node. It grants leases, holds addresses while it has their leases,
+// takes over addresses that have no holder, and plans and records moves when this node is the leader.
 type Keeper struct {
 	cfg  Config
 	wake chan struct{} // makes Run call Keeper.step immediately; capacity 1
 
-	mu         sync.Mutex
-	voter      *Voter
-	remembered time.Duration
+	quit, stopped chan struct{} // closed to make Run return, and when it has returned
+
+	mu      sync.Mutex
+	process string
+	tries   uint64 // the last value used for Claim.Try
+	pausing bool   // an upgrade is about to interrupt the heartbeats; see Keeper.Pause
+	dormant bool   // the voter's state belongs to another process
+
+	voter     *Voter
+	forgetful time.Duration // until this time, leases granted before a restart may be in effect
+	saving    bool          // Config.Remember is running
+	saveAt    time.Duration
+	roster    roster
+	twinAt    time.Duration // when a member last reported an older process with this node's ID
+	aloneAt   time.Duration // when the quorum was last seen to be lost
+
+	configured      map[netip.Addr]bool // the addresses that need a lease
+	conflictProbeAt time.Duration
+
 	table      Table
 	electorate electorate
 	gate       Gate
@@ -107,8 +138,8 @@ type Keeper struct {
 }
 
 type release struct {
-	epoch uint64
-	at    time.Duration
+	Claim
+	at time.Duration
 }
 
 // retryInterval is the heartbeat interval while this node waits for a voter to grant a lease. tick is the normal
@@ -120,15 +151,26 @@ const (
 	releaseRetention = 5 * time.Second
 )
 
-// New returns a Keeper. It can respond to heartbeats immediately, before Run is called.
+// New returns a Keeper. It can respond to heartbeats immediately, before Run is called, unless it has an inheritance.
 func New(cfg Config) *Keeper {
 	now := cfg.Now()
-	return &Keeper{
-		cfg: cfg, wake: make(chan struct{}, 1), voter: NewVoter(now, cfg.Remembered), remembered: max(cfg.Remembered, Lease),
+	k := &Keeper{
+		cfg: cfg, wake: make(chan struct{}, 1), quit: make(chan struct{}), stopped: make(chan struct{}),
+		voter: NewVoter(now, cfg.Remembered), process: newProcessID(), roster: roster{},
 		table: Table{Nodes: map[string]*Seen{}, Named: map[string]time.Duration{}, Awake: now}, holds: map[netip.Addr]*hold{}, anycasts: map[netip.Addr]*anycast{}, released: map[netip.Addr]release{},
 		checks: map[string]*check{}, peers: map[string]*peer{}, ticked: now, named: map[string]state.VIPStatus{},
 		networks: map[netip.Prefix]*network{}, gateErr: "it has only just started",
 	}
+	k.forgetful = k.voter.Settled
+	if cfg.Inherited != nil {
+		k.inherit(cfg.Inherited, now)
+	}
+	return k
+}
+
+// spawn runs f in a goroutine that Run waits for.
+func (k *Keeper) spawn(work *sync.WaitGroup, f func()) {
+	work.Go(func() { contain.Run(k.cfg.Log, "virtual IPs", f) })
 }
 
 func (k *Keeper) wakeUp() {
@@ -146,8 +188,23 @@ func (k *Keeper) Run(ctx context.Context) {
 		stop()
 		work.Wait() // wait for pending kernel address updates before closing the Gate
 		k.close()
+		close(k.stopped)
 	}()
-	views := k.cfg.Store.Watch(ctx)
+	if k.cfg.Inherited != nil {
+		select {
+		case <-k.cfg.Serving:
+		case <-ctx.Done():
+			return
+		}
+	}
+	k.mu.Lock()
+	k.dormant, k.table.Awake = false, k.cfg.Now()
+	k.mu.Unlock()
+	// The heartbeats and kernel updates outlive a panic in the loop, so they use the outer context.
+	contain.Restart(ctx, k.cfg.Log, "virtual IPs", func(attempt context.Context) { k.loop(ctx, &work, k.cfg.Store.Watch(attempt)) })
+}
+
+func (k *Keeper) loop(ctx context.Context, work *sync.WaitGroup, views <-chan *state.View) {
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
@@ -158,6 +215,8 @@ func (k *Keeper) Run(ctx context.Context) {
 			}
 		case <-k.wake:
 		case <-next.C:
+		case <-k.quit:
+			return
 		case <-ctx.Done():
 			return
 		}
@@ -166,7 +225,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			continue // sleep until the configuration changes
 		}
 		k.openGate(v)
-		k.step(ctx, &work, v)
+		k.step(ctx, work, v)
 		next.Reset(k.stepInterval())
 	}
 }
@@ -183,6 +242,8 @@ func (k *Keeper) idle() bool {
 		delete(k.peers, id)
 	}
 	clear(k.networks)
+	clear(k.checks)
+	k.cfg.Peers.Listen(nil)
 	k.ticked = 0
 	return true
 }
@@ -212,9 +273,10 @@ func (k *Keeper) urgent() bool {
 func (k *Keeper) openGate(v *state.View) {
 	k.mu.Lock()
 	opened := k.opened
-	k.opened = opened || v.Len(state.KindVIP) > 0
+	needed := v.Len(state.KindVIP)+len(k.holds)+len(k.anycasts) > 0
+	k.opened = opened || needed
 	k.mu.Unlock()
-	if opened || v.Len(state.KindVIP) == 0 {
+	if opened || !needed {
 		return
 	}
 	g, err := k.cfg.Open(k.conflict)
@@ -222,6 +284,8 @@ func (k *Keeper) openGate(v *state.View) {
 	defer k.mu.Unlock()
 	if k.gate, k.gateErr = g, ""; err != nil {
 		k.gate, k.gateErr = nil, err.Error()
+		clear(k.holds)
+		clear(k.anycasts)
 		k.cfg.Log.Warn("this node cannot hold virtual addresses", "error", err)
 	}
 }
@@ -243,15 +307,22 @@ func (k *Keeper) step(ctx context.Context, work *sync.WaitGroup, v *state.View) 
 	k.voter.Forget(now)
 	k.syncPeers(ctx, work, members)
 	k.noteLosses(v, now)
-	k.syncHolds(v)
+	k.updateLongest(now)
+	k.table.Bidding = k.bidding(members)
+	k.table.noteHolders(now, v)
+	if k.quorumLost(now) {
+		k.aloneAt = now
+	}
 	k.updateChecks(ctx, work, v, now)
+	k.syncHolds(v, now)
+	k.probeConflicts(ctx, work, now)
 	k.syncAnycast(v, now)
 	k.syncNetworks(v)
 	for _, n := range k.networks {
 		k.driveNetwork(ctx, work, n, now)
 	}
 	b := k.buildBeat(now)
-	k.handleReply(k.cfg.Node, b, k.handleBeat(k.cfg.Node, b, receipt{now, index, sets}), now)
+	k.handleReply(k.cfg.Node, b, k.handleBeat(k.cfg.Node, b, receipt{now, index, sets}))
 	for address, h := range k.holds {
 		k.drive(ctx, work, v, address, h, now)
 	}
@@ -283,229 +354,6 @@ func (k *Keeper) noteLosses(v *state.View, now time.Duration) {
 	}
 }
 
-// receipt holds a heartbeat's arrival time and the current voter sets. The voter sets must be read after the arrival
-// time is recorded. Otherwise, a reply could pair a lease grant with a voter set that was already outdated when the
-// lease was granted.
-type receipt struct {
-	now   time.Duration
-	index uint64
-	sets  [][]string
-}
-
-// Answer handles a heartbeat from another node and returns the encoded reply. The caller must have authenticated the
-// node ID.
-func (k *Keeper) Answer(node string, beat []byte) ([]byte, error) {
-	var b Beat
-	if err := json.Unmarshal(beat, &b); err != nil {
-		return nil, fmt.Errorf("decode heartbeat: %w", err)
-	}
-	if err := k.remember(b.Lasts); err != nil {
-		return nil, err
-	}
-	at := receipt{now: k.cfg.Now()}
-	at.index, at.sets = k.cfg.Peers.VoterSet()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return encode(k.handleBeat(node, b, at)), nil
-}
-
-// remember saves a lease duration to disk if it is the longest so far. It must be called before the lease is granted.
-func (k *Keeper) remember(lasts time.Duration) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if lasts <= k.remembered {
-		return nil
-	}
-	if err := k.cfg.Remember(lasts); err != nil {
-		return fmt.Errorf("save the lease duration: %w", err)
-	}
-	k.remembered = lasts
-	return nil
-}
-
-// handleBeat records a heartbeat, which may be this node's own, and votes on its lease requests.
-func (k *Keeper) handleBeat(node string, b Beat, at receipt) reply {
-	now := at.now
-	s := k.table.Nodes[node]
-	if s == nil {
-		s = &Seen{Since: now}
-		k.table.Nodes[node] = s
-	}
-	if now-s.heardUntil() > silenceTimeout || !s.Beat.Ready || s.Beat.Impaired != "" && b.Impaired == "" {
-		s.Since = now
-	}
-	if b.Impaired != "" {
-		b.Ready, b.Why = true, ""
-		if s.Beat.Impaired == "" {
-			s.noteLoss(now)
-		}
-	}
-	s.At, s.Beat = now, b
-	k.voter.ObserveVoters(now, at.index)
-	k.voter.ObserveLease(b.Lasts)
-	for _, c := range b.Released {
-		k.voter.Release(now, c.Address, c.Epoch)
-	}
-	r := reply{Index: at.index, Voters: at.sets, Grants: make([]Answer, len(b.Asks)), Bystander: k.bystander()}
-	for i, c := range b.Asks {
-		r.Grants[i] = k.voter.Ask(now, c.Address, c.Epoch, b.Lasts)
-	}
-	return r
-}
-
-// handleReply processes a member's reply to heartbeat b, which was sent at time asked.
-func (k *Keeper) handleReply(node string, b Beat, r reply, asked time.Duration) {
-	k.electorate.record(node, voterReport{k.cfg.Now(), r.Index, r.Voters})
-	for i, g := range r.Grants[:min(len(r.Grants), len(b.Asks))] {
-		h := k.holds[b.Asks[i].Address]
-		if h == nil {
-			continue
-		}
-		if !g.OK {
-			if g.Wait > 0 {
-				h.deferredAt = k.cfg.Now()
-			}
-			h.yields = h.yields || h.kept && g.Stale && b.Asks[i].Epoch == h.lease.epoch
-			continue
-		}
-		h.lease.grant(node, b.Asks[i].Epoch, asked)
-		if g.Older {
-			h.announceAgain(k.cfg.Now())
-		}
-	}
-}
-
-// buildBeat returns this node's current heartbeat.
-func (k *Keeper) buildBeat(now time.Duration) Beat {
-	b := Beat{Gate: k.gateErr, Unable: map[string]string{}, Lasts: k.maxLease(), Entry: k.cfg.Entry(), Holds: map[string]string{}, Lingers: map[string]int{}, Kept: k.kept()}
-	b.Ready, b.Why = k.cfg.Ready()
-	k.addImpairment(&b, now)
-	for _, n := range k.networks {
-		b.Networks = append(b.Networks, Network{Addr: n.link.Addr, Gateway: n.gateway, Replies: n.replies(now)})
-	}
-	for id, c := range k.checks {
-		b.Unable[id] = c.why
-	}
-	for address, h := range k.holds {
-		if h.wanted && h.lease.released && b.Unable[h.vip] == "" {
-			b.Unable[h.vip] = "it has given the address back"
-		}
-		if h.wanted && !h.lease.released {
-			b.Asks = append(b.Asks, Claim{address, h.lease.epoch})
-		}
-		if h.open || h.lingers(now) {
-			b.Holds[h.vip] = h.link.MAC.String()
-		}
-		if h.lingers(now) {
-			b.Lingers[h.vip] = h.connections
-		}
-	}
-	for _, a := range k.anycasts {
-		if a.presence == gate.Announced {
-			b.Holds[a.vip] = a.link.Name
-		}
-	}
-	for address, r := range k.released {
-		b.Released = append(b.Released, Claim{address, r.epoch})
-	}
-	slices.SortFunc(b.Asks, func(a, b Claim) int { return a.Address.Compare(b.Address) })
-	return b
-}
-
-// inexactSlack is how long an address may outlive its lease if eBPF is unavailable. The kernel then removes the address
-// when its lifetime, which is counted in whole seconds, runs out.
-const inexactSlack = 1300 * time.Millisecond
-
-func (k *Keeper) maxLease() time.Duration {
-	if k.gate != nil && !k.gate.Exact() {
-		return Lease + inexactSlack
-	}
-	return Lease
-}
-
-// conflict is called when another host announces an address that this node holds.
-func (k *Keeper) conflict(address netip.Addr, link gate.Link, other net.HardwareAddr) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	now := k.cfg.Now()
-	h := k.holds[address]
-	if h == nil || !h.open {
-		return
-	}
-	k.counters.Conflicts++
-	if now-h.warned > time.Minute || h.warned == 0 {
-		h.warned = now
-		k.cfg.Log.Warn("another host announces a virtual address that this node holds", "address", address.String(), "mac", other.String(), "interface", link.Name)
-	}
-	if h.kept {
-		h.yields = true
-		k.wakeUp()
-		return
-	}
-	h.announceAgain(now)
-}
-
-// Lead assigns addresses and records which nodes are usable, until ctx is done. Call it while this node is the leader.
-func (k *Keeper) Lead(ctx context.Context) {
-	views := k.cfg.Store.Watch(ctx)
-	for {
-		select {
-		case v, ok := <-views:
-			if ok && v.NeedsNodes() {
-				k.decide(ctx)
-			}
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// decide periodically commits virtual IP assignments and node status changes. It returns when ctx is done or no virtual
-// IPs or DNS zones are configured.
-func (k *Keeper) decide(ctx context.Context) {
-	t := time.NewTicker(tick)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
-		v := k.cfg.Store.View()
-		if !v.NeedsNodes() {
-			return
-		}
-		members := k.cfg.Peers.Members()
-		k.mu.Lock()
-		now := k.cfg.Now()
-		var c state.Command
-		if now-k.ticked <= 2*beatInterval { // skip if the process was just paused, since the heartbeats are stale
-			c.VIPs, c.Nodes = Assign(now, v, &k.table), nodeChanges(now, v, &k.table, members)
-		}
-		k.mu.Unlock()
-		if len(c.VIPs)+len(c.Nodes) > 0 {
-			k.commit(ctx, v, c)
-		}
-	}
-}
-
-func (k *Keeper) commit(ctx context.Context, v *state.View, c state.Command) {
-	c.Type, c.Actor = state.TypeStates, "vip@"+k.cfg.Node
-	within, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	if _, err := k.cfg.Store.Do(within, c); err != nil {
-		if ctx.Err() == nil {
-			k.cfg.Log.Warn("failed to commit virtual address assignments", "error", err)
-		}
-		return
-	}
-	for _, ch := range c.VIPs {
-		if was, ok := v.VIP(ch.ID); ok {
-			k.cfg.Log.Info("moving virtual address", "vip", ch.ID, "address", was.Address, "from", was.Holder, "to", ch.Holder, "why", ch.Why, "planned", ch.Last != "")
-		}
-	}
-}
-
 // Leave waits until other nodes have taken over this node's addresses, or no other node is able to. Config.Ready must
 // already return false.
 func (k *Keeper) Leave(ctx context.Context) { k.await(ctx, k.handoverPending) }
@@ -531,7 +379,7 @@ func (k *Keeper) Holds() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, h := range k.holds {
-		if h.open || !h.wanted {
+		if h.open || h.linger != 0 {
 			return true
 		}
 	}
@@ -568,6 +416,9 @@ func (k *Keeper) handoverPending() bool {
 		}
 	}
 	for vip := range v.VIPs() { // also wait until the new holder has acquired the address
+		if h := k.holds[vip.IP()]; h != nil && h.handsOver && slices.Contains([]string{"", k.cfg.Node}, k.table.holder(now, vip.ID)) {
+			return true
+		}
 		next := k.table.Nodes[vip.Holder]
 		if vip.Last == k.cfg.Node && !k.table.silent(now, vip.Holder) && next != nil && next.Beat.Holds[vip.ID] == "" && next.Beat.unableReason(vip.ID) == "" {
 			return true
@@ -576,17 +427,25 @@ func (k *Keeper) handoverPending() bool {
 	return false
 }
 
-// close removes all addresses without notifying the voters. The leases simply expire.
+// close removes all addresses without notifying the voters. The leases simply expire. After Keeper.Pause, it leaves the
+// addresses for the next process.
 func (k *Keeper) close() {
 	k.mu.Lock()
-	g := k.gate
+	g, pausing := k.gate, k.pausing
 	k.gate, k.gateErr = nil, "the node has stopped"
+	k.cfg.Peers.Listen(nil)
 	for id, p := range k.peers {
 		p.stop()
 		delete(k.peers, id)
 	}
 	k.mu.Unlock()
 	if g == nil {
+		return
+	}
+	if pausing {
+		if err := g.Detach(); err != nil {
+			k.cfg.Log.Error("failed to leave the virtual addresses for the new process", "error", err)
+		}
 		return
 	}
 	if err := g.Close(); err != nil {

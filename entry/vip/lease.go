@@ -1,52 +1,67 @@
 package vip
 
 import (
+	"cmp"
 	"slices"
 	"time"
+
+	"github.com/lbnode/lbnode/state"
 )
 
-// Lease is how long a node may hold an address. The time is counted from when the node sent the request that a majority
-// of the voters granted.
-const Lease = 700 * time.Millisecond
+// Lease is how long a node may hold an address by default. The time is counted from when the node sent the request that
+// a majority of the voters granted.
+const Lease = time.Duration(state.DefaultVIPLease)
+
+func leaseOf(v *state.VIP) time.Duration { return cmp.Or(time.Duration(v.Lease), Lease) }
 
 // lease holds the grants that this node has received for one address.
 type lease struct {
 	epoch    uint64
-	granted  map[string]time.Duration // by voter: when this node sent the latest request that was granted
+	try      uint64
+	granted  map[string]time.Duration // by voter: when its latest grant ends
 	released bool                     // the lease was given up and cannot be renewed
 }
 
-// grant records that a voter granted the request sent at time asked. Replies may arrive late and out of order.
-func (l *lease) grant(voter string, epoch uint64, asked time.Duration) {
-	if epoch != l.epoch || l.released {
+// grant records that a voter granted request c, which was sent at time asked. Replies may arrive late and out of order.
+func (l *lease) grant(voter string, c Claim, a Answer, asked time.Duration) {
+	if !a.OK || c.Try != l.try || l.released {
 		return
 	}
 	if l.granted == nil {
 		l.granted = map[string]time.Duration{}
 	}
-	l.granted[voter] = max(l.granted[voter], asked)
+	l.granted[voter] = max(l.granted[voter], asked+cmp.Or(a.Lasts, c.Lasts)-c.slack)
 }
 
-// until returns when the lease ends, or 0 if there is no lease. The lease starts at the latest time t such that a
-// majority of every voter set has granted a request sent at or after t.
+// shorten starts a new try, in which no earlier grant counts beyond end. The voters then forget the longer leases that
+// they have granted.
+func (l *lease) shorten(try uint64, end time.Duration) {
+	l.try = try
+	for voter, at := range l.granted {
+		l.granted[voter] = min(at, end)
+	}
+}
+
+// until returns when the lease ends, or 0 if there is no lease. That is the latest time that the grants from a majority
+// of every voter set cover.
 func (l *lease) until(sets [][]string) time.Duration {
 	if l.released || len(sets) == 0 {
 		return 0
 	}
 	end := time.Duration(1<<63 - 1)
 	for _, voters := range sets {
-		asked := make([]time.Duration, 0, len(voters))
+		ends := make([]time.Duration, 0, len(voters))
 		for _, id := range voters {
 			if at, ok := l.granted[id]; ok {
-				asked = append(asked, at)
+				ends = append(ends, at)
 			}
 		}
 		majority := len(voters)/2 + 1
-		if len(asked) < majority {
+		if len(ends) < majority {
 			return 0
 		}
-		slices.Sort(asked)
-		end = min(end, asked[len(asked)-majority]+Lease)
+		slices.Sort(ends)
+		end = min(end, ends[len(ends)-majority])
 	}
 	return end
 }
@@ -54,11 +69,14 @@ func (l *lease) until(sets [][]string) time.Duration {
 // electorate tracks the voter sets that members have recently reported.
 type electorate struct {
 	reports map[string]voterReport // latest voter sets reported by each member, keyed by member ID
+	index   uint64                 // the highest index in those reports
+	changed time.Duration          // when index last changed
 }
 
 type voterReport struct {
 	at    time.Duration
-	index uint64 // log index of the newest voter set
+	until time.Duration // when the grants that came with this member's reports have expired
+	index uint64        // log index of the newest voter set
 	sets  [][]string
 }
 
@@ -66,20 +84,35 @@ func (e *electorate) record(from string, n voterReport) {
 	if e.reports == nil {
 		e.reports = map[string]voterReport{}
 	}
+	n.until = max(n.until, e.reports[from].until)
 	e.reports[from] = n
+	if index := e.newest(n.at); index != e.index {
+		e.index, e.changed = index, n.at
+	}
 }
 
-// sets returns the reported voter sets with the highest log index. A lease needs a majority in each of them. Reports
-// older than Lease are ignored, because the grants that came with them have expired.
-func (e *electorate) sets(now time.Duration) (out [][]string) {
-	index := uint64(0)
+// settled reports whether a node may begin to hold an address. After a change of voters, the grants of a former minority
+// may form a majority, while the holder's lease from the former set is still in effect.
+func (e *electorate) settled(now, longest time.Duration) bool {
+	return now-e.changed >= waitAfter(longest)
+}
+
+// newest returns the highest log index in the reports that are in effect.
+func (e *electorate) newest(now time.Duration) (index uint64) {
 	for _, n := range e.reports {
-		if now-n.at <= Lease {
+		if now <= n.until {
 			index = max(index, n.index)
 		}
 	}
+	return index
+}
+
+// sets returns the reported voter sets with the highest log index. A lease needs a majority in each of them. A report is
+// ignored once the grants that came with it have expired.
+func (e *electorate) sets(now time.Duration) (out [][]string) {
+	index := e.newest(now)
 	for _, n := range e.reports {
-		if now-n.at > Lease || n.index != index {
+		if now > n.until || n.index != index {
 			continue
 		}
 		for _, set := range n.sets {

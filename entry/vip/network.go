@@ -71,6 +71,36 @@ func (k *Keeper) syncNetworks(v *state.View) {
 			delete(k.networks, subnet)
 		}
 	}
+	own := make([]netip.Prefix, 0, len(k.networks))
+	for _, n := range k.networks {
+		own = append(own, n.link.Addr)
+	}
+	k.cfg.Peers.Listen(own)
+}
+
+// addressesOf returns a member's addresses on the subnets of this node's virtual IPs. Before the member's first
+// heartbeat, they come from the replicated state.
+func (k *Keeper) addressesOf(id string) (out []netip.Addr) {
+	add := func(a netip.Addr) {
+		for subnet := range k.networks {
+			if subnet.Contains(a) && !slices.Contains(out, a) {
+				out = append(out, a)
+			}
+		}
+	}
+	recorded, _ := k.cfg.Store.View().Node(id)
+	if s := k.table.Nodes[id]; s != nil {
+		recorded.Addresses = s.Beat.Entry.Addresses
+		for _, n := range s.Beat.Networks {
+			add(n.Addr.Addr())
+		}
+	}
+	for _, text := range recorded.Addresses {
+		if a, err := netip.ParseAddr(text); err == nil {
+			add(a)
+		}
+	}
+	return out
 }
 
 // driveNetwork decides whether this node is isolated on a subnet, and starts a round of pings when one is due.
@@ -100,7 +130,7 @@ func (k *Keeper) driveNetwork(ctx context.Context, work *sync.WaitGroup, n *netw
 	if !n.busy && len(neighbors) > 0 && now-n.pingedAt >= interval {
 		n.busy, n.pingedAt = true, now
 		g, link, targets := k.gate, n.link, pingTargets(neighbors, n.responder)
-		work.Go(func() { k.ping(ctx, g, link, n, targets) })
+		k.spawn(work, func() { k.ping(ctx, g, link, n, targets) })
 	}
 }
 

@@ -3,9 +3,13 @@ package vip
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/internal/contain"
 )
 
 // peer is the state for sending heartbeats to another member.
@@ -26,6 +30,7 @@ func (k *Keeper) syncPeers(ctx context.Context, work *sync.WaitGroup, members []
 			p.stop()
 			delete(k.peers, id)
 			delete(k.table.Nodes, id)
+			delete(k.roster, id)
 		}
 	}
 	for _, id := range members {
@@ -35,7 +40,9 @@ func (k *Keeper) syncPeers(ctx context.Context, work *sync.WaitGroup, members []
 		ctx, stop := context.WithCancel(ctx)
 		p := &peer{stop: stop, kick: make(chan struct{}, 1)}
 		k.peers[id] = p
-		work.Go(func() { k.beatLoop(ctx, id, p) })
+		work.Go(func() {
+			contain.Restart(ctx, k.cfg.Log, "virtual IPs", func(ctx context.Context) { k.beatLoop(ctx, id, p) })
+		})
 	}
 }
 
@@ -73,14 +80,10 @@ func (k *Keeper) beatLoop(ctx context.Context, id string, p *peer) {
 
 // sendBeat sends one heartbeat and returns the delay until the next.
 func (k *Keeper) sendBeat(ctx context.Context, id string, p *peer) time.Duration {
-	k.mu.Lock()
-	asked := k.cfg.Now()
-	b := k.buildBeat(asked)
-	b.Slow = p.bystander && k.bystander()
-	k.mu.Unlock()
+	b, via := k.beatFor(id, p)
 	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
 	defer cancel()
-	raw, err := k.cfg.Peers.Ask(ctx, id, encode(b))
+	raw, err := k.cfg.Peers.Ask(ctx, id, via, encode(b))
 	var r reply
 	if err == nil {
 		err = json.Unmarshal(raw, &r)
@@ -88,8 +91,8 @@ func (k *Keeper) sendBeat(ctx context.Context, id string, p *peer) time.Duration
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err == nil {
-		k.handleReply(id, b, r, asked)
-		if len(b.Asks) > 0 {
+		k.handleReply(id, b, r)
+		if len(b.Asks)+len(b.Bids) > 0 {
 			k.wakeUp()
 		}
 	}
@@ -98,8 +101,83 @@ func (k *Keeper) sendBeat(ctx context.Context, id string, p *peer) time.Duration
 	if b.Slow && p.bystander {
 		again = slowInterval
 	}
-	if k.urgent() {
+	if k.urgent() && err == nil {
 		again = retryInterval
 	}
-	return max(again-(k.cfg.Now()-asked), time.Millisecond)
+	return max(again-(k.cfg.Now()-b.Sent), time.Millisecond)
+}
+
+// beatFor returns the heartbeat for a member, and the member's addresses on the networks of the virtual IPs.
+func (k *Keeper) beatFor(id string, p *peer) (Beat, []netip.Addr) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	b := k.buildBeat(k.cfg.Now())
+	b.Slow = p.bystander && k.bystander()
+	return b, k.addressesOf(id)
+}
+
+// buildBeat returns this node's current heartbeat.
+func (k *Keeper) buildBeat(now time.Duration) Beat {
+	b := Beat{
+		Process: k.process, Sent: now, Gate: k.gateErr, Unable: map[string]string{}, Entry: k.cfg.Entry(), Pause: k.pausing,
+		Holds: map[string]string{}, Lingers: map[string]int{}, Kept: k.kept(), Alone: k.quorumLost(now), Behind: k.cfg.Behind(),
+	}
+	if b.Ready, b.Why = k.cfg.Ready(); k.isTwin(now) {
+		b.Ready, b.Why = false, "an older process runs under the same name"
+	}
+	k.addImpairment(&b, now)
+	for _, n := range k.networks {
+		b.Networks = append(b.Networks, Network{Addr: n.link.Addr, Gateway: n.gateway, Replies: n.replies(now)})
+	}
+	for id, c := range k.checks {
+		b.Unable[id] = c.why
+		if was := k.named[id]; c.why == "" && was.Holder == k.cfg.Node && c.spent == was.Epoch && !k.table.Bidding {
+			b.Unable[id] = "it has given the address back"
+		}
+	}
+	k.addHolds(&b, now)
+	for _, a := range k.anycasts {
+		if a.presence == gate.Announced {
+			b.Holds[a.vip] = a.link.Name
+		}
+	}
+	for _, r := range k.released {
+		b.Released = append(b.Released, r.Claim)
+	}
+	return b
+}
+
+// inexactSlack is how long an address may outlive its lease if eBPF is unavailable. The kernel then removes the address
+// when its lifetime, which is counted in whole seconds, runs out.
+const inexactSlack = 1300 * time.Millisecond
+
+// addHolds adds this node's lease requests and addresses to its heartbeat.
+func (k *Keeper) addHolds(b *Beat, now time.Duration) {
+	var slack time.Duration
+	if k.gate != nil && !k.gate.Exact() {
+		slack = inexactSlack
+	}
+	b.Lasts = Lease + slack
+	for _, c := range k.checks {
+		b.Lasts = max(b.Lasts, c.length+slack)
+	}
+	for address, h := range k.holds {
+		c := Claim{Address: address, Epoch: h.lease.epoch, Try: h.lease.try, Lasts: k.lengthOf(h) + slack, slack: slack}
+		b.Lasts = max(b.Lasts, c.Lasts)
+		switch {
+		case !h.wanted || h.lease.released:
+		case b.Alone && !h.open: // if only the replies are lost, the grants would keep the address from the other nodes
+		case !h.open && k.checks[h.vip] != nil && k.checks[h.vip].lenient && k.justRejoined(now):
+		case h.assigned:
+			b.Asks = append(b.Asks, c)
+		default:
+			b.Bids = append(b.Bids, c)
+		}
+		if h.open || h.lingers(now) {
+			b.Holds[h.vip] = h.link.MAC.String()
+		}
+		if h.lingers(now) && !h.open {
+			b.Lingers[h.vip] = h.connections
+		}
+	}
 }

@@ -12,19 +12,22 @@ import (
 )
 
 var (
-	histories = flag.Int("histories", 2000, "how many the simulation of leases tries")
+	histories = flag.Int("histories", 500, "how many the simulation of leases tries")
 	firstSeed = flag.Uint64("seed", 1, "of the first history; the others follow")
 )
 
 // rules selects safety rules that the simulation disables, to show that each is needed.
 type rules struct {
 	noWait, noMargin, noQuiet, noSettling, ownVoters, newestOnly bool
+
+	nodeOwns, noTries, noTwins, bidsAsAsks, noLimit, keepsLongLease, noPatience bool
 }
 
 // world simulates one address in a cluster with drifting clocks, lost and delayed messages, frozen and restarted
 // processes, and changing voters. It uses the real Voter and lease code.
 type world struct {
 	rules
+	kind  kind
 	r     *rand.Rand
 	now   time.Duration // true time, which the nodes cannot observe
 	queue events
@@ -34,7 +37,7 @@ type world struct {
 	holder int
 	index  uint64 // log index of the newest voter configuration
 
-	opened, two int
+	opened, two, processes int
 }
 
 type simNode struct {
@@ -44,11 +47,21 @@ type simNode struct {
 	frozen time.Duration // the process is frozen until this time
 	life   int           // number of restarts
 
+	old bool // the node runs version 0.3.0
+
+	process   string
+	tries     uint64
+	bids      bool          // the node requests the address without an assignment
+	length    time.Duration // of the leases that the node requests
+	saved     time.Duration // the longest lease on the node's disk
+	roster    roster
+	twinUntil time.Duration
+
 	voter *Voter
 	lease lease
 	who   electorate
 	epoch uint64 // log index of the newest address assignment that the node has seen
-	holds bool   // the node believes that the address is assigned to it
+	holds bool   // the node believes that the address is assigned to it, or bids for it
 
 	index     uint64 // index of the newest configuration in the node's log
 	newest    []string
@@ -79,8 +92,8 @@ func (e *events) Pop() any {
 
 var simAddress = netip.MustParseAddr("10.0.0.100")
 
-func newWorld(seed uint64, left rules) *world {
-	w := &world{rules: left, r: rand.New(rand.NewPCG(seed, 7)), index: 1}
+func newWorld(seed uint64, k kind, left rules) *world {
+	w := &world{rules: left, kind: k, r: rand.New(rand.NewPCG(seed, 7)), index: 1}
 	voters := make([]string, 0, 6)
 	for i := range 6 {
 		if len(voters) < 1+int(seed)%5 {
@@ -94,11 +107,14 @@ func newWorld(seed uint64, left rules) *world {
 		}
 		w.nodes = append(w.nodes, n)
 		n.start()
-		n.voter.settled, n.voter.voters = 0, n.index // a new cluster has no earlier leases that must expire first
+		n.voter.Settled, n.voter.Voters = 0, n.index // a new cluster has no earlier leases that must expire first
 	}
 	w.after(0, nil, w.assign)
 	w.after(w.upTo(4*time.Second), nil, w.change)
-	w.after(w.upTo(3*time.Second), nil, w.trouble)
+	if k != twinned {
+		w.after(w.upTo(3*time.Second), nil, w.trouble)
+	}
+	w.contest()
 	return w
 }
 
@@ -130,6 +146,9 @@ func (w *world) run(length time.Duration) {
 
 // delay returns a random message delay, or false if the message is lost. Most messages arrive quickly.
 func (w *world) delay() (time.Duration, bool) {
+	if w.kind == twinned {
+		return w.upTo(20 * time.Millisecond), true
+	}
 	switch w.r.IntN(20) {
 	case 0, 1:
 		return 0, false
@@ -145,11 +164,15 @@ func (w *world) delay() (time.Duration, bool) {
 func (w *world) assign() {
 	w.epoch++
 	w.holder = w.r.IntN(len(w.nodes))
-	epoch, holder := w.epoch, w.holder
-	for i, n := range w.nodes {
-		w.after(w.upTo(50*time.Millisecond)+time.Duration(w.r.IntN(8)/7)*w.upTo(2*time.Second), n, func() { n.named(epoch, i == holder) })
+	epoch, holder := w.epoch, w.nodes[w.holder].id
+	for _, n := range w.nodes {
+		w.after(w.upTo(50*time.Millisecond)+time.Duration(w.r.IntN(8)/7)*w.upTo(2*time.Second), n, func() { n.named(epoch, n.id == holder) })
 	}
-	w.after(50*time.Millisecond+w.upTo(2*time.Second), nil, w.assign)
+	pause := 50*time.Millisecond + w.upTo(2*time.Second)
+	if w.kind != assigned {
+		pause *= 3 // leave time for the bidders
+	}
+	w.after(pause, nil, w.assign)
 }
 
 // change adds or removes a voter as Raft does: a majority of the new set must store the change before the next one
@@ -163,9 +186,9 @@ func (w *world) change() {
 	old := leader.newest
 	voters := slices.Clone(old)
 	id := w.nodes[w.r.IntN(len(w.nodes))].id
-	if i := slices.Index(voters, id); i < 0 {
+	if i := slices.Index(voters, id); i < 0 && (id != "n5" || w.kind != contested) {
 		voters = append(voters, id)
-	} else if len(voters) > 1 && id != leader.id {
+	} else if i >= 0 && len(voters) > 1 && id != leader.id {
 		voters = slices.Delete(voters, i, i+1)
 	}
 	slices.Sort(voters)
@@ -229,13 +252,46 @@ func (w *world) trouble() {
 // start simulates a new process on the node.
 func (n *simNode) start() {
 	n.life++
-	n.frozen = 0
-	n.voter, n.lease, n.who = NewVoter(n.clock(), 0), lease{epoch: n.epoch}, electorate{}
+	n.w.processes++
+	n.frozen, n.process, n.tries, n.length, n.roster = 0, fmt.Sprintf("%06d", n.w.processes), 0, Lease, roster{}
+	n.voter, n.who = NewVoter(n.clock(), n.saved), electorate{}
+	if n.w.kind == contested {
+		n.voter.Longest, n.voter.Voters = longLease, n.index
+	}
 	if n.w.noQuiet {
-		n.voter.settled, n.voter.voters = 0, n.index
+		n.voter.Settled, n.voter.Voters = 0, n.index
+	}
+	if n.holds {
+		n.begin(n.bids)
 	}
 	n.open = min(n.open, n.w.now) // a new process removes leftover addresses
 	n.w.after(0, n, n.beat)
+}
+
+// begin starts an attempt to hold the address.
+func (n *simNode) begin(bids bool) {
+	n.tries++
+	n.holds, n.bids, n.lease = true, bids, lease{epoch: n.epoch, try: n.tries}
+}
+
+// release gives up the address and tells the voters.
+func (n *simNode) release() {
+	n.open, n.holds = min(n.open, n.w.now), false
+	for _, v := range n.w.nodes {
+		c := Claim{Address: simAddress, Epoch: n.lease.epoch, Try: n.lease.try}
+		if n.bids {
+			c.Epoch = 0
+		}
+		owner := n.owner(v, &c)
+		if d, comes := n.w.delay(); comes {
+			n.w.after(d, v, func() {
+				if g := v.voter.Grants[simAddress]; n.w.noTries && g != nil {
+					c.Try = g.Try
+				}
+				v.voter.Release(v.clock(), owner, c)
+			})
+		}
+	}
 }
 
 func (n *simNode) clock() time.Duration { return time.Duration(float64(n.w.now) * n.pace) }
@@ -245,15 +301,15 @@ func (n *simNode) named(epoch uint64, holds bool) {
 	if epoch <= n.epoch {
 		return
 	}
-	old, held := n.epoch, n.holds
-	n.epoch, n.holds = epoch, holds
-	n.lease = lease{epoch: epoch}
-	if held {
-		n.open = min(n.open, n.w.now)
-		for _, v := range n.w.nodes {
-			if d, comes := n.w.delay(); comes {
-				n.w.after(d, v, func() { v.voter.Release(v.clock(), simAddress, old) })
-			}
+	n.epoch = epoch
+	if n.holds && holds && n.bids { // the log records a takeover, and the lease continues
+		n.bids, n.lease.epoch = false, epoch
+	} else {
+		if n.holds {
+			n.release()
+		}
+		if holds {
+			n.begin(false)
 		}
 	}
 	n.ask()
@@ -272,50 +328,63 @@ func (n *simNode) sets() [][]string {
 }
 
 func (n *simNode) ask() {
-	if !n.holds {
+	if !n.holds && n.w.kind != twinned {
 		return
 	}
-	asked, epoch := n.clock(), n.epoch
+	asked, holds, bids, process := n.clock(), n.holds && !n.isTwin(), n.bids, n.process
+	own := Claim{Address: simAddress, Epoch: n.lease.epoch, Try: n.lease.try, Lasts: n.length}
 	for _, v := range n.w.nodes {
 		d, comes := n.w.delay()
-		if !comes {
+		if !comes || v != n && v.id == n.id || bids && v.old && !n.w.bidsAsAsks {
 			continue
 		}
+		c := own
+		owner := n.owner(v, &c)
 		n.w.after(d, v, func() {
-			a := v.vote(epoch)
+			if !v.admits(n, process) || !holds {
+				return
+			}
+			a := v.vote(owner, c, bids && !v.old)
 			index, sets := v.index, v.sets()
-			if d, comes := n.w.delay(); comes {
-				n.w.after(d, n, func() { n.answered(v.id, epoch, asked, a, voterReport{n.clock(), index, sets}) })
+			if d, comes := n.w.delay(); comes && n.process == process {
+				n.w.after(d, n, func() { n.answered(v.id, own, asked, a, voterReport{n.clock(), n.clock() + own.Lasts, index, sets}) })
 			}
 		})
 	}
 }
 
-func (n *simNode) vote(epoch uint64) Answer {
+func (n *simNode) vote(owner string, c Claim, bid bool) Answer {
 	if n.w.noSettling {
-		n.voter.voters = n.index
+		n.voter.Voters = n.index
 	}
 	n.voter.ObserveVoters(n.clock(), n.index)
-	a := n.voter.Ask(n.clock(), simAddress, epoch, Lease)
-	switch g := n.voter.grants[simAddress]; {
+	n.save(c.Lasts)
+	ask := n.voter.Ask
+	if bid {
+		ask = n.voter.Bid
+	}
+	a := ask(n.clock(), owner, c)
+	switch g := n.voter.Grants[simAddress]; {
+	case !a.OK:
 	case n.w.noWait:
-		g.wait = 0
+		g.Expires = n.clock()
 	case n.w.noMargin:
-		g.wait = Lease
+		g.Expires = n.clock() + Lease
 	}
 	return a
 }
 
-func (n *simNode) answered(voter string, epoch uint64, asked time.Duration, a Answer, who voterReport) {
+func (n *simNode) answered(voter string, c Claim, asked time.Duration, a Answer, who voterReport) {
 	if n.w.ownVoters {
 		who.index, who.sets = n.index, n.sets()
 	}
 	n.who.record(voter, who)
-	if a.OK {
-		n.lease.grant(voter, epoch, asked)
-	}
+	n.lease.grant(voter, c, a, asked)
 	until := n.lease.until(n.who.sets(n.clock()))
-	if !n.holds || until <= n.clock() {
+	if !n.holds || n.isTwin() || until <= n.clock() {
+		return
+	}
+	if n.open <= n.w.now && !n.w.noPatience && !n.who.settled(n.clock(), n.voter.Longest) {
 		return
 	}
 	for _, o := range n.w.nodes {
@@ -329,9 +398,9 @@ func (n *simNode) answered(voter string, epoch uint64, asked time.Duration, a An
 
 // simulate runs count simulations. It returns how many had two holders at the same time, how often a lease was acquired
 // or renewed, and the failing seeds.
-func simulate(count int, first uint64, left rules) (two, opened int, seeds []uint64) {
+func simulate(count int, first uint64, k kind, left rules) (two, opened int, seeds []uint64) {
 	for seed := first; seed < first+uint64(count); seed++ {
-		w := newWorld(seed, left)
+		w := newWorld(seed, k, left)
 		w.run(15 * time.Second)
 		opened += w.opened
 		if w.two > 0 {
@@ -344,13 +413,18 @@ func simulate(count int, first uint64, left rules) (two, opened int, seeds []uin
 
 func TestLease_neverTwoHolders(t *testing.T) {
 	t.Parallel()
-	two, opened, seeds := simulate(*histories, *firstSeed, rules{})
-	t.Logf("%d histories from seed %d, %d leases", *histories, *firstSeed, opened)
-	if opened < 10**histories {
-		t.Errorf("only %d leases in %d histories: the simulation shows nothing", opened, *histories)
-	}
-	if two > 0 {
-		t.Errorf("%d histories had two holders at a time; seeds %v: go test ./entry/vip -run %s -args -histories 1 -seed N", two, seeds[:min(len(seeds), 10)], t.Name())
+	for name, k := range map[string]kind{"assigned": assigned, "contested": contested, "mixed": mixed, "twinned": twinned} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			two, opened, seeds := simulate(*histories, *firstSeed, k, rules{})
+			t.Logf("%d histories from seed %d, %d leases", *histories, *firstSeed, opened)
+			if opened < 10**histories {
+				t.Errorf("only %d leases in %d histories: the simulation shows nothing", opened, *histories)
+			}
+			if two > 0 {
+				t.Errorf("%d histories had two holders at a time; seeds %v: go test ./entry/vip -run %s -args -histories 1 -seed N", two, seeds[:min(len(seeds), 10)], t.Name())
+			}
+		})
 	}
 }
 
@@ -360,22 +434,30 @@ func TestLease_rules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name string
+		kind kind
 		left rules
 		seed uint64
 	}{
-		{"wait after a grant", rules{noWait: true}, 2},
-		{"margin for clocks", rules{noMargin: true}, 54},
-		{"silence after a voter's restart", rules{noQuiet: true}, 5},
-		{"wait after a change of voters", rules{noSettling: true}, 2518},
-		{"count by the newest voters that an answer names", rules{ownVoters: true}, 23687},
-		{"majorities in the old and the new set until a change is committed", rules{newestOnly: true}, 7242},
+		{"wait after a grant", assigned, rules{noWait: true}, 2},
+		{"margin for clocks", assigned, rules{noMargin: true}, 648},
+		{"silence after a voter's restart", assigned, rules{noQuiet: true}, 845},
+		{"a voter waits after a change of voters, for older requesters", assigned, rules{noSettling: true, noPatience: true}, 6917},
+		{"count by the newest voters that an answer names", assigned, rules{ownVoters: true}, 18494},
+		{"majorities in the old and the new set until a change is committed", assigned, rules{newestOnly: true}, 2477},
+		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 0},
+		{"a release ends only its own try", contested, rules{noTries: true}, 0},
+		{"a voter grants only lengths that it has saved", contested, rules{noLimit: true}, 0},
+		{"a holder gives up a long lease before it starts a new try", contested, rules{keepsLongLease: true}, 0},
+		{"a new holder waits after a change of voters", contested, rules{noPatience: true}, 5},
+		{"older voters do not see bids", mixed, rules{bidsAsAsks: true}, 0},
+		{"the newer of two processes with one name does not vote", twinned, rules{noTwins: true}, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			if two, _, _ := simulate(1, tc.seed, tc.left); two == 0 {
+			if two, _, _ := simulate(1, tc.seed, tc.kind, tc.left); two == 0 {
 				t.Errorf("seed %d has one holder also without this rule. If the simulation has changed, look for another seed; else, is the rule needed?", tc.seed)
 			}
-			if two, _, _ := simulate(1, tc.seed, rules{}); two > 0 {
+			if two, _, _ := simulate(1, tc.seed, tc.kind, rules{}); two > 0 {
 				t.Errorf("seed %d has two holders with all rules", tc.seed)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -43,6 +44,8 @@ type NodeStatus struct {
 	Why         string // why the node does not hold the address
 	Able        bool   // the node is able to hold the address
 	Connections int    // connections still served after the address moved away, or -1 if it is no longer served
+	TookOver    bool   // the node holds the address, and the replicated state does not say so yet
+	Elsewhere   bool   // a host whose heartbeats do not arrive answers for the address; set only for this node
 }
 
 // Status returns each member's status for a virtual IP.
@@ -52,6 +55,7 @@ func (k *Keeper) Status(v *state.VIP) []NodeStatus {
 	defer k.mu.Unlock()
 	now := k.cfg.Now()
 	out := make([]NodeStatus, 0, len(members))
+	holder := k.table.holder(now, v.ID)
 	for _, id := range members {
 		s, why := NodeStatus{Node: id, Connections: -1}, cmp.Or(k.table.unableReason(now, id, v), k.table.avoidReason(now, id, v))
 		seen := k.table.Nodes[id]
@@ -60,7 +64,12 @@ func (k *Keeper) Status(v *state.VIP) []NodeStatus {
 			if n, lingers := seen.Beat.Lingers[v.ID]; lingers {
 				s.Connections = n
 			}
-			s.Holds = (id == v.Holder || v.Mode == state.VIPAnycast) && seen.Beat.Holds[v.ID] != "" && s.Connections < 0
+			s.Holds = seen.Beat.holds(v.ID)
+			r, bid, _ := seen.Beat.request(v.IP())
+			s.TookOver = s.Holds && bid && id != v.Holder && r.Epoch == v.Epoch
+		}
+		if c := k.checks[v.ID]; id == k.cfg.Node && c != nil && c.vacancy.answeredAt != 0 && c.vacancy.rounds == 0 {
+			s.Elsewhere = k.table.vacant(now, v.ID) > 0 && now-c.vacancy.answeredAt < Lease+2*answeredRest
 		}
 		switch {
 		case s.Holds && slices.Contains(seen.Beat.Kept, v.ID):
@@ -68,10 +77,16 @@ func (k *Keeper) Status(v *state.VIP) []NodeStatus {
 		case s.Holds:
 			why = ""
 		case v.Mode == state.VIPAnycast:
+		case holder != "":
+			why = cmp.Or(why, holder+" holds it")
+		case s.Elsewhere:
+			why = cmp.Or(why, "a host whose heartbeats do not arrive here answers for it")
+		case seen != nil && seen.Beat.Alone:
+			why = cmp.Or(why, "it cannot reach a majority of the voters")
 		case id == v.Holder:
 			why = cmp.Or(why, "a majority of the voters has not granted it yet")
 		case v.Holder != "":
-			why = cmp.Or(why, v.Holder+" holds it")
+			why = cmp.Or(why, "it is assigned to "+v.Holder)
 		}
 		s.Why = why
 		out = append(out, s)
@@ -98,4 +113,53 @@ func (k *Keeper) Move(v *state.VIP, to, why string) (state.VIPChange, error) {
 		ch.Last = v.Holder
 	}
 	return ch, nil
+}
+
+// Epoch returns a number that increases with each new holder of an address, or 0 if this node does not want the
+// address. It is the log index of the assignment. After a takeover, Epoch returns 0 while the leader is expected to
+// record it, and then the lowest index that the record can get.
+func (k *Keeper) Epoch(address netip.Addr) uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch h := k.holds[address]; {
+	case h == nil || !h.wanted:
+	case h.assigned:
+		return h.lease.epoch
+	case h.open && k.cfg.Now()-h.openedAt > assignedLead:
+		return h.lease.epoch + 1
+	}
+	return 0
+}
+
+// Troubles describes the degraded states of a Keeper. The lists are sorted.
+type Troubles struct {
+	Inexact   error    // why the kernel filter is not in use
+	Twins     []string // the node IDs under which two processes run
+	Kept      []string // the IDs of the virtual IPs that this node holds without a lease
+	Conflicts []string // this node's addresses that another host also uses, each with that host's MAC address
+	CantClaim []string // the IDs of the virtual IPs for which Config.Blind turns "claim" into "keep"
+}
+
+// Troubles returns this node's degraded states.
+func (k *Keeper) Troubles() Troubles {
+	v := k.cfg.Store.View()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t := Troubles{Twins: k.roster.twins(k.cfg.Now()), Kept: k.kept()}
+	if k.isTwin(k.cfg.Now()) {
+		t.Twins = []string{k.cfg.Node}
+	}
+	for vip := range v.VIPs() {
+		if k.gate == nil || vip.Mode == state.VIPAnycast || !vip.Allows(k.cfg.Node) {
+			continue
+		}
+		t.Inexact = k.gate.Inexact()
+		if vip.WithoutQuorum == state.QuorumClaim && k.cfg.Blind {
+			t.CantClaim = append(t.CantClaim, vip.ID)
+		}
+		if h := k.holds[vip.IP()]; h != nil && h.open && h.conflictAt != 0 {
+			t.Conflicts = append(t.Conflicts, fmt.Sprintf("%s (MAC address %s)", vip.Address, h.conflictWith))
+		}
+	}
+	return t
 }

@@ -7,26 +7,37 @@ import (
 
 // Voter grants leases on addresses and keeps its grants in memory only. It does no I/O, and callers pass in the time. A
 // restarted voter has forgotten its grants, so it grants nothing until they must have expired.
+//
+// The fields are exported because an upgrade passes them to the new process.
 type Voter struct {
-	settled time.Duration // after a restart or voter change, no new lease is granted before this time
-	voters  uint64        // log index of the newest voter set seen
-	longest time.Duration // longest known lease duration, plus a margin for clock drift
-	grants  map[netip.Addr]*grant
+	Settled time.Duration `json:"settled"` // after a restart or voter change, no new lease is granted before this time
+	Voters  uint64        `json:"voters"`  // log index of the newest voter set seen
+	Longest time.Duration `json:"longest"` // longest lease that any member may request
+	// Limit is the longest lease that the voter grants. It is saved to disk, so that the voter waits long enough after a
+	// restart.
+	Limit  time.Duration         `json:"limit"`
+	Grants map[netip.Addr]*Grant `json:"grants"`
 }
 
-// grant is a voter's state for one address.
-type grant struct {
-	epoch   uint64        // newest assignment (log index) seen; requests for older ones are rejected
-	granted uint64        // assignment (log index) that the last lease was granted for; 0 if none or released
-	at      time.Duration // time of the last grant
-	wait    time.Duration // minimum time after the last grant before granting to a new holder
-	older   bool          // a previous holder has requested the address since the last grant
+// Grant is a voter's state for one address.
+type Grant struct {
+	Epoch   uint64        `json:"epoch"`    // newest assignment (log index) seen
+	AskedAt time.Duration `json:"asked_at"` // when the holder of that assignment last requested the address
+
+	Owner    string        `json:"owner"` // the process that got the last lease
+	Try      uint64        `json:"try"`
+	Released bool          `json:"released"` // the owner has given up Try
+	Lasts    time.Duration `json:"lasts"`    // the longest lease granted for Try
+	Expires  time.Duration `json:"expires"`  // no other process gets the address before this time
+
+	older   bool // a previous holder has requested the address since the last grant
 	touched time.Duration
 }
 
 // Answer is a voter's response to a lease request.
 type Answer struct {
 	OK    bool          `json:"ok,omitempty"`
+	Lasts time.Duration `json:"lasts,omitempty"` // the duration granted, if it is shorter than requested
 	Stale bool          `json:"stale,omitempty"` // the voter knows of a newer assignment of the address
 	Wait  time.Duration `json:"wait,omitempty"`  // how long another node may still hold the address
 	// Older is set along with OK if a previous holder has also requested the address. That holder may have announced
@@ -41,69 +52,96 @@ func waitAfter(lasts time.Duration) time.Duration { return lasts + lasts*11/100 
 
 // NewVoter returns a Voter that starts at now. lasts is the longest lease that it may have granted before a restart.
 func NewVoter(now, lasts time.Duration) *Voter {
-	wait := waitAfter(max(lasts, Lease))
-	return &Voter{settled: now + wait, longest: wait, grants: map[netip.Addr]*grant{}}
+	lasts = max(lasts, Lease)
+	return &Voter{Settled: now + waitAfter(lasts), Longest: lasts, Limit: lasts, Grants: map[netip.Addr]*Grant{}}
 }
 
 // ObserveVoters records the log index of the newest voter set. After a change, the voter grants no new leases for a while,
 // because a holder may still have a lease from the old set.
 func (v *Voter) ObserveVoters(now time.Duration, index uint64) {
-	if index != v.voters {
-		v.voters, v.settled = index, max(v.settled, now+v.longest)
+	if index != v.Voters {
+		v.Voters, v.Settled = index, max(v.Settled, now+waitAfter(v.Longest))
 	}
 }
 
-// ObserveLease records that some node uses leases of the given duration.
-func (v *Voter) ObserveLease(lasts time.Duration) { v.longest = max(v.longest, waitAfter(lasts)) }
-
-// Ask handles a request to acquire or renew the lease on an address. lasts is the maximum time from the request until
-// the requester's kernel stops using the address.
-func (v *Voter) Ask(now time.Duration, address netip.Addr, epoch uint64, lasts time.Duration) Answer {
-	g := v.grant(now, address)
-	if epoch < g.epoch {
+// Ask handles a request from a process on the node to which the replicated state assigns the address. A newer
+// assignment ends the renewals of all older ones.
+func (v *Voter) Ask(now time.Duration, owner string, c Claim) Answer {
+	g := v.grant(now, c.Address)
+	if c.Epoch < g.Epoch {
 		g.older = true
 		return Answer{Stale: true}
 	}
-	g.epoch = epoch
-	var until time.Duration
-	if g.granted != epoch {
-		until = v.settled
-		if g.granted != 0 {
-			until = max(until, g.at+g.wait)
-		}
+	g.Epoch, g.AskedAt = c.Epoch, now
+	return v.vote(now, g, owner, c)
+}
+
+// Bid handles a request from a process that takes over an address without an assignment. A bid never displaces a
+// holder. It gives way to a newer assignment only while the assigned node requests the address, because the bidder may
+// be unable to apply the log.
+func (v *Voter) Bid(now time.Duration, owner string, c Claim) Answer {
+	g := v.grant(now, c.Address)
+	if c.Epoch < g.Epoch && now-g.AskedAt < Lease {
+		g.older = true
+		return Answer{Stale: true}
 	}
-	if now < until {
+	return v.vote(now, g, owner, c)
+}
+
+// vote grants the address unless another process may still hold it.
+func (v *Voter) vote(now time.Duration, g *Grant, owner string, c Claim) Answer {
+	if g.Owner == owner && (c.Try < g.Try || c.Try == g.Try && g.Released) {
+		return Answer{} // a delayed request
+	}
+	renews := g.Owner == owner && now < g.Expires
+	if until := max(v.Settled, g.Expires); !renews && now < until {
 		return Answer{Wait: until - now}
 	}
-	a := Answer{OK: true, Older: g.older}
-	g.granted, g.at, g.wait, g.older = epoch, max(g.at, now), waitAfter(lasts), false
+	if !renews || c.Try > g.Try { // a new try replaces the owner's earlier leases, which may be longer
+		g.Lasts, g.Expires = 0, 0
+	}
+	a, lasts := Answer{OK: true, Older: g.older}, min(c.Lasts, v.Limit)
+	if lasts < c.Lasts {
+		a.Lasts = lasts
+	}
+	g.Owner, g.Try, g.Released, g.older = owner, c.Try, false, false
+	g.Lasts, g.Expires = max(g.Lasts, lasts), max(g.Expires, now+waitAfter(lasts))
 	return a
 }
 
-// Release records that the holder for an epoch has permanently stopped using the address.
-func (v *Voter) Release(now time.Duration, address netip.Addr, epoch uint64) {
-	g := v.grant(now, address)
-	if g.granted == epoch {
-		g.granted = 0
+// Release records that a process has stopped using the address, and has discarded the grants for c.Try and all earlier
+// tries.
+func (v *Voter) Release(now time.Duration, owner string, c Claim) {
+	if g := v.grant(now, c.Address); g.Owner == owner && g.Try <= c.Try {
+		g.Try, g.Released, g.Expires = c.Try, true, 0
 	}
-	g.epoch = max(g.epoch, epoch+1)
 }
 
-func (v *Voter) grant(now time.Duration, address netip.Addr) *grant {
-	g := v.grants[address]
+func (v *Voter) grant(now time.Duration, address netip.Addr) *Grant {
+	g := v.Grants[address]
 	if g == nil {
-		g = &grant{}
-		v.grants[address] = g
+		g = &Grant{}
+		v.Grants[address] = g
 	}
 	g.touched = now
 	return g
 }
 
+// outstanding returns the duration of the longest lease that may not have expired yet.
+func (v *Voter) outstanding(now time.Duration) (lasts time.Duration) {
+	for _, g := range v.Grants {
+		if now < g.Expires {
+			lasts = max(lasts, g.Lasts)
+		}
+	}
+	return lasts
+}
+
 // Forget removes the state of addresses that have not been requested for over a minute.
 func (v *Voter) Forget(now time.Duration) {
-	for address, g := range v.grants {
-		if now-g.touched > time.Minute+v.longest {
-			delete(v.grants, address)
+	for address, g := range v.Grants {
+		if now-max(g.touched, g.Expires) > time.Minute {
+			delete(v.Grants, address)
 		}
 	}
 }

@@ -34,3 +34,11 @@ func (s vips) Move(v *state.VIP, to, why string) (state.VIPChange, error) {
 
 // Impaired implements httpapi.VIPs.
 func (vips) Impaired() map[string]string { return nil }
+
+// Claim implements httpapi.VIPs. It fails for anycast addresses.
+func (vips) Claim(v *state.VIP) error {
+	if v.Mode == state.VIPAnycast {
+		return errors.New("an anycast address needs no quorum")
+	}
+	return nil
+}

@@ -23,6 +23,7 @@ type Facts struct {
 	Pools        []Pool
 	Certificates []api.Certificate
 	VIPs         []api.VIP
+	AnsweredVIPs []string // the IDs of the virtual IPs for which a host answers whose heartbeats do not arrive
 	Listeners    []api.Listener
 	Streams      []api.Stream
 	Routes       map[string]Traffic          // by route ID
@@ -74,7 +75,7 @@ type Failing struct {
 func Of(f Facts) api.ServiceHealth {
 	out := api.ServiceHealth{Level: api.LevelOK, Node: f.Cluster.Node, Missing: []string{}, Findings: slices.Concat(
 		f.conditions(), f.cluster(), f.stateCheck(), f.nodes(), f.pools(), f.issuerKeys(), f.errors(), f.backups(), f.vips(), f.listeners(), f.streams(), f.sources(), f.rollouts(), f.certificates(), f.unservedCertificates(), f.pending())}
-	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
+	slices.SortStableFunc(out.Findings, func(a, b api.Finding) int { return cmp.Compare(order(a), order(b)) })
 	for i, o := range out.Findings {
 		out.Findings[i].Requests = requestsQuery(o)
 	}
@@ -86,6 +87,14 @@ func Of(f Facts) api.ServiceHealth {
 	}
 	out.Text = f.summary(out)
 	return out
+}
+
+// order returns a finding's place in the list. Lower values come first.
+func order(o api.Finding) int {
+	if o.Code == VIPWithoutHolder || o.Code == VIPTwoHolders || o.Code == VIPConflict {
+		return -1
+	}
+	return rank(o.Level)
 }
 
 func rank(level string) int {
@@ -132,7 +141,7 @@ func (f Facts) cluster() (out []api.Finding) {
 		add(api.LevelCritical, "no_cluster", "start the node with --join and the address of a member, or with --bootstrap", "node %s has not joined a cluster yet", c.Node)
 		return out
 	case c.Leader == nil, !c.Healthy:
-		add(api.LevelCritical, "no_leader", "restart voters until a majority is alive; until then, the nodes keep serving traffic with their current configuration",
+		add(api.LevelCritical, "no_leader", "restart voters until a majority is alive; until then, the nodes keep their current configuration",
 			"the cluster has no leader and cannot accept changes: %d of %s alive", c.LiveVoters, count(len(c.Voters), "voter"))
 	case dead > 0:
 		add(api.LevelWarning, "voters_down", f.deadVotersFix(),
@@ -312,20 +321,6 @@ func latestFailure(all []Failing) *time.Time {
 		return nil
 	}
 	return &at
-}
-
-func (f Facts) vips() (out []api.Finding) {
-	for _, v := range f.VIPs {
-		if v.Holder != "" || slices.ContainsFunc(v.NodeStates, func(n api.VIPNode) bool { return n.Holds }) { // an anycast address is held by several nodes, so its Holder field is empty
-			continue
-		}
-		at := v.Since
-		out = append(out, api.Finding{
-			Level: api.LevelCritical, Code: "vip_without_holder", Kind: "vip", ID: v.ID, Since: &at,
-			Text: fmt.Sprintf("no node holds the virtual address %s", v.Address), Fix: "run `lbctl show vip " + v.ID + "` to see each node's reason",
-		})
-	}
-	return out
 }
 
 const renewalFraction = 5 // a certificate with less than 1/5 of its lifetime left should have been renewed

@@ -1,0 +1,105 @@
+package vip
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/entry/vip/gate"
+	"github.com/lbnode/lbnode/state"
+)
+
+// check is the result of testing whether this node can hold a virtual IP.
+type check struct {
+	epoch   uint64
+	why     string // why the node cannot hold the address; empty if it can
+	link    gate.Link
+	length  time.Duration // the virtual IP's lease setting
+	at      time.Duration
+	probing bool          // a network probe for another holder is in progress
+	free    bool          // the probe found the address unused
+	retryAt time.Duration // the check is not repeated before this time
+
+	spent   uint64        // an assignment under which this node no longer requests the address
+	bidAt   time.Duration // the node does not bid before this time
+	lenient bool          // a node may hold the address without a lease
+	forced  bool          // see Keeper.Claim
+	vacancy vacancy
+}
+
+// failureBackoff is how long a node waits before retrying an address that it failed to hold or that another host uses.
+const failureBackoff = 10 * time.Second
+
+// reasonProbing is the reason that a node reports while it probes the network for a new address. Other nodes compare
+// against this text, so it must not change.
+const reasonProbing = "it asks the network whether somebody has the address"
+
+// updateChecks determines which virtual IPs this node is able to hold.
+func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *state.View, now time.Duration) {
+	for id := range k.checks {
+		if _, ok := v.VIP(id); !ok {
+			delete(k.checks, id)
+		}
+	}
+	if k.gate == nil {
+		return
+	}
+	for vip := range v.VIPs() {
+		c := k.checks[vip.ID]
+		if c == nil || c.epoch != vip.Epoch && c.epoch != 0 && vip.Unused() {
+			c = &check{epoch: vip.Epoch}
+			k.checks[vip.ID] = c
+		}
+		if vip.Mode != state.VIPAnycast {
+			c.length, c.lenient = leaseOf(vip), vip.WithoutQuorum != state.QuorumRelease
+			k.probeVacancy(ctx, work, vip, c, now)
+		}
+		if now < c.retryAt || c.at != 0 && now-c.at < beatInterval-tick {
+			continue
+		}
+		c.at, c.epoch = now, vip.Epoch
+		find := k.gate.Find
+		if vip.Mode == state.VIPAnycast {
+			find = k.gate.FindAnycast
+		}
+		link, err := find(vip.IP(), vip.Interface)
+		if err == nil { // on error, keep the last known interface, so that failing pings reveal a down link
+			c.link = link
+		}
+		switch {
+		case err != nil:
+			c.why = err.Error()
+		case k.cfg.Serves(vip.IP()) != "":
+			c.why = k.cfg.Serves(vip.IP())
+		case vip.Unused() && !c.free && vip.Mode != state.VIPAnycast:
+			c.why = reasonProbing
+			k.probe(ctx, work, vip, c)
+		default:
+			c.why = ""
+		}
+	}
+}
+
+// probe checks in the background whether another host uses an address that has never been assigned.
+func (k *Keeper) probe(ctx context.Context, work *sync.WaitGroup, vip *state.VIP, c *check) {
+	if c.probing {
+		return
+	}
+	c.probing = true
+	g, link := k.gate, c.link
+	k.spawn(work, func() {
+		mac, err := g.Taken(ctx, vip.IP(), link)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		c.probing = false
+		switch {
+		case err != nil:
+			c.why, c.retryAt = err.Error(), k.cfg.Now()+time.Second
+		case mac != nil:
+			c.why, c.retryAt = "another host has the address: "+mac.String()+" on "+link.Name, k.cfg.Now()+failureBackoff
+		default:
+			c.free, c.at = true, 0
+		}
+		k.wakeUp()
+	})
+}

@@ -1,0 +1,72 @@
+package vip
+
+import (
+	"context"
+	"time"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// Lead assigns addresses and records which nodes are usable, until ctx is done. Call it while this node is the leader.
+func (k *Keeper) Lead(ctx context.Context) {
+	views := k.cfg.Store.Watch(ctx)
+	for {
+		select {
+		case v, ok := <-views:
+			if ok && v.NeedsNodes() {
+				k.decide(ctx)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// decide periodically commits virtual IP assignments and node status changes. It returns when ctx is done or no virtual
+// IPs or DNS zones are configured.
+func (k *Keeper) decide(ctx context.Context) {
+	t := time.NewTicker(tick)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+		v := k.cfg.Store.View()
+		if !v.NeedsNodes() {
+			return
+		}
+		if c := k.changes(v); len(c.VIPs)+len(c.Nodes) > 0 {
+			k.commit(ctx, v, c)
+		}
+	}
+}
+
+// changes returns the assignments and node states that differ from v.
+func (k *Keeper) changes(v *state.View) (c state.Command) {
+	members := k.cfg.Peers.Members()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if now := k.cfg.Now(); now-k.ticked <= 2*beatInterval && !k.isTwin(now) { // after a pause, the heartbeats are stale
+		c.VIPs, c.Nodes = Assign(now, v, &k.table), nodeChanges(now, v, &k.table, members)
+	}
+	return c
+}
+
+func (k *Keeper) commit(ctx context.Context, v *state.View, c state.Command) {
+	c.Type, c.Actor = state.TypeStates, "vip@"+k.cfg.Node
+	within, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if _, err := k.cfg.Store.Do(within, c); err != nil {
+		if ctx.Err() == nil {
+			k.cfg.Log.Warn("failed to commit virtual address assignments", "error", err)
+		}
+		return
+	}
+	for _, ch := range c.VIPs {
+		if was, ok := v.VIP(ch.ID); ok {
+			k.cfg.Log.Info("moving virtual address", "vip", ch.ID, "address", was.Address, "from", was.Holder, "to", ch.Holder, "why", ch.Why, "planned", ch.Last != "")
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package vip
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/lbnode/lbnode/internal/contain"
+)
+
+var (
+	errNotVoting = errors.New("this process does not take part in the leases at the moment")
+	errRestarted = errors.New("another process with this node ID sent a heartbeat a moment ago")
+)
+
+// saveRetry is the delay before Config.Remember is called again after an error.
+const saveRetry = 5 * time.Second
+
+// receipt holds a heartbeat's arrival time and the current voter sets. The voter sets must be read after the arrival
+// time is recorded. Otherwise, a reply could pair a lease grant with a voter set that was already outdated when the
+// lease was granted.
+type receipt struct {
+	now   time.Duration
+	index uint64
+	sets  [][]string
+}
+
+// Answer handles a heartbeat from another node and returns the encoded reply. The caller must have authenticated the
+// node ID.
+func (k *Keeper) Answer(node string, beat []byte) ([]byte, error) {
+	var b Beat
+	if err := json.Unmarshal(beat, &b); err != nil {
+		return nil, fmt.Errorf("decode heartbeat: %w", err)
+	}
+	at := receipt{now: k.cfg.Now()}
+	at.index, at.sets = k.cfg.Peers.VoterSet()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.dormant || k.isTwin(at.now) || node == k.cfg.Node {
+		return nil, errNotVoting
+	}
+	switch ok, twin := k.roster.admit(at.now, node, b.Process); {
+	case twin:
+		return encode(reply{Twin: true}), nil
+	case !ok:
+		return nil, errRestarted
+	}
+	if len(b.Released) > 0 {
+		defer k.wakeUp()
+	}
+	return encode(k.handleBeat(node, b, at)), nil
+}
+
+// handleBeat records a heartbeat, which may be this node's own, and votes on its lease requests.
+func (k *Keeper) handleBeat(node string, b Beat, at receipt) reply {
+	now, owner := at.now, cmp.Or(b.Process, node)
+	k.table.observe(now, node, b)
+	k.voter.Longest = max(k.voter.Longest, b.Lasts)
+	k.saveLimit(now)
+	for _, c := range b.Released {
+		k.voter.Release(now, owner, b.complete(c))
+	}
+	r := reply{Index: at.index, Voters: at.sets, Grants: make([]Answer, len(b.Asks)), Bids: make([]Answer, len(b.Bids)), Bystander: k.bystander()}
+	if len(at.sets) == 0 || b.Process == "" && b.Lasts > k.voter.Limit {
+		return r // this node has lost its log, or the sender would not understand a shorter grant
+	}
+	k.voter.ObserveVoters(now, at.index)
+	for i, c := range b.Asks {
+		r.Grants[i] = k.voter.Ask(now, owner, b.complete(c))
+	}
+	for i, c := range b.Bids {
+		if k.configured[c.Address] { // a bidder that cannot apply the log does not know that an address was deleted
+			r.Bids[i] = k.voter.Bid(now, owner, c)
+		}
+	}
+	return r
+}
+
+// observe records a heartbeat, unless a later one has overtaken it.
+func (t *Table) observe(now time.Duration, node string, b Beat) {
+	s := t.Nodes[node]
+	if s == nil {
+		s = &Seen{Since: now}
+		t.Nodes[node] = s
+	}
+	if b.Process == s.Beat.Process && b.Sent < s.Beat.Sent {
+		return
+	}
+	if now-s.heardUntil() > silenceTimeout || !s.Beat.Ready || s.Beat.Impaired != "" && b.Impaired == "" {
+		s.Since = now
+	}
+	if b.Impaired != "" {
+		b.Ready, b.Why = true, ""
+		if s.Beat.Impaired == "" {
+			s.noteLoss(now)
+		}
+	}
+	s.At, s.Beat = now, b
+}
+
+// updateLongest lets the voter forget lease durations that no member uses anymore.
+func (k *Keeper) updateLongest(now time.Duration) {
+	longest := max(Lease, k.voter.outstanding(now))
+	if now < k.forgetful {
+		longest = max(longest, k.cfg.Remembered)
+	}
+	for _, s := range k.table.Nodes {
+		longest = max(longest, s.Beat.Lasts)
+	}
+	k.voter.Longest = longest
+}
+
+// saveLimit brings the voter's limit in line with the longest lease in use. The disk is written in the background, and
+// until then the voter grants shorter leases. Nothing waits for the write, because the disk may never respond.
+func (k *Keeper) saveLimit(now time.Duration) {
+	limit := k.voter.Longest
+	if limit == k.voter.Limit || k.saving || now < k.saveAt {
+		return
+	}
+	k.saving, k.voter.Limit = true, min(k.voter.Limit, limit)
+	go func() {
+		defer contain.Recover(k.cfg.Log, "virtual IPs")
+		err := k.cfg.Remember(limit)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.saving = false; err != nil {
+			k.saveAt = k.cfg.Now() + saveRetry
+			k.cfg.Log.Warn("cannot save the lease duration; this node grants shorter leases", "lease", limit, "error", err)
+			return
+		}
+		k.voter.Limit = limit
+	}()
+}
+
+// handleReply processes a member's reply to heartbeat b.
+func (k *Keeper) handleReply(node string, b Beat, r reply) {
+	now := k.cfg.Now()
+	if r.Twin {
+		if !k.isTwin(now) {
+			k.cfg.Log.Error("an older process runs under this node's name, so this one holds no virtual address and grants no lease", "told_by", node)
+		}
+		k.twinAt = now
+		return
+	}
+	k.electorate.record(node, voterReport{now, now + max(b.Lasts, Lease), r.Index, r.Voters})
+	for i, a := range r.Grants[:min(len(r.Grants), len(b.Asks))] {
+		k.handleAnswer(node, b.Asks[i], a, b.Sent)
+	}
+	for i, a := range r.Bids[:min(len(r.Bids), len(b.Bids))] {
+		k.handleAnswer(node, b.Bids[i], a, b.Sent)
+	}
+}
+
+// handleAnswer processes a voter's answer to request c, which was sent at time asked.
+func (k *Keeper) handleAnswer(voter string, c Claim, a Answer, asked time.Duration) {
+	h := k.holds[c.Address]
+	if h == nil {
+		return
+	}
+	h.lease.grant(voter, c, a, asked)
+	switch {
+	case a.Older:
+		h.announceAgain(k.cfg.Now())
+	case a.Wait > 0:
+		h.deferredAt = k.cfg.Now()
+	case a.Stale && c.Epoch == h.lease.epoch && c.Try == h.lease.try:
+		h.stale, h.yields = true, h.yields || h.kept
+	}
+}

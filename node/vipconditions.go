@@ -1,0 +1,54 @@
+package node
+
+import (
+	"strings"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
+)
+
+// watchVIPs registers the degraded states that concern virtual IPs.
+func (n *Node) watchVIPs() {
+	n.conditions.watch(diagnose.VIPConflict, func() (diagnose.Condition, bool) {
+		shared := n.vips.Troubles().Conflicts
+		return diagnose.Condition{
+			Level: api.LevelCritical, Text: "is not the only host that answers for the virtual address " + strings.Join(shared, ", "),
+			Fix: "remove the address from the other host",
+		}, len(shared) > 0
+	})
+	n.conditions.watch("vip_without_lease", func() (diagnose.Condition, bool) {
+		kept := n.vips.Troubles().Kept
+		return diagnose.Condition{
+			Level: api.LevelWarning, Text: "holds vip " + strings.Join(kept, ", ") + " without a majority of the voters, so a node that it cannot reach may hold it too",
+			Fix: "restart voters, or repair the network between them",
+		}, len(kept) > 0
+	})
+	n.conditions.watch("vip_filter_off", func() (diagnose.Condition, bool) {
+		err := n.vips.Troubles().Inexact
+		if err == nil {
+			return diagnose.Condition{}, false
+		}
+		why, _, _ := strings.Cut(err.Error(), "\n")
+		return diagnose.Condition{
+			Level: api.LevelWarning, Text: "cannot use its kernel filter, so its virtual addresses fail over 1.3 s later, and planned moves reset their connections: " + why,
+			Fix: "grant it CAP_BPF with vip.conf on Linux 5.8 or later, and run no other packet filter before lbnode's",
+		}, true
+	})
+	n.conditions.watch("vip_cannot_claim", func() (diagnose.Condition, bool) {
+		ids := n.vips.Troubles().CantClaim
+		if len(ids) == 0 {
+			return diagnose.Condition{}, false
+		}
+		return diagnose.Condition{
+			Level: api.LevelWarning, Text: "uses vip-hook, so it cannot tell whether another node answers for vip " + strings.Join(ids, ", ") + ", and treats claim as keep",
+			Fix: "run `lbctl set vip " + ids[0] + " --without-quorum keep`, and use three voters",
+		}, true
+	})
+	n.conditions.watch("node_cloned", func() (diagnose.Condition, bool) {
+		twins := n.vips.Troubles().Twins
+		return diagnose.Condition{
+			Level: api.LevelCritical, Text: "has found two processes that run as " + strings.Join(twins, ", ") + "; the newer one holds no virtual address and grants no lease",
+			Fix: "stop the copy, delete its data directory, and join it under another name",
+		}, len(twins) > 0
+	})
+}
