@@ -12,8 +12,8 @@ import (
 
 // An election needs three disk writes on the candidate and three on each voter, so no fixed timeout suits both fast and
 // slow disks. A candidate therefore extends its timeout by the time that its own disk needs, and doubles it after each
-// failed round, in case only the voters' disks are slow. A pre-vote writes nothing and extends nothing, so a node that
-// was merely cut off keeps the short timeout.
+// round that timed out, in case only the voters' disks are slow. A rejection ends the extension, because waiting longer
+// would not help.
 
 // maxElection limits the extended election timeout.
 const maxElection = 8 * time.Second
@@ -26,10 +26,11 @@ type electionTimer struct {
 
 	writing   atomic.Bool  // Raft is storing its term or its vote
 	lastWrite atomic.Int64 // duration of the last such write
+	asking    atomic.Int32 // number of requests that wait for a voter
 
 	mu     sync.Mutex
 	term   uint64 // the latest term in which this node has requested votes
-	rounds int    // number of such terms since the node last knew a leader
+	rounds int    // number of such terms since the last leader or rejection
 }
 
 // extend sets the timeout for the round in which this node requests votes for term.
@@ -39,19 +40,39 @@ func (e *electionTimer) extend(term uint64) {
 	if term <= e.term {
 		return
 	}
-	timeout := (e.base + 6*time.Duration(e.lastWrite.Load())) << min(e.rounds, 5)
-	e.term, e.rounds = term, e.rounds+1
-	e.set(max(e.base, min(timeout, maxElection)))
+	e.term = term
+	e.set(e.needed())
+	e.rounds++
+}
+
+// prepare extends the timeout before Raft starts to write, so that the timer does not expire during the writes.
+func (e *electionTimer) prepare() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isCandidate() && !e.writing.Load() {
+		e.set(e.needed())
+	}
+}
+
+// needed returns the timeout for the next round. The caller must hold e.mu.
+func (e *electionTimer) needed() time.Duration {
+	timeout := max(e.base, 6*time.Duration(e.lastWrite.Load())) << min(e.rounds, 5)
+	return max(e.base, min(timeout, maxElection))
+}
+
+// rejected restores the configured timeout, unless another voter may still grant its vote.
+func (e *electionTimer) rejected() {
+	if e.asking.Load() == 0 {
+		e.reset()
+	}
 }
 
 // reset restores the configured timeout.
 func (e *electionTimer) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.rounds > 0 {
-		e.rounds = 0
-		e.set(e.base)
-	}
+	e.rounds = 0
+	e.set(e.base)
 }
 
 // set changes the timeout, also for the current round. Raft restarts a running timer only when the heartbeat timeout
@@ -62,6 +83,9 @@ func (e *electionTimer) set(timeout time.Duration) {
 		return
 	}
 	want := r.ReloadableConfig()
+	if want.ElectionTimeout == timeout {
+		return
+	}
 	want.ElectionTimeout = timeout
 	raised := want
 	raised.HeartbeatTimeout++
@@ -71,11 +95,13 @@ func (e *electionTimer) set(timeout time.Duration) {
 	}
 }
 
-// campaigning reports whether this node is a candidate that is storing its term or its own vote.
-func (e *electionTimer) campaigning() bool {
+func (e *electionTimer) isCandidate() bool {
 	r := e.raft()
-	return r != nil && r.State() == raft.Candidate && e.writing.Load()
+	return r != nil && r.State() == raft.Candidate
 }
+
+// campaigning reports whether this node is a candidate that is storing its term or its own vote.
+func (e *electionTimer) campaigning() bool { return e.writing.Load() && e.isCandidate() }
 
 // timedStore is a raft.StableStore that reports its writes to an electionTimer.
 type timedStore struct {
@@ -109,12 +135,22 @@ func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	if !t.paused() {
 		t.elections.extend(req.Term)
 	}
-	return t.askVoter(func() error { return t.NetworkTransport.RequestVote(id, target, req, resp) })
+	err := t.askVoter(func() error { return t.NetworkTransport.RequestVote(id, target, req, resp) })
+	if err == nil && !resp.Granted {
+		t.elections.rejected()
+	}
+	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.askVoter(func() error { return t.NetworkTransport.RequestPreVote(id, target, req, resp) })
+	err := t.askVoter(func() error { return t.NetworkTransport.RequestPreVote(id, target, req, resp) })
+	if err == nil && !resp.Granted {
+		t.elections.rejected()
+	} else if err == nil {
+		t.elections.prepare()
+	}
+	return err
 }
 
 // askVoter calls ask, and repeats it after an error for as long as an extended round lasts. A voter with a slow disk may
@@ -128,11 +164,12 @@ func (t *raftTransport) askVoter(ask func() error) error {
 	ctx, cancel := context.WithTimeout(t.layer.ctx, r.ReloadableConfig().ElectionTimeout-e.base)
 	defer cancel()
 	for !t.paused() {
+		e.asking.Add(1)
 		err := ask()
-		if err == nil {
+		if e.asking.Add(-1); err == nil {
 			return nil
 		}
-		if sleep(ctx, e.base/2); ctx.Err() != nil || r.State() != raft.Candidate {
+		if sleep(ctx, e.base/2); ctx.Err() != nil || !e.isCandidate() {
 			return err
 		}
 	}

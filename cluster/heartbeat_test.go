@@ -235,7 +235,7 @@ func writeFor(t *testing.T, all []*member, length time.Duration) (writes, lost i
 	return writes, lost
 }
 
-const failOverLimit = 15 * time.Second
+const failOverLimit = 40 * time.Second
 
 // failOver kills the leader of a new cluster and returns the time until another node accepts writes.
 func failOver(t *testing.T, slowBy time.Duration) time.Duration {
