@@ -143,6 +143,35 @@ func TestDescriptors_hungPool(t *testing.T) {
 	}
 }
 
+func TestDescriptors_udpSessions(t *testing.T) {
+	t.Parallel()
+	c, n := startInShell(t, "ulimit -n 1024")
+	c.serve(1)
+	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	addr, _ := net.ResolveUDPAddr("udp", freeAddr(t))
+	n.must(2, http.MethodPut, "/pools/udp", api.PoolInput{Health: &api.HealthCheckInput{Type: "none"}})
+	n.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "udp", Address: silent.LocalAddr().String(), Pool: "udp"})
+	n.must(2, http.MethodPut, "/streams/udp", api.StreamInput{Protocol: "udp", Address: addr.IP.String(), Port: addr.Port, BackendPool: "udp"})
+	n.logged(formTime, "opened a port", addr.String())
+	for range 700 {
+		conn, err := net.DialUDP("udp", nil, addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.Write([]byte("query"))
+		wantServed(t, n, 1)
+	}
+	if b, err := n.backend("udp"); err != nil || b.InFlight != 560 {
+		t.Errorf("%d sessions are open, want 560 (error %v)", b.InFlight, err)
+	}
+	wantReserveFree(t, n)
+}
+
 func TestDescriptors_portRange(t *testing.T) {
 	t.Parallel()
 	c, n := startInShell(t, "ulimit -n 1024")
