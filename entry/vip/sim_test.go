@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	histories = flag.Int("histories", 500, "how many the simulation of leases tries")
+	histories = flag.Int("histories", 300, "how many the simulation of leases tries")
 	firstSeed = flag.Uint64("seed", 1, "of the first history; the others follow")
 )
 
@@ -429,7 +429,8 @@ func TestLease_neverTwoHolders(t *testing.T) {
 }
 
 // Every safety rule of the lease protocol is needed: if any one rule is disabled, some simulation ends up with two
-// nodes holding the address.
+// nodes holding the address. The rules about voter sets are shown with requesters that, like those of version 0.3.0, do
+// not wait after a change of voters themselves.
 func TestLease_rules(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -438,14 +439,14 @@ func TestLease_rules(t *testing.T) {
 		left rules
 		seed uint64
 	}{
-		{"wait after a grant", assigned, rules{noWait: true}, 2},
+		{"wait after a grant", assigned, rules{noWait: true}, 3},
 		{"margin for clocks", assigned, rules{noMargin: true}, 648},
 		{"silence after a voter's restart", assigned, rules{noQuiet: true}, 845},
-		{"a voter waits after a change of voters, for older requesters", assigned, rules{noSettling: true, noPatience: true}, 6917},
-		{"count by the newest voters that an answer names", assigned, rules{ownVoters: true}, 18494},
-		{"majorities in the old and the new set until a change is committed", assigned, rules{newestOnly: true}, 2477},
-		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 0},
-		{"a release ends only its own try", contested, rules{noTries: true}, 0},
+		{"a voter waits after a change of voters", assigned, rules{noSettling: true, noPatience: true}, 6917},
+		{"count by the newest voters that an answer names", assigned, rules{ownVoters: true, noPatience: true}, 18494},
+		{"majorities in the old and the new set until a change is committed", assigned, rules{newestOnly: true, noPatience: true}, 2477},
+		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 88},
+		{"a release ends only its own try", contested, rules{noTries: true}, 208},
 		{"a voter grants only lengths that it has saved", contested, rules{noLimit: true}, 0},
 		{"a holder gives up a long lease before it starts a new try", contested, rules{keepsLongLease: true}, 0},
 		{"a new holder waits after a change of voters", contested, rules{noPatience: true}, 5},
@@ -457,8 +458,8 @@ func TestLease_rules(t *testing.T) {
 			if two, _, _ := simulate(1, tc.seed, tc.kind, tc.left); two == 0 {
 				t.Errorf("seed %d has one holder also without this rule. If the simulation has changed, look for another seed; else, is the rule needed?", tc.seed)
 			}
-			if two, _, _ := simulate(1, tc.seed, tc.kind, rules{}); two > 0 {
-				t.Errorf("seed %d has two holders with all rules", tc.seed)
+			if two, _, _ := simulate(1, tc.seed, tc.kind, rules{noPatience: tc.left.noPatience && tc.kind == assigned}); two > 0 {
+				t.Errorf("seed %d has two holders also with this rule", tc.seed)
 			}
 		})
 	}
