@@ -14,6 +14,8 @@ const (
 	assigned kind = iota
 	// contested adds bidders, changing lease lengths, slow disks, and a clone of a node that never votes.
 	contested
+	// restarting is like contested, but has three voters that never change and restart often.
+	restarting
 	// mixed has bidders, and voters of version 0.3.0, as after a downgrade.
 	mixed
 	// twinned has a clone of a voter. The network is reliable, because no protocol can tell a voter's clone behind a
@@ -35,7 +37,7 @@ func (w *world) contest() {
 		for _, n := range w.nodes {
 			n.old = w.r.IntN(3) == 0
 		}
-	case contested:
+	case contested, restarting:
 		w.after(w.upTo(time.Second), nil, w.changeLength)
 		w.after(w.upTo(5*time.Second), nil, func() { w.clone(w.nodes[5]) })
 	case twinned:
@@ -83,7 +85,7 @@ func (n *simNode) save(lasts time.Duration) {
 		n.voter.Limit = max(n.voter.Limit, lasts)
 	}
 	if lasts > n.saved {
-		n.w.after(n.w.upTo(10*time.Second), n, func() { n.saved, n.voter.Limit = lasts, lasts })
+		n.w.after(n.w.upTo(20*time.Second), n, func() { n.saved, n.voter.Limit = lasts, lasts })
 	}
 }
 

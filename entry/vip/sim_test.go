@@ -96,7 +96,7 @@ func newWorld(seed uint64, k kind, left rules) *world {
 	w := &world{rules: left, kind: k, r: rand.New(rand.NewPCG(seed, 7)), index: 1}
 	voters := make([]string, 0, 6)
 	for i := range 6 {
-		if len(voters) < 1+int(seed)%5 {
+		if k != restarting && len(voters) < 1+int(seed)%5 || k == restarting && i < 3 {
 			voters = append(voters, fmt.Sprint("n", i))
 		}
 	}
@@ -110,7 +110,12 @@ func newWorld(seed uint64, k kind, left rules) *world {
 		n.voter.Settled, n.voter.Voters = 0, n.index // a new cluster has no earlier leases that must expire first
 	}
 	w.after(0, nil, w.assign)
-	w.after(w.upTo(4*time.Second), nil, w.change)
+	if k == restarting {
+		w.after(w.upTo(3*time.Second), nil, w.trouble)
+		w.after(w.upTo(3*time.Second), nil, w.trouble)
+	} else {
+		w.after(w.upTo(4*time.Second), nil, w.change)
+	}
 	if k != twinned {
 		w.after(w.upTo(3*time.Second), nil, w.trouble)
 	}
@@ -257,6 +262,9 @@ func (n *simNode) start() {
 	n.voter, n.who = NewVoter(n.clock(), n.saved), electorate{}
 	if n.w.kind == contested {
 		n.voter.Longest, n.voter.Voters = longLease, n.index
+	}
+	if n.w.kind == restarting {
+		n.voter.Voters, n.who.index = n.index, n.index
 	}
 	if n.w.noQuiet {
 		n.voter.Settled, n.voter.Voters = 0, n.index
@@ -413,7 +421,7 @@ func simulate(count int, first uint64, k kind, left rules) (two, opened int, see
 
 func TestLease_neverTwoHolders(t *testing.T) {
 	t.Parallel()
-	for name, k := range map[string]kind{"assigned": assigned, "contested": contested, "mixed": mixed, "twinned": twinned} {
+	for name, k := range map[string]kind{"assigned": assigned, "contested": contested, "restarting": restarting, "mixed": mixed, "twinned": twinned} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			two, opened, seeds := simulate(*histories, *firstSeed, k, rules{})
@@ -439,19 +447,19 @@ func TestLease_rules(t *testing.T) {
 		left rules
 		seed uint64
 	}{
-		{"wait after a grant", assigned, rules{noWait: true}, 3},
-		{"margin for clocks", assigned, rules{noMargin: true}, 648},
-		{"silence after a voter's restart", assigned, rules{noQuiet: true}, 845},
-		{"a voter waits after a change of voters", assigned, rules{noSettling: true, noPatience: true}, 6917},
+		{"wait after a grant", assigned, rules{noWait: true}, 7},
+		{"margin for clocks", restarting, rules{noMargin: true}, 2},
+		{"silence after a voter's restart", restarting, rules{noQuiet: true}, 4},
+		{"a voter waits after a change of voters", assigned, rules{noSettling: true, noPatience: true}, 8867},
 		{"count by the newest voters that an answer names", assigned, rules{ownVoters: true, noPatience: true}, 18494},
 		{"majorities in the old and the new set until a change is committed", assigned, rules{newestOnly: true, noPatience: true}, 2477},
-		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 88},
-		{"a release ends only its own try", contested, rules{noTries: true}, 208},
-		{"a voter grants only lengths that it has saved", contested, rules{noLimit: true}, 0},
-		{"a holder gives up a long lease before it starts a new try", contested, rules{keepsLongLease: true}, 0},
-		{"a new holder waits after a change of voters", contested, rules{noPatience: true}, 5},
-		{"older voters do not see bids", mixed, rules{bidsAsAsks: true}, 0},
-		{"the newer of two processes with one name does not vote", twinned, rules{noTwins: true}, 0},
+		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 115},
+		{"a release ends only its own try", contested, rules{noTries: true}, 260},
+		{"a voter grants only lengths that it has saved", restarting, rules{noLimit: true}, 31},
+		{"a holder gives up a long lease before it starts a new try", contested, rules{keepsLongLease: true}, 561},
+		{"a new holder waits after a change of voters", contested, rules{noPatience: true}, 7},
+		{"older voters do not see bids", mixed, rules{bidsAsAsks: true}, 5},
+		{"the newer of two processes with one name does not vote", twinned, rules{noTwins: true}, 55},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

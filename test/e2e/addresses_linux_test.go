@@ -131,14 +131,15 @@ func TestVIP_moves(t *testing.T) {
 		fault   func(holder, other *node, at int)
 		mend    func(holder *node, at int)
 		planned bool
+		stays   bool // the address does not move
 	}{
-		{"kill -9", func(h, _ *node, _ int) { h.kill() }, func(h *node, _ int) { h.start() }, false},
-		{"cut off from the other nodes", func(_, _ *node, at int) { l.cut(at) }, func(_ *node, at int) { l.heal(at) }, false},
+		{"kill -9", func(h, _ *node, _ int) { h.kill() }, func(h *node, _ int) { h.start() }, false, false},
+		{"cut off from the cluster network", func(_, _ *node, at int) { l.cut(at) }, func(_ *node, at int) { l.heal(at) }, false, true},
 		{"an order", func(h, o *node, _ int) {
 			h.must(200, http.MethodPost, "/vips/web/move", `{"to":`+strconv.Quote(o.name)+`}`)
-		}, func(*node, int) {}, true},
-		{"a new process", func(h, o *node, _ int) { h.replace(o) }, func(*node, int) {}, true},
-		{"SIGTERM", func(h, _ *node, _ int) { h.term(20 * time.Second) }, func(h *node, _ int) { h.start() }, true},
+		}, func(*node, int) {}, true, false},
+		{"a new process", func(h, o *node, _ int) { h.replace(o) }, func(*node, int) {}, true, true},
+		{"SIGTERM", func(h, _ *node, _ int) { h.term(20 * time.Second) }, func(h *node, _ int) { h.start() }, true, false},
 	} {
 		holder := c.holding("")
 		at := slices.Index(c.nodes, holder)
@@ -146,7 +147,7 @@ func TestVIP_moves(t *testing.T) {
 		clients := l.call()
 		pause(t.Context(), 300*time.Millisecond)
 		tc.fault(holder, other, at)
-		next := c.holding(holder.name)
+		next := c.holderOf("web", func(name string) bool { return (name == holder.name) == tc.stays })
 		// Without a gratuitous ARP from the new node, clients would keep their old ARP entry for at least 15 seconds.
 		eventually(t, 10*time.Second, tc.name+": clients reach "+next.name, func() error { return clients.servedBy(next) })
 		pause(t.Context(), 1500*time.Millisecond) // give pending connection attempts time to retry

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -98,13 +97,14 @@ func (s udpSession) wantKept() {
 func TestUDP_plannedMove(t *testing.T) {
 	for name, move := range map[string]func(b udpMoveBed, holder *node){
 		"move": func(b udpMoveBed, holder *node) { holder.moveVIP(b.except(holder)[0]) },
-		"upgrade": func(_ udpMoveBed, holder *node) {
-			holder.must(http.StatusAccepted, http.MethodPost, "/nodes/"+holder.name+"/upgrade", nil)
+		"upgrade and move": func(b udpMoveBed, holder *node) {
+			holder.replace(holder)
+			holder.moveVIP(b.except(holder)[0])
 		},
 		"move and upgrade": func(b udpMoveBed, holder *node) {
 			holder.moveVIP(b.except(holder)[0])
 			b.holding(holder.name)
-			holder.must(http.StatusAccepted, http.MethodPost, "/nodes/"+holder.name+"/upgrade", nil)
+			holder.replace(holder)
 		},
 		"stop": func(_ udpMoveBed, holder *node) { holder.signal(syscall.SIGTERM) },
 	} {
@@ -126,18 +126,6 @@ func TestUDP_plannedMove(t *testing.T) {
 				return nil
 			})
 			old.wantKept()
-			fresh.wantKept()
-			if !strings.HasSuffix(name, "upgrade") {
-				return
-			}
-			// The session is now idle, so the upgrade continues long before the drain timeout.
-			holder.logged(time.Minute, "the new process has taken over")
-			pid, err := strconv.Atoi(successorPID.FindStringSubmatch(holder.log())[1])
-			if err != nil {
-				t.Fatal(err)
-			}
-			holder.adopt(pid)
-			holder.logged(formTime, `"reason":"address_moved"`)
 			fresh.wantKept()
 		})
 	}

@@ -231,7 +231,7 @@ func (b *addressBed) faults(who string) {
 		}{
 			{"kill -9", (*node).kill, (*node).start},
 			{"SIGSTOP", (*node).pause, frozen},
-			{"cut off from the other nodes", func(n *node) { b.cut(index(n)) }, func(n *node) { b.heal(index(n)) }},
+			{"cut off from the cluster network", func(n *node) { b.cut(index(n)) }, func(n *node) { b.heal(index(n)) }},
 			{"cable pulled", func(n *node) { b.cut(index(n)); b.cable(index(n), "down") }, func(n *node) { b.heal(index(n)); b.cable(index(n), "up") }},
 		} {
 			holder := b.follower()
