@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
@@ -89,12 +90,16 @@ func vipID(s *state.VIPSpec) string {
 	return strings.Trim(strings.ReplaceAll(s.Address, ":", "-"), "-")
 }
 
-// adviseVIP warns if a virtual IP is a node's own address. The /vips endpoints reject such an address, but POST /apply
-// and POST /txn can only warn, because they accepted it in 0.2.0.
+// adviseVIP warns if no node is eligible for a virtual IP, or if it is a node's own address. The /vips endpoints reject
+// such an address, but POST /apply and POST /txn can only warn, because they accepted it in 0.2.0.
 func (c *call) adviseVIP(v *state.VIP) {
 	var f *failure
 	if errors.As(c.checkNotNodeAddress(v.Address), &f) {
 		c.warnings.add("vip %s cannot work: %s", v.ID, f.errs[0].Message)
+	}
+	members := c.s.cfg.Cluster.Members()
+	if len(v.Nodes) > 0 && !slices.ContainsFunc(members, func(m Member) bool { return v.Allows(m.ID) }) {
+		c.warnings.add("none of the nodes of vip %s (%s) is a member, so no node can take the address; run `lbctl show nodes` for their names", v.ID, strings.Join(v.Nodes, ", "))
 	}
 }
 

@@ -44,6 +44,16 @@ func (n *Node) watchVIPs() {
 			Fix: "run `lbctl set vip " + ids[0] + " --without-quorum keep`, and use three voters",
 		}, true
 	})
+	n.conditions.watch("vip_misconfigured", func() (diagnose.Condition, bool) {
+		ids := n.vips.Troubles().Misnamed
+		if len(ids) == 0 {
+			return diagnose.Condition{}, false
+		}
+		return diagnose.Condition{
+			Level: api.LevelWarning, Text: "keeps vip " + strings.Join(ids, ", ") + ", but no node matches its interface or nodes, so it cannot fail over",
+			Fix: "correct --interface or --nodes with `lbctl set vip " + ids[0] + "`",
+		}, true
+	})
 	n.conditions.watch("node_cloned", func() (diagnose.Condition, bool) {
 		twins := n.vips.Troubles().Twins
 		return diagnose.Condition{

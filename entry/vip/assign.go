@@ -172,6 +172,12 @@ func (a *assigner) reassign(v *state.VIP) (state.VIPChange, bool) {
 	return ch, ok
 }
 
+// knowsAny reports whether any of the names belongs to a member. If not, the names are probably mistyped, and must not
+// take an address from its holder.
+func (t *Table) knowsAny(names []string) bool {
+	return slices.ContainsFunc(names, func(id string) bool { return t.Nodes[id] != nil })
+}
+
 // serves reports whether the node that is assigned an address can still serve it, even if it should not.
 func (a *assigner) serves(v *state.VIP) bool {
 	holder := a.table.Nodes[v.Holder]
@@ -207,7 +213,7 @@ func (a *assigner) move(v *state.VIP) (state.VIPChange, bool) {
 			ch.Last = v.Holder
 		}
 		return ch, true
-	case v.Holder != "" && (broken || !v.Allows(v.Holder)):
+	case v.Holder != "" && (broken || !v.Allows(v.Holder) && a.table.knowsAny(v.Nodes)):
 		ch.Why = why
 		return ch, true
 	}

@@ -2,6 +2,7 @@ package vip
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -19,6 +20,8 @@ type check struct {
 	probing bool          // a network probe for another holder is in progress
 	free    bool          // the probe found the address unused
 	retryAt time.Duration // the check is not repeated before this time
+
+	misnamed bool // no node has the configured interface, so this node keeps the address where it is
 
 	spent   uint64        // an assignment under which this node no longer requests the address
 	bidAt   time.Duration // the node does not bid before this time
@@ -63,6 +66,11 @@ func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *stat
 			find = k.gate.FindAnycast
 		}
 		link, err := find(vip.IP(), vip.Interface)
+		h := k.holds[vip.IP()]
+		holds := h != nil && h.open
+		if c.misnamed = errors.Is(err, gate.ErrNoInterface) && holds && !k.replaceable(vip, now); c.misnamed {
+			link, err = find(vip.IP(), h.link.Name)
+		}
 		if err == nil { // on error, keep the last known interface, so that failing pings reveal a down link
 			c.link = link
 		}
@@ -71,13 +79,21 @@ func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *stat
 			c.why = err.Error()
 		case k.cfg.Serves(vip.IP()) != "":
 			c.why = k.cfg.Serves(vip.IP())
-		case vip.Unused() && !c.free && vip.Mode != state.VIPAnycast:
+		case vip.Unused() && !c.free && !holds && vip.Mode != state.VIPAnycast:
 			c.why = reasonProbing
 			k.probe(ctx, work, vip, c)
 		default:
 			c.why = ""
 		}
 	}
+}
+
+// replaceable reports whether another node can hold an address. The heartbeats count only once they reflect the
+// address's latest change.
+func (k *Keeper) replaceable(v *state.VIP, now time.Duration) bool {
+	return now-k.table.Named[v.ID] > assignedLead && k.table.find(now, func(id string, _ Beat) bool {
+		return id != k.cfg.Node && k.table.unableReason(now, id, v) == ""
+	}) != ""
 }
 
 // probe checks in the background whether another host uses an address that has never been assigned.
@@ -95,7 +111,7 @@ func (k *Keeper) probe(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 		switch {
 		case err != nil:
 			c.why, c.retryAt = err.Error(), k.cfg.Now()+time.Second
-		case mac != nil:
+		case mac != nil && !k.table.holdsWith(k.cfg.Now(), vip.ID, mac):
 			c.why, c.retryAt = "another host has the address: "+mac.String()+" on "+link.Name, k.cfg.Now()+failureBackoff
 		default:
 			c.free, c.at = true, 0

@@ -30,8 +30,7 @@ func (k *Keeper) conflict(address netip.Addr, link gate.Link, other net.Hardware
 		k.cfg.Log.Warn("another host announces a virtual address that this node holds", "address", address.String(), "mac", other.String(), "interface", link.Name)
 	}
 	// If the other holder's heartbeats arrive, Keeper.keeps decides which of the two gives up.
-	known := k.table.find(now, func(_ string, b Beat) bool { return b.holds(h.vip) && b.Holds[h.vip] == other.String() }) != ""
-	if h.kept && !known {
+	if h.kept && !k.table.holdsWith(now, h.vip, other) {
 		h.yields = true
 		k.wakeUp()
 		return

@@ -261,7 +261,10 @@ func (n labNode) Ask(ctx context.Context, to string, _ []netip.Addr, beat []byte
 	return nil, ctx.Err()
 }
 
-func (n labNode) Find(netip.Addr, string) (gate.Link, error) {
+func (n labNode) Find(_ netip.Addr, name string) (gate.Link, error) {
+	if name != "" && name != "eth0" {
+		return gate.Link{}, gate.ErrNoInterface
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	own := netip.MustParsePrefix("10.0.0." + n.id[1:] + "/24")

@@ -137,6 +137,7 @@ type Troubles struct {
 	Twins     []string // the node IDs under which two processes run
 	Kept      []string // the IDs of the virtual IPs that this node holds without a lease
 	Conflicts []string // this node's addresses that another host also uses, each with that host's MAC address
+	Misnamed  []string // the IDs of the virtual IPs that this node holds only because their interface or nodes match no node
 	CantClaim []string // the IDs of the virtual IPs for which Config.Blind turns "claim" into "keep"
 }
 
@@ -150,6 +151,10 @@ func (k *Keeper) Troubles() Troubles {
 		t.Twins = []string{k.cfg.Node}
 	}
 	for vip := range v.VIPs() {
+		h := k.holds[vip.IP()]
+		if c := k.checks[vip.ID]; h != nil && h.open && c != nil && (c.misnamed || len(vip.Nodes) > 0 && !k.table.knowsAny(vip.Nodes)) {
+			t.Misnamed = append(t.Misnamed, vip.ID)
+		}
 		if k.gate == nil || vip.Mode == state.VIPAnycast || !vip.Allows(k.cfg.Node) {
 			continue
 		}
@@ -157,7 +162,7 @@ func (k *Keeper) Troubles() Troubles {
 		if vip.WithoutQuorum == state.QuorumClaim && k.cfg.Blind {
 			t.CantClaim = append(t.CantClaim, vip.ID)
 		}
-		if h := k.holds[vip.IP()]; h != nil && h.open && h.conflictAt != 0 {
+		if h != nil && h.open && h.conflictAt != 0 {
 			t.Conflicts = append(t.Conflicts, fmt.Sprintf("%s (MAC address %s)", vip.Address, h.conflictWith))
 		}
 	}

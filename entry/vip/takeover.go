@@ -3,6 +3,7 @@ package vip
 import (
 	"cmp"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -67,6 +68,11 @@ func (k *Keeper) bidding(members []string) bool {
 // holder returns a node that answers for an address, or "".
 func (t *Table) holder(now time.Duration, vip string) string {
 	return t.find(now, func(_ string, b Beat) bool { return b.holds(vip) })
+}
+
+// holdsWith reports whether a live node answers for an address with the given MAC address.
+func (t *Table) holdsWith(now time.Duration, vip string, mac net.HardwareAddr) bool {
+	return t.find(now, func(_ string, b Beat) bool { return b.holds(vip) && b.Holds[vip] == mac.String() }) != ""
 }
 
 // lingerer returns a node that still serves its connections to an address that it has handed over, or "".
@@ -176,7 +182,7 @@ func (k *Keeper) keeps(v *state.VIP, h *hold, assigned bool, now time.Duration) 
 	}
 	if !assigned && v.Epoch != h.lease.epoch {
 		// An assignment that was delayed by a slow disk may name a node that has failed since.
-		return !v.Unused() && v.Allows(k.cfg.Node) && k.table.silent(now, v.Holder)
+		return v.Allows(k.cfg.Node) && (v.Holder == "" || k.table.silent(now, v.Holder))
 	}
 	return !k.stepsAside(v, h, now)
 }
@@ -268,5 +274,8 @@ func (a *assigner) record(v *state.VIP) (ch state.VIPChange, ok bool) {
 
 // leftToBidders reports whether the leader waits for a takeover instead of assigning a new holder.
 func (a *assigner) leftToBidders(v *state.VIP) bool {
-	return v.Holder != "" && a.table.Bidding && a.table.vacant(a.now, v.ID) < leaseOf(v)+bidGrace
+	if v.Holder == "" { // a new address is assigned at once, unless a node holds it already
+		return a.table.Bidding && a.table.holder(a.now, v.ID) != ""
+	}
+	return a.table.Bidding && a.table.vacant(a.now, v.ID) < leaseOf(v)+bidGrace
 }

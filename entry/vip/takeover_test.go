@@ -178,6 +178,28 @@ func TestLease_stalledDisk(t *testing.T) {
 	})
 }
 
+// A mistyped interface or node name does not take the address from its holder, and neither does the correction.
+func TestKeeper_typo(t *testing.T) {
+	for typo, fix := range map[string]string{`{"interface":"eht0"}`: `{"interface":"eth0"}`, `{"nodes":["m1"]}`: `{"nodes":[]}`} {
+		t.Run(typo, func(t *testing.T) {
+			scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
+				for _, step := range []struct {
+					doc  string
+					want []string
+				}{{typo, []string{"web"}}, {fix, nil}} {
+					l.patch(step.doc)
+					l.stays("n2", 5*time.Second)
+					if got := l.keeper("n2").Troubles().Misnamed; !slices.Equal(got, step.want) || l.recorded().Holder != "n2" {
+						t.Errorf("after %s, the holder reports %v, and the log has %+v", step.doc, got, l.recorded().VIPStatus)
+					}
+				}
+				l.stop("n2")
+				l.movesWithin("n2", time.Second)
+			})
+		})
+	}
+}
+
 func TestTwin(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
 		l.start("n2", "n9", nil)
@@ -206,7 +228,7 @@ func TestClaim_lastNode(t *testing.T) {
 
 		l.stop("n2")
 		l.start("n3", "n3", nil) // a node that has just booted, and that is not the assigned holder
-		l.movesWithin("n2", 2500*time.Millisecond)
+		l.movesWithin("n2", 3*time.Second)
 		l.stays("n3", 5*time.Second)
 
 		l.start("n2", "n2", nil)

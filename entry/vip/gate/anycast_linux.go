@@ -32,7 +32,7 @@ func (v view) findAnycast(address netip.Addr, name string) (Link, error) {
 	}
 	switch {
 	case found == nil:
-		return Link{}, fmt.Errorf("there is no interface %s", name)
+		return Link{}, fmt.Errorf("%w %s", ErrNoInterface, name)
 	case found.Flags&net.FlagUp == 0:
 		return Link{}, fmt.Errorf("%s is down", found.Name)
 	}

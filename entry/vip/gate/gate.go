@@ -93,6 +93,8 @@ type Config struct {
 var (
 	// ErrUnsupported means that this operating system cannot hold virtual IPs.
 	ErrUnsupported = errors.New("gate: virtual addresses need Linux")
+	// ErrNoInterface means that the host has no interface with the requested name.
+	ErrNoInterface = errors.New("there is no interface")
 	// ErrPrivileges means that the process lacks the privileges to hold virtual IPs. The wrapping error lists the lines
 	// to add to the systemd unit.
 	ErrPrivileges = errors.New("gate: this process may not hold virtual addresses")

@@ -154,7 +154,7 @@ func (v view) find(address netip.Addr, name string) (Link, error) {
 	if name != "" {
 		i := slices.IndexFunc(v.links, func(l *netlink.LinkAttrs) bool { return l.Name == name || slices.Contains(l.AltNames, name) })
 		if i < 0 {
-			return Link{}, fmt.Errorf("there is no interface %s", name)
+			return Link{}, fmt.Errorf("%w %s", ErrNoInterface, name)
 		}
 		candidates = v.links[i : i+1]
 	}
