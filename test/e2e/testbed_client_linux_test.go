@@ -33,6 +33,7 @@ type bedAddress struct {
 	mu       sync.Mutex
 	requests []bedRequest // in order of completion
 	replies  []arpAnswer
+	earlier  string // the first MAC address of the latest round of replies
 }
 
 type bedRequest struct {
@@ -111,30 +112,54 @@ func (b *testbed) observe() {
 		}
 		return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: arp, Ifindex: link.Index})
 	}))
-	own, frame, addresses := []byte(link.HardwareAddr), make([]byte, 128), b.addresses()
+	own, addresses, round := []byte(link.HardwareAddr), b.addresses(), byte(0)
 	stop := b.every(bedARPEvery, func() {
+		// A busy kernel can reorder replies, which would look like two holders. Each round therefore has its own sender
+		// address, and late replies are ignored.
+		round++
+		sender := []byte{10, 199, 2, bedObserver - round%4}
 		for _, a := range addresses {
 			unix.Write(fd, slices.Concat([]byte{255, 255, 255, 255, 255, 255}, own, []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1},
-				own, []byte{10, 199, 2, bedObserver}, make([]byte, 6), a.Addr().AsSlice()))
+				own, sender, make([]byte, 6), a.Addr().AsSlice()))
 		}
-		for {
-			n, err := unix.Read(fd, frame)
-			if err != nil {
-				return
-			}
-			if n < 42 || binary.BigEndian.Uint16(frame[20:]) != 2 || !slices.Equal(frame[:6], own) {
-				continue
-			}
-			for _, a := range addresses {
-				if a.Addr().As4() == [4]byte(frame[28:32]) {
-					a.mu.Lock()
-					a.replies = append(a.replies, arpAnswer{time.Now(), net.HardwareAddr(frame[22:28]).String()})
-					a.mu.Unlock()
-				}
-			}
+		holders := readARPReplies(fd, sender)
+		for _, a := range addresses {
+			a.addReplies(holders[a.Addr()])
 		}
 	})
 	b.t.Cleanup(func() { stop(); unix.Close(fd) })
+}
+
+// readARPReplies drains a packet socket, and returns the MAC addresses in the replies to one sender, by IP address.
+func readARPReplies(fd int, sender []byte) map[netip.Addr][]string {
+	holders, frame := map[netip.Addr][]string{}, make([]byte, 128)
+	for {
+		n, err := unix.Read(fd, frame)
+		if err != nil {
+			return holders
+		}
+		if n >= 42 && binary.BigEndian.Uint16(frame[20:]) == 2 && slices.Equal(frame[38:42], sender) {
+			ip := netip.AddrFrom4([4]byte(frame[28:32]))
+			holders[ip] = append(holders[ip], net.HardwareAddr(frame[22:28]).String())
+		}
+	}
+}
+
+// addReplies records the replies to one request. The earlier holder comes first, because a request that reaches two
+// hosts during a move does not prove that they held the address at the same time.
+func (a *bedAddress) addReplies(macs []string) {
+	if len(macs) == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if i := slices.Index(macs, a.earlier); i > 0 {
+		macs[0], macs[i] = macs[i], macs[0]
+	}
+	a.earlier = macs[0]
+	for _, mac := range macs {
+		a.replies = append(a.replies, arpAnswer{time.Now(), mac})
+	}
 }
 
 // holder returns the MAC address of the host that currently replies for the address, or "".
@@ -184,11 +209,22 @@ func (b *testbed) results() map[string]bedResult {
 		a.mu.Lock()
 		r := outageOf(a.requests, b.measuredFrom, end)
 		r.twoHolders = overlap(a.replies)
+		if r.twoHolders > 0 && a == b.strict {
+			b.t.Log("first changes of the replying host:", holderChanges(a.replies))
+		}
 		a.requests, a.replies = nil, nil
 		a.mu.Unlock()
 		results[a.name] = r
 	}
 	return results
+}
+
+func holderChanges(replies []arpAnswer) (text string) {
+	changes := slices.CompactFunc(slices.Clone(replies), func(a, b arpAnswer) bool { return a.mac == b.mac })
+	for _, c := range changes[:min(len(changes), 12)] {
+		text += fmt.Sprintf("\n%s %s", c.at.Format("15:04:05.000"), c.mac)
+	}
+	return text
 }
 
 // outageOf returns the share of the requests between two times that failed, as a part of that time.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -54,7 +55,7 @@ type testbedConfig struct {
 
 const (
 	bedGateway  = "10.199.2.254"
-	bedObserver = 250 // last byte of the observer's address
+	bedObserver = 250 // last byte of the observer's highest address
 	bedUser     = 65534
 	bedTimeout  = time.Minute // for steps that take a few seconds on an idle machine
 )
@@ -208,15 +209,20 @@ func (b *testbed) put(path string, body any) {
 	eventually(b.t, bedTimeout, "PUT "+path, func() error { return b.tryPut(path, body) })
 }
 
-// tryPut stores an object through the first host that has power.
+// tryPut stores an object. Like lbctl, it tries the next node if one cannot accept the change.
 func (b *testbed) tryPut(path string, body any) error {
-	a, err := b.survivor().call(http.MethodPut, path, body)
-	if err == nil && a.status/100 != 2 {
-		err = fmt.Errorf("PUT %s = %s", path, a)
+	var errs []error
+	for _, h := range b.hosts {
+		a, err := h.call(http.MethodPut, path, body)
+		if err == nil && a.status/100 == 2 {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("%s: PUT %s = %s, %v", h.name, path, a, err))
 	}
-	return err
+	return errors.Join(errs...)
 }
 
+// survivor returns the first host that has power.
 func (b *testbed) survivor() *bedHost {
 	for _, h := range b.hosts {
 		if h.powered {
