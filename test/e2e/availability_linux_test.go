@@ -47,7 +47,12 @@ func TestAvailability(t *testing.T) {
 		slots <- struct{}{}
 		wg.Go(func() { // t.Parallel would limit the scenarios, which mostly wait, to the number of cores
 			defer func() { <-slots }()
-			t.Run(day.id, rows[i].measure)
+			for range 3 {
+				rows[i].disturbed = false
+				if t.Run(day.id, rows[i].measure); !rows[i].disturbed {
+					break
+				}
+			}
 		})
 		pause(t.Context(), time.Second) // setting up is the busiest part of a scenario
 	}
@@ -101,7 +106,8 @@ func (d badDay) begin(t *testing.T) *testbed {
 // availabilityRow is a scenario with its results by address, which are nil if it could not be measured.
 type availabilityRow struct {
 	badDay
-	results map[string]bedResult
+	results   map[string]bedResult
+	disturbed bool // the machine was too busy for the measurement
 }
 
 func (r *availabilityRow) measure(t *testing.T) {
@@ -110,6 +116,10 @@ func (r *availabilityRow) measure(t *testing.T) {
 	results := b.results()
 	if r.panics && !slices.ContainsFunc(b.hosts, func(h *bedHost) bool { return strings.Contains(h.log(), "injected fault") }) {
 		t.Fatal("no node has hit the injected bug")
+	}
+	if lost := results[b.control.name].outage; lost > outageMargin/4 && results[b.strict.name].twoHolders == 0 {
+		r.disturbed = true
+		t.Skipf("the machine is too busy: a server without faults had an outage of %s", lost)
 	}
 	r.results = results
 	t.Log(r)
@@ -147,13 +157,14 @@ func (r *availabilityRow) String() string {
 		}
 		cells = append(cells, cell)
 	}
+	_, hasClaim := r.results["claim"]
 	target := "met"
 	switch {
 	case r.results == nil:
 		target = "not measured"
 	case len(r.misses()) > 0:
 		target = "**missed**"
-	case r.minority && len(r.results) < 3: // an older version, which lacks the only mode that has a target
+	case r.minority && !hasClaim: // an older version, which lacks the only mode that has a target
 		target = "n/a"
 	}
 	if r.minority {

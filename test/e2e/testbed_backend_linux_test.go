@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,10 @@ func (b *testbed) startBackends() {
 		b.t.Cleanup(s.stop)
 		b.backends = append(b.backends, s)
 	}
+	control := &bedBackend{bed: b, ip: bedGateway}
+	control.start()
+	b.t.Cleanup(control.stop)
+	b.control = &bedAddress{name: "control", AddrPort: netip.MustParseAddrPort(control.addr())}
 	b.startDNS()
 }
 

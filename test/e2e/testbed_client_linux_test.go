@@ -47,7 +47,7 @@ func newBedAddress(name string, octet byte, port uint16) *bedAddress {
 
 // watchAddresses starts the client and the observer.
 func (b *testbed) watchAddresses() {
-	for _, a := range b.addresses() {
+	for _, a := range append(b.addresses(), b.control) {
 		b.every(bedRequestEvery, func() {
 			b.background.Go(func() {
 				r := bedRequest{sent: time.Now()}
@@ -205,7 +205,7 @@ func (b *testbed) results() map[string]bedResult {
 	end := time.Now()
 	pause(b.ctx, bedRequestLimit+bedRequestEvery) // let the last requests finish
 	results := map[string]bedResult{}
-	for _, a := range b.addresses() {
+	for _, a := range append(b.addresses(), b.control) {
 		a.mu.Lock()
 		r := outageOf(a.requests, b.measuredFrom, end)
 		r.twoHolders = overlap(a.replies)

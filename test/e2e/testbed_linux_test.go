@@ -37,6 +37,7 @@ type testbed struct {
 	dnsAnswer atomic.Pointer[bedBackend]
 
 	strict, claim, peer *bedAddress // claim is nil if lbnode lacks the mode
+	control             *bedAddress // a server that no fault affects, so its outage is that of the machine
 	measuredFrom        time.Time
 }
 
