@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/route"
@@ -134,7 +135,12 @@ func sendMirror(ctx context.Context, a upstream.Attempt, out *http.Request, serv
 
 // runInBackground runs f in a new goroutine, with a context that Close cancels. It returns false if too many are
 // already running.
-func (p *Proxy) runInBackground(f func(context.Context)) bool { return p.mirrors.start(f) }
+func (p *Proxy) runInBackground(f func(context.Context)) bool {
+	return p.mirrors.start(func(ctx context.Context) {
+		defer contain.Recover(p.cfg.Logger, "background request")
+		f(ctx)
+	})
+}
 
 // mirrors tracks the background goroutines that send mirrored requests or refresh JWKS keys.
 type mirrors struct {

@@ -55,6 +55,15 @@ func Run(log *slog.Logger, task string, f func()) (ok bool) {
 	return true
 }
 
+// Err calls f and returns its error. If f panics, Err logs the panic and returns it.
+func Err(log *slog.Logger, task string, f func() error) (err error) {
+	if p := Call(func() { err = f() }); p != nil {
+		p.Log(log, task)
+		return p
+	}
+	return err
+}
+
 // Limits of the delay before a restart.
 const (
 	minDelay = 100 * time.Millisecond

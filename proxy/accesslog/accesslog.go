@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/proxy"
 )
 
@@ -170,6 +171,7 @@ func (l *Log) run() {
 	defer close(l.done)
 	line := make([]byte, 0, 1024)
 	write := func(e proxy.Entry) {
+		defer contain.Recover(l.cfg.Logger, "access log")
 		line = appendEntry(line[:0], l.cfg.Node, &e)
 		if len(line) > l.buf.Available() {
 			l.flush() // never split a line: during an upgrade, another process appends to the same file

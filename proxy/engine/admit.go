@@ -91,6 +91,7 @@ func (e *exchange) handleDecision(d *proxy.Decision) {
 	if !e.core.Awaits(d) {
 		return // ignore a late decision: the request has ended, and e may have been reused
 	}
+	defer e.loop.contain(e.client, nil)
 	e.queued = false
 	if why := e.req.reparse(); why != http1.OK {
 		e.fail(upstream.BadRequest, why.Err())

@@ -30,6 +30,7 @@ type requestState struct {
 	start   int64
 	routed  bool // a route has matched, so proxy.Exchange.Finish must be called
 	queued  bool // the request is waiting for a backend, a pinned connection or a worker's decision
+	counted bool // recording has begun, and must not be repeated after a panic
 
 	attempt     upstream.Attempt
 	inAttempt   bool          // the attempt has begun and not ended
@@ -202,6 +203,20 @@ func (e *exchange) fail(k upstream.Kind, err error) {
 
 // complete records the exchange in the statistics and the access log, and recycles it.
 func (e *exchange) complete() {
+	if !e.counted {
+		e.counted = true
+		e.count()
+	}
+	if e.login.pin != nil {
+		e.login.leavePin()
+	}
+	e.buffer.release()
+	e.client.ex = nil
+	e.recycle()
+}
+
+// count records the exchange in the statistics and the access log.
+func (e *exchange) count() {
 	l := e.loop
 	d := time.Duration(l.lastRead - e.start)
 	counted := d
@@ -217,12 +232,6 @@ func (e *exchange) complete() {
 	}
 	l.total.Record(o)
 	e.record(d)
-	if e.login.pin != nil {
-		e.login.leavePin()
-	}
-	e.buffer.release()
-	e.client.ex = nil
-	e.recycle()
 }
 
 // finish ends an exchange after its complete response, and reuses or closes both connections.

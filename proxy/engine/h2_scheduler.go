@@ -42,36 +42,51 @@ func (w *wakeList) drain(yield func(*h2Stream) bool) {
 // runClientStreams starts or resumes the client streams that received frames in the last read.
 func (l *loop) runClientStreams() {
 	for s := range l.h2.clients.drain {
-		if st := s.front; st.fresh {
-			st.fresh = false
-			st.start()
-		} else {
-			st.deliverInput()
-		}
+		l.runClientStream(s.front)
+	}
+}
+
+func (l *loop) runClientStream(st *clientStream) {
+	defer l.contain(st.client, nil)
+	if st.fresh {
+		st.fresh = false
+		st.start()
+	} else {
+		st.deliverInput()
 	}
 }
 
 // runBackendStreams resumes the exchanges whose backend streams received frames or failed.
 func (l *loop) runBackendStreams() {
 	for s := range l.h2.backends.drain {
-		s.back.backend.readable = true
-		s.back.backend.readLoop()
+		l.runBackendStream(s.back.backend)
 	}
+}
+
+func (l *loop) runBackendStream(bc *backendConn) {
+	defer l.contain(bc.served(), nil)
+	bc.readable = true
+	bc.readLoop()
 }
 
 // flushDirty writes the buffered frames of each HTTP/2 connection at the end of an event loop iteration.
 func (l *loop) flushDirty() {
 	for i := 0; i < len(l.h2.dirty); i++ {
-		r := l.h2.dirty[i]
-		switch s := l.slots[r.idx]; {
-		case s.gen != r.gen:
-		case s.client != nil && s.client.h2 != nil:
-			s.client.h2.flush()
-		case s.backend != nil && s.backend.h2 != nil:
-			s.backend.h2.flush()
+		if r := l.h2.dirty[i]; l.slots[r.idx].gen == r.gen {
+			l.flushH2(l.slots[r.idx])
 		}
 	}
 	l.h2.dirty, l.h2.dirtyNext = append(l.h2.dirty[:0], l.h2.dirtyNext...), l.h2.dirtyNext[:0]
+}
+
+func (l *loop) flushH2(s slot) {
+	defer l.contain(s.client, s.backend)
+	switch {
+	case s.client != nil && s.client.h2 != nil:
+		s.client.h2.flush()
+	case s.backend != nil && s.backend.h2 != nil:
+		s.backend.h2.flush()
+	}
 }
 
 // drainH2 starts the graceful shutdown of the loop's HTTP/2 client connections.

@@ -137,6 +137,7 @@ func (h *clientH3) startRequest(r *quic.Request) {
 	c.h3, c.via, c.pins, c.peer, c.local, c.used = h, h.via, &h.pins, r.Peer.Addr(), h.conn.Local.Addr(), true
 	c.h3Request = r
 	h.requests++
+	defer l.contain(c, nil)
 	if h.draining() {
 		h.conn.GoAway()
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/route"
@@ -90,6 +91,7 @@ func (l *loop) addAccepted(h connHandle, a arrival, s *streamClient) {
 // routeAtOnce routes a connection to a stream without reading from the client. It returns nil if the port needs the
 // client's first bytes, or if no plain TCP stream matches.
 func (e *Engine) routeAtOnce(fd int32, a arrival) *streamClient {
+	defer contain.Recover(e.cfg.Logger, taskRequest) // the result is then nil, so serveStream routes the connection or closes it
 	local := socketLocalAddr(fd)
 	if p := e.cfg.Proxy.StreamPort(local); a.proxy || p == nil || p.Inspects {
 		return nil

@@ -77,7 +77,7 @@ func (l *loop) run() {
 		}
 		l.continueReads()
 		l.sendWriteBatch()
-		l.timers.advance(l.now)
+		l.fireTimers()
 		l.flushDirty()
 		l.sendWriteBatch() // send the writes queued by timers and HTTP/2 flushes
 		l.turn.Add(1)
@@ -91,7 +91,7 @@ func (l *loop) checkIdleBackends(evs []event) {
 	for i := range evs {
 		ev := &evs[i]
 		if s := &l.slots[ev.Fd]; s.backend != nil && s.backend.ex == nil && s.backend.h2 == nil && s.gen == uint32(ev.Pad) {
-			s.backend.handleEvent(ev.Events)
+			l.dispatch(ev)
 			ev.Events = 0
 		}
 	}
@@ -102,6 +102,7 @@ func (l *loop) dispatch(ev *event) {
 	if s.gen != uint32(ev.Pad) {
 		return
 	}
+	defer l.contain(s.served(), s.backend)
 	switch {
 	case s.client != nil:
 		s.client.handleEvent(ev.Events)
@@ -118,7 +119,7 @@ func (l *loop) dispatch(ev *event) {
 // runInbox runs the posted functions, and handles the events of netpoll connections.
 func (l *loop) runInbox() {
 	l.sendWriteBatch() // posted functions may close connections that have queued writes
-	l.inbox.run()
+	l.inbox.run(l.runPosted)
 	evs := l.pollNet()
 	l.checkIdleBackends(evs)
 	for i := range evs {
@@ -134,18 +135,8 @@ func (l *loop) continueReads() {
 	list := l.rereads
 	l.rereads = nil
 	for _, r := range list {
-		s := l.slots[r.idx]
-		switch {
-		case s.gen != r.gen:
-		case s.client != nil:
-			s.client.queued = false
-			if s.client.state == stateIdle && len(s.client.in) > 0 && len(s.client.unsent) == 0 {
-				s.client.parseRequests(s.client.takeInput())
-			}
-			s.client.readLoop()
-		case s.backend != nil:
-			s.backend.queued = false
-			s.backend.readLoop()
+		if s := l.slots[r.idx]; s.gen == r.gen {
+			l.continueRead(s)
 		}
 	}
 	if l.rereads == nil {
@@ -153,9 +144,24 @@ func (l *loop) continueReads() {
 	}
 }
 
+func (l *loop) continueRead(s slot) {
+	defer l.contain(s.served(), s.backend)
+	switch {
+	case s.client != nil:
+		s.client.queued = false
+		if s.client.state == stateIdle && len(s.client.in) > 0 && len(s.client.unsent) == 0 {
+			s.client.parseRequests(s.client.takeInput())
+		}
+		s.client.readLoop()
+	case s.backend != nil:
+		s.backend.queued = false
+		s.backend.readLoop()
+	}
+}
+
 // cleanup closes the remaining connections and the poller when the loop ends.
 func (l *loop) cleanup() {
-	l.inbox.close()
+	l.inbox.close(l.runPosted)
 	for c := range l.clients {
 		c.abort(upstream.ClientGone)
 	}
@@ -195,8 +201,9 @@ func (l *loop) readBatch(evs []event) {
 			heads = append(heads, r.b)
 		}
 	}
-	l.proxy.Prefetch(heads, l.shard, l.wallTime)
 	l.tmp.heads = heads
+	defer l.contain(nil, nil) // the request that caused a panic here fails when it is routed
+	l.proxy.Prefetch(heads, l.shard, l.wallTime)
 }
 
 // expectsMessage returns the socket of ev if a request, a response or tunnel data is expected on it, and nil otherwise.
@@ -223,7 +230,9 @@ func (l *loop) expectsMessage(ev *event) *sock {
 // sendWriteBatch sends the write batch, and notifies the connections whose write failed or was short.
 func (l *loop) sendWriteBatch() {
 	l.flushWrites(func(s *sock, alive bool) {
-		if at := l.slots[s.idx]; at.client != nil {
+		at := l.slots[s.idx]
+		defer l.contain(at.served(), at.backend)
+		if at.client != nil {
 			at.client.handleShortWrite(alive)
 		} else {
 			at.backend.handleShortWrite(alive)

@@ -82,23 +82,23 @@ type inbox struct {
 	closed bool
 }
 
-// run calls the functions posted so far.
-func (b *inbox) run() {
+// run passes the functions posted so far to call.
+func (b *inbox) run(call func(func())) {
 	b.mu.Lock()
 	funcs := b.funcs
 	b.funcs = nil
 	b.mu.Unlock()
 	for _, f := range funcs {
-		f()
+		call(f)
 	}
 }
 
-// close rejects further functions and calls the remaining ones.
-func (b *inbox) close() {
+// close rejects further functions and runs the remaining ones.
+func (b *inbox) close(call func(func())) {
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()
-	b.run()
+	b.run(call)
 }
 
 // post wakes the loop and schedules f, if not nil, to run on it. If the loop has ended, post returns false and f is not

@@ -22,6 +22,7 @@ func (e *exchange) rejectEarly(f *proxy.Refusal, rest []byte) []byte {
 
 // reject sends a locally generated response and ends the exchange.
 func (e *exchange) reject(f *proxy.Refusal) {
+	defer e.loop.contain(e.client, nil) // the event or timer may belong to a backend connection that is already closed
 	if e.relay != nil {
 		e.relay.reject(f)
 		return

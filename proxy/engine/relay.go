@@ -47,6 +47,7 @@ func (l *loop) addRelay(h connHandle, a *streamClient) {
 		l.engine.releaseConn(a.limitKey())
 		return
 	}
+	defer l.contain(c, nil)
 	c.via, c.peer, c.fromProxy, c.proxyDest = a.port, a.client(), a.proxy, a.proxyDest
 	c.port, c.proxied, c.local = a.named.Port(), a.named.IsValid(), a.local.Addr()
 	c.tls, c.readable = a.tls, a.tls != nil // crypto/tls may hold data that arrived with the handshake
@@ -289,12 +290,15 @@ func (r *relay) passOnReset(broken, other *sock, k upstream.Kind) upstream.Kind 
 func (r *relay) finish() {
 	e := r.ex
 	l, c := e.loop, e.client
-	l.readClock()
-	o := stats.Outcome{Status: e.resp.status, Kind: e.kind, Duration: -1, End: l.wallTime, Shard: l.shard}
-	r.conn.Finish(&e.core, o) // omit the byte counts, which were added to the stream's counters while data was copied
-	o.BytesIn, o.BytesOut = e.req.bytes, e.resp.bytes
-	l.total.Record(o)
-	r.record()
+	if !e.counted {
+		e.counted = true
+		l.readClock()
+		o := stats.Outcome{Status: e.resp.status, Kind: e.kind, Duration: -1, End: l.wallTime, Shard: l.shard}
+		r.conn.Finish(&e.core, o) // omit the byte counts, which were added to the stream's counters while data was copied
+		o.BytesIn, o.BytesOut = e.req.bytes, e.resp.bytes
+		l.total.Record(o)
+		r.record()
+	}
 	l.timers.drop(&r.keepAliveTimer)
 	c.ex = nil
 	e.recycle()

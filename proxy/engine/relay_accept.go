@@ -59,6 +59,7 @@ func (s *streamClient) limitKey() netip.Addr {
 // serveStream serves an admitted connection on a port that has only streams. It does not block.
 func (e *Engine) serveStream(raw net.Conn, l *loop, a arrival) {
 	s := &streamClient{arrival: a, raw: raw, conn: raw, local: addrPortOf(raw.LocalAddr())}
+	defer e.containStream(s)
 	p := e.cfg.Proxy.StreamPort(s.local)
 	inspects := p != nil && p.Inspects
 	if !a.proxy && !inspects {
@@ -66,6 +67,7 @@ func (e *Engine) serveStream(raw net.Conn, l *loop, a arrival) {
 		return
 	}
 	e.wg.Go(func() {
+		defer e.containStream(s)
 		conn, named, err := e.readProxyHeader(raw, &s.arrival)
 		if err != nil || !e.identifyClient(named.Addr()) {
 			e.dropStreamClient(s)

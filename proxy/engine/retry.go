@@ -37,6 +37,7 @@ func (e *exchange) retryAfterStatus(status int) bool {
 // retryNextBackend rewinds the request and starts its next attempt.
 func (e *exchange) retryNextBackend() {
 	c := e.client
+	defer e.loop.contain(c, nil) // as in reject
 	if rest, ok := e.req.rewind(); ok {
 		c.resumeInput(e.tryBackends(rest, false))
 	}

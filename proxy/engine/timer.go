@@ -21,7 +21,8 @@ type timerWheel struct {
 	slots [wheelSlots]timer // heads of circular lists
 	at    int64             // the last tick that was processed
 	count int
-	next  int64 // earliest tick that may have a timer; valid if count > 0
+	next  int64  // earliest tick that may have a timer; valid if count > 0
+	fired *timer // the timer that is firing, or whose callback has panicked
 }
 
 func (w *timerWheel) init(now int64) {
@@ -86,8 +87,9 @@ func (w *timerWheel) advance(now int64) {
 			case t.deadline > now:
 				w.link(t, min(max(t.deadline/tick+1, w.at+2), w.at+wheelSlots))
 			default:
-				t.deadline = 0
+				t.deadline, w.fired = 0, t
 				t.fire()
+				w.fired = nil
 			}
 		}
 	}

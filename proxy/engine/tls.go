@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 )
 
@@ -157,6 +158,13 @@ func (s *sock) closeNotify() {
 // handshake runs the TLS handshake of an admitted connection, and then passes the connection to l.
 func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 	client := a.limitKey()
+	defer func() {
+		if r := recover(); r != nil {
+			contain.New(r).Log(e.cfg.Logger, "TLS handshake")
+			e.releaseConn(client)
+			raw.Close()
+		}
+	}()
 	behind, name, err := e.readProxyHeader(raw, &a)
 	if err != nil || !e.identifyClient(name.Addr()) {
 		e.releaseConn(client)
@@ -225,6 +233,7 @@ func (l *loop) addTLSClient(h connHandle, a arrival, name netip.AddrPort, t *tls
 	}
 	c.via, c.peer, c.fromProxy, c.proxyDest = a.port, a.peer, a.proxy, a.proxyDest
 	c.port, c.proxied, c.tls, c.readable = name.Port(), name.IsValid(), t, true
+	defer l.contain(c, nil)
 	state := t.conn.ConnectionState()
 	t.serverName = state.ServerName
 	if state.NegotiatedProtocol == "h2" {

@@ -101,6 +101,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"targets", testTargets},
 		{"trusted_chain", testTrustedChain},
 		{"response_hops", testResponseHops},
+		{"panics", testPanics},
 		{"mounted", testMounted},
 		{"mounted_client", testMountedClient},
 		{"mounted_large", testMountedLarge},

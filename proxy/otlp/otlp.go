@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/proxy"
 )
 
@@ -119,7 +120,7 @@ func (x *Exporter) run(ctx context.Context) {
 	batch := make([]proxy.Entry, 0, batchSize)
 	flush := func() {
 		if len(batch) > 0 {
-			x.export(ctx, batch)
+			contain.Run(x.cfg.Logger, "trace export", func() { x.export(ctx, batch) })
 			batch = batch[:0]
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	quicgo "github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/quicvarint"
+
+	"github.com/lbnode/lbnode/internal/contain"
 )
 
 // Types of unidirectional streams (RFC 9114 §6.2, RFC 9204 §4.2).
@@ -30,7 +32,7 @@ func (c *Conn) acceptUniStreams() {
 			return
 		}
 		c.wg.Go(func() {
-			c.closeOnViolation(c.readUniStream(stream))
+			c.closeOnViolation(contain.Err(c.server.cfg.Logger, "HTTP/3 control stream", func() error { return c.readUniStream(stream) }))
 			stream.ReleaseStreamCredit()
 		})
 	}

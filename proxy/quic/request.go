@@ -14,6 +14,7 @@ import (
 	"github.com/quic-go/qpack"
 	quicgo "github.com/quic-go/quic-go"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/http2"
 )
@@ -71,7 +72,7 @@ func newRequest(c *Conn, stream *quicgo.Stream) *Request {
 // start reads the header section and passes the request to the connection's handler.
 func (r *Request) start() {
 	_ = r.stream.SetReadDeadline(time.Now().Add(r.conn.server.cfg.HeadTimeout)) // always returns nil
-	if err := r.readHead(); err != nil {
+	if err := contain.Err(r.conn.server.cfg.Logger, taskRequest, r.readHead); err != nil {
 		r.conn.closeOnViolation(err)
 		r.reset(codeRequestIncomplete)
 		r.Close()
@@ -164,7 +165,8 @@ func (d *decoder) decode(in *frameReader, length uint64) (method string, err err
 
 // Read returns the request body, with chunked framing if Head announces it. After the body, Read blocks. It returns
 // [io.EOF] once the response is complete, and another error if the request is canceled or malformed.
-func (r *Request) Read(p []byte) (int, error) {
+func (r *Request) Read(p []byte) (_ int, err error) {
+	defer r.contain(&err)
 	n, err := r.readBody(p)
 	if n == 0 && err == nil {
 		<-r.stream.Context().Done()
@@ -284,6 +286,19 @@ func (r *Request) readTrailers(length uint64) ([]byte, error) {
 func (r *Request) reset(code quicgo.StreamErrorCode) {
 	r.stream.CancelRead(code)
 	r.stream.CancelWrite(code)
+}
+
+// taskRequest names the task in reports of panics.
+const taskRequest = "HTTP/3 request"
+
+// contain stops a panic, resets the stream and sets *err. It must be deferred directly.
+func (r *Request) contain(err *error) {
+	if reason := recover(); reason != nil {
+		p := contain.New(reason)
+		p.Log(r.conn.server.cfg.Logger, taskRequest)
+		r.reset(codeInternalError)
+		*err = p
+	}
 }
 
 // Cancel resets the stream to tell the client that the server has abandoned the request. The request does not count

@@ -39,7 +39,8 @@ var encoders = sync.Pool{New: func() any {
 }}
 
 // Write converts the next part of an HTTP/1.1 response and sends it. It ends the stream after the last part.
-func (r *Request) Write(p []byte) (int, error) {
+func (r *Request) Write(p []byte) (_ int, err error) {
+	defer r.contain(&err)
 	if r.out.done {
 		return len(p), nil
 	}
@@ -57,7 +58,7 @@ func (r *Request) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	r.complete.Store(true)
-	err := r.stream.Close()
+	err = r.stream.Close()
 	r.stream.CancelRead(codeNoError) // the rest of the request body is not needed (RFC 9114 §4.1)
 	return len(p), err
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/stats"
@@ -66,17 +67,21 @@ func (p *port) lockFlow(k flowKey) *flow {
 }
 
 // unlock finishes the flow's outstanding work and releases f.mu. It forwards the queued datagrams, ends a session that
-// cannot continue, and removes the flow from its port if no session is left.
+// cannot continue, and removes the flow from its port if no session is left. If unlock is deferred directly, a panic
+// ends only the session.
 func (f *flow) unlock() {
 	defer f.mu.Unlock()
+	if r := recover(); r != nil {
+		f.recovered(contain.New(r))
+	}
 	server, closed := f.port.server, f.port.ctx.Err() != nil
 	for !f.waiting && len(f.queue) > 0 {
 		if datagram := f.pop(); !closed {
-			f.forward(datagram)
+			f.try(func() { f.forward(datagram) })
 		}
 	}
 	if s := f.session; s != nil && !f.waiting && (closed || s.oneWay() && server.stopped.Load()) {
-		s.expire()
+		f.try(s.expire)
 	}
 	if f.session == nil && !f.removed {
 		f.removed = true
@@ -123,7 +128,10 @@ func (f *flow) forward(datagram []byte) {
 func (s *session) await(wait func() (resume func())) {
 	s.waiting, s.pending = true, bytes.Clone(s.pending)
 	go func() {
-		resume := wait()
+		var resume func()
+		if p := contain.Call(func() { resume = wait() }); p != nil {
+			resume = func() { s.recovered(p) }
+		}
 		s.mu.Lock()
 		defer s.unlock()
 		s.waiting = false

@@ -122,7 +122,7 @@ func (p *port) eachFlow(visit func(*flow)) {
 	p.server.mu.Unlock()
 	for _, f := range flows {
 		f.mu.Lock()
-		visit(f)
+		f.try(func() { visit(f) })
 		f.unlock()
 	}
 }
@@ -136,8 +136,8 @@ func (p *port) receive(datagram, oob []byte, client netip.AddrPort, err error) {
 		time.Sleep(readRetry)
 	} else if local := p.destination(oob); local.IsValid() && !local.IsMulticast() {
 		f := p.lockFlow(flowKey{netip.AddrPortFrom(client.Addr().Unmap(), client.Port()), local})
+		defer f.unlock()
 		f.forward(datagram)
-		f.unlock()
 	}
 	p.failing = err != nil
 }
