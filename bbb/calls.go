@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/server"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/bbb/xml"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -217,6 +218,7 @@ func (g *Gateway) list(ctx context.Context, q *request) response {
 		room <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-room }()
+			defer contain.Recover(g.cfg.Log, taskCall)
 			a, err := g.call(ctx, id, "getMeetings", q, nil)
 			if err == nil {
 				parts[i], err = tenantMeetings(v, q.tenant, id, a.Doc)
@@ -278,3 +280,6 @@ func isOwn(v *state.View, t tenant, backend, id, parent string) bool {
 	}
 	return ok && m.Frontend == t.ID && m.BackendID == backend
 }
+
+// taskCall names a concurrent call to a server in reports of panics.
+const taskCall = "BigBlueButton call"

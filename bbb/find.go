@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/place"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/bbb/xml"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -155,8 +156,12 @@ func (g *Gateway) queryAll(ctx context.Context, v *state.View, serverID string) 
 				ctx, cancel = context.WithTimeout(ctx, g.cfg.DownWithin)
 				defer cancel()
 			}
-			i, err := g.queryServer(ctx, id, serverID)
-			answers <- answer{id, i, err, true}
+			a := answer{backend: id, asked: true}
+			a.err = contain.Err(g.cfg.Log, taskCall, func() (err error) {
+				a.i, err = g.queryServer(ctx, id, serverID)
+				return err
+			})
+			answers <- a
 		})
 	}
 	defer work.Wait()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/bbb/xml"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -111,6 +112,7 @@ func (g *Gateway) registerNewHook(ctx context.Context, t tenant, h *state.Hook) 
 			room <- struct{}{}
 			wg.Go(func() {
 				defer func() { <-room }()
+				defer contain.Recover(g.cfg.Log, taskCall)
 				g.registerHook(ctx, t, h, m)
 			})
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -83,6 +84,8 @@ type runningWatcher struct {
 func (l *Leader) Lead(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop() // after a panic, the watchers must end before Wait can return
 	running := map[string]runningWatcher{}
 	var seen *state.View
 	for v := range l.cfg.Store.Watch(ctx) {
@@ -105,7 +108,7 @@ func (l *Leader) Lead(ctx context.Context) {
 			f := poolWatcher{l: l, pool: p.ID, discover: p.Discover}
 			work.Go(func() {
 				defer cancel()
-				f.run(ctx)
+				contain.Restart(ctx, l.cfg.Log, "discovery", f.run)
 			})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -253,7 +254,12 @@ func (q question) targets(ctx context.Context, names []string, known map[string]
 		slots <- struct{}{}
 		go func() {
 			defer func() { <-slots }()
-			addrs, _, partial, err := question{q.servers, []string{name}, q.timeout}.addresses(ctx)
+			var addrs []netip.Addr
+			var partial bool
+			var err error
+			if p := contain.Call(func() { addrs, _, partial, err = question{q.servers, []string{name}, q.timeout}.addresses(ctx) }); p != nil {
+				err = p
+			}
 			if err == nil && partial {
 				err = fmt.Errorf("the addresses of %s are not all in one answer", name)
 			}

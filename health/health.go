@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -83,13 +84,11 @@ func (h *Health) Start() {
 	}
 	h.started = true
 	for _, s := range h.shards {
-		h.wg.Go(func() { s.run(h.ctx) })
+		h.wg.Go(func() { contain.Restart(h.ctx, h.log, "health checks", func(context.Context) { s.run(h.ctx) }) }) // running probes must outlive a restart
 	}
-	h.wg.Go(h.publish)
-	h.wg.Go(h.watchDrains)
-	h.wg.Go(h.watchMembers)
-	h.wg.Go(h.pullLoop)
-	h.wg.Go(h.pullDetails)
+	for _, run := range []func(){h.publish, h.watchDrains, h.watchMembers, h.pullLoop, h.pullDetails} {
+		h.wg.Go(func() { contain.Restart(h.ctx, h.log, "health observations", func(context.Context) { run() }) })
+	}
 }
 
 // Close cancels all probes and waits for the goroutines that Start created. A running Lead returns soon afterward.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/contain"
 )
 
 // A pull asks a node for its own observations. Integers are unsigned varints, and trailing bytes are ignored.
@@ -44,6 +46,7 @@ func (h *Health) pullLoop() {
 			if _, busy := running.LoadOrStore(node, true); !busy {
 				h.wg.Go(func() {
 					defer running.Delete(node)
+					defer contain.Recover(h.log, "health observations")
 					h.pull(node, changesOnly)
 				})
 			}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -90,7 +91,9 @@ func (s *shard) launch(ctx context.Context) time.Duration {
 		s.h.wg.Go(func() {
 			probe, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			done(c.probe(probe))
+			o := outcome{notSent: true, reason: "the check panicked"} // a bug is not the backend's fault
+			contain.Run(s.h.log, "health check", func() { o = c.probe(probe) })
+			done(o)
 		})
 	}
 	return time.Hour

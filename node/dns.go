@@ -42,6 +42,7 @@ func (n *Node) serveDNS(ctx context.Context) {
 	if n.dnsServer == nil {
 		return
 	}
+	n.dnsServer.Log = n.log
 	defer context.AfterFunc(ctx, func() { _ = n.dnsServer.Close() })()
 	if err := n.dnsServer.Serve(); err != nil {
 		n.fail(err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -28,7 +29,7 @@ func (c *Controller) findUnreachable(ctx context.Context, v *state.View, r *stat
 	var probes sync.WaitGroup
 	for i, b := range backends {
 		probes.Go(func() {
-			if err := c.cfg.Probe(ctx, b, &pool); err != nil {
+			if err := contain.Err(c.cfg.Log, "rollouts", func() error { return c.cfg.Probe(ctx, b, &pool) }); err != nil {
 				problems[i] = fmt.Sprintf("%s is unreachable: %s", b.Address, err)
 			}
 		})

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -130,7 +131,13 @@ func (s *Sender) Lead(ctx context.Context) {
 		last = v
 		timer.Reset(s.startDue(v, busy, func(c *state.Callback) {
 			busy[c.ID] = c
-			workers.Go(func() { results <- s.send(ctx, v, c) })
+			workers.Go(func() {
+				var o outcome
+				if err := contain.Err(s.cfg.Log, "BigBlueButton callback", func() error { o = s.send(ctx, v, c); return nil }); err != nil {
+					o = outcome{c: c, verdict: Decide(0), err: err} // retry, as if there had been no response
+				}
+				results <- o
+			})
 		}))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/load"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/bbb/xml"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -122,7 +123,7 @@ func (c *Control) End(ctx context.Context, actor string, meetings ...*state.Meet
 			err := silent[m.BackendID]
 			mu.Unlock()
 			if err == nil {
-				err = c.endOnServer(asking, v, m.BackendID, m.OnServer())
+				err = contain.Err(c.cfg.Logger, "ending a meeting", func() error { return c.endOnServer(asking, v, m.BackendID, m.OnServer()) })
 			}
 			mu.Lock()
 			defer mu.Unlock()

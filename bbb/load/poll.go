@@ -10,6 +10,7 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/place"
 	"github.com/lbnode/lbnode/bbb/sign"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -103,6 +104,9 @@ func (p *Poller) Run(ctx context.Context) {
 	}
 }
 
+// taskPoll names the task in reports of panics.
+const taskPoll = "BigBlueButton poll"
+
 // start begins a poll of every server that is due and not already being polled. It returns the time until it should be
 // called again.
 func (p *Poller) start(ctx context.Context) time.Duration {
@@ -121,7 +125,7 @@ func (p *Poller) start(ctx context.Context) time.Duration {
 		every := time.Duration(pool.BBB.WithDefaults().Poll)
 		p.busy[b.ID] = true
 		p.next[b.ID] = now.Add(every - every/10 + time.Duration(float64(every)*p.cfg.Jitter()/5))
-		p.polls.Go(func() { p.poll(ctx, v.Index, b) })
+		p.polls.Go(func() { contain.Run(p.cfg.Logger, taskPoll, func() { p.poll(ctx, v.Index, b) }) })
 	}
 	for id := range p.next {
 		if !there[id] {
@@ -163,7 +167,7 @@ func (p *Poller) poll(ctx context.Context, index uint64, b *state.Backend) {
 	}
 	p.mu.Unlock()
 	if askVersion {
-		p.polls.Go(func() { p.askVersion(ctx, b) }) // fetch the version in the background, so that the next poll is not delayed
+		p.polls.Go(func() { contain.Run(p.cfg.Logger, taskPoll, func() { p.askVersion(ctx, b) }) }) // fetch the version in the background, so that the next poll is not delayed
 	}
 	if out.Err != nil {
 		p.cfg.Table.Failed(b.ID, out.Err)

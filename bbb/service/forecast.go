@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/load"
 	"github.com/lbnode/lbnode/bbb/move"
 	"github.com/lbnode/lbnode/bbb/place"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -36,7 +37,11 @@ func (s *Service) Forecast(ctx context.Context) api.Forecast {
 	for b := range place.Backends(v, "") {
 		slots <- struct{}{}
 		work.Go(func() {
-			list, err := s.meetingsOn(ctx, b)
+			var list []load.Running
+			err := contain.Err(s.cfg.Log, "BigBlueButton forecast", func() (err error) {
+				list, err = s.meetingsOn(ctx, b)
+				return err
+			})
 			<-slots
 			mu.Lock()
 			defer mu.Unlock()

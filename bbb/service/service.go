@@ -21,6 +21,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/recording"
 	"github.com/lbnode/lbnode/bbb/server"
 	"github.com/lbnode/lbnode/cluster"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -154,10 +155,10 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Run polls the servers and runs the other background tasks until ctx is canceled.
 func (s *Service) Run(ctx context.Context) {
 	var work sync.WaitGroup
-	work.Go(func() { s.poller.Run(ctx) })
-	work.Go(func() { s.broadcastUpdates(ctx) })
-	work.Go(func() { s.keepSecrets(ctx) })
-	work.Go(func() { s.sweepRecordings(ctx) })
+	work.Go(func() { contain.Restart(ctx, s.cfg.Log, "BigBlueButton polls", s.poller.Run) })
+	work.Go(func() { contain.Restart(ctx, s.cfg.Log, "BigBlueButton updates", s.broadcastUpdates) })
+	work.Go(func() { contain.Restart(ctx, s.cfg.Log, "BigBlueButton secrets", s.keepSecrets) })
+	work.Go(func() { contain.Restart(ctx, s.cfg.Log, "BigBlueButton recordings", s.sweepRecordings) })
 	work.Wait()
 }
 
@@ -177,8 +178,8 @@ func (s *Service) keepSecrets(ctx context.Context) {
 // Lead delivers callbacks and reconciles meetings until the leadership term ends.
 func (s *Service) Lead(term context.Context) {
 	var work sync.WaitGroup
-	work.Go(func() { s.Sender.Lead(term) })
-	work.Go(func() { s.Control.Lead(term) })
+	work.Go(func() { contain.Restart(term, s.cfg.Log, "BigBlueButton callbacks", s.Sender.Lead) })
+	work.Go(func() { contain.Restart(term, s.cfg.Log, "BigBlueButton control", s.Control.Lead) })
 	work.Wait()
 }
 

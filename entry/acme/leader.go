@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
 )
@@ -98,8 +99,10 @@ type jobResult struct {
 func (l *Leader) Lead(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	work.Go(func() { l.coverHostsLoop(ctx) })
-	work.Go(func() { l.createLocalKeys(ctx) })
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // after a panic, the goroutines must end before Wait can return
+	work.Go(func() { contain.Restart(ctx, l.cfg.Log, "automatic certificates", l.coverHostsLoop) })
+	work.Go(func() { contain.Restart(ctx, l.cfg.Log, "local CA keys", l.createLocalKeys) })
 	views, done := l.cfg.Store.Watch(ctx), make(chan jobResult)
 	running, visits := map[string]job{}, map[string]jobResult{}
 	timer := time.NewTimer(0)
@@ -183,10 +186,16 @@ func (l *Leader) start(ctx context.Context, running map[string]job, done chan<- 
 	return func() {
 		defer cancel()
 		v := jobResult{id: c.ID, notBefore: time.Now().Add(storePause)}
-		if order {
-			v.window = l.order(ctx, c)
-		} else {
-			v.window = l.checkRenewalWindow(ctx, c, leaf)
+		ok := contain.Run(l.cfg.Log, "certificate order", func() {
+			if order {
+				v.window = l.order(ctx, c)
+			} else {
+				v.window = l.checkRenewalWindow(ctx, c, leaf)
+			}
+		})
+		if !ok { // a quick retry would use up the CA's rate limits
+			v.notBefore = time.Now().Add(panicPause)
+			v.window = v.notBefore
 		}
 		select {
 		case done <- v:
@@ -194,6 +203,9 @@ func (l *Leader) start(ctx context.Context, running map[string]job, done chan<- 
 		}
 	}
 }
+
+// panicPause is how long a certificate is left alone after its job has panicked.
+const panicPause = 15 * time.Minute
 
 // leafOf returns the current leaf certificate of c, or nil if there is none.
 func leafOf(c *state.Certificate) *x509.Certificate {

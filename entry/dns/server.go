@@ -3,6 +3,7 @@ package dns
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/lbnode/lbnode/internal/contain"
 )
 
 // maxConns limits the TCP connections per listener. One client network may use a tenth of them. Resolvers rarely use
@@ -20,6 +23,9 @@ const maxConns = 1000
 
 // Server serves DNS over UDP and TCP. Its methods are safe for concurrent use.
 type Server struct {
+	// Log receives the panics of queries. It must be set before Serve is called; the default is slog.Default().
+	Log *slog.Logger
+
 	table   atomic.Pointer[Table]
 	limit   *limiter
 	now     func() time.Time
@@ -39,7 +45,7 @@ type Counts struct {
 
 // Listen binds each address for both UDP and TCP. The caller must call Close.
 func Listen(addrs []string) (*Server, error) {
-	s := &Server{limit: newLimiter(), now: time.Now}
+	s := &Server{Log: slog.Default(), limit: newLimiter(), now: time.Now}
 	s.Update(Compile(Cluster{}))
 	for _, addr := range addrs {
 		p, l, err := listen(addr)
@@ -153,6 +159,7 @@ func (s *Server) Close() error {
 }
 
 func (s *Server) serve(w dns.ResponseWriter, q *dns.Msg) {
+	defer contain.Recover(s.Log, "DNS query")
 	_, datagram := w.RemoteAddr().(*net.UDPAddr)
 	_ = w.WriteMsg(s.table.Load().Answer(q, datagram)) // a write error only means that the client is gone
 }

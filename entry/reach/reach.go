@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -92,7 +93,10 @@ func (c *Checker) Run(ctx context.Context) {
 		results := make([]*cutOff, len(suspects))
 		var round sync.WaitGroup
 		for i, backends := range suspects {
-			round.Go(func() { results[i] = c.compare(ctx, backends, last) })
+			round.Go(func() {
+				defer contain.Recover(c.cfg.Log, "reachability")
+				results[i] = c.compare(ctx, backends, last)
+			})
 		}
 		round.Wait()
 		if ctx.Err() != nil {
