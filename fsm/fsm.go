@@ -137,6 +137,11 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	if f.Suspension() != nil {
 		return f.refuse(make([]any, len(logs)))
 	}
+	if fault.Enabled {
+		for _, l := range logs {
+			fault.At(fault.Crash, l.Data)
+		}
+	}
 	responses, v := make([]any, 0, len(logs)), f.View()
 	for f.exact.Load() == 0 {
 		p, ok := f.prepared.take(v, logs)
@@ -158,7 +163,6 @@ func (f *FSM) applyFrom(from *state.View, logs []*raft.Log) []any {
 			responses[i] = []byte(`{}`)
 			continue
 		}
-		fault.At(fault.Crash, l.Data)
 		var err error
 		if v, responses[i], err = f.apply(s, v, l); err != nil {
 			// The sequence may have modified the views of the preceding entries, so apply those again to publish them.

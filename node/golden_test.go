@@ -89,7 +89,7 @@ func writeGolden(t *testing.T) {
 	write("/pools/users", `{"health":{"type":"none"},"algorithm":"least_connections"}`)
 	write("/backends/users-v1", `{"address":"127.0.0.1:9","pool":"users","weight":3,"tags":["x"]}`)
 	write("/frontends/uni", `{"hosts":["uni.example.org"],"key":"uni","secret":"golden"}`)
-	if _, err := Recover(cfg, true, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := Recover(cfg, Recovery{IgnoreAnswers: true}, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	write("/routes/users", `{"match":{"path":"/users","method":"GET"},"backend_pool":"users"}`)

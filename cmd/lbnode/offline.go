@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,7 +29,7 @@ func extractFlags(args []string, known map[string]*string) (rest []string) {
 			rest = append(rest, args[i])
 		case given:
 			*to = value
-		case strings.HasSuffix(name, "-name") && i+1 < len(args):
+		case (strings.HasSuffix(name, "-name") || strings.HasSuffix(name, "-index")) && i+1 < len(args):
 			i++
 			*to = args[i]
 		default:
@@ -38,7 +39,7 @@ func extractFlags(args []string, known map[string]*string) (rest []string) {
 	return rest
 }
 
-const recoverUsage = `lbnode recover rebuilds a cluster that has permanently lost the majority of its voters.
+const recoverUsage = `lbnode recover rebuilds a cluster that has permanently lost the majority of its voters, or cannot apply its log.
 
 Usage:
   lbnode recover --data-dir DIR                         show this node's last log entry and peers; changes nothing
@@ -46,21 +47,37 @@ Usage:
 
 Stop lbnode first. Run the first command on every surviving node. Then recover only the node whose last entry has the
 highest term, using the highest index to break a tie. All other nodes join it with an empty data directory.
-See docs/runbooks/lost-quorum.md.
+See docs/runbooks/lost-quorum.md and docs/runbooks/poisoned-change.md.
 
 Flags, in addition to those of lbnode:
   --i-have-lost-quorum   perform the recovery
   --ignore-answers       recover even though a majority seems reachable, if other programs now use those addresses
+  --up-to-index N        discard the log entries after index N, to get past a change that stops every node
+  --show-entries         print the index of each log entry before applying it, to find an entry that causes a crash
 `
 
 // runRecover implements `lbnode recover`. It prints the state of a surviving node or, with --i-have-lost-quorum, turns
 // the node into a new cluster.
 func runRecover(args []string, stdout, stderr io.Writer) int {
-	var sure, ignore string
-	rest := extractFlags(args, map[string]*string{"i-have-lost-quorum": &sure, "ignore-answers": &ignore})
+	var sure, ignore, show string
+	upTo := "all"
+	rest := extractFlags(args, map[string]*string{"i-have-lost-quorum": &sure, "ignore-answers": &ignore, "up-to-index": &upTo, "show-entries": &show})
 	cfg, code, done := offlineConfig(rest, recoverUsage, stdout, stderr)
 	if done {
 		return code
+	}
+	r := node.Recovery{IgnoreAnswers: ignore == "true"}
+	again := "" // flags to repeat in the suggested command
+	if upTo != "all" {
+		var err error
+		if r.UpTo, err = strconv.ParseUint(upTo, 10, 64); err != nil || r.UpTo == 0 {
+			fmt.Fprintln(stderr, "lbnode recover: --up-to-index needs the index of the last log entry to keep, which `lbctl status` shows")
+			return exitUsage
+		}
+		again = " --up-to-index " + upTo
+	}
+	if show == "true" {
+		r.Applying = func(index uint64) { fmt.Fprintln(stdout, "applying entry", index) }
 	}
 	if sure != "true" {
 		s, err := cluster.Inspect(cfg.DataDir)
@@ -68,13 +85,16 @@ func runRecover(args []string, stdout, stderr io.Writer) int {
 			fmt.Fprintln(stderr, "lbnode recover:", err)
 			return exitFailed
 		}
-		fmt.Fprintf(stdout, "%s\nNothing was changed. If the majority of the voters is permanently lost and no other surviving node has a later\nlast entry (compare the term first, then the index), make this node the only member of a new cluster with\n  lbnode recover --data-dir %s --i-have-lost-quorum\n", &s, cfg.DataDir)
+		fmt.Fprintf(stdout, "%s\nNothing was changed. If the majority of the voters is permanently lost and no other surviving node has a later\nlast entry (compare the term first, then the index), make this node the only member of a new cluster with\n  lbnode recover --data-dir %s --i-have-lost-quorum%s\n", &s, cfg.DataDir, again)
 		return exitOK
 	}
-	out, err := node.Recover(cfg, ignore == "true", telemetry.NewLogger(stderr, cfg.LogFormat, max(cfg.LogLevel, slog.LevelWarn)))
+	out, err := node.Recover(cfg, r, telemetry.NewLogger(stderr, cfg.LogFormat, max(cfg.LogLevel, slog.LevelWarn)))
 	if err != nil {
 		fmt.Fprintln(stderr, "lbnode recover:", err)
 		return exitFailed
+	}
+	if r.UpTo != 0 {
+		fmt.Fprintf(stdout, "log entries discarded after index %d: %d\n", r.UpTo, out.Discarded)
 	}
 	var objects []string
 	for _, k := range state.Kinds() {
