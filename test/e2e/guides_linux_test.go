@@ -61,7 +61,11 @@ func TestGuides(t *testing.T) {
 					t.Errorf("docs/%s names %s, which does not exist", page, name)
 				}
 			}
-			runIsolated(t, page, binDir)
+			bin := binDir
+			if page == "runbooks/poisoned-change.md" {
+				bin = faultyBinDir(t)
+			}
+			runIsolated(t, page, bin)
 		})
 	}
 }
