@@ -76,7 +76,7 @@ func (n *Node) handOver(ctx context.Context, to string) error {
 		}
 		select {
 		case leads := <-stillLeads:
-			if !leads {
+			if !leads && !n.reelected(ctx) {
 				return nil
 			}
 		case <-ctx.Done():
@@ -145,23 +145,23 @@ func (n *Node) tryTransfer(ctx context.Context, target raft.Server) error {
 	err := n.await(limit, func(r *raft.Raft) raft.Future {
 		return r.LeadershipTransferToServer(target.ID, target.Address)
 	})
-	if err != nil {
-		return err
+	if err == nil && n.reelected(ctx) {
+		return errors.New("this node won the election that the transfer started")
 	}
-	for limit.Err() == nil {
-		changed := n.raftChanged.wait()
-		if id, _ := n.leader(); id != "" && id != n.ID() {
-			return nil
+	return err
+}
+
+// reelected waits for the election that follows a transfer, and reports whether this node has won it. That happens if
+// the target is slow. reelected returns false if the election is still running after Timing.NoLeaderWait.
+func (n *Node) reelected(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.NoLeaderWait)
+	defer cancel()
+	for ; ctx.Err() == nil && !n.halted(); sleep(ctx, 2*time.Millisecond) {
+		if id, _ := n.leader(); id != "" {
+			return id == n.ID() && n.IsLeader()
 		}
-		t := time.NewTimer(20 * time.Millisecond)
-		select {
-		case <-changed:
-		case <-t.C:
-		case <-limit.Done():
-		}
-		t.Stop()
 	}
-	return nil // this node has stepped down, and the election is still running
+	return false
 }
 
 // awaitTransferEnd waits until Raft accepts entries again after a failed transfer. It reports whether this node is
