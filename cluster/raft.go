@@ -26,7 +26,8 @@ func (n *Node) run() error {
 	}
 	n.raft.Store(r)
 	if n.ctx.Err() != nil { // Stop may have given up waiting for a stalled disk
-		return errors.Join(ErrStopped, r.Shutdown().Error())
+		n.shutdownRaft()
+		return ErrStopped
 	}
 	n.checkJoined()
 	if err := n.connect(); err != nil {
