@@ -54,9 +54,7 @@ func (n *Node) startLoops(ctx context.Context) {
 			memory.Tune(ctx, memory.Limit(), func() uint64 { return n.fsm.View().Index })
 		})
 	}
-	// These two cannot be restarted.
-	n.loops.Go(func() { n.followLeadership(ctx) })
-	n.loops.Go(func() { n.vips.Run(ctx) })
+	n.loops.Go(func() { n.followLeadership(ctx) }) // it cannot be restarted
 }
 
 // followViews passes each new version of the replicated state to the components that act on it. The proxy is updated

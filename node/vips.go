@@ -54,7 +54,7 @@ func (n *Node) buildVIPs() error {
 	peers := &vipPeers{Node: n.cluster}
 	n.vips = vip.New(vip.Config{
 		Node: n.ID(), Peers: peers, Store: n.store, Now: gate.Now, Log: n.log,
-		Inherited: inherited, Serving: n.cluster.Joined(), Blind: n.cfg.VIPHook != "", Behind: n.behind,
+		Inherited: inherited, Blind: n.cfg.VIPHook != "", Behind: n.behind,
 		Open: func(conflict func(netip.Addr, gate.Link, net.HardwareAddr)) (vip.Gate, error) {
 			if n.cfg.VIP == config.VIPOff {
 				return nil, errVIPOff
@@ -98,7 +98,7 @@ func (n *Node) longestLease() time.Duration {
 }
 
 // behind reports whether this node cannot apply changes.
-func (n *Node) behind() bool { return n.fsm.Suspension() != nil }
+func (n *Node) behind() bool { return n.fsm.Suspension() != nil || n.diskFault() != nil }
 
 // buildReach creates the component that detects whether this node is cut off from backends that other nodes reach.
 func (n *Node) buildReach() {

@@ -90,9 +90,6 @@ type Config struct {
 	Remember   func(time.Duration) error
 	// Inherited is the state of the process that this one replaces, or nil. Open must pass its addresses to the gate.
 	Inherited *Inheritance
-	// Serving is closed when the inheritance may be used. Until then, another process gets the same inheritance if this
-	// one fails to start.
-	Serving <-chan struct{}
 }
 
 // Keeper runs the virtual IP protocol on one node. It grants leases, holds addresses while it has their leases,
@@ -151,7 +148,8 @@ const (
 	releaseRetention = 5 * time.Second
 )
 
-// New returns a Keeper. It can respond to heartbeats immediately, before Run is called, unless it has an inheritance.
+// New returns a Keeper. It can respond to heartbeats immediately, unless it has an inheritance. It then does nothing
+// before Run is called, so that another process can still get the same inheritance if this one fails to start.
 func New(cfg Config) *Keeper {
 	now := cfg.Now()
 	k := &Keeper{
@@ -190,13 +188,6 @@ func (k *Keeper) Run(ctx context.Context) {
 		k.close()
 		close(k.stopped)
 	}()
-	if k.cfg.Inherited != nil {
-		select {
-		case <-k.cfg.Serving:
-		case <-ctx.Done():
-			return
-		}
-	}
 	k.mu.Lock()
 	k.dormant, k.table.Awake = false, k.cfg.Now()
 	k.mu.Unlock()

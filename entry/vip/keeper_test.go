@@ -88,8 +88,6 @@ func newLabOf(t *testing.T, members int) *lab {
 // start runs a process with the given node ID on a host. The process on n1 is the leader.
 func (l *lab) start(node, host string, in *Inheritance) {
 	n := labNode{l, host, node}
-	serving := make(chan struct{})
-	close(serving)
 	l.mu.Lock()
 	saved := l.saved[host]
 	if in == nil {
@@ -113,7 +111,7 @@ func (l *lab) start(node, host string, in *Inheritance) {
 			return ""
 		},
 		Serves: func(netip.Addr) string { return "" }, Entry: func() Entry { l.mu.Lock(); defer l.mu.Unlock(); return l.entries[host] },
-		Behind: func() bool { return false }, Remembered: saved, Remember: n.remember, Inherited: in, Serving: serving,
+		Behind: func() bool { return false }, Remembered: saved, Remember: n.remember, Inherited: in,
 	})
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var running sync.WaitGroup

@@ -1,6 +1,9 @@
 package vip
 
-import "github.com/lbnode/lbnode/stats/telemetry"
+import (
+	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
+)
 
 // WriteMetrics implements [telemetry.Source].
 func (k *Keeper) WriteMetrics(w *telemetry.Writer) {
@@ -11,6 +14,14 @@ func (k *Keeper) WriteMetrics(w *telemetry.Writer) {
 				break
 			}
 			w.Bool(s.Left[v.ID] > 0)
+		}
+	}
+	if w.Family("lb_vip_anycast", "1 if several nodes are meant to hold the virtual address.", telemetry.Gauge) {
+		for v := range k.cfg.Store.View().VIPs() {
+			if !w.Of("vip", v.ID) {
+				break
+			}
+			w.Bool(v.Mode == state.VIPAnycast)
 		}
 	}
 	if w.Family("lb_vip_lease_left_seconds", "Time left on this node's lease of the virtual address, or 0 if it holds no lease.", telemetry.Gauge) {
