@@ -20,7 +20,7 @@ import (
 // live node, but it cannot tell whether ports are free or directories are writable.
 func Check(cfg config.Config, log *slog.Logger) error {
 	n := &Node{cfg: cfg, log: log, pairs: map[string]*tlsstore.Pair{}}
-	_, keysErr := readKeys(cfg.ClusterKeyFile)
+	_, keysErr := readKeys(nil, cfg.ClusterKeyFile)
 	err := n.buildState()
 	if err != nil {
 		err = fmt.Errorf("--data-dir: %w", err)

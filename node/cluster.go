@@ -14,7 +14,7 @@ import (
 )
 
 func (n *Node) buildCluster() error {
-	keys, err := readKeys(n.cfg.ClusterKeyFile)
+	keys, err := readKeys(n.opts.Files, n.cfg.ClusterKeyFile)
 	if err != nil {
 		return err
 	}
@@ -52,11 +52,11 @@ func (n *Node) capacity() fsm.Capacity {
 
 // readKeys reads the cluster key file. It returns nil if path is empty, and the cluster then uses the public default
 // key.
-func readKeys(path string) ([]transport.Key, error) {
+func readKeys(files *textfile.Copies, path string) ([]transport.Key, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := textfile.ReadASCII(path)
+	b, err := files.ReadASCII(path)
 	if err != nil {
 		return nil, fmt.Errorf("--cluster-key-file: %w", err)
 	}

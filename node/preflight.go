@@ -74,7 +74,7 @@ func exists(dir, name string) bool {
 
 // checkKeys rejects a key file that would lock the node out of its cluster or make its secrets unreadable.
 func (b briefing) checkKeys(cfg config.Config) error {
-	keys, err := readKeys(cfg.ClusterKeyFile)
+	keys, err := readKeys(nil, cfg.ClusterKeyFile)
 	if err != nil || exists(cfg.DataDir, "cluster-keys") { // rotated keys override the key file
 		return err
 	}
