@@ -205,6 +205,11 @@ func (n *Node) leader() (id, addr string) {
 
 // applied returns the index up to which this node has applied the log.
 func (n *Node) applied() uint64 {
+	if s, ok := n.fsm.FSM.(interface{ AppliedLimit() (uint64, bool) }); ok {
+		if limit, stopped := s.AppliedLimit(); stopped { // Raft counts the entries that a suspended state machine has refused
+			return limit
+		}
+	}
 	r := n.raft.Load()
 	if r == nil {
 		return 0
