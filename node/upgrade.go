@@ -193,18 +193,11 @@ func (n *Node) release(next *handover.Successor, stopLoops func()) (vips []byte)
 	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
 	n.resign(ctx)
-	stopServers := func() {
-		n.stopHTTP3()
-		n.endStreams(context.Background())
-		n.closeAPI()
-	}
-	if next.InheritsVIPs { // no process renews the addresses' leases from handOverVIPs on, so the slow steps come first
-		stopServers()
-		vips = n.handOverVIPs(next)
-	} else { // the addresses move to other nodes, and their clients may take a long time to finish
-		vips = n.handOverVIPs(next)
-		stopServers()
-	}
+	n.keepOrMoveVIPs(next)
+	n.stopHTTP3()
+	n.endStreams(context.Background())
+	n.closeAPI()
+	vips = n.bequeathVIPs() // from here on, no process renews the leases
 	stopLoops()
 	if !finishes(loopsTimeout, n.loops.Wait) {
 		n.log.Warn("some background tasks have not stopped; handing over without them")

@@ -7,11 +7,8 @@ import (
 	"github.com/lbnode/lbnode/internal/handover"
 )
 
-// handOverVIPs prepares this node's virtual IPs for an upgrade. They stay on the node if the new process can inherit
-// them and the voters grant leases that cover the gap. Otherwise they move to other nodes, and handOverVIPs finishes
-// serving the connections that use them. It returns the state of the leases for the new process.
-func (n *Node) handOverVIPs(next *handover.Successor) []byte {
-	n.keepOrMoveVIPs(next)
+// bequeathVIPs ends this process's part in the leases, and returns their state for the new process.
+func (n *Node) bequeathVIPs() []byte {
 	if runtime.GOOS != "linux" { // elsewhere, processes do not share a monotonic clock
 		return nil
 	}
@@ -20,6 +17,9 @@ func (n *Node) handOverVIPs(next *handover.Successor) []byte {
 	return n.vips.Bequeath(ctx)
 }
 
+// keepOrMoveVIPs prepares this node's virtual IPs for an upgrade. They stay on the node if the new process can inherit
+// them and the voters grant leases that cover the gap. Otherwise they move to other nodes, and keepOrMoveVIPs finishes
+// serving the connections that use them.
 func (n *Node) keepOrMoveVIPs(next *handover.Successor) {
 	if !n.vips.Holds() {
 		return

@@ -7,8 +7,9 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lbnode/lbnode/test/bubble"
 )
 
 var key1, key2 = bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
@@ -50,7 +51,7 @@ func call(from, to *echo, pass func(packet []byte) bool) (string, error) {
 func always([]byte) bool { return true }
 
 func TestCall_loss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a, b, r := newEcho("a", "c", key1), newEcho("b", "c", key1), rand.New(rand.NewPCG(1, 2))
 		pass := always
 		for i := range 1000 {
@@ -69,7 +70,7 @@ func TestCall_loss(t *testing.T) {
 }
 
 func TestReceive_authentication(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := newEcho("a", "c", key1, key2)
 		for name, b := range map[string]*echo{"key": newEcho("b", "c", key2), "cluster": newEcho("b", "d", key1), "node": newEcho("x", "c", key1)} {
 			if _, err := call(a, b, always); err == nil || b.handled.Load() > 0 {
@@ -86,7 +87,7 @@ func TestReceive_authentication(t *testing.T) {
 }
 
 func TestReceive_recordedRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a, b := newEcho("a", "c", key1), newEcho("b", "c", key1)
 		var recorded [][]byte
 		if _, err := call(a, b, func(p []byte) bool { recorded = append(recorded, p); return true }); err != nil {

@@ -138,7 +138,7 @@ func (f Facts) cluster() (out []api.Finding) {
 	dead := len(c.Voters) - c.LiveVoters
 	switch {
 	case c.ID == "":
-		add(api.LevelCritical, "no_cluster", "start the node with --join and the address of a member, or with --bootstrap", "node %s has not joined a cluster yet", c.Node)
+		add(api.LevelCritical, "no_cluster", "check the node's log for the reason, and that --join names a member with the same cluster key", "node %s has not joined a cluster yet", c.Node)
 		return out
 	case c.Leader == nil, !c.Healthy:
 		add(api.LevelCritical, "no_leader", "restart voters until a majority is alive; until then, the nodes keep their current configuration",
