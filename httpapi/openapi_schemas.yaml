@@ -2428,6 +2428,7 @@ Vip:
     id: {$ref: '#/components/schemas/ObjectID'}
     interface: {type: string, example: eth0, description: 'The network interface for the address. The default is the interface whose subnet contains the address, or the loopback interface in anycast mode.'}
     last: {type: string, description: 'The node that previously held the address, if it is still serving its existing connections.'}
+    lease: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long the holder may use the address without a reply from the voters, from 700ms (the default) to 30s. A longer lease tolerates longer pauses of the holder or the network, and delays a failover by as much.'}
     mode: {type: string, enum: [neighbour, anycast], description: 'How traffic reaches the address. With neighbour (the default), one node at a time holds the address on the local network. With anycast, every usable node holds it, and a routing daemon on each node announces it.'}
     modify_index: {type: integer, format: int64, minimum: 0}
     moves: {type: array, items: {type: object, description: Records one move of a virtual IP from one node to another., required: [from, index, planned, time, to, why], additionalProperties: false, properties: {from: {type: string, description: The previous holder of the address. Empty if no node held it.}, index: {type: integer, format: int64, minimum: 0, description: The log index of the move.}, planned: {type: boolean, description: 'Whether the move was graceful: the previous holder kept serving its existing connections.'}, time: {type: string, format: date-time}, to: {type: string, description: The new holder of the address. Empty if no node could hold it.}, why: {type: string}}}, description: 'The last 10 moves of the address between nodes, newest first.'}
@@ -2436,7 +2437,7 @@ Vip:
     owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     since: {type: string, format: date-time}
     why: {type: string, description: 'Why the current holder was chosen for the address, or why no node holds it.'}
-    without_quorum: {type: string, enum: [release, keep], description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two.'}
+    without_quorum: {type: string, enum: [release, keep, claim], description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two. With claim, a node also takes the address if no host answers for it, so the last node serves. As with VRRP, there are two holders while the network of the address is split.'}
 VipInput:
   type: object
   description: The writable form of VIP. Read-only fields are ignored, and unknown fields are rejected.
@@ -2444,9 +2445,10 @@ VipInput:
     address: {type: string, example: 10.0.0.100, description: 'The IPv4 or IPv6 address, without a prefix length.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The virtual IP''s ID. If omitted, it is derived from the address.'}
     interface: {type: string, example: eth0, description: 'The network interface for the address. The default is the interface whose subnet contains the address, or the loopback interface in anycast mode.'}
+    lease: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long the holder may use the address without a reply from the voters, from 700ms (the default) to 30s. A longer lease tolerates longer pauses of the holder or the network, and delays a failover by as much.'}
     mode: {type: string, enum: [neighbour, anycast], description: 'How traffic reaches the address. With neighbour (the default), one node at a time holds the address on the local network. With anycast, every usable node holds it, and a routing daemon on each node announces it.'}
     nodes: {type: array, items: {type: string}, maxItems: 64, example: [n1, n2], description: 'The eligible nodes, in order of preference. Empty means all nodes.'}
-    without_quorum: {type: string, enum: [release, keep], description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two.'}
+    without_quorum: {type: string, enum: [release, keep, claim], description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two. With claim, a node also takes the address if no host answers for it, so the last node serves. As with VRRP, there are two holders while the network of the address is split.'}
 VipPatch:
   type: object
   additionalProperties: false
@@ -2454,9 +2456,10 @@ VipPatch:
     address: {type: string, example: 10.0.0.100, nullable: true, description: 'The IPv4 or IPv6 address, without a prefix length.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], nullable: true, description: 'The virtual IP''s ID. If omitted, it is derived from the address.'}
     interface: {type: string, example: eth0, nullable: true, description: 'The network interface for the address. The default is the interface whose subnet contains the address, or the loopback interface in anycast mode.'}
+    lease: {allOf: [{$ref: '#/components/schemas/Duration'}], nullable: true, description: 'How long the holder may use the address without a reply from the voters, from 700ms (the default) to 30s. A longer lease tolerates longer pauses of the holder or the network, and delays a failover by as much.'}
     mode: {type: string, enum: [neighbour, anycast], nullable: true, description: 'How traffic reaches the address. With neighbour (the default), one node at a time holds the address on the local network. With anycast, every usable node holds it, and a routing daemon on each node announces it.'}
     nodes: {type: array, items: {type: string}, maxItems: 64, example: [n1, n2], nullable: true, description: 'The eligible nodes, in order of preference. Empty means all nodes.'}
-    without_quorum: {type: string, enum: [release, keep], nullable: true, description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two.'}
+    without_quorum: {type: string, enum: [release, keep, claim], nullable: true, description: 'What happens when the cluster loses its quorum. With release (the default), the holder gives up the address, so there are never two holders. With keep, the holder keeps it until it learns of a new holder, so there may be two. With claim, a node also takes the address if no host answers for it, so the last node serves. As with VRRP, there are two holders while the network of the address is split.'}
 WaitResult:
   type: object
   description: The progress of a change to a backend. The status code is 200 if reached is true, and otherwise 202.

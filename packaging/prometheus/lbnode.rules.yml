@@ -92,6 +92,30 @@ groups:
           summary: "No node holds the virtual IP {{ $labels.vip }}"
           action: "lbctl show vip {{ $labels.vip }}"
 
+      - alert: LbnodeAddressHeldTwice
+        expr: sum by (job, vip) (lb_vip_held) > 1 unless max by (job, vip) (lb_vip_anycast) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Several nodes hold the virtual IP {{ $labels.vip }}"
+          action: "repair the network between the nodes"
+
+      - alert: LbnodeSeverelyDegraded
+        expr: lb_node_degraded{reason=~"apply_stopped|compile_failed|crash_loop|descriptors_scarce|disk_failing|event_loop_stalled|log_damaged|node_cloned|vip_conflict"} == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} is running, but reports {{ $labels.reason }}"
+          action: "lbctl status prints the cause and the fix"
+
+      - alert: LbnodeDegraded
+        expr: lb_node_degraded{reason!~"old_processes|apply_stopped|compile_failed|crash_loop|descriptors_scarce|disk_failing|event_loop_stalled|log_damaged|node_cloned|vip_conflict"} == 1
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} is running, but reports {{ $labels.reason }}"
+          action: "lbctl status prints the cause and the fix"
+
       - alert: LbnodeDiskFull
         expr: lb_node_read_only == 1
         for: 1m

@@ -289,3 +289,47 @@ tests:
             exp_annotations:
               summary: "No node holds the virtual IP web"
               action: "lbctl show vip web"
+
+  - name: degraded nodes
+    interval: 30s
+    input_series:
+      - series: 'lb_node_degraded{reason="disk_failing",instance="n1"}'
+        values: '1x40'
+      - series: 'lb_node_degraded{reason="log_blocked",instance="n1"}'
+        values: '1x40'
+      - series: 'lb_node_degraded{reason="old_processes",instance="n1"}'
+        values: '1x40'
+      - series: 'lb_node_degraded{reason="panic",instance="n1"}'
+        values: '0x40'
+      - series: 'lb_vip_held{vip="web",instance="n1"}'
+        values: '1x40'
+      - series: 'lb_vip_held{vip="web",instance="n2"}'
+        values: '1x40'
+      - series: 'lb_vip_held{vip="any",instance="n1"}'
+        values: '1x40'
+      - series: 'lb_vip_held{vip="any",instance="n2"}'
+        values: '1x40'
+      - series: 'lb_vip_anycast{vip="any",instance="n1"}'
+        values: '1x40'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: LbnodeSeverelyDegraded
+        exp_alerts:
+          - exp_labels: {severity: "critical", instance: "n1", reason: "disk_failing"}
+            exp_annotations:
+              summary: "Node n1 is running, but reports disk_failing"
+              action: "lbctl status prints the cause and the fix"
+      - eval_time: 10m
+        alertname: LbnodeDegraded
+        exp_alerts:
+          - exp_labels: {severity: "warning", instance: "n1", reason: "log_blocked"}
+            exp_annotations:
+              summary: "Node n1 is running, but reports log_blocked"
+              action: "lbctl status prints the cause and the fix"
+      - eval_time: 10m
+        alertname: LbnodeAddressHeldTwice
+        exp_alerts:
+          - exp_labels: {severity: "critical", vip: "web"}
+            exp_annotations:
+              summary: "Several nodes hold the virtual IP web"
+              action: "repair the network between the nodes"
