@@ -95,8 +95,9 @@ type Config struct {
 // Keeper runs the virtual IP protocol on one node. It grants leases, holds addresses while it has their leases,
 // takes over addresses that have no holder, and plans and records moves when this node is the leader.
 type Keeper struct {
-	cfg  Config
-	wake chan struct{} // makes Run call Keeper.step immediately; capacity 1
+	cfg     Config
+	wake    chan struct{} // makes Run call Keeper.step immediately; capacity 1
+	stepped chan struct{} // makes the leader look for changes; capacity 1
 
 	quit, stopped chan struct{} // closed to make Run return, and when it has returned
 
@@ -139,8 +140,8 @@ type release struct {
 	at time.Duration
 }
 
-// retryInterval is the heartbeat interval while this node waits for a voter to grant a lease. tick is the normal
-// interval between calls to Keeper.step. releaseRetention is how long heartbeats keep reporting that a lease was
+// retryInterval is the heartbeat interval while this node waits for a voter to grant a lease. tick is the
+// interval between calls to Keeper.step while something is changing. releaseRetention is how long heartbeats keep reporting that a lease was
 // released.
 const (
 	retryInterval    = 15 * time.Millisecond
@@ -153,7 +154,7 @@ const (
 func New(cfg Config) *Keeper {
 	now := cfg.Now()
 	k := &Keeper{
-		cfg: cfg, wake: make(chan struct{}, 1), quit: make(chan struct{}), stopped: make(chan struct{}),
+		cfg: cfg, wake: make(chan struct{}, 1), stepped: make(chan struct{}, 1), quit: make(chan struct{}), stopped: make(chan struct{}),
 		voter: NewVoter(now, cfg.Remembered), process: newProcessID(), roster: roster{},
 		table: Table{Nodes: map[string]*Seen{}, Named: map[string]time.Duration{}, Awake: now}, holds: map[netip.Addr]*hold{}, anycasts: map[netip.Addr]*anycast{}, released: map[netip.Addr]release{},
 		checks: map[string]*check{}, peers: map[string]*peer{}, ticked: now, named: map[string]state.VIPStatus{},
@@ -171,9 +172,12 @@ func (k *Keeper) spawn(work *sync.WaitGroup, f func()) {
 	work.Go(func() { contain.Run(k.cfg.Log, "virtual IPs", f) })
 }
 
-func (k *Keeper) wakeUp() {
+func (k *Keeper) wakeUp() { notify(k.wake) }
+
+// notify signals on a channel of capacity 1 without blocking.
+func notify(ch chan<- struct{}) {
 	select {
-	case k.wake <- struct{}{}:
+	case ch <- struct{}{}:
 	default:
 	}
 }
@@ -213,11 +217,13 @@ func (k *Keeper) loop(ctx context.Context, work *sync.WaitGroup, views <-chan *s
 		}
 		v := k.cfg.Store.View()
 		if !v.NeedsNodes() && k.idle() {
+			notify(k.stepped)
 			continue // sleep until the configuration changes
 		}
 		k.openGate(v)
 		k.step(ctx, work, v)
 		next.Reset(k.stepInterval())
+		notify(k.stepped)
 	}
 }
 
@@ -243,11 +249,35 @@ func (k *Keeper) idle() bool {
 func (k *Keeper) stepInterval() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.urgent() {
+	switch now := k.cfg.Now(); {
+	case k.urgent():
 		return retryInterval
+	case k.calm(now):
+		return untilNextBeat(now)
 	}
 	return tick
 }
+
+// calm reports whether nothing needs attention before the next heartbeat: every address has a holder, and this node's
+// leases are fresh.
+func (k *Keeper) calm(now time.Duration) bool {
+	for _, h := range k.holds {
+		fresh := h.open && h.until-now > h.length-beatInterval/2 && h.announce-now > beatInterval && h.overdue == 0
+		if !fresh && h.wanted {
+			return false
+		}
+	}
+	for _, at := range k.table.Held {
+		if at != k.ticked && k.ticked-at < time.Minute {
+			return false
+		}
+	}
+	return true
+}
+
+// untilNextBeat returns the time until the next multiple of beatInterval. Timers that expire together wake the process
+// once, and waking it costs more than the work.
+func untilNextBeat(now time.Duration) time.Duration { return beatInterval - now%beatInterval }
 
 // urgent reports whether this node has requested a lease and a voter has told it to wait.
 func (k *Keeper) urgent() bool {

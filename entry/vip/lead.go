@@ -22,14 +22,12 @@ func (k *Keeper) Lead(ctx context.Context) {
 	}
 }
 
-// decide periodically commits virtual IP assignments and node status changes. It returns when ctx is done or no virtual
+// decide commits virtual IP assignments and node status changes after each step. It returns when ctx is done or no virtual
 // IPs or DNS zones are configured.
 func (k *Keeper) decide(ctx context.Context) {
-	t := time.NewTicker(tick)
-	defer t.Stop()
 	for {
 		select {
-		case <-t.C:
+		case <-k.stepped:
 		case <-ctx.Done():
 			return
 		}

@@ -56,10 +56,7 @@ func (k *Keeper) bystander() bool {
 // beatNow triggers an immediate heartbeat to every member.
 func (k *Keeper) beatNow() {
 	for _, p := range k.peers {
-		select {
-		case p.kick <- struct{}{}:
-		default:
-		}
+		notify(p.kick)
 	}
 }
 
@@ -96,15 +93,14 @@ func (k *Keeper) sendBeat(ctx context.Context, id string, p *peer) time.Duration
 			k.wakeUp()
 		}
 	}
-	again := beatInterval
-	p.bystander = r.Bystander
-	if b.Slow && p.bystander {
-		again = slowInterval
+	now := k.cfg.Now()
+	switch p.bystander = r.Bystander; {
+	case err == nil && k.urgent():
+		return max(b.Sent+retryInterval-now, time.Millisecond)
+	case b.Slow && p.bystander:
+		return b.Sent + slowInterval - now
 	}
-	if k.urgent() && err == nil {
-		again = retryInterval
-	}
-	return max(again-(k.cfg.Now()-b.Sent), time.Millisecond)
+	return max(b.Sent+untilNextBeat(b.Sent)-now, time.Millisecond)
 }
 
 // beatFor returns the heartbeat for a member, and the member's addresses on the networks of the virtual IPs.

@@ -47,7 +47,7 @@ func (k *Keeper) Answer(node string, beat []byte) ([]byte, error) {
 	case !ok:
 		return nil, errRestarted
 	}
-	if len(b.Released) > 0 {
+	if s := k.table.Nodes[node]; s == nil || s.Beat.Ready != b.Ready || len(s.Beat.Holds) != len(b.Holds) || len(s.Beat.Released) != len(b.Released) {
 		defer k.wakeUp()
 	}
 	return encode(k.handleBeat(node, b, at)), nil
