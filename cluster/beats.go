@@ -59,6 +59,7 @@ func (n *Node) NewBeats(method string, h func(from string, request []byte) ([]by
 		},
 	})
 	n.Handle(method, func(_ context.Context, p transport.Peer, request []byte) ([]byte, error) { return h(p.NodeID, request) })
+	n.beats.Store(b)
 	return b
 }
 
@@ -90,7 +91,6 @@ func (b *Beats) Call(ctx context.Context, node string, via []netip.Addr, request
 	if g == nil || !b.Supported(node) {
 		return b.n.Call(ctx, node, b.method, request)
 	}
-	g.Divert(b.receive)
 	type result struct {
 		body []byte
 		err  error
@@ -117,9 +117,9 @@ func (b *Beats) Call(ctx context.Context, node string, via []netip.Addr, request
 	return r.body, r.err
 }
 
-// receive handles a packet, and reports whether it is a datagram of this protocol.
+// receive handles a packet, and reports whether it is a datagram of this protocol. b may be nil.
 func (b *Beats) receive(packet []byte, reply func([]byte)) bool {
-	if datagram.Is(packet) {
+	if b != nil && datagram.Is(packet) {
 		contain.Run(b.n.log, b.method, func() { b.endpoint.Receive(packet, reply) })
 	}
 	return datagram.Is(packet)

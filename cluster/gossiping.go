@@ -135,6 +135,7 @@ func (n *Node) startGossip(id disk.Identity) error {
 	g, err := gossip.New(gossip.Config{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, Addr: n.mux.Addr().String(), Advertise: n.mux.Advertise(),
 		Streams: n.mux.Stream(transport.ProtoGossip), Keys: gossipKeys(n.cfg.Keys), Meta: s.meta, Pass: n.cfg.allowPacket, Logger: n.log,
+		Divert: func(packet []byte, reply func([]byte)) bool { return n.beats.Load().receive(packet, reply) },
 	})
 	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)

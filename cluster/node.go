@@ -41,6 +41,7 @@ type Node struct {
 
 	raft     atomic.Pointer[raft.Raft] // nil until the node has a cluster ID and a writable log
 	gossip   atomic.Pointer[gossip.Gossip]
+	beats    atomic.Pointer[Beats]
 	joined   chan struct{} // closed once the node is in Raft's configuration
 	isJoined atomic.Bool   // set when joined is closed
 

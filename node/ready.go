@@ -42,7 +42,7 @@ func (n *Node) becomeReady(ctx context.Context) {
 }
 
 // awaitLeaderState waits until this node has applied everything that the leader has committed. After leaderGrace, it
-// gives up as soon as no leader is in sight.
+// gives up as soon as no leader is in sight, or this node has stopped applying.
 func (n *Node) awaitLeaderState(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -53,6 +53,9 @@ func (n *Node) awaitLeaderState(ctx context.Context) error {
 		case err := <-done:
 			return err
 		case <-time.After(wait):
+		}
+		if s := n.fsm.Suspension(); s != nil {
+			return s.Cause
 		}
 		if !n.cluster.ExpectsLeader() {
 			return cmp.Or(n.diskFault(), cluster.ErrNoLeader)

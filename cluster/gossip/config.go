@@ -31,6 +31,9 @@ type Config struct {
 	Streams   Streams  // Gossip.Close closes the listener
 	Keys      [][]byte // AES keys of 16, 24 or 32 bytes; the first encrypts; if empty, gossip is not encrypted
 	Meta      Meta
+	// Divert, if set, shares the UDP socket with another protocol. It sees each packet first, and reports whether it has
+	// handled the packet. It must not block or retain the packet.
+	Divert func(packet []byte, reply func([]byte)) bool
 	// Pass, if set, reports whether a packet to addr should be sent. Tests use it to inject packet loss.
 	Pass   func(addr string) bool
 	Logger *slog.Logger // if nil, logs are discarded

@@ -9,6 +9,7 @@ import (
 	"log"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -348,5 +349,11 @@ func (g *Gossip) Close() error {
 	err := g.list.Shutdown()
 	g.lifeMu.Unlock()
 	g.wg.Wait()
+	return err
+}
+
+// WriteTo sends a packet of another protocol from the UDP socket; see Config.Divert.
+func (g *Gossip) WriteTo(packet []byte, to netip.AddrPort) error {
+	_, err := g.network.WriteTo(packet, to.String())
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -27,8 +26,7 @@ type network struct {
 	listener  net.Listener
 	timeout   time.Duration
 	pass      func(addr string) bool // packet filter for tests; see Config.Pass
-
-	divert atomic.Pointer[func([]byte, func([]byte)) bool] // see Gossip.Divert
+	divert    func([]byte, func([]byte)) bool
 
 	packets  chan *memberlist.Packet
 	incoming chan net.Conn
@@ -62,6 +60,7 @@ func newNetwork(ctx context.Context, cfg Config) (*network, error) {
 		udp:       pc.(*net.UDPConn),
 		timeout:   cfg.StreamTimeout,
 		pass:      cfg.Pass,
+		divert:    cfg.Divert,
 		packets:   make(chan *memberlist.Packet),
 		incoming:  make(chan net.Conn),
 		conns:     make(map[net.Conn]struct{}),
@@ -184,7 +183,8 @@ func (n *network) readPackets() {
 			}
 			continue
 		}
-		if size == 0 || n.diverted(buf[:size], from) {
+		reply := func(b []byte) { _, _ = n.WriteTo(b, from.String()) } // the sender repeats its request
+		if size == 0 || n.divert != nil && n.divert(buf[:size], reply) {
 			continue
 		}
 		p := &memberlist.Packet{

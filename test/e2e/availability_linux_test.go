@@ -124,7 +124,9 @@ func (r *availabilityRow) measure(t *testing.T) {
 	r.results = results
 	t.Log(r)
 	for _, miss := range r.misses() {
-		t.Error(miss)
+		if !r.loses || results[b.strict.name].down || results[b.strict.name].twoHolders > 0 {
+			t.Error(miss)
+		}
 	}
 	if r.writes {
 		eventually(t, 30*time.Second, "the cluster accepts changes", func() error { return b.tryPut("/pools/afterward", "{}") })

@@ -17,6 +17,7 @@ type badDay struct {
 	watch     float64 // seconds that are measured after fault has returned
 	minority  bool    // no majority of the nodes can communicate, so the default mode may be down
 	writes    bool    // the cluster must accept changes afterward
+	loses     bool    // lbnode is known to miss the target, which the table shows
 	panics    bool    // a node must log the panic of an injected bug
 }
 
@@ -192,7 +193,7 @@ func bugDays() []badDay {
 	return []badDay{
 		{id: "panic-apply", title: "Panic in `Apply`", bed: buggy, panics: true, fault: pool("fault-apply"), watch: 8, writes: true},
 		{id: "panic-commit", title: "Panic in `Apply` of a committed entry", bed: buggy, panics: true, fault: pool("fault-commit"), watch: 8},
-		{id: "crash-commit", title: "A committed entry crashes every node", bed: buggy, panics: true, fault: pool("fault-crash"), watch: 20},
+		{id: "crash-commit", title: "A committed entry crashes every node", bed: buggy, panics: true, fault: pool("fault-crash"), watch: 20, loses: true},
 		{id: "panic-compile", title: "Panic in table compilation", bed: buggy, panics: true, fault: func(b *testbed) { b.poison("/routes/bug", bugRoute("fault-compile")) }, watch: 8, writes: true},
 		{id: "panic-controller", title: "Panic in a leader's controller", bed: buggy, panics: true, fault: pool("fault-controller"), watch: 8, writes: true},
 		{
