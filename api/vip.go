@@ -21,8 +21,9 @@ type VIP struct {
 	// With claim, a node also takes the address if no host answers for it, so the last node serves. As with VRRP, there
 	// are two holders while the network of the address is split.
 	WithoutQuorum string `json:"without_quorum" enum:"release,keep,claim"`
-	// How long the holder may use the address without a reply from the voters, from 700ms (the default) to 30s. A longer
-	// lease tolerates longer pauses of the holder or the network, and delays a failover by as much.
+	// How long the holder may use the address without a reply from the voters, from 700ms to 30s. A longer lease
+	// tolerates longer pauses of the holder or the network, and delays a failover by as much. The default is 700ms, and
+	// 2.5s while the holder keeps renewing late.
 	Lease string `json:"lease,omitempty" ref:"Duration"`
 
 	// The node that holds the address, if any.

@@ -18,7 +18,7 @@ type hold struct {
 	vip      string
 	link     gate.Link
 	lease    lease
-	length   time.Duration // the virtual IP's lease setting
+	length   time.Duration // of the leases that this node requests, except during an upgrade
 	wanted   bool          // this node holds or requests the address
 	assigned bool          // the replicated state assigns the address to this node; otherwise the node bids for it
 	open     bool          // this host is currently allowed to answer ARP and NDP for the address
@@ -43,6 +43,7 @@ type hold struct {
 type tenure struct {
 	since    time.Duration
 	openedAt time.Duration
+	pace     pace
 	hadLease bool // the node has held the address
 	stale    bool // a voter knows of a newer assignment
 	defers   bool // the node gives way to another node's request
@@ -122,6 +123,10 @@ func (k *Keeper) drive(ctx context.Context, work *sync.WaitGroup, v *state.View,
 	}
 }
 
+// acceptMargin is how long before the end of a permit the kernel stops accepting TCP connections, so that fewer hang if
+// this process freezes.
+const acceptMargin = 300 * time.Millisecond
+
 // renew permits the use of the address until the lease ends, and announces the address when due.
 func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP, address netip.Addr, h *hold, until time.Duration) {
 	now := k.cfg.Now()
@@ -135,8 +140,7 @@ func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 		h.step, h.announce = 0, now
 		due = true
 	}
-	const margin = 300 * time.Millisecond // stop accepting TCP connections early, so fewer hang if this process freezes
-	p := gate.Permit{AnswerUntil: until, UseUntil: until, AcceptUntil: until - margin, ForwardUntil: forwardUntil, MAC: mac}
+	p := gate.Permit{AnswerUntil: until, UseUntil: until, AcceptUntil: until - acceptMargin, ForwardUntil: forwardUntil, MAC: mac}
 	takesOver := (begins && !h.hadLease || h.inherited) && forwardUntil > 0
 	if forwardUntil > 0 {
 		p.QUICPrefix = k.cfg.QUICPrefix(previous)
@@ -167,6 +171,7 @@ func (k *Keeper) renew(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 func (k *Keeper) renewed(h *hold, p gate.Permit, announced bool) {
 	now := k.cfg.Now()
 	h.open, h.hadLease, h.inherited, h.permit, h.until, h.linger = true, true, false, p, p.AnswerUntil, 0
+	h.pace.renewed(now)
 	if h.long && !k.pausing && h.until <= now+h.length {
 		k.tries++
 		h.long = false

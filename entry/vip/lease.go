@@ -14,6 +14,39 @@ const Lease = time.Duration(state.DefaultVIPLease)
 
 func leaseOf(v *state.VIP) time.Duration { return cmp.Or(time.Duration(v.Lease), Lease) }
 
+// A holder that is short of CPU time renews late, and its clients wait each time. Unless the operator has chosen a
+// lease, it then requests a longer one, with which failover takes about as long as with VRRP.
+const (
+	stretchedLease = 2500 * time.Millisecond
+	lateAfter      = Lease - acceptMargin // a renewal after this long is late
+	stretchFor     = time.Minute
+)
+
+// pace tracks whether a holder renews its permit on time.
+type pace struct {
+	renewedAt, lateAt time.Duration
+	stretchUntil      time.Duration
+}
+
+// renewed records a renewal. The second late one within stretchFor stretches the lease.
+func (p *pace) renewed(now time.Duration) {
+	if p.renewedAt != 0 && now-p.renewedAt > lateAfter {
+		if p.lateAt != 0 && now-p.lateAt < stretchFor {
+			p.stretchUntil = now + stretchFor
+		}
+		p.lateAt = now
+	}
+	p.renewedAt = now
+}
+
+// length returns the length of the lease to request for v.
+func (p *pace) length(v *state.VIP, now time.Duration) time.Duration {
+	if v.Lease == 0 && now < p.stretchUntil {
+		return stretchedLease
+	}
+	return leaseOf(v)
+}
+
 // lease holds the grants that this node has received for one address.
 type lease struct {
 	epoch    uint64

@@ -171,7 +171,7 @@ func (k *Keeper) extendWithoutQuorum(v *state.VIP, h *hold, until, now time.Dura
 	case state.QuorumKeep:
 		extends = h.hadLease && (k.quorumLost(now) || until <= now+Lease/2 && now-k.aloneAt < quorumGrace)
 	case state.QuorumClaim: // extend the permit before the kernel stops accepting connections
-		extends = until < now+min(length, h.length)-2*beatInterval || k.pausing && k.quorumLost(now)
+		extends = until < now+Lease-2*beatInterval || k.pausing && k.quorumLost(now)
 	}
 	if !extends || h.inherited && !k.quorumLost(now) {
 		h.kept = false

@@ -160,7 +160,7 @@ func (k *Keeper) syncHold(v *state.VIP, c *check, now time.Duration) {
 			h.stale = false
 			k.beatNow()
 		}
-		h.vip, h.assigned, h.lease.epoch, h.length = v.ID, assigned, v.Epoch, leaseOf(v)
+		h.vip, h.assigned, h.lease.epoch, h.length = v.ID, assigned, v.Epoch, h.pace.length(v, now)
 		k.holds[v.IP()] = h
 	}
 	if c.why == "" {

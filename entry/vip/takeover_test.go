@@ -167,6 +167,26 @@ func TestLease_setting(t *testing.T) {
 	})
 }
 
+// A holder that keeps renewing late gets a longer lease, until it has been on time for a minute.
+func TestLease_stretches(t *testing.T) {
+	scenario(t, state.VIPSpec{}, func(_ *testing.T, l *lab) {
+		interrupt := func() {
+			l.set(func() { l.cut["n2"] = true })
+			time.Sleep(beatInterval)
+			l.set(func() { l.cut["n2"] = false })
+			time.Sleep(2 * time.Second)
+		}
+		interrupt()
+		interrupt()
+		l.set(func() { l.cut["n2"] = true })
+		l.stays("n2", 1500*time.Millisecond)
+		l.set(func() { l.cut["n2"] = false })
+		l.stays("n2", stretchFor+5*time.Second)
+		l.stop("n2")
+		l.movesWithin("n2", time.Second)
+	})
+}
+
 // A voter whose disk does not respond grants leases of the length that it has saved.
 func TestLease_stalledDisk(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {

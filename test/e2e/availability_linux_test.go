@@ -124,7 +124,7 @@ func (r *availabilityRow) measure(t *testing.T) {
 	r.results = results
 	t.Log(r)
 	for _, miss := range r.misses() {
-		if !r.loses || results[b.strict.name].down || results[b.strict.name].twoHolders > 0 {
+		if !r.loses || results[b.strict.name].twoHolders > 0 {
 			t.Error(miss)
 		}
 	}

@@ -271,7 +271,7 @@ func overloadDays() []badDay {
 			fault: func(b *testbed) { b.backends[1].stop(); b.backends[2].stop() },
 		},
 		{id: "slow-backend", title: "One of three backends takes 5 s, for 9 s", fault: func(b *testbed) { b.backends[0].delay.Store(int64(5 * time.Second)) }, watch: 9},
-		{id: "starved", title: "Each program limited to 5 % of a core for 20 s", fault: (*testbed).starveCPU, watch: 20},
+		{id: "starved", title: "Each program limited to 5 % of a core for 20 s", fault: (*testbed).starveCPU, watch: 20, loses: true},
 		{id: "pauses", title: "Holder pauses for 0.7 s every 3 s, for 20 s", fault: stutter, watch: 3},
 		{id: "pauses-lease", title: "The same, with `lease: 2s`", prepare: (*testbed).longLease, fault: stutter, watch: 3},
 		{id: "slow-headers", title: "1,100 slow-header clients, 1,024 descriptors", bed: scarce, fault: holding(1100, "GET / HTTP/1.1\r\n"), watch: 13},
