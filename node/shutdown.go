@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/systemd"
@@ -31,7 +32,7 @@ func (n *Node) drain() {
 		<-time.After(n.cfg.DrainDelay - time.Since(begun))
 	}
 	n.zones.Leave()
-	ctx, cancel = context.WithTimeout(context.Background(), n.cfg.DrainTimeout)
+	ctx, cancel = context.WithTimeout(context.Background(), n.serveAsLastHolder())
 	defer cancel()
 	if err := n.engine.Shutdown(ctx); err != nil {
 		n.log.Warn("the drain timeout expired; aborted the remaining requests", "error", err)
@@ -43,6 +44,31 @@ func (n *Node) drain() {
 	n.awaitOldProcesses(ctx)
 	n.closeAPI()
 }
+
+// serveAsLastHolder keeps accepting connections while the node waits for its requests, if no other node has taken its
+// virtual IPs. One long connection would otherwise cost all clients the whole drain timeout. It returns how long to wait
+// after the listeners have closed.
+func (n *Node) serveAsLastHolder() time.Duration {
+	deadline := time.Now().Add(n.cfg.DrainTimeout)
+	if len(n.vips.Answered()) == 0 {
+		return n.cfg.DrainTimeout
+	}
+	n.log.Warn("no other node has taken this node's virtual addresses; serving them until the open requests have finished")
+	for time.Now().Before(deadline) {
+		held := n.vips.Answered()
+		if len(held) == 0 {
+			return max(time.Until(deadline), lastRequests)
+		}
+		if len(n.inFlightByBackend()) == 0 && !slices.ContainsFunc(held, n.delivering) {
+			break
+		}
+		<-time.After(idlePoll)
+	}
+	return min(lastRequests, n.cfg.DrainTimeout)
+}
+
+// lastRequests is how long the last holder of a virtual IP waits for the requests that it accepted last.
+const lastRequests = time.Second
 
 // resign transfers leadership to another voter, if there is one.
 func (n *Node) resign(ctx context.Context) {

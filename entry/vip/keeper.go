@@ -407,6 +407,18 @@ func (k *Keeper) Holds() bool {
 	return len(k.anycasts) > 0
 }
 
+// Answered returns the addresses for which this node answers on the network.
+func (k *Keeper) Answered() (out []netip.Addr) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for address, h := range k.holds {
+		if h.open {
+			out = append(out, address)
+		}
+	}
+	return out
+}
+
 func (k *Keeper) await(ctx context.Context, busy func() bool) {
 	t := time.NewTicker(tick)
 	defer t.Stop()

@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -86,4 +89,32 @@ func TestVIP_claimedByOperator(t *testing.T) {
 	b.powerOn(b.hosts[0])
 	b.ip(b.sw(), "addr add %s/32 dev brb", b.strict.Addr())
 	first(diagnose.VIPConflict)
+}
+
+// A holder that stops without a successor keeps accepting connections while it waits for a long request.
+func TestVIP_lastHolderStops(t *testing.T) {
+	t.Parallel()
+	b := newTestbed(t, testbedConfig{size: 2})
+	holder := b.hosts[0]
+	b.powerOff(b.hosts[1])
+	eventually(t, bedTimeout, "the address is served", func() error { return serving(b.claim) })
+	conn, err := b.send(b.claim.String(), "GET /other/endless HTTP/1.1\r\nHost: example.com\r\n\r\n")
+	b.check(err)
+	defer conn.Close()
+	_, err = conn.Read(make([]byte, 1))
+	b.check(err)
+	holder.lbnode.signal(syscall.SIGTERM)
+	logged := func(text string) func() error {
+		return func() error {
+			if !strings.Contains(holder.log(), text) {
+				return errors.New("it is not in the log")
+			}
+			return nil
+		}
+	}
+	eventually(t, bedTimeout, "the drain delay ends", logged("no other node has taken"))
+	b.wait(1.5) // until no earlier request counts
+	eventually(t, 10*time.Second, "new connections are served", func() error { return serving(b.claim) })
+	conn.Close()
+	eventually(t, 15*time.Second, "the node stops before its drain timeout", logged("lbnode has exited"))
 }
