@@ -26,13 +26,7 @@ func getHealth(c *call) (response, error) {
 	for cert := range v.Certificates() {
 		f.Certificates = append(f.Certificates, certificateResponse(v, cert, f.Now))
 	}
-	for o := range v.All(state.KindVIP) {
-		nodes := c.s.cfg.VIPs.Nodes(o.(*state.VIP))
-		f.VIPs = append(f.VIPs, vipResponse(o.(*state.VIP), nodes))
-		if slices.ContainsFunc(nodes, func(n VIPNode) bool { return n.Elsewhere }) {
-			f.AnsweredVIPs = append(f.AnsweredVIPs, o.ObjectID())
-		}
-	}
+	c.s.addVIPFacts(v, &f)
 	c.s.addListenerFacts(v, &f)
 	for s := range v.Streams() {
 		f.Streams = append(f.Streams, c.s.streamWithStates(s))

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -79,6 +80,21 @@ func vipResponse(v *state.VIP, nodes []VIPNode) api.VIP {
 		out.Moves[len(v.Moves)-1-i] = moveResponse(m)
 	}
 	return out
+}
+
+// addVIPFacts adds the virtual IPs and their state on the nodes to f.
+func (s *Server) addVIPFacts(v *state.View, f *diagnose.Facts) {
+	for vip := range v.VIPs() {
+		nodes := s.cfg.VIPs.Nodes(vip)
+		f.VIPs = append(f.VIPs, vipResponse(vip, nodes))
+		if slices.ContainsFunc(nodes, func(n VIPNode) bool { return n.Elsewhere }) {
+			f.AnsweredVIPs = append(f.AnsweredVIPs, vip.ID)
+		}
+		eligible := slices.DeleteFunc(nodes, func(n VIPNode) bool { return !vip.Allows(n.Node) })
+		if len(vip.Nodes) > 1 && len(eligible) == 1 && vip.Mode != state.VIPAnycast {
+			f.LoneVIPs = append(f.LoneVIPs, vip.ID)
+		}
+	}
 }
 
 func moveResponse(m state.VIPMove) api.VIPMove {

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -123,7 +124,30 @@ func (s *VIPSpec) IP() netip.Addr {
 
 // Allows reports whether the node is eligible to hold the address.
 func (s *VIPSpec) Allows(node string) bool {
-	return len(s.Nodes) == 0 || slices.Contains(s.Nodes, node)
+	return len(s.Nodes) == 0 || s.Preference(node) >= 0
+}
+
+// Preference returns the node's position in s.Nodes, or -1. A node that has rejoined with an empty data directory, as
+// lb2-r2 or later lb2-r3, keeps the position of its earlier names.
+func (s *VIPSpec) Preference(node string) int {
+	if i := slices.Index(s.Nodes, node); i >= 0 {
+		return i
+	}
+	base, life := splitRejoined(node)
+	return slices.IndexFunc(s.Nodes, func(name string) bool {
+		b, l := splitRejoined(name)
+		return b == base && l < life
+	})
+}
+
+// splitRejoined splits a name such as lb2-r3 into lb2 and 3. Other names have the number 1.
+func splitRejoined(node string) (base string, life uint64) {
+	if i := strings.LastIndex(node, "-r"); i > 0 {
+		if life, err := strconv.ParseUint(node[i+2:], 10, 32); err == nil && life > 1 {
+			return node[:i], life
+		}
+	}
+	return node, 1
 }
 
 // Normalize implements [Spec].

@@ -200,3 +200,13 @@ func TestVIP_golden(t *testing.T) {
 	}
 	golden(t, "v4/vip-snapshot.jsonl", snap.Bytes())
 }
+
+func TestVIPSpec_Preference(t *testing.T) {
+	t.Parallel()
+	s := VIPSpec{Nodes: []string{"lb2", "lb3-r2", "lb2-r4"}}
+	for node, want := range map[string]int{"lb2": 0, "lb2-r2": 0, "lb2-r4": 2, "lb3-r3": 1, "lb3": -1, "lb2-rack": -1, "lb1-r2": -1} {
+		if got := s.Preference(node); got != want || s.Allows(node) != (want >= 0) {
+			t.Errorf("Preference(%s) = %d, want %d", node, got, want)
+		}
+	}
+}

@@ -153,6 +153,6 @@ func (a *app) showSome(ctx context.Context, n *resource, refs []string) error {
 // noteStale warns if a response may be out of date.
 func (a *app) noteStale(resp *client.Response) {
 	if resp.Stale() {
-		a.notef("note: %s has had no contact with a leader since it started, so this may be out of date", resp.Node)
+		a.notef("note: %s has no leader or has not caught up with it, so this may be out of date", resp.Node)
 	}
 }

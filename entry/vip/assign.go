@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -172,10 +173,10 @@ func (a *assigner) reassign(v *state.VIP) (state.VIPChange, bool) {
 	return ch, ok
 }
 
-// knowsAny reports whether any of the names belongs to a member. If not, the names are probably mistyped, and must not
-// take an address from its holder.
-func (t *Table) knowsAny(names []string) bool {
-	return slices.ContainsFunc(names, func(id string) bool { return t.Nodes[id] != nil })
+// anyEligible reports whether an address's list of nodes matches any member. If not, the names are probably mistyped,
+// and must not take the address from its holder.
+func (t *Table) anyEligible(v *state.VIP) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(t.Nodes)), v.Allows)
 }
 
 // serves reports whether the node that is assigned an address can still serve it, even if it should not.
@@ -213,7 +214,7 @@ func (a *assigner) move(v *state.VIP) (state.VIPChange, bool) {
 			ch.Last = v.Holder
 		}
 		return ch, true
-	case v.Holder != "" && (broken || !v.Allows(v.Holder) && a.table.knowsAny(v.Nodes)):
+	case v.Holder != "" && (broken || !v.Allows(v.Holder) && a.table.anyEligible(v)):
 		ch.Why = why
 		return ch, true
 	}
@@ -271,7 +272,7 @@ func (a *assigner) candidates(v *state.VIP) (out []string) {
 		if a.table.unableReason(a.now, id, v) != "" || s.Beat.Pause {
 			continue
 		}
-		out, order[id] = append(out, id), []int{0, int(s.Beat.impairment()), s.rank(a.now), slices.Index(v.Nodes, id), a.load[id], int(mix(v.ID, id))}
+		out, order[id] = append(out, id), []int{0, int(s.Beat.impairment()), s.rank(a.now), v.Preference(id), a.load[id], int(mix(v.ID, id))}
 		if s.Beat.Alone {
 			order[id][0] = 1
 		}

@@ -152,7 +152,7 @@ func (k *Keeper) Troubles() Troubles {
 	}
 	for vip := range v.VIPs() {
 		h := k.holds[vip.IP()]
-		if c := k.checks[vip.ID]; h != nil && h.open && c != nil && (c.misnamed || len(vip.Nodes) > 0 && !k.table.knowsAny(vip.Nodes)) {
+		if c := k.checks[vip.ID]; h != nil && h.open && c != nil && (c.misnamed || !k.table.anyEligible(vip)) {
 			t.Misnamed = append(t.Misnamed, vip.ID)
 		}
 		if k.gate == nil || vip.Mode == state.VIPAnycast || !vip.Allows(k.cfg.Node) {

@@ -99,7 +99,7 @@ func (t *Table) vacant(now time.Duration, vip string) time.Duration {
 
 // precedes reports whether node a goes before node b if both want an address. The order is the same on all nodes.
 func precedes(v *state.VIP, a, b string) bool {
-	return cmp.Or(cmp.Compare(slices.Index(v.Nodes, a), slices.Index(v.Nodes, b)), cmp.Compare(mix(v.ID, a), mix(v.ID, b)), cmp.Compare(a, b)) < 0
+	return cmp.Or(cmp.Compare(v.Preference(a), v.Preference(b)), cmp.Compare(mix(v.ID, a), mix(v.ID, b)), cmp.Compare(a, b)) < 0
 }
 
 // turn returns how many candidates for an address are better than this node, or -1 if it is not a candidate.

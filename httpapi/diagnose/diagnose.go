@@ -24,6 +24,7 @@ type Facts struct {
 	Certificates []api.Certificate
 	VIPs         []api.VIP
 	AnsweredVIPs []string // the IDs of the virtual IPs for which a host answers whose heartbeats do not arrive
+	LoneVIPs     []string // the IDs of the virtual IPs that list several nodes, of which only one is a member
 	Listeners    []api.Listener
 	Streams      []api.Stream
 	Routes       map[string]Traffic          // by route ID
@@ -151,8 +152,8 @@ func (f Facts) cluster() (out []api.Finding) {
 	case len(c.Voters) == 2:
 		add(api.LevelNote, "two_voters", "add a third node with --join", "the cluster has only two voters; if either fails, the configuration cannot be changed")
 	}
-	if c.Stale {
-		add(api.LevelWarning, "stale", "", "node %s is serving state from disk that no leader has confirmed yet", c.Node)
+	if c.Stale && c.Leader != nil { // without a leader, no_leader has said it
+		add(api.LevelWarning, "stale", "", "node %s has not caught up with the leader yet", c.Node)
 	}
 	return out
 }

@@ -67,13 +67,13 @@ func TestOf(t *testing.T) {
 		"another pool takes over":  {pool(Pool{Routes: []string{"r"}, Backends: 1, Failing: refused, Fallback: "spare"}), "warning", "pool_fallen_back", "pool web has no usable backend, so its requests go to fallback pool spare"},
 
 		"an address without holder": {func(f *Facts) {
-			f.VIPs = []api.VIP{{ID: "v", Address: "10.0.0.9"}, {ID: "w", Holder: "n1"}, {ID: "x", NodeStates: []api.VIPNode{{Node: "n1"}, {Node: "n2", Holds: true}}}}
+			f.VIPs = []api.VIP{{ID: "v", Address: "10.0.0.9"}, {ID: "w", Holder: "n1", NodeStates: []api.VIPNode{{Node: "n1", Holds: true}}}, {ID: "x", NodeStates: []api.VIPNode{{Node: "n1"}, {Node: "n2", Holds: true}}}}
 		}, "critical", "vip_without_holder", "no node holds the virtual address 10.0.0.9"},
 		"impaired node": {func(f *Facts) {
 			f.Nodes, f.Impaired = []api.Node{{ID: "n7"}}, map[string]string{"n7": "it cannot reach pool web"}
 		}, "warning", "node_impaired", "node n7 is impaired: it cannot reach pool web"},
 		"impaired node that holds an address": {func(f *Facts) {
-			f.Nodes, f.Impaired, f.VIPs = []api.Node{{ID: "n7"}}, map[string]string{"n7": "it cannot reach pool web"}, []api.VIP{{ID: "v", Holder: "n7"}}
+			f.Nodes, f.Impaired, f.VIPs = []api.Node{{ID: "n7"}}, map[string]string{"n7": "it cannot reach pool web"}, []api.VIP{{ID: "v", Holder: "n7", NodeStates: []api.VIPNode{{Node: "n7", Holds: true}}}}
 		}, "critical", "node_impaired", ""},
 
 		"a young certificate": {cert(day, 89*day), "ok", "", ""},

@@ -26,6 +26,7 @@ func TestOf_vips(t *testing.T) {
 		"foreign host": {holders: []string{"n1"}, code: VIPConflict, change: func(f *Facts) {
 			f.Conditions = map[string][]Condition{"n1": {{Level: api.LevelCritical, Code: "panic"}, {Level: api.LevelCritical, Code: VIPConflict}}}
 		}},
+		"one eligible member": {holders: []string{"n1"}, code: "no_leader", contains: "only one of its nodes", change: func(f *Facts) { f.LoneVIPs = []string{"web"} }},
 		"two voters": {holders: []string{"n1"}, code: "two_voters", contains: "--without-quorum claim", change: func(f *Facts) {
 			f.Cluster = api.Cluster{ID: "c", Voters: []string{"n1", "n2"}, LiveVoters: 2, Healthy: true, Leader: &api.Leader{}}
 		}},
