@@ -258,6 +258,9 @@ func TestConfig_validate(t *testing.T) {
 	}
 	rt := reflect.TypeFor[httpapi.Config]()
 	for i := range rt.NumField() {
+		if rt.Field(i).Name == "JoinFlags" { // optional
+			continue
+		}
 		cfg := good()
 		reflect.ValueOf(&cfg).Elem().Field(i).SetZero()
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), rt.Field(i).Name) {

@@ -22,8 +22,13 @@ const (
 // started. Before that, the proxy could send requests to backends that no longer exist. If there is no leader, the node
 // serves its last known configuration.
 func (n *Node) becomeReady(ctx context.Context) {
+	stopping := ctx.Done()
 	defer func() {
 		n.caughtUp.Store(true)
+		select { // a rolling restart must not continue before this node grants leases again
+		case <-time.After(n.vips.Settling()):
+		case <-stopping:
+		}
 		n.notifySystemd(systemd.Ready)
 	}()
 	if n.store.View().ClusterID == "" && len(n.cfg.Join) > 0 {

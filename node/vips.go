@@ -21,6 +21,7 @@ import (
 	"github.com/lbnode/lbnode/entry/vip/hook"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/quic"
 	"github.com/lbnode/lbnode/state"
 )
@@ -54,7 +55,7 @@ func (n *Node) buildVIPs() error {
 	peers := &vipPeers{Node: n.cluster}
 	n.vips = vip.New(vip.Config{
 		Node: n.ID(), Peers: peers, Store: n.store, Now: gate.Now, Log: n.log,
-		Inherited: inherited, Blind: n.cfg.VIPHook != "", Behind: n.behind,
+		Inherited: inherited, Blind: n.cfg.VIPHook != "", Behind: n.behind, Schemes: n.vipSchemes,
 		Open: func(conflict func(netip.Addr, gate.Link, net.HardwareAddr)) (vip.Gate, error) {
 			if n.cfg.VIP == config.VIPOff {
 				return nil, errVIPOff
@@ -193,6 +194,22 @@ func (n *Node) whyNotServed(address netip.Addr) string {
 		bound = s.Addr.String()
 	}
 	return "its proxy listens on " + bound + " only; set --proxy-addr to 0.0.0.0:PORT or [::]:PORT, or run lbctl add listener --port PORT"
+}
+
+// vipSchemes returns the protocols for which the proxy has a port on all addresses or on a virtual IP.
+func (n *Node) vipSchemes() (out []string) {
+	for _, s := range n.ports.Sockets() {
+		scheme := "http"
+		if s.Protocol == ports.HTTPS {
+			scheme = "https"
+		} else if s.Protocol != ports.HTTP {
+			continue
+		}
+		if ip := s.Addr.Addr(); !slices.Contains(out, scheme) && (ip.IsUnspecified() || n.isVirtualIP(ip)) {
+			out = append(out, scheme)
+		}
+	}
+	return out
 }
 
 // vipPeers implements [vip.Peers].

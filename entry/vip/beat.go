@@ -23,8 +23,10 @@ type Beat struct {
 	Impaired string    `json:"impaired,omitempty"`
 	Isolated bool      `json:"isolated,omitempty"` // the node is impaired because clients cannot reach it
 	Networks []Network `json:"networks,omitempty"`
-	Alone    bool      `json:"alone,omitempty"`  // the node gets no replies from a majority of the voters
-	Behind   bool      `json:"behind,omitempty"` // the node cannot apply changes, so it would not learn of an assignment
+	Alone    bool      `json:"alone,omitempty"`   // the node gets no replies from a majority of the voters
+	Waits    bool      `json:"waits,omitempty"`   // the node could not get a lease within maxWait, because voters have restarted or changed
+	Schemes  []string  `json:"schemes,omitempty"` // see Config.Schemes
+	Behind   bool      `json:"behind,omitempty"`  // the node cannot apply changes, so it would not learn of an assignment
 
 	Gate   string            `json:"gate,omitempty"`   // why the node cannot hold any address; empty if it can
 	Unable map[string]string `json:"unable,omitempty"` // why the node cannot hold each virtual IP, keyed by ID; "" if it can
@@ -77,12 +79,14 @@ func (b Beat) complete(c Claim) Claim {
 // reply is the response to a Beat. Grants and Bids have one element for each of the beat's Asks and Bids, in the same
 // order.
 type reply struct {
-	Index     uint64     `json:"index,omitempty"` // log index of the newest voter configuration that the responder knows
-	Voters    [][]string `json:"voters,omitempty"`
-	Grants    []Answer   `json:"grants,omitempty"`
-	Bids      []Answer   `json:"bids,omitempty"`
-	Twin      bool       `json:"twin,omitempty"`      // an older process runs under the sender's node ID
-	Bystander bool       `json:"bystander,omitempty"` // the responder is a non-voter without virtual IPs in a large cluster
+	Index     uint64        `json:"index,omitempty"` // log index of the newest voter configuration that the responder knows
+	Voters    [][]string    `json:"voters,omitempty"`
+	Grants    []Answer      `json:"grants,omitempty"`
+	Bids      []Answer      `json:"bids,omitempty"`
+	Age       time.Duration `json:"age,omitempty"`       // for how long the responder has known that configuration
+	Settling  time.Duration `json:"settling,omitempty"`  // for how long the responder grants no new lease
+	Twin      bool          `json:"twin,omitempty"`      // an older process runs under the sender's node ID
+	Bystander bool          `json:"bystander,omitempty"` // the responder is a non-voter without virtual IPs in a large cluster
 }
 
 func encode(v any) []byte {

@@ -30,7 +30,7 @@ type check struct {
 	vacancy vacancy
 }
 
-// failureBackoff is how long a node waits before retrying an address that it failed to hold or that another host uses.
+// failureBackoff is how long a node waits before retrying an address that it failed to hold.
 const failureBackoff = 10 * time.Second
 
 // reasonProbing is the reason that a node reports while it probes the network for a new address. Other nodes compare
@@ -46,6 +46,9 @@ func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *stat
 	}
 	if k.gate == nil {
 		return
+	}
+	if now-k.schemesAt >= beatInterval-tick {
+		k.schemes, k.schemesAt = k.cfg.Schemes(), now
 	}
 	for vip := range v.VIPs() {
 		c := k.checks[vip.ID]
@@ -112,7 +115,7 @@ func (k *Keeper) probe(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 		case err != nil:
 			c.why, c.retryAt = err.Error(), k.cfg.Now()+time.Second
 		case mac != nil && !k.table.holdsWith(k.cfg.Now(), vip.ID, mac):
-			c.why, c.retryAt = "another host has the address: "+mac.String()+" on "+link.Name, k.cfg.Now()+failureBackoff
+			c.why, c.retryAt = "another host has the address: "+mac.String()+" on "+link.Name, k.cfg.Now()+time.Second
 		default:
 			c.free, c.at = true, 0
 		}

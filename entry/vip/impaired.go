@@ -1,6 +1,9 @@
 package vip
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
@@ -36,11 +39,24 @@ func (k *Keeper) addImpairment(b *Beat, now time.Duration) {
 	}
 	b.Impaired = k.isolationReason()
 	if b.Isolated = b.Impaired != ""; !b.Isolated {
-		b.Impaired = k.cfg.Unreachable()
+		b.Impaired = cmp.Or(k.cfg.Unreachable(), k.missingScheme(b, now))
 	}
 	if b.Impaired != "" && k.table.anySound(now, k.cfg.Node) {
 		b.Ready, b.Why = false, b.Impaired // a leader running version 0.2.0 reads only Ready and Why, not Impaired
 	}
+}
+
+// missingScheme describes a protocol that another node serves on the virtual IPs and this node does not, or returns "".
+func (k *Keeper) missingScheme(own *Beat, now time.Duration) string {
+	for _, scheme := range []string{"http", "https"} {
+		other := k.table.find(now, func(id string, b Beat) bool {
+			return id != k.cfg.Node && b.Gate == "" && slices.Contains(b.Schemes, scheme)
+		})
+		if other != "" && len(k.networks) > 0 && !slices.Contains(own.Schemes, scheme) {
+			return fmt.Sprintf("it does not listen for %s on the virtual addresses, although %s does; check proxy-addr and proxy-tls-addr", scheme, other)
+		}
+	}
+	return ""
 }
 
 // sound reports whether a node is ready, stable and not impaired.

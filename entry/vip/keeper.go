@@ -65,6 +65,8 @@ type Config struct {
 	Ready func() (bool, string)
 	// Unreachable describes backends that other nodes reach and this node does not, or returns "" if there are none.
 	Unreachable func() string
+	// Schemes returns which of "http" and "https" the proxy serves on the virtual IPs.
+	Schemes func() []string
 	// Behind reports whether this node is unable to apply changes.
 	Behind func() bool
 	// Blind is true if the network does not show whether another host has an address.
@@ -117,6 +119,8 @@ type Keeper struct {
 
 	configured      map[netip.Addr]bool // the addresses that need a lease
 	conflictProbeAt time.Duration
+	schemes         []string // the result of Config.Schemes
+	schemesAt       time.Duration
 
 	table      Table
 	electorate electorate

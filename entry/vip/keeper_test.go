@@ -52,6 +52,7 @@ type lab struct {
 	stalled     bool                     // the log accepts no assignments
 	diskStalled bool                     // Config.Remember blocks
 	mayShare    bool                     // two holders are not an error
+	noHTTP      string                   // a host that listens only for HTTPS
 	foreign     net.HardwareAddr         // a host outside the cluster that answers for the address
 
 	sessions   map[string][]gate.Flow // each node's own UDP sessions
@@ -111,6 +112,14 @@ func (l *lab) start(node, host string, in *Inheritance) {
 			return ""
 		},
 		Serves: func(netip.Addr) string { return "" }, Entry: func() Entry { l.mu.Lock(); defer l.mu.Unlock(); return l.entries[host] },
+		Schemes: func() []string {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if l.noHTTP == host {
+				return []string{"https"}
+			}
+			return []string{"http", "https"}
+		},
 		Behind: func() bool { return false }, Remembered: saved, Remember: n.remember, Inherited: in,
 	})
 	ctx, cancel := context.WithCancel(l.t.Context())

@@ -103,7 +103,7 @@ func (l *lease) until(sets [][]string) time.Duration {
 type electorate struct {
 	reports map[string]voterReport // latest voter sets reported by each member, keyed by member ID
 	index   uint64                 // the highest index in those reports
-	changed time.Duration          // when index last changed
+	changed time.Duration          // when a member first knew index
 }
 
 type voterReport struct {
@@ -111,6 +111,9 @@ type voterReport struct {
 	until time.Duration // when the grants that came with this member's reports have expired
 	index uint64        // log index of the newest voter set
 	sets  [][]string
+
+	age     time.Duration // for how long the member had known index
+	settled time.Duration // when the member grants new leases again
 }
 
 func (e *electorate) record(from string, n voterReport) {
@@ -122,12 +125,40 @@ func (e *electorate) record(from string, n voterReport) {
 	if index := e.newest(n.at); index != e.index {
 		e.index, e.changed = index, n.at
 	}
+	if n.index == e.index {
+		e.changed = min(e.changed, n.at-n.age*9/10) // the clocks may drift
+	}
 }
 
 // settled reports whether a node may begin to hold an address. After a change of voters, the grants of a former minority
 // may form a majority, while the holder's lease from the former set is still in effect.
 func (e *electorate) settled(now, longest time.Duration) bool {
 	return now-e.changed >= waitAfter(longest)
+}
+
+// age returns for how long the voter set with the given index is known to have existed.
+func (e *electorate) age(now time.Duration, index uint64) time.Duration {
+	if index != e.index {
+		return 0
+	}
+	return max(now-e.changed, 0)
+}
+
+// majority reports whether a majority of every voter set has a report that satisfies ok.
+func (e *electorate) majority(now time.Duration, ok func(voterReport) bool) bool {
+	sets := e.sets(now)
+	for _, voters := range sets {
+		count := 0
+		for _, id := range voters {
+			if n, reported := e.reports[id]; reported && ok(n) {
+				count++
+			}
+		}
+		if count <= len(voters)/2 {
+			return false
+		}
+	}
+	return len(sets) > 0
 }
 
 // newest returns the highest log index in the reports that are in effect.

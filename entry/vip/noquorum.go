@@ -32,22 +32,8 @@ const (
 
 // quorumLost reports whether a majority of the voters has not responded within silenceTimeout.
 func (k *Keeper) quorumLost(now time.Duration) bool {
-	if now-k.table.Awake <= silenceTimeout {
-		return false
-	}
-	sets := k.electorate.sets(now)
-	for _, voters := range sets {
-		heard := 0
-		for _, id := range voters {
-			if n, ok := k.electorate.reports[id]; ok && now-n.at <= silenceTimeout && len(n.sets) > 0 {
-				heard++
-			}
-		}
-		if heard <= len(voters)/2 {
-			return true
-		}
-	}
-	return len(sets) == 0
+	heard := func(n voterReport) bool { return now-n.at <= silenceTimeout && len(n.sets) > 0 }
+	return now-k.table.Awake > silenceTimeout && !k.electorate.majority(now, heard)
 }
 
 // justRejoined reports whether this node has regained its quorum so recently that it may not have heard yet from a node

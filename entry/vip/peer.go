@@ -117,10 +117,12 @@ func (k *Keeper) buildBeat(now time.Duration) Beat {
 	b := Beat{
 		Process: k.process, Sent: now, Gate: k.gateErr, Unable: map[string]string{}, Entry: k.cfg.Entry(), Pause: k.pausing,
 		Holds: map[string]string{}, Lingers: map[string]int{}, Kept: k.kept(), Alone: k.quorumLost(now), Behind: k.cfg.Behind(),
+		Schemes: k.schemes,
 	}
 	if b.Ready, b.Why = k.cfg.Ready(); k.isTwin(now) {
 		b.Ready, b.Why = false, "an older process runs under the same name"
 	}
+	b.Waits = !b.Alone && k.waits(now)
 	k.addImpairment(&b, now)
 	for _, n := range k.networks {
 		b.Networks = append(b.Networks, Network{Addr: n.link.Addr, Gateway: n.gateway, Replies: n.replies(now)})

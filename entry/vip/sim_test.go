@@ -353,9 +353,11 @@ func (n *simNode) ask() {
 				return
 			}
 			a := v.vote(owner, c, bids && !v.old)
-			index, sets := v.index, v.sets()
+			index, sets, age := v.index, v.sets(), v.who.age(v.clock(), v.index)
 			if d, comes := n.w.delay(); comes && n.process == process {
-				n.w.after(d, n, func() { n.answered(v.id, own, asked, a, voterReport{n.clock(), n.clock() + own.Lasts, index, sets}) })
+				n.w.after(d, n, func() {
+					n.answered(v.id, own, asked, a, voterReport{n.clock(), n.clock() + own.Lasts, index, sets, age, 0})
+				})
 			}
 		})
 	}

@@ -108,6 +108,9 @@ func (k *Keeper) Move(v *state.VIP, to, why string) (state.VIPChange, error) {
 	if text := cmp.Or(k.table.unableReason(now, to, v), k.table.avoidReason(now, to, v)); text != "" {
 		return state.VIPChange{}, fmt.Errorf("%w: %s: %s", ErrUnable, to, text)
 	}
+	if k.table.Nodes[to].Beat.Waits && k.table.holder(now, v.ID) != "" {
+		return state.VIPChange{}, fmt.Errorf("%w: %s: voters have just restarted or changed, and grant no new lease for the length of one; try again then", ErrUnable, to)
+	}
 	ch := state.VIPChange{ID: v.ID, Was: v.Epoch, Holder: to, Why: why, Placed: true}
 	if v.Holder != to && !k.table.silent(now, v.Holder) {
 		ch.Last = v.Holder

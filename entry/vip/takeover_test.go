@@ -167,6 +167,36 @@ func TestLease_setting(t *testing.T) {
 	})
 }
 
+// With a long lease, a planned move happens only if the new holder can get its lease at once.
+func TestLease_longWithRestarts(t *testing.T) {
+	scenario(t, state.VIPSpec{Lease: state.Duration(3 * time.Second)}, func(t *testing.T, l *lab) {
+		l.restart("n3", nil)
+		time.Sleep(time.Second)
+		if l.keeper("n3").Settling() == 0 {
+			t.Error("a restarted voter does not report its wait")
+		}
+		begun := time.Now()
+		if l.to("n3"); time.Since(begun) > 300*time.Millisecond {
+			t.Errorf("the move to a restarted node took %s", time.Since(begun))
+		}
+		l.restart("n2", nil)
+		time.Sleep(time.Second)
+		if _, err := l.keeper("n1").Move(l.recorded(), "n1", ""); !errors.Is(err, ErrUnable) {
+			t.Errorf("a move without a majority of voters that grant leases returned %v", err)
+		}
+	})
+}
+
+func TestKeeper_missingScheme(t *testing.T) {
+	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
+		l.set(func() { l.noHTTP = "n2" })
+		l.movesWithin("n2", time.Second)
+		if got := l.keeper("n1").Impaired(); len(got) != 1 || got["n2"] == "" {
+			t.Errorf("the impaired nodes are %v, want n2", got)
+		}
+	})
+}
+
 // A holder that keeps renewing late gets a longer lease, until it has been on time for a minute.
 func TestLease_stretches(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(_ *testing.T, l *lab) {

@@ -67,6 +67,7 @@ func (k *Keeper) handleBeat(node string, b Beat, at receipt) reply {
 		return r // this node has lost its log, or the sender would not understand a shorter grant
 	}
 	k.voter.ObserveVoters(now, at.index)
+	r.Age, r.Settling = k.electorate.age(now, at.index), max(k.voter.Settled-now, 0)
 	for i, c := range b.Asks {
 		r.Grants[i] = k.voter.Ask(now, owner, b.complete(c))
 	}
@@ -144,7 +145,7 @@ func (k *Keeper) handleReply(node string, b Beat, r reply) {
 		k.twinAt = now
 		return
 	}
-	k.electorate.record(node, voterReport{now, now + max(b.Lasts, Lease), r.Index, r.Voters})
+	k.electorate.record(node, voterReport{now, now + max(b.Lasts, Lease), r.Index, r.Voters, r.Age, now + r.Settling})
 	for i, a := range r.Grants[:min(len(r.Grants), len(b.Asks))] {
 		k.handleAnswer(node, b.Asks[i], a, b.Sent)
 	}
@@ -168,4 +169,24 @@ func (k *Keeper) handleAnswer(voter string, c Claim, a Answer, asked time.Durati
 	case a.Stale && c.Epoch == h.lease.epoch && c.Try == h.lease.try:
 		h.stale, h.yields = true, h.yields || h.kept
 	}
+}
+
+// maxWait is how long a planned move may leave an address unanswered while the new holder waits for its lease.
+const maxWait = time.Second
+
+// waits reports whether this node would have to wait longer than maxWait for a lease that no other node has.
+func (k *Keeper) waits(now time.Duration) bool {
+	grants := func(n voterReport) bool { return now-n.at <= silenceTimeout && n.settled < now+maxWait }
+	return k.voter.Longest > Lease && (!k.electorate.settled(now+maxWait, k.voter.Longest) || !k.electorate.majority(now, grants))
+}
+
+// Settling returns for how long this node grants no new lease, or 0 if that time is too short to matter. Other voters
+// should not be restarted meanwhile.
+func (k *Keeper) Settling() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if left := k.voter.Settled - k.cfg.Now(); left > maxWait {
+		return left
+	}
+	return 0
 }

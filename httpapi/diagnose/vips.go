@@ -33,6 +33,10 @@ func (f Facts) vips() (out []api.Finding) {
 			continue
 		case len(holders) == 0 && !slices.Contains(f.AnsweredVIPs, v.ID):
 			o.Code, o.Text = VIPWithoutHolder, fmt.Sprintf("no node holds the virtual address %s", v.Address)
+			if i := slices.IndexFunc(v.NodeStates, func(n api.VIPNode) bool { return n.Node == f.Cluster.Node && !n.Able }); i >= 0 {
+				why, _, _ := strings.Cut(v.NodeStates[i].Why, "\n")
+				o.Text += fmt.Sprintf(" (%s: %s)", f.Cluster.Node, why)
+			}
 			if v.Holder == "" {
 				o.Since = new(v.Since)
 			}
