@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/cluster/transport"
 )
 
 func inspect(t *testing.T, m *member) Survey {
@@ -206,4 +209,24 @@ func TestNextName(t *testing.T) {
 func withFSM(cfg Config) Config {
 	cfg.FSM, cfg.Logger = &listFSM{}, slog.New(slog.DiscardHandler)
 	return cfg
+}
+
+func TestAwaitLeader(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	await := func(m *member, keys []transport.Key, limit time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		return AwaitLeader(ctx, t.TempDir(), []string{m.Advertise()}, keys)
+	}
+	for _, m := range all { // followers report the leader's address
+		must(t, await(m, m.KeyRing(), time.Minute))
+	}
+	wantError(t, await(all[0], []transport.Key{transport.NewKey()}, 2*time.Second), transport.ErrWrongKey, "--cluster-key-file")
+	all[1].kill()
+	all[2].kill()
+	eventually(t, "the last node reports that it has no leader", func() bool {
+		err := await(all[0], all[0].KeyRing(), time.Second)
+		return err != nil && strings.Contains(err.Error(), "lbnode recover")
+	})
 }

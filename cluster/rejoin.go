@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/cluster/disk"
+	"github.com/lbnode/lbnode/cluster/transport"
 )
 
 // RejoinConfig configures [Rejoin], which resets a damaged data directory. The node then joins again under a new ID and
@@ -22,6 +23,8 @@ type RejoinConfig struct {
 	OldName string // old node ID; required only if it cannot be read from the data directory
 	Force   bool   // reset the data directory even if it is intact
 	Now     time.Time
+	// Check, if not nil, is called before any file is moved. If it returns an error, Rejoin changes nothing.
+	Check func() error
 }
 
 // RejoinResult describes the result of Rejoin.
@@ -57,10 +60,52 @@ func Rejoin(r RejoinConfig) (out RejoinResult, err error) {
 	if !disk.ValidNodeID(out.New) {
 		return out, fmt.Errorf("invalid node id %q: use 1 to 63 characters from a-z 0-9 . _ -, starting with a letter or digit", out.New)
 	}
+	if r.Check != nil {
+		if err := r.Check(); err != nil {
+			return out, err
+		}
+	}
 	if out.Aside, err = d.MoveAside(r.Now, func(aside string) error { return restoreKeys(d, aside) }); err != nil {
 		return out, fmt.Errorf("move the data directory's files aside: %w", err)
 	}
 	return out, d.Init(disk.Identity{NodeID: out.New, Phase: disk.PhaseNew, Replaces: out.Old})
+}
+
+// AwaitLeader waits until a leader responds at one of the join addresses, or at the address that they report for it. Like
+// a rejoining node, it prefers the rotated keys in dataDir to keys. If ctx is done first, it returns the reason.
+func AwaitLeader(ctx context.Context, dataDir string, join []string, keys []transport.Key) error {
+	if b, err := os.ReadFile(filepath.Join(dataDir, keysFile)); err == nil {
+		if ring, err := decodeRing(b); err == nil {
+			keys = ring.keys
+		}
+	}
+	mux, err := transport.Listen(transport.Config{Addr: "127.0.0.1:0", Keys: keys, Identity: func() transport.Identity { return transport.Identity{NodeID: "rejoin"} }})
+	if err != nil {
+		return err
+	}
+	defer mux.Close()
+	reason := context.DeadlineExceeded
+	for ; ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
+		for _, addr := range resolveAddrs(ctx, join) {
+			call, cancel := context.WithTimeout(ctx, 2*time.Second)
+			s, err := callJSON[nodeStatus](call, mux, addr, methodStatus, statusRequest{})
+			if err == nil && !s.Leads && s.LeaderAddr != "" {
+				s, err = callJSON[nodeStatus](call, mux, s.LeaderAddr, methodStatus, statusRequest{})
+			}
+			cancel()
+			switch {
+			case err == nil && s.Leads:
+				return nil
+			case err == nil:
+				reason = fmt.Errorf("node %s has no leader; if the intact voters are not a majority, first run lbnode recover on one of them", s.NodeID)
+			case errors.Is(err, transport.ErrWrongKey):
+				reason = fmt.Errorf("%w; pass this node's --cluster-key-file and --config", err)
+			case ctx.Err() == nil:
+				reason = err
+			}
+		}
+	}
+	return reason
 }
 
 // restoreKeys copies the rotated cluster keys back into the data directory if they are readable, because the other

@@ -1,13 +1,20 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/httpapi/diagnose"
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/node/config"
 )
 
 // watchDisk registers the states in which the node serves its last configuration because it cannot store changes.
@@ -20,9 +27,7 @@ func (n *Node) watchDisk() {
 	}{
 		{"disk_stalled", disk.Stalled, api.LevelWarning, "a stalled disk", "check the storage under " + n.cfg.DataDir + resumes},
 		{"disk_failing", disk.Failing, api.LevelCritical, "a failing or read-only disk", "make " + n.cfg.DataDir + " writable, and check the kernel log for disk errors" + resumes},
-		{"log_damaged", disk.Damaged, api.LevelCritical, "a damaged Raft log", "stop the node and run `lbnode rejoin --data-dir " + n.cfg.DataDir + " --join HOST:PORT`; " +
-			"if a majority of the voters is damaged, stop those nodes and first run `lbnode recover` on an intact node; " +
-			"if no node is intact, run `lbctl snapshot save FILE` and restore that backup in a new cluster"},
+		{"log_damaged", disk.Damaged, api.LevelCritical, "a damaged Raft log", ""},
 	} {
 		n.conditions.watch(c.code, func() (diagnose.Condition, bool) {
 			f := n.cluster.DiskFault()
@@ -30,9 +35,57 @@ func (n *Node) watchDisk() {
 				return diagnose.Condition{}, false
 			}
 			text := "has " + c.has + ", so it serves its last configuration and neither votes nor applies changes: " + f.Err.Error()
-			return diagnose.Condition{Level: c.level, Text: text, Fix: c.fix, Since: f.Since}, true
+			fix := c.fix
+			if c.kind == disk.Damaged {
+				fix = "stop the node and run `" + rejoinCommand(n.cfg, n.cluster.Members()) + "` as the user that runs lbnode; " +
+					"if the intact voters are not a majority, as in a pair, first stop all nodes, run `lbnode recover` on an intact node and start that node; " +
+					"if no node is intact, run `lbctl snapshot save FILE` and restore that backup in a new cluster"
+			}
+			return diagnose.Condition{Level: c.level, Text: text, Fix: fix, Since: f.Since}, true
 		})
 	}
+}
+
+// rejoinCommand returns the shell command that replaces the data of the node with the settings cfg.
+func rejoinCommand(cfg config.Config, members []cluster.Member) string {
+	command := "lbnode rejoin"
+	add := func(flag, value string) {
+		if strings.ContainsAny(value, " \t\n\"'`$&|;<>()[]*?\\") {
+			value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+		}
+		if value != "" {
+			command += " " + flag + " " + value
+		}
+	}
+	for _, f := range [][2]string{{"--data-dir", cfg.DataDir}, {"--config", cfg.File}, {"--cluster-key-file", cfg.ClusterKeyFile}} {
+		if path, err := filepath.Abs(f[1]); err == nil && f[1] != "" {
+			add(f[0], path)
+		}
+	}
+	add("--cluster-addr", cfg.ClusterAddr)
+	add("--advertise-addr", cfg.AdvertiseAddr)
+	if cfg.Insecure {
+		command += " --insecure"
+	}
+	// A command that is run from a shell lacks the service's capability to bind ports below 1024.
+	override := func(flag, addr string, configured []string) {
+		if slices.ContainsFunc(configured, func(a string) bool { p, err := strconv.Atoi(portOf(a)); return err == nil && p > 0 && p < 1024 }) {
+			add(flag, addr)
+		}
+	}
+	if cfg.File != "" {
+		override("--proxy-addr", "127.0.0.1:8080", cfg.ProxyAddrs)
+		override("--proxy-tls-addr", "127.0.0.1:8443", cfg.ProxyTLSAddrs)
+		override("--dns-addr", "127.0.0.1:8053", cfg.DNSAddrs)
+	}
+	var peers []string
+	for _, m := range members {
+		if !m.Self && m.Voter && m.Addr != "" {
+			peers = append(peers, m.Addr)
+		}
+	}
+	add("--join", cmp.Or(strings.Join(peers, ","), "HOST:PORT"))
+	return command
 }
 
 // diskFault returns the reason why this node cannot store changes, or nil.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -55,6 +56,18 @@ func Recover(cfg config.Config, r Recovery, log *slog.Logger) (out Recovered, er
 	})
 	out.View, out.Discarded = f.View(), next.Discarded
 	return out, err
+}
+
+// CheckRejoin returns an error unless a leader accepts this node's cluster key before ctx is done.
+func CheckRejoin(ctx context.Context, cfg config.Config) error {
+	keys, err := readKeys(nil, cfg.ClusterKeyFile)
+	if err != nil {
+		return err
+	}
+	if err := cluster.AwaitLeader(ctx, cfg.DataDir, cfg.Join, keys); err != nil {
+		return fmt.Errorf("cannot reach a leader: %w. Nothing was changed; --force skips this check", err)
+	}
+	return nil
 }
 
 // resetViewFiles saves the first view of a recovered cluster, and deletes the old cluster's previous view and its

@@ -175,5 +175,5 @@ func (d *Dir) damaged(file string, err error) error {
 
 // rejoinAdvice returns the instructions for recovering from a damaged data directory.
 func (d *Dir) rejoinAdvice() string {
-	return fmt.Sprintf("run lbnode rejoin --data-dir %s --join HOST:PORT to move the files aside and join again under a new --name", d.path)
+	return fmt.Sprintf("run lbnode rejoin --data-dir %s --join HOST:PORT with the node's usual flags to move the files aside and join again under a new --name", d.path)
 }

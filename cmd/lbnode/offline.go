@@ -117,14 +117,17 @@ const rejoinUsage = `lbnode rejoin repairs a node whose data directory is damage
 Usage:
   lbnode rejoin --data-dir DIR --join HOST:PORT [lbnode flags]
 
-The command moves the contents of the data directory to DIR/aside-TIME, joins the cluster under a new name, removes the
-old member, and then keeps running as a normal node.
+The command checks that a leader responds, moves the contents of the data directory to DIR/aside-TIME, joins the cluster
+under a new name, removes the old member, and then keeps running as a normal node.
 
 Flags, in addition to those of lbnode:
   --name NAME            the new name (default: the old name followed by -r2, -r3, …)
   --old-name NAME        the old name, if it cannot be read from the data directory
-  --force                rejoin even if the data directory is intact
+  --force                rejoin even if the data directory is intact, or no leader responds
 `
+
+// leaderTimeout is how long `lbnode rejoin` waits for a leader. It allows for an election.
+const leaderTimeout = 10 * time.Second
 
 // runRejoin implements `lbnode rejoin`. It moves a damaged data directory aside and runs the node as a new member.
 func runRejoin(ctx context.Context, args []string, stdout, stderr io.Writer) int {
@@ -138,7 +141,15 @@ func runRejoin(ctx context.Context, args []string, stdout, stderr io.Writer) int
 		fmt.Fprintln(stderr, "lbnode rejoin: --join is required; give the cluster address of a running node")
 		return exitUsage
 	}
-	out, err := cluster.Rejoin(cluster.RejoinConfig{DataDir: cfg.DataDir, Name: cfg.Name, OldName: oldName, Force: force == "true", Now: time.Now()})
+	r := cluster.RejoinConfig{DataDir: cfg.DataDir, Name: cfg.Name, OldName: oldName, Force: force == "true", Now: time.Now()}
+	if !r.Force {
+		r.Check = func() error {
+			ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+			defer cancel()
+			return node.CheckRejoin(ctx, cfg)
+		}
+	}
+	out, err := cluster.Rejoin(r)
 	if err != nil {
 		fmt.Fprintln(stderr, "lbnode rejoin:", err)
 		if errors.Is(err, cluster.ErrIntact) {

@@ -80,6 +80,7 @@ type Config struct {
 	LogLevel            slog.Level
 	LogFormat           string // text or json
 
+	File     string   // the settings file that [Load] read, or ""
 	Warnings []string // likely mistakes that [Load] found, for the caller to log
 }
 
@@ -280,6 +281,9 @@ func (c Config) checkExposure() error {
 
 // APIExposed reports whether the admin API listens on an address that other hosts can reach.
 func (c Config) APIExposed() bool { return !isLoopback(c.APIAddr) }
+
+// ClusterExposed reports whether the cluster port listens on an address that other hosts can reach.
+func (c Config) ClusterExposed() bool { return !isLoopback(c.ClusterAddr) }
 
 func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)

@@ -27,7 +27,7 @@ func TestLoad_precedence(t *testing.T) {
 	}
 	want := Default()
 	want.Name, want.APIAddr, want.ProxyAddrs = "from-env", "127.0.0.1:9", []string{"127.0.0.1:2", "127.0.0.1:3"}
-	want.UpgradeTimeout = 5 * time.Second
+	want.UpgradeTimeout, want.File = 5*time.Second, file
 	want.DrainTimeout, want.NonVoter, want.LogLevel = 5*time.Second, true, -4
 	want.Join = []string{"127.0.0.1:5", "localhost:6", "127.0.0.1:7"}
 	if diff := cmp.Diff(want, c); diff != "" {

@@ -303,6 +303,7 @@ func LoadFrom(files *textfile.Copies, args, environ []string, out io.Writer) (Co
 	if *file == "" {
 		*file = env["LBNODE_CONFIG"]
 	}
+	c.File = *file
 	if err := c.readFile(files, *file, opts); err != nil {
 		return c, err
 	}
