@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -21,6 +22,10 @@ type briefing struct {
 	DataDir   string       `json:"data_dir"`
 	Tokens    int          `json:"tokens"`
 	VIPs      []netip.Addr `json:"vips"`
+	// Protocol is the command protocol that the replicated state requires.
+	Protocol uint8 `json:"protocol,omitempty"`
+	// RemotePeer is a member on another host that can reach the running process's cluster port, or "".
+	RemotePeer string `json:"remote_peer,omitempty"`
 	// Released lists the addresses that the running process closes before the successor binds its own.
 	Released []string `json:"released"`
 	// Keys explains, by fingerprint, why the key file must keep a cluster key.
@@ -46,7 +51,7 @@ func Files(before *handover.Predecessor) *textfile.Copies {
 
 // briefingFrom returns the part of a briefing that follows from the replicated state.
 func briefingFrom(v *state.View) briefing {
-	b := briefing{ClusterID: v.ClusterID, Tokens: v.Len(state.KindToken)}
+	b := briefing{ClusterID: v.ClusterID, Tokens: v.Len(state.KindToken), Protocol: v.Protocol()}
 	for o := range v.All(state.KindVIP) {
 		if vip, ok := o.(*state.VIP); ok {
 			b.VIPs = append(b.VIPs, vip.IP())
@@ -61,6 +66,13 @@ func (n *Node) brief() briefing {
 	b := briefingFrom(v)
 	b.NodeID, b.DataDir, b.Keys = n.ID(), n.cfg.DataDir, map[string]string{}
 	b.Released = append([]string{n.cluster.Addr().String()}, n.cfg.DNSAddrs...)
+	own, _, _ := net.SplitHostPort(n.cluster.Advertise()) // the address has been validated
+	for _, m := range n.cluster.Members() {
+		host, _, err := net.SplitHostPort(m.Addr)
+		if err == nil && n.cfg.ClusterExposed() && host != own && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+			b.RemotePeer = m.ID
+		}
+	}
 	connected := slices.ContainsFunc(n.cluster.Members(), func(m cluster.Member) bool { return m.ID != n.ID() && m.Status == "alive" })
 	for i, k := range n.cluster.KeyRing() {
 		switch sealed := fsm.SealedWith(v, k[:]); {

@@ -17,6 +17,7 @@ import (
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Preflight returns every reason why a process with the settings cfg could not take over from the running process,
@@ -34,7 +35,7 @@ func Preflight(cfg config.Config, before *handover.Predecessor) error {
 	if err == nil {
 		err = checkAccessLogWritable(cfg.AccessLog)
 	}
-	return errors.Join(err, b.checkIdentity(cfg), b.checkKeys(cfg), n.loadAccess(b.Tokens, b.ClusterID), b.checkPorts(cfg, before.Sockets))
+	return errors.Join(err, b.checkIdentity(cfg), b.checkMember(cfg), b.checkKeys(cfg), n.loadAccess(b.Tokens, b.ClusterID), b.checkPorts(cfg, before.Sockets))
 }
 
 func checkAccessLogWritable(path string) error {
@@ -65,6 +66,22 @@ func (b briefing) checkIdentity(cfg config.Config) error {
 		return nil // the directory was renamed, or has two names
 	}
 	return fmt.Errorf("--data-dir is %s, but this node's data is in %s; to move the data, stop the node and move the directory", cfg.DataDir, b.DataDir)
+}
+
+// checkMember rejects a version or settings with which the node could not remain a working member of its cluster.
+func (b briefing) checkMember(cfg config.Config) error {
+	if b.RemotePeer != "" && !cfg.ClusterExposed() {
+		return fmt.Errorf("--cluster-addr is %s, which node %s on another host cannot reach; check that the settings file is complete, and set --cluster-addr to an address of this host", cfg.ClusterAddr, b.RemotePeer)
+	}
+	return b.checkProtocol(state.CommandProtocol)
+}
+
+// checkProtocol rejects a binary that cannot read the state, given the highest command protocol that it supports.
+func (b briefing) checkProtocol(supported uint8) error {
+	if b.Protocol > supported {
+		return fmt.Errorf("the installed lbnode is too old for the cluster's state, which requires command protocol %d; install a newer version", b.Protocol)
+	}
+	return nil
 }
 
 func exists(dir, name string) bool {

@@ -36,6 +36,9 @@ const (
 	retakeDelay = 2 * time.Second
 )
 
+// lastUnbriefedProtocol is the command protocol of version 0.3.0, the last version that ignores the briefing.
+const lastUnbriefedProtocol = 5
+
 // ownExecutable is the path of the running executable, even if the file on disk has been replaced.
 const ownExecutable = "/proc/self/exe"
 
@@ -79,7 +82,13 @@ func (n *Node) prepareUpgrade(ctx context.Context) (version string, err error) {
 	if diskStalls(n.cfg.DataDir) {
 		return "", fmt.Errorf("the disk of %s did not respond within %s, so a new process could not load the data; try again when the disk has recovered", n.cfg.DataDir, diskProbeTimeout)
 	}
-	next, err := n.startSuccessor(ctx, n.opts.Command[0], n.brief())
+	b := n.brief()
+	next, err := n.startSuccessor(ctx, n.opts.Command[0], b)
+	if err == nil && !next.AdoptsProcesses { // version 0.3.0 or earlier, which does not check the protocol itself
+		if err = b.checkProtocol(lastUnbriefedProtocol); err != nil {
+			next.Stop()
+		}
+	}
 	if err != nil {
 		n.log.Warn("rejected an upgrade or reload; nothing was changed", "error", err)
 		return "", err
