@@ -143,7 +143,7 @@ func runWith(ctx context.Context, cfg config.Config, opts node.Options) (err err
 	if err := node.Preflight(cfg, opts.Before); err != nil {
 		return err
 	}
-	if err := opts.Before.Await(opts.Version); err != nil {
+	if err := opts.Before.Await(handover.Hello{Version: opts.Version, InheritsVIPs: cfg.VIP != config.VIPOff}); err != nil {
 		return err
 	}
 	if opts.Given, err = givenSockets(opts.Before); err != nil {

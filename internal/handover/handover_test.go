@@ -42,7 +42,7 @@ func succeed(p *Predecessor, role string) error {
 	if got := string(p.Briefing()); got != "hello" {
 		return fmt.Errorf("the briefing is %q", got)
 	}
-	if err := p.Await("v2"); err != nil {
+	if err := p.Await(Hello{Version: "v2", InheritsVIPs: true}); err != nil {
 		return err
 	}
 	switch role {

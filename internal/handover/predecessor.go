@@ -144,13 +144,19 @@ func (p *Predecessor) Briefing() []byte {
 	return p.briefing
 }
 
+// Hello is what a new process reports about itself. See the fields of [Successor].
+type Hello struct {
+	Version      string
+	InheritsVIPs bool
+}
+
 // Await tells the old process that this process has loaded its settings, and waits until the old process has released
 // its exclusive resources.
-func (p *Predecessor) Await(version string) error {
+func (p *Predecessor) Await(h Hello) error {
 	if p == nil {
 		return nil
 	}
-	if err := p.link.send(message{Version: version, CanPassSessions: true, InheritsVIPs: true, AdoptsProcesses: true}); err != nil {
+	if err := p.link.send(message{Version: h.Version, CanPassSessions: true, InheritsVIPs: h.InheritsVIPs, AdoptsProcesses: true}); err != nil {
 		return fmt.Errorf("contact the old process: %w", err)
 	}
 	select {

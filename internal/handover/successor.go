@@ -35,7 +35,7 @@ type Successor struct {
 	Version string
 	PID     int
 	// InheritsVIPs reports whether the new process can take over virtual IPs that stay on the host. Version 0.3.0 and
-	// earlier cannot.
+	// earlier cannot, and neither can a process whose settings turn virtual IPs off.
 	InheritsVIPs bool
 	// AdoptsProcesses reports whether the new process keeps track of this process through later upgrades, and ends it when
 	// the node stops. Version 0.3.0 and earlier do not.
