@@ -57,8 +57,11 @@ func moduleCommit(version string) string {
 // fingerprint returns a prefix of the binary's content hash (the last part of `go tool buildid`), or "" if it cannot be
 // read. The result is cached because an upgrade replaces the executable on disk.
 var fingerprint = sync.OnceValue(func() string {
-	path, _ := os.Executable() // on error, path is empty and Open fails
-	f, err := os.Open(path)
+	f, err := os.Open("/proc/self/exe") // the running binary, even if another one has been installed at its path
+	if err != nil {
+		path, _ := os.Executable() // on error, path is empty and Open fails
+		f, err = os.Open(path)
+	}
 	if err != nil {
 		return ""
 	}
