@@ -21,7 +21,14 @@ import (
 func Check(cfg config.Config, log *slog.Logger) error {
 	n := &Node{cfg: cfg, log: log, pairs: map[string]*tlsstore.Pair{}}
 	_, keysErr := readKeys(nil, cfg.ClusterKeyFile)
-	err := n.buildState()
+	// A node starts even if these files are damaged, but it may have nothing to serve, or forget that it is drained.
+	_, err := n.viewFile().Load()
+	if err == nil {
+		_, err = (&localStateFile{path: cfg.MarksFile()}).load()
+	}
+	if err == nil {
+		err = n.buildState()
+	}
 	if err != nil {
 		err = fmt.Errorf("--data-dir: %w", err)
 	} else {
