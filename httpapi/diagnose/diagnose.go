@@ -142,7 +142,11 @@ func (f Facts) cluster() (out []api.Finding) {
 		add(api.LevelCritical, "no_cluster", "check the node's log for the reason, and that --join names a member with the same cluster key", "node %s has not joined a cluster yet", c.Node)
 		return out
 	case c.Leader == nil, !c.Healthy:
-		add(api.LevelCritical, "no_leader", "restart voters until a majority is alive; until then, the nodes keep their current configuration",
+		fix := "restart voters until a majority is alive"
+		if c.LiveVoters > len(c.Voters)/2 {
+			fix = "check that the other nodes can reach the cluster port of " + c.Node + " at its --advertise-addr, and that a majority of the voters have working disks"
+		}
+		add(api.LevelCritical, "no_leader", fix+"; until then, the nodes keep their current configuration",
 			"the cluster has no leader and cannot accept changes: %d of %s alive", c.LiveVoters, count(len(c.Voters), "voter"))
 	case dead > 0:
 		add(api.LevelWarning, "voters_down", f.deadVotersFix(),

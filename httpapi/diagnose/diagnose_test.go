@@ -131,3 +131,12 @@ func TestOf_namesDeadVoters(t *testing.T) {
 		}
 	}
 }
+
+func TestNoLeader_fix(t *testing.T) {
+	for live, want := range map[int]string{1: "restart voters", 2: "check that the other nodes can reach the cluster port of n1"} {
+		f := Facts{Cluster: api.Cluster{ID: "c", Node: "n1", Voters: []string{"n1", "n2", "n3"}, LiveVoters: live}}
+		if got := f.cluster()[0].Fix; !strings.HasPrefix(got, want) {
+			t.Errorf("with %d live voters, the fix is %q, want %q", live, got, want)
+		}
+	}
+}
