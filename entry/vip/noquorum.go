@@ -105,7 +105,7 @@ type vacancy struct {
 
 // probeVacancy asks the network for the holder of an address while the voters cannot provide one.
 func (k *Keeper) probeVacancy(ctx context.Context, work *sync.WaitGroup, v *state.VIP, c *check, now time.Duration) {
-	c.forced = c.forced && now-max(k.aloneAt, k.table.Awake) < quorumGrace
+	c.forced = c.forced && (now-max(k.aloneAt, k.table.Awake) < quorumGrace || slices.Contains(k.kept(), v.ID))
 	vacant, p := k.table.vacant(now, v.ID), &c.vacancy
 	if vacant == 0 || c.why != "" || !k.quorumLost(now) && vacant < waitAfter(k.voter.Longest)+bidStagger {
 		p.rounds, p.freeAt = 0, 0

@@ -31,6 +31,11 @@ func (g *Gate) Detach() error {
 			errs = append(errs, g.host.putAddress(address, at.link, maxLifetime))
 		}
 	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	clear(g.held) // the addresses are no longer this gate's to remove
+	clear(g.placed)
+	g.claimed.Store(false)
 	return errors.Join(errs...)
 }
 

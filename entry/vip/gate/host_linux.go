@@ -227,9 +227,10 @@ const (
 )
 
 // isManaged reports whether this package added the address, in this process or an earlier one. Such addresses are
-// recognized by being deprecated and expiring within seconds.
+// recognized by being deprecated and expiring within seconds. The kernel keeps using an address whose lifetime has
+// reached 0, for up to a second.
 func isManaged(a netlink.Addr) bool {
-	return prefixOf(a).IsSingleIP() && a.PreferedLft == 0 && a.ValidLft > 0 && a.ValidLft <= maxLifetime
+	return prefixOf(a).IsSingleIP() && a.PreferedLft == 0 && a.Flags&unix.IFA_F_PERMANENT == 0 && a.ValidLft <= maxLifetime
 }
 
 // putAddress adds an address to an interface with the given lifetime, or renews its lifetime.

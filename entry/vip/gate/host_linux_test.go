@@ -20,7 +20,11 @@ func TestFind(t *testing.T) {
 	}
 	address := func(index int, prefix string, lifetime int) netlink.Addr {
 		p := netip.MustParsePrefix(prefix)
-		return netlink.Addr{LinkIndex: index, ValidLft: lifetime, IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
+		a := netlink.Addr{LinkIndex: index, ValidLft: lifetime, IPNet: &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}}
+		if lifetime == 0 {
+			a.Flags = unix.IFA_F_PERMANENT
+		}
+		return a
 	}
 	const works = unix.IFF_UP | unix.IFF_LOWER_UP
 	lo := &netlink.LinkAttrs{Index: 1, Name: "lo", Flags: net.FlagUp | net.FlagLoopback, RawFlags: works}
@@ -63,5 +67,13 @@ func TestFind(t *testing.T) {
 		if got.Name != c.want || text != c.err {
 			t.Errorf("find(%s, %q) = %q, %q, want %q, %q", c.address, c.name, got.Name, text, c.want, c.err)
 		}
+	}
+}
+
+// A new process must remove an expired address before it removes the filter, or the host answers for it again.
+func TestIsManaged_expired(t *testing.T) {
+	t.Parallel()
+	if a := single(netip.MustParseAddr("10.0.0.100")); !isManaged(*a) {
+		t.Error("an address whose lifetime has reached 0 is taken for one of the host's own")
 	}
 }

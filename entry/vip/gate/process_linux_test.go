@@ -152,3 +152,32 @@ func TestGate_leftovers(t *testing.T) {
 		t.Errorf("Open leaves what an earlier process left:\n%s", addresses())
 	}
 }
+
+// With exactly the package's capabilities, the filter loads, and a second gate takes over the addresses of the first.
+func TestGate_detach(t *testing.T) {
+	testenv.Long(t)
+	l := newLAN(t)
+	ask, link := l.asker(), l.eth0("a")
+	first := l.gate("a", Config{}, unix.CAP_SYS_ADMIN, unix.CAP_PERFMON)
+	if err := first.Inexact(); err != nil {
+		t.Fatal(err)
+	}
+	var left []Detached
+	for _, address := range families {
+		p := full(MaxDetached)
+		first.set(address, p)
+		left = append(left, Detached{Address: netip.MustParseAddr(address), Link: link, Permit: p})
+	}
+	var err error
+	if l.in("a", func() { err = first.Detach() }); err != nil {
+		t.Fatal(err)
+	}
+	second := l.gate("a", Config{Inherited: left})
+	for _, d := range left {
+		eventually(t, long, "the inherited address is answered for", func() bool { return ask.answered(d.Address, link.MAC, 20*time.Millisecond) })
+		second.set(d.Address.String(), Permit{UseUntil: Now() + long})
+		if ask.answered(d.Address, link.MAC, 100*time.Millisecond) {
+			t.Errorf("the first gate's permit for %s is still in effect", d.Address)
+		}
+	}
+}
