@@ -211,7 +211,7 @@ func (f Facts) nodes() (out []api.Finding) {
 			add(n, api.LevelWarning, "disk_full", "free up space in its data directory", "has a full disk and would reject changes as the leader")
 		}
 		if why := f.Impaired[n.ID]; why != "" {
-			add(n, f.impairedLevel(n.ID), "node_impaired", "check its network links, routes and firewall", "is impaired: "+why)
+			add(n, f.impairedLevel(n.ID), "node_impaired", "correct that cause; if the node cannot reach other hosts, check its network links, routes and firewall", "is impaired: "+why)
 		}
 		if n.Draining {
 			add(n, api.LevelNote, "node_drained", "to return it to service, run `lbctl node undrain "+n.ID+"`", "is drained")

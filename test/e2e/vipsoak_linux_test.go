@@ -22,7 +22,7 @@ import (
 const virtualAddr6 = "fd99::100"
 
 // TestSoakAddresses measures how faults and planned moves affect the clients of virtual addresses, and compares with
-// keepalived if it is installed. It prints the table quoted in docs/guides/virtual-ips.md.
+// keepalived if it is installed.
 func TestSoakAddresses(t *testing.T) {
 	if os.Getenv("SOAK_SECONDS") == "" {
 		t.Skip("make soak runs it; TestVIP_moves is the short one")
