@@ -138,8 +138,8 @@ func TestVIP_moves(t *testing.T) {
 		{"an order", func(h, o *node, _ int) {
 			h.must(200, http.MethodPost, "/vips/web/move", `{"to":`+strconv.Quote(o.name)+`}`)
 		}, func(*node, int) {}, true, false},
-		{"a new process", func(h, o *node, _ int) { h.replace(o) }, func(*node, int) {}, true, true},
 		{"SIGTERM", func(h, _ *node, _ int) { h.term(20 * time.Second) }, func(h *node, _ int) { h.start() }, true, false},
+		{"a new process", func(h, o *node, _ int) { h.replace(o) }, func(*node, int) {}, true, true},
 	} {
 		holder := c.holding("")
 		at := slices.Index(c.nodes, holder)

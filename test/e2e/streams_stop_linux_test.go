@@ -64,8 +64,9 @@ func stopWithBufferedData(t *testing.T, movable bool) {
 	holder.logged(formTime, fmt.Sprintf(`"bytes_out":%d`, size))
 
 	holder.signal(syscall.SIGTERM)
-	eventually(t, time.Minute, "the proxy has shut down", func() error {
-		if holder.running() && !strings.Contains(holder.log(), "to receive their remaining data") {
+	waits := map[bool]string{true: "to receive their remaining data", false: "no other node has taken"}[movable]
+	eventually(t, time.Minute, "the node waits for the client", func() error {
+		if holder.running() && !strings.Contains(holder.log(), waits) {
 			return errors.New("the node is still draining")
 		}
 		return nil
