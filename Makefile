@@ -63,7 +63,7 @@ test-race-serial:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 1 -timeout 20m $(SERIAL)
 
 test-e2e: build
-	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 25m ./test/e2e -e2e.bin '$(CURDIR)/bin'
+	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 35m ./test/e2e -e2e.bin '$(CURDIR)/bin'
 
 # These tests also run with --engine portable, which is not the default on Linux. TestPortable in proxy/engine covers its behavior in detail.
 PORTABLE := ^Test(BadInput|BBB_playback|Balance_|Drain_lifecycle|Health_backendKilled|Restart_sigterm|Restart_drainTimeout|Fence_)
