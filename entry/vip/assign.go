@@ -242,8 +242,9 @@ func (a *assigner) relieve(v *state.VIP) (state.VIPChange, bool) {
 
 // probePending reports whether an eligible node is still checking the network for a conflict on the address.
 func (a *assigner) probePending(v *state.VIP) bool {
-	for id := range a.table.Nodes {
-		if a.table.unableReason(a.now, id, v) == reasonProbing {
+	for id, s := range a.table.Nodes {
+		why := a.table.unableReason(a.now, id, v)
+		if why == reasonProbing || why == "" && s.At < a.table.Named[v.ID] { // that heartbeat was about a deleted address with the same ID
 			return true
 		}
 	}

@@ -19,6 +19,7 @@ type check struct {
 	at      time.Duration
 	probing bool          // a network probe for another holder is in progress
 	free    bool          // the probe found the address unused
+	taken   bool          // a probe found another host using the address
 	retryAt time.Duration // the check is not repeated before this time
 
 	misnamed bool // no node has the configured interface, so this node keeps the address where it is
@@ -82,7 +83,7 @@ func (k *Keeper) updateChecks(ctx context.Context, work *sync.WaitGroup, v *stat
 			c.why = err.Error()
 		case k.cfg.Serves(vip.IP()) != "":
 			c.why = k.cfg.Serves(vip.IP())
-		case vip.Unused() && !c.free && !holds && vip.Mode != state.VIPAnycast:
+		case (vip.Unused() || c.taken && vip.Holder == "") && !c.free && !holds && vip.Mode != state.VIPAnycast:
 			c.why = reasonProbing
 			k.probe(ctx, work, vip, c)
 		default:
@@ -115,6 +116,7 @@ func (k *Keeper) probe(ctx context.Context, work *sync.WaitGroup, vip *state.VIP
 		case err != nil:
 			c.why, c.retryAt = err.Error(), k.cfg.Now()+time.Second
 		case mac != nil && !k.table.holdsWith(k.cfg.Now(), vip.ID, mac):
+			c.taken = true
 			c.why, c.retryAt = "another host has the address: "+mac.String()+" on "+link.Name, k.cfg.Now()+time.Second
 		default:
 			c.free, c.at = true, 0

@@ -331,6 +331,24 @@ func TestClaim_byOperator(t *testing.T) {
 	})
 }
 
+// An address that is added again under its former ID waits until the host that has it meanwhile gives it up.
+func TestConflict_addedAgain(t *testing.T) {
+	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
+		if _, err := l.Do(t.Context(), state.Command{Type: state.TypeTxn, Ops: []state.Op{{Verb: state.VerbDelete, Kind: state.KindVIP, ID: "web"}}}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		l.set(func() { l.foreign = net.HardwareAddr{2, 0, 0, 0, 0, 9} })
+		l.add()
+		time.Sleep(15 * time.Second)
+		if v := l.recorded(); !v.Unused() || l.holder() != "" {
+			t.Fatalf("%q holds an address that another host has: %+v", l.holder(), v.VIPStatus)
+		}
+		l.set(func() { l.foreign = nil })
+		l.movesWithin("", 2500*time.Millisecond)
+	})
+}
+
 func TestConflict_isReported(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
 		l.set(func() { l.foreign = net.HardwareAddr{2, 0, 0, 0, 0, 9} })
