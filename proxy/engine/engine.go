@@ -268,6 +268,7 @@ func (e *Engine) Shutdown(ctx context.Context) error {
 }
 
 func (e *Engine) stop(ctx context.Context) error {
+	e.h3Stopped.Store(true) // before Drain sends GOAWAY, so that an HTTP/3 client does not reconnect to the closing port
 	e.Drain()
 	e.mu.Lock()
 	running := e.started
