@@ -1,0 +1,29 @@
+package api
+
+import "time"
+
+// The values of [Event.Type].
+const (
+	EventStarted      = "finding_started"
+	EventEnded        = "finding_ended"
+	EventAddressMoved = "address_moved"
+	EventRolloutEnded = "rollout_ended"
+)
+
+// Event is something that happened in the cluster without a change of its configuration.
+type Event struct {
+	Time time.Time `json:"time"`
+	Type string    `json:"type" enum:"finding_started,finding_ended,address_moved,rollout_ended"`
+	// The severity. The end of a finding has the severity of the finding.
+	Level string `json:"level" enum:"critical,warning,note"`
+	// The code of the finding, such as pool_empty. Empty for other types.
+	Code string `json:"code"`
+	// The kind of the affected object or node. Empty if the event concerns the whole cluster.
+	Kind string `json:"kind"`
+	ID   string `json:"id"`
+	Text string `json:"text"`
+	// The suggested fix for a finding that started. May be empty.
+	Fix string `json:"fix"`
+	// The node that observed the event.
+	Node string `json:"node"`
+}
