@@ -8,12 +8,14 @@ const (
 	EventEnded        = "finding_ended"
 	EventAddressMoved = "address_moved"
 	EventRolloutEnded = "rollout_ended"
+	// EventNodeRestarted reports a crash that was too brief for a finding.
+	EventNodeRestarted = "node_restarted"
 )
 
 // Event is something that happened in the cluster without a change of its configuration.
 type Event struct {
 	Time time.Time `json:"time"`
-	Type string    `json:"type" enum:"finding_started,finding_ended,address_moved,rollout_ended"`
+	Type string    `json:"type" enum:"finding_started,finding_ended,address_moved,rollout_ended,node_restarted"`
 	// The severity. The end of a finding has the severity of the finding.
 	Level string `json:"level" enum:"critical,warning,note"`
 	// The code of the finding, such as pool_empty. Empty for other types.

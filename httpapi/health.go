@@ -24,9 +24,7 @@ func getHealth(c *call) (response, error) {
 	for _, m := range c.s.cfg.Cluster.Members() {
 		f.Nodes = append(f.Nodes, c.nodeResponse(m, st))
 	}
-	for cert := range v.Certificates() {
-		f.Certificates = append(f.Certificates, certificateResponse(v, cert, f.Now))
-	}
+	f.Certificates = c.s.certificateFacts(v, f.Now)
 	c.s.addVIPFacts(v, &f)
 	c.s.addListenerFacts(v, &f)
 	for s := range v.Streams() {

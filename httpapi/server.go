@@ -27,6 +27,8 @@ type Server struct {
 
 	largeBody chan struct{}                    // a semaphore that admits one large request body at a time
 	conflicts atomic.Pointer[cachedViolations] // caches the result of violations
+
+	certificates atomic.Pointer[parsedCertificates] // caches the result of certificateFacts
 }
 
 // New returns the admin API server for one node.

@@ -43,6 +43,7 @@ func (n *Node) buildAPI() (err error) {
 	if n.admin, err = httpapi.New(cfg); err != nil {
 		return err
 	}
+	n.buildEvents()
 	b3scale, err := n.buildB3API(cfg.Access)
 	if err != nil {
 		return err

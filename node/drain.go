@@ -20,7 +20,7 @@ func (n *Node) buildDrains() {
 	n.drains = drain.NewBackends(drain.BackendsConfig{Cluster: n.cluster, Store: n.store, Traffic: awaitedTraffic{traffic{n}}, Fenced: n.fence.Fenced})
 	n.deadlines = drain.NewDeadlines(n.endDrain)
 	n.drainer = drain.NewSwitch(drain.SwitchConfig{
-		Cluster: n.cluster, Engine: n.engine, Log: n.log, Announce: n.announce,
+		Cluster: n.cluster, Engine: n.engine, Log: n.log, Announce: n.gossipMeta,
 		Drained: n.local.Drained, Keep: n.keepDrained,
 	})
 }
@@ -42,8 +42,8 @@ func (n *Node) endDrain(backendID string) (left bool) {
 	return true
 }
 
-// announce gossips this node's current metadata to the other nodes.
-func (n *Node) announce() {
+// gossipMeta gossips this node's current metadata to the other nodes.
+func (n *Node) gossipMeta() {
 	if err := n.cluster.SetMeta(n.meta()); err != nil {
 		n.log.Debug("cannot gossip this node's metadata", "error", err)
 	}

@@ -40,6 +40,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	start("drain deadlines", n.deadlines.Run)
 	start("loads", func(ctx context.Context) { n.loads.Run(ctx, broadcaster(n, loadMethod, loadTimeout)) })
 	start("traffic history", n.runHistory)
+	start("events", n.watchEvents)
 	start("rate limits", func(ctx context.Context) { n.proxy.ShareDebits(ctx, broadcaster(n, debitsMethod, debitsTimeout)) })
 	start("BigBlueButton", n.bbb.Run)
 	start("reachability", n.reach.Run)

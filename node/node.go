@@ -111,6 +111,8 @@ type Node struct {
 
 	settings   settingsWatch
 	conditions conditions
+	events     eventWatch
+	journals   journals
 	leaderless leaderless
 	bugs       bugs
 	savedGen   uint64 // View.ConfigGen in the view file at startup, or 0 if that file was not used
@@ -170,6 +172,7 @@ func (s *stack) close() error {
 func New(cfg config.Config, opts Options) (_ *Node, err error) {
 	n := &Node{cfg: cfg, opts: opts, log: opts.Logger, fatal: make(chan error, 1), reloads: make(chan struct{}, 1), leave: make(chan struct{}, 1), successor: make(chan *handover.Successor, 1), startedAt: time.Now(), keyChanges: newKeyChanges(), pairs: map[string]*tlsstore.Pair{}}
 	n.leaderless.fork = newFork()
+	n.journals.flush = make(chan struct{}, 1)
 	n.watchLog()
 	defer func() {
 		if err != nil {

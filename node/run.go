@@ -112,6 +112,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.opts.Before.Serving()
+	n.startJournals()
 	n.loops.Go(func() { n.vips.Run(ctx) }) // not earlier, because a fallback process would inherit the same leases
 	if err := n.adoptUDP(saved); err != nil {
 		n.api.Close()

@@ -20,7 +20,7 @@ func (n *Node) drain() {
 	n.notifySystemd(systemd.Stopping)
 	told := n.drainer.Stop() // true if the node was already drained, so its clients have already been asked to leave
 	begun := time.Now()
-	n.announce()
+	n.gossipMeta()
 	n.opts.Before.Hurry()
 	n.leaveVIPs()
 	n.engine.Drain()

@@ -3,6 +3,7 @@ package timeline
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
@@ -15,6 +16,8 @@ type History struct {
 	peers Peers
 	view  func() *state.View
 	start time.Time
+
+	active atomic.Int64 // the last step in which the node had traffic
 
 	outagesMu sync.Mutex
 	outages   map[string]Outages // by backend ID; has no entry for a backend without outages
@@ -53,11 +56,17 @@ func (h *History) Run(ctx context.Context, share func(Digest)) {
 		h.peers.Expire(step)
 		if d := h.Digest(); len(d.Samples) > 0 {
 			share(d)
+			h.active.Store(step)
 		}
 		now := h.view()
 		h.countOutages(before, now)
 		before = now
 	}
+}
+
+// LastActive returns a number that changes with every step until the node has been idle for five minutes.
+func (h *History) LastActive() int64 {
+	return min(h.active.Load()+int64(shortSteps)+1, int64(h.clock()/Step))
 }
 
 // Receive stores another node's latest traffic samples. They are assigned to the sampling interval nearest to the local

@@ -114,6 +114,8 @@ var rules = map[string]rule{
 	"test/dnstest":            {others: []string{"github.com/miekg/dns", "golang.org/x/net"}},
 	"internal/fdlimit":        {},
 	"internal/proxymark":      {},
+	"stats/events":            {ours: []string{"api"}},
+	"internal/journal":        {ours: []string{"internal/atomicfile"}},
 	"stats/timeline":          {ours: []string{"stats", "state"}},
 	"httpapi/ui":              {},
 	"entry/vip/hook":          {ours: []string{"entry/vip/gate"}},
