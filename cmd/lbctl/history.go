@@ -280,9 +280,9 @@ func (a *app) rollbackCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rollback INDEX", Short: "Undo a change", Args: wantArgs(1, 1, "INDEX"),
 		Long: `Undo a change by making a new change that restores every affected object. Backends that the change created are drained first.
-The rollback is rejected if the same fields were changed again later, unless you use --force. "lbctl history" shows the indexes.`,
+The rollback is rejected if one of those objects has changed again, unless you use --force. "lbctl history" shows the indexes.`,
 	}
-	force := cmd.Flags().BoolP("force", "f", false, "roll back even if the same fields were changed again later")
+	force := cmd.Flags().BoolP("force", "f", false, "roll back even if an affected object has changed again")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if _, err := parseIndex(args[0]); err != nil {
 			return err
