@@ -38,8 +38,11 @@ type Certificate struct {
 	Progress string `json:"progress"`
 	// When the next renewal will be attempted.
 	NextRenewal *time.Time `json:"next_renewal"`
-	// The CA's error from the last attempt, with a suggested fix. Empty after a success.
+	// Why the last attempt failed, with a suggested fix. Empty after a success.
 	LastError string `json:"last_error"`
+	// The records that your DNS provider must have if an issuer uses dns.zone, in zone file format: a CNAME for each
+	// domain, and the zone's delegation.
+	DNSRecords []string `json:"dns_records,omitempty"`
 
 	// The ID of the source that owns the object. Empty if the object belongs to the operator.
 	Owner string `json:"owner"`

@@ -34,9 +34,14 @@ type IssuerEAB struct {
 	KeyID string `json:"kid"` // The key ID for external account binding, if the CA requires it.
 }
 
-// IssuerDNS specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.
+// IssuerDNS specifies how records for dns-01 are created. Set one of zone, provider, server and webhook.
 type IssuerDNS struct {
-	// The name server that accepts the updates, as host:port.
+	// The cluster's zone in which the nodes serve the records. Each domain needs a CNAME, which the certificate lists in
+	// dns_records.
+	Zone string `json:"zone,omitempty" example:"lb.example.com"`
+	// The DNS provider whose API creates the records. The secret is its API token.
+	Provider string `json:"provider,omitempty" enum:",cloudflare"`
+	// The name server that accepts signed updates (RFC 2136), as host:port.
 	Server string `json:"server" example:"ns1.example.com:53"`
 	// The name of the TSIG key, as configured on the name server.
 	Key string `json:"key"`
@@ -76,12 +81,14 @@ type IssuerEABInput struct {
 
 // IssuerDNSInput is the writable form of [IssuerDNS].
 type IssuerDNSInput struct {
+	Zone      string `json:"zone,omitempty"`
+	Provider  string `json:"provider,omitempty"`
 	Server    string `json:"server,omitempty"`
 	Key       string `json:"key,omitempty"`
 	Algorithm string `json:"algorithm,omitempty"`
 	Webhook   string `json:"webhook,omitempty"`
-	// The TSIG secret in base64, or the webhook's bearer token. If omitted, the stored secret is kept. Changing the webhook
-	// requires sending the secret again.
+	// The TSIG secret in base64, the provider's API token, or the webhook's bearer token. If omitted, the stored secret is
+	// kept. Changing the webhook or provider requires sending the secret again.
 	Secret   string `json:"secret,omitempty" secret:"true"`
 	Resolver string `json:"resolver,omitempty"`
 	Wait     string `json:"wait,omitempty"`

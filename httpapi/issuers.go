@@ -22,7 +22,7 @@ func issuerResponse(i *state.Issuer) api.Issuer {
 		EAB: api.IssuerEAB{KeyID: i.EAB.KeyID},
 		DNS: api.IssuerDNS{
 			Server: i.DNS.Server, Key: i.DNS.Key, Algorithm: i.DNS.Algorithm, Webhook: hideUserinfo(i.DNS.Webhook),
-			Resolver: i.DNS.Resolver, Wait: i.DNS.Wait.String(),
+			Zone: i.DNS.Zone, Provider: i.DNS.Provider, Resolver: i.DNS.Resolver, Wait: i.DNS.Wait.String(),
 		},
 		Hosts:       i.Hosts,
 		CreateIndex: i.CreateIndex, ModifyIndex: i.ModifyIndex,

@@ -48,6 +48,24 @@ func TestIssuers_secretDoesNotFollowWebhook(t *testing.T) {
 	}
 }
 
+func TestIssuers_secretStaysWithProvider(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPut, "/issuers/le", issuerWith(`{"webhook":"https://a.example/dns","secret":"hook"}`)).want(http.StatusCreated)
+	h.do(http.MethodPatch, "/issuers/le", `{"dns":{"webhook":null,"provider":"cloudflare"}}`).at("/dns/secret", "cannot be reused")
+	h.do(http.MethodPut, "/issuers/le", issuerWith(`{"provider":"cloudflare"}`)).at("/dns/secret", "is required")
+	h.do(http.MethodPut, "/issuers/le", issuerWith(`{"provider":"cloudflare","secret":"Bearer token"}`)).at("/dns/secret", "only the API token")
+	h.do(http.MethodPut, "/issuers/le", issuerWith(`{"provider":"cloudflare","secret":"token"}`)).want(http.StatusOK)
+	before := h.issuerDNS()
+	if h.do(http.MethodPut, "/issuers/le", issuerWith(`{"provider":"cloudflare"}`)).want(http.StatusOK); h.issuerDNS() != before {
+		t.Errorf("after a PUT without the token: %+v, want %+v", h.issuerDNS(), before)
+	}
+	h.do(http.MethodPatch, "/issuers/le", `{"dns":{"provider":null,"webhook":"https://a.example/dns"}}`).at("/dns/secret", "cannot be reused")
+	if h.do(http.MethodPut, "/issuers/le", issuerWith(`{"zone":"LB.example.com."}`)).want(http.StatusOK); h.issuerDNS() != (state.IssuerDNS{Zone: "lb.example.com"}) {
+		t.Errorf("after switching to a zone: %+v", h.issuerDNS())
+	}
+}
+
 func TestIssuers_credentialsInWebhookURL(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -319,6 +319,7 @@ Certificate:
     automatic: {type: boolean, description: Whether the certificate was created automatically for a route or frontend host name. Such a certificate is deleted some time after the host name is removed.}
     certificate: {type: string, description: 'The leaf certificate followed by its chain, as PEM.'}
     create_index: {type: integer, format: int64, minimum: 0}
+    dns_records: {type: array, items: {type: string}, description: 'The records that your DNS provider must have if an issuer uses dns.zone, in zone file format: a CNAME for each domain, and the zone''s delegation.'}
     expired: {type: boolean, description: 'Whether the certificate has expired, according to the responding node''s clock.'}
     hosts: {type: array, items: {type: string}, description: Additional names that the certificate is served for.}
     hosts_only: {type: boolean, description: 'Whether the certificate is served only for hosts, instead of also for the names that it contains. For those hosts, it takes precedence over other certificates.'}
@@ -327,7 +328,7 @@ Certificate:
     issuer: {type: string}
     issuers: {type: array, items: {type: string}, description: 'The IDs of the issuers to request the certificate from, in order of preference. Empty for an uploaded certificate.'}
     key_type: {type: string, enum: ["", ecdsa, rsa], description: 'The type of key to request from the issuers: ecdsa (P-256, the default) or rsa (2048 bits).'}
-    last_error: {type: string, description: 'The CA''s error from the last attempt, with a suggested fix. Empty after a success.'}
+    last_error: {type: string, description: 'Why the last attempt failed, with a suggested fix. Empty after a success.'}
     modify_index: {type: integer, format: int64, minimum: 0}
     names: {type: array, items: {type: string}, description: All names that the certificate is served for.}
     next_renewal: {type: string, format: date-time, nullable: true, description: When the next renewal will be attempted.}
@@ -540,6 +541,21 @@ ErrorPagesInput:
   properties:
     backend_errors: {type: boolean, nullable: true, description: Whether to also replace backend responses with status 500 or higher.}
     pages: {type: object, nullable: true, description: 'HTML pages, keyed by status (such as 503, 4xx or 5xx) or "maintenance". A page may contain {status}, {reason} and {request_id}.', additionalProperties: {type: string, maxLength: 65536, nullable: true}}
+Event:
+  type: object
+  description: Something that happened in the cluster without a change of its configuration.
+  required: [code, fix, id, kind, level, node, text, time, type]
+  additionalProperties: false
+  properties:
+    code: {type: string, description: 'The code of the finding, such as pool_empty. Empty for other types.'}
+    fix: {type: string, description: The suggested fix for a finding that started. May be empty.}
+    id: {type: string}
+    kind: {type: string, description: The kind of the affected object or node. Empty if the event concerns the whole cluster.}
+    level: {type: string, enum: [critical, warning, note], description: The severity. The end of a finding has the severity of the finding.}
+    node: {type: string, description: The node that observed the event.}
+    text: {type: string}
+    time: {type: string, format: date-time}
+    type: {type: string, enum: [finding_started, finding_ended, address_moved, rollout_ended]}
 ExplainedHeaders:
   type: object
   description: Lists the changes made to request or response headers. {request_id} is a placeholder for the request ID.
@@ -922,16 +938,18 @@ Issuer:
     profile: {type: string, description: 'The name of the certificate profile to request. If empty, the CA''s default is used.'}
 IssuerDNS:
   type: object
-  description: 'Specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.'
+  description: Specifies how records for dns-01 are created. Set one of zone, provider, server and webhook.
   required: [algorithm, key, resolver, server, wait, webhook]
   additionalProperties: false
   properties:
     algorithm: {type: string, example: hmac-sha256, description: The algorithm of the TSIG key. The default is hmac-sha256.}
     key: {type: string, description: 'The name of the TSIG key, as configured on the name server.'}
+    provider: {type: string, enum: ["", cloudflare], description: The DNS provider whose API creates the records. The secret is its API token.}
     resolver: {type: string, example: '192.0.2.53:53', description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}
-    server: {type: string, example: 'ns1.example.com:53', description: 'The name server that accepts the updates, as host:port.'}
+    server: {type: string, example: 'ns1.example.com:53', description: 'The name server that accepts signed updates (RFC 2136), as host:port.'}
     wait: {type: string, example: 5m, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}
     webhook: {type: string, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}
+    zone: {type: string, example: lb.example.com, description: 'The cluster''s zone in which the nodes serve the records. Each domain needs a CNAME, which the certificate lists in dns_records.'}
 IssuerEAB:
   type: object
   description: Binds the ACME account to an existing account at the CA.
@@ -947,7 +965,7 @@ IssuerInput:
     ca: {type: string, nullable: true, description: 'The CA certificates that verify the ACME server, as PEM. If empty, the system''s roots are used.'}
     challenge: {type: string, nullable: true, description: 'The ACME challenge type. The default is dns-01 if dns is set, and otherwise http-01.'}
     directory: {type: string, example: letsencrypt, nullable: true, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google. The value local selects a local CA, which signs certificates for any name without a challenge.'}
-    dns: {type: object, nullable: true, description: 'Specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.', additionalProperties: false, properties: {algorithm: {type: string, example: hmac-sha256, nullable: true, description: The algorithm of the TSIG key. The default is hmac-sha256.}, key: {type: string, nullable: true, description: 'The name of the TSIG key, as configured on the name server.'}, resolver: {type: string, example: '192.0.2.53:53', nullable: true, description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}, secret: {type: string, nullable: true, writeOnly: true, description: 'The TSIG secret in base64, or the webhook''s bearer token. If omitted, the stored secret is kept. Changing the webhook requires sending the secret again.'}, server: {type: string, example: 'ns1.example.com:53', nullable: true, description: 'The name server that accepts the updates, as host:port.'}, wait: {type: string, example: 5m, nullable: true, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}, webhook: {type: string, nullable: true, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}}}
+    dns: {type: object, nullable: true, description: 'Specifies how records for dns-01 are created. Set one of zone, provider, server and webhook.', additionalProperties: false, properties: {algorithm: {type: string, example: hmac-sha256, nullable: true, description: The algorithm of the TSIG key. The default is hmac-sha256.}, key: {type: string, nullable: true, description: 'The name of the TSIG key, as configured on the name server.'}, provider: {type: string, enum: ["", cloudflare], nullable: true, description: The DNS provider whose API creates the records. The secret is its API token.}, resolver: {type: string, example: '192.0.2.53:53', nullable: true, description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}, secret: {type: string, nullable: true, writeOnly: true, description: 'The TSIG secret in base64, the provider''s API token, or the webhook''s bearer token. If omitted, the stored secret is kept. Changing the webhook or provider requires sending the secret again.'}, server: {type: string, example: 'ns1.example.com:53', nullable: true, description: 'The name server that accepts signed updates (RFC 2136), as host:port.'}, wait: {type: string, example: 5m, nullable: true, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}, webhook: {type: string, nullable: true, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}, zone: {type: string, example: lb.example.com, nullable: true, description: 'The cluster''s zone in which the nodes serve the records. Each domain needs a CNAME, which the certificate lists in dns_records.'}}}
     eab: {type: object, nullable: true, description: Binds the ACME account to an existing account at the CA., additionalProperties: false, properties: {hmac_key: {type: string, nullable: true, writeOnly: true, description: 'The HMAC key for external account binding, in base64url. If omitted, the stored key is kept.'}, kid: {type: string, nullable: true, description: 'The key ID for external account binding, if the CA requires it.'}}}
     email: {type: string, nullable: true, description: An optional contact address for the CA.}
     hosts: {type: boolean, nullable: true, description: Whether to also issue certificates automatically for route and frontend hosts that have no certificate.}
@@ -961,7 +979,7 @@ IssuerPatch:
     ca: {type: string, nullable: true, description: 'The CA certificates that verify the ACME server, as PEM. If empty, the system''s roots are used.'}
     challenge: {type: string, nullable: true, description: 'The ACME challenge type. The default is dns-01 if dns is set, and otherwise http-01.'}
     directory: {type: string, example: letsencrypt, nullable: true, description: 'The https URL of an ACME directory, or letsencrypt, letsencrypt-staging, zerossl or google. The value local selects a local CA, which signs certificates for any name without a challenge.'}
-    dns: {type: object, nullable: true, description: 'Specifies how records for dns-01 are created: by signed updates (RFC 2136) to a name server, or by a webhook.', additionalProperties: false, properties: {algorithm: {type: string, example: hmac-sha256, nullable: true, description: The algorithm of the TSIG key. The default is hmac-sha256.}, key: {type: string, nullable: true, description: 'The name of the TSIG key, as configured on the name server.'}, resolver: {type: string, example: '192.0.2.53:53', nullable: true, description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}, secret: {type: string, nullable: true, writeOnly: true, description: 'The TSIG secret in base64, or the webhook''s bearer token. If omitted, the stored secret is kept. Changing the webhook requires sending the secret again.'}, server: {type: string, example: 'ns1.example.com:53', nullable: true, description: 'The name server that accepts the updates, as host:port.'}, wait: {type: string, example: 5m, nullable: true, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}, webhook: {type: string, nullable: true, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}}}
+    dns: {type: object, nullable: true, description: 'Specifies how records for dns-01 are created. Set one of zone, provider, server and webhook.', additionalProperties: false, properties: {algorithm: {type: string, example: hmac-sha256, nullable: true, description: The algorithm of the TSIG key. The default is hmac-sha256.}, key: {type: string, nullable: true, description: 'The name of the TSIG key, as configured on the name server.'}, provider: {type: string, enum: ["", cloudflare], nullable: true, description: The DNS provider whose API creates the records. The secret is its API token.}, resolver: {type: string, example: '192.0.2.53:53', nullable: true, description: 'The resolver that finds the zone''s name servers, as host:port. If empty, the leader''s system resolver is used.'}, secret: {type: string, nullable: true, writeOnly: true, description: 'The TSIG secret in base64, the provider''s API token, or the webhook''s bearer token. If omitted, the stored secret is kept. Changing the webhook or provider requires sending the secret again.'}, server: {type: string, example: 'ns1.example.com:53', nullable: true, description: 'The name server that accepts signed updates (RFC 2136), as host:port.'}, wait: {type: string, example: 5m, nullable: true, description: 'The longest time to wait for all name servers to have the records, up to 1h. The order then continues anyway. The default is 1m.'}, webhook: {type: string, nullable: true, description: The webhook's URL. Responses mask any credentials in it as xxxxx; writing the masked URL back keeps the stored credentials.}, zone: {type: string, example: lb.example.com, nullable: true, description: 'The cluster''s zone in which the nodes serve the records. Each domain needs a CNAME, which the certificate lists in dns_records.'}}}
     eab: {type: object, nullable: true, description: Binds the ACME account to an existing account at the CA., additionalProperties: false, properties: {hmac_key: {type: string, nullable: true, writeOnly: true, description: 'The HMAC key for external account binding, in base64url. If omitted, the stored key is kept.'}, kid: {type: string, nullable: true, description: 'The key ID for external account binding, if the CA requires it.'}}}
     email: {type: string, nullable: true, description: An optional contact address for the CA.}
     hosts: {type: boolean, nullable: true, description: Whether to also issue certificates automatically for route and frontend hosts that have no certificate.}

@@ -204,7 +204,7 @@ func (s *CertificateSpec) checkRefs(a *applier) *Refusal {
 			c.add(fmt.Sprintf("/issuers/%d", i), "there is no issuer %q; add it first", id)
 		case issuer.IsLocal():
 		case wild && issuer.Challenge != ChallengeDNS:
-			c.add(fmt.Sprintf("/issuers/%d", i), "issuer %q has the challenge %s, and names with * need dns-01", id, issuer.Challenge)
+			c.add(fmt.Sprintf("/issuers/%d", i), "issuer %q has the challenge %s, and names with * need dns-01; use an issuer with --dns-zone, --dns-provider, --dns-server or --dns-webhook", id, issuer.Challenge)
 		case address && issuer.Challenge == ChallengeDNS: // RFC 8738 does not allow dns-01 for IP addresses
 			c.add(fmt.Sprintf("/issuers/%d", i), "issuer %q has the challenge %s, and addresses need http-01 or tls-alpn-01", id, issuer.Challenge)
 		}

@@ -47,13 +47,13 @@ func (v *View) FallbackErrors(pool string) []FieldError {
 	return c.errs
 }
 
-// SetsKeyOrWebhook reports whether op sets an issuer's account key or webhook.
+// SetsKeyOrWebhook reports whether op sets an issuer's account key, webhook or DNS provider.
 func SetsKeyOrWebhook(op Op) bool {
 	if op.Kind != KindIssuer {
 		return false
 	}
 	given, ok := GivenSpec(op).(*IssuerSpec)
-	return ok && (given.AccountKey != "" || given.DNS.Webhook != "")
+	return ok && (given.AccountKey != "" || given.DNS.Webhook != "" || given.DNS.Provider != "")
 }
 
 // IssuerErrors returns the index and the error of the first operation that would replace the key, and with it the root
@@ -72,6 +72,8 @@ func (v *View) IssuerErrors(ops []Op) (int, []FieldError) {
 		case !ok:
 		case holdsRoot(old) && given.AccountKey != "" && given.AccountKey != old.AccountKey:
 			return i, []FieldError{{"/account_key", "cannot be changed for a local CA, because clients trust its root certificate; add another issuer instead"}}
+		case op.Verb == VerbPatch && !replaced[op.ID] && old.DNS.Secret != "" && given.DNS.Provider != "" && given.DNS.Provider != old.DNS.Provider:
+			return i, []FieldError{{"/dns/secret", "the stored secret cannot be reused for a DNS provider; supply the provider's API token"}}
 		case replaced[op.ID], given.DNS.Webhook == "", old.DNS.Secret == "", WithoutCredentials(old.DNS.Webhook) == WithoutCredentials(given.DNS.Webhook):
 		case op.Verb == VerbPatch || old.DNS.Webhook != "": // a PUT that switches from TSIG to a webhook does not reuse the secret
 			return i, []FieldError{{"/dns/secret", "the stored secret cannot be reused for a different webhook; supply the secret again, or remove it by setting it to null in a PATCH"}}

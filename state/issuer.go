@@ -33,13 +33,20 @@ type IssuerEAB struct {
 	HMACKey string `json:"hmac_key"` // base64url, encrypted with the cluster key
 }
 
-// IssuerDNS configures how dns-01 records are published: by dynamic DNS updates (RFC 2136) or through a webhook.
+// IssuerDNS configures how dns-01 records are published: in one of the cluster's zones, through a DNS provider's API,
+// by dynamic DNS updates (RFC 2136) or through a webhook.
 type IssuerDNS struct {
 	Server    string `json:"server"` // host:port
 	Key       string `json:"key"`
 	Algorithm string `json:"algorithm"`
 	Webhook   string `json:"webhook"` // URL to call instead of using Server, Key and Algorithm
-	Secret    string `json:"secret"`  // TSIG secret or webhook bearer token, encrypted with the cluster key
+	Secret    string `json:"secret"`  // TSIG secret, API token or webhook bearer token, encrypted with the cluster key
+
+	// Zone is the ID of the zone in which the nodes serve the records. Apply does not require it to exist, because
+	// transactions write zones after issuers.
+	Zone string `json:"zone,omitempty" since:"6"`
+	// Provider is the DNS provider whose API creates the records.
+	Provider string `json:"provider,omitempty" since:"6"`
 
 	// Resolver is the host:port of the resolver that finds a zone's name servers. The default is the leader's system
 	// resolver.
@@ -47,6 +54,9 @@ type IssuerDNS struct {
 	// Wait limits how long an order waits for the name servers to have the records. Zero means [DefaultDNSWait].
 	Wait Duration `json:"wait,omitzero" since:"5"`
 }
+
+// ProviderCloudflare is the only value of [IssuerDNS.Provider].
+const ProviderCloudflare = "cloudflare"
 
 // The default and the maximum of [IssuerDNS.Wait].
 const (
@@ -113,7 +123,8 @@ func (s *IssuerSpec) Inherit(old Object) {
 	}
 	keep(&s.AccountKey, i.AccountKey, true)
 	keep(&s.EAB.HMACKey, i.EAB.HMACKey, s.EAB.KeyID != "")
-	keep(&s.DNS.Secret, i.DNS.Secret, s.DNS != IssuerDNS{} && (s.DNS.Webhook == "") == (i.DNS.Webhook == ""))
+	sameMethod := (s.DNS.Webhook == "") == (i.DNS.Webhook == "") && s.DNS.Provider == i.DNS.Provider && s.DNS.Zone == ""
+	keep(&s.DNS.Secret, i.DNS.Secret, s.DNS != IssuerDNS{} && sameMethod)
 }
 
 // Normalize implements [Spec].
@@ -122,6 +133,7 @@ func (s *IssuerSpec) Normalize() {
 		*text = strings.TrimSpace(*text)
 	}
 	s.DNS.Server, s.DNS.Key, s.DNS.Algorithm = normalizeUpdater(s.DNS.Server, s.DNS.Key, s.DNS.Algorithm)
+	s.DNS.Zone = strings.TrimSuffix(strings.ToLower(strings.TrimSpace(s.DNS.Zone)), ".")
 	s.DNS.Resolver, _, _ = normalizeUpdater(s.DNS.Resolver, "", "")
 	if s.DNS != (IssuerDNS{}) {
 		setDefault(&s.Challenge, ChallengeDNS)
@@ -170,10 +182,24 @@ func (c *checks) issuerDNS(s *IssuerSpec) {
 	switch {
 	case d == (IssuerDNS{}):
 		if s.Challenge == ChallengeDNS {
-			c.add("/dns", "must have a server that accepts dynamic updates, or a webhook, when challenge is dns-01")
+			c.add("/dns", "must have a zone, a provider, a server or a webhook when challenge is dns-01")
 		}
 	case d == (IssuerDNS{Resolver: d.Resolver, Wait: d.Wait}):
-		c.add("/dns", "needs a server or a webhook, because resolver and wait apply only to dns-01")
+		c.add("/dns", "needs a zone, a provider, a server or a webhook, because resolver and wait apply only to dns-01")
+	case d.Zone != "":
+		if d != (IssuerDNS{Zone: d.Zone, Resolver: d.Resolver, Wait: d.Wait}) {
+			c.add("/dns/zone", "cannot be combined with provider, server, key, algorithm, webhook or secret; remove them")
+		} else if len((&ZoneSpec{ID: d.Zone, TTL: minZoneTTL, Point: PointNodes, Answers: 1}).Validate()) > 0 {
+			c.add("/dns/zone", "must be the name of one of the cluster's zones, such as lb.example.com, got %q", d.Zone)
+		}
+	case d.Provider != "":
+		oneOf(c, "/dns/provider", d.Provider, []string{ProviderCloudflare})
+		if d.Server+d.Key+d.Algorithm+d.Webhook != "" {
+			c.add("/dns/provider", "cannot be combined with server, key, algorithm or webhook; remove them")
+		}
+		if len(d.Secret) > maxSealed {
+			c.add("/dns/secret", "must be at most %d bytes", maxSealed)
+		}
 	case d.Webhook != "" && (d.Server != "" || d.Key != ""):
 		c.add("/dns/webhook", "cannot be combined with server or key; use either a webhook or dynamic updates")
 	case d.Webhook != "":
@@ -196,15 +222,18 @@ func (s *IssuerSpec) stored(_ *applier, stamp Stamp, old Object) Object {
 	return out
 }
 
-// check rejects an EAB or TSIG key without a secret. Validate cannot do this, because the secret may be inherited from
+// check rejects an EAB key, TSIG key or DNS provider without a secret. Validate cannot do this, because the secret may be inherited from
 // the stored issuer.
 func (s *IssuerSpec) check(*applier, Object) *Refusal {
 	var c checks
 	if s.EAB.KeyID != "" && s.EAB.HMACKey == "" {
-		c.add("/eab/hmac_key", "must be there: the HMAC key that the authority has given with the id")
+		c.add("/eab/hmac_key", "is required: the HMAC key that the CA provided with the key ID")
 	}
 	if s.DNS.Server != "" && s.DNS.Secret == "" {
-		c.add("/dns/secret", "must be there: the secret of the key in base64")
+		c.add("/dns/secret", "is required: the secret of the TSIG key in base64")
+	}
+	if s.DNS.Provider != "" && s.DNS.Secret == "" {
+		c.add("/dns/secret", "is required: an API token that may edit the zone's DNS records")
 	}
 	if len(c.errs) == 0 {
 		return nil
@@ -218,6 +247,9 @@ func (s *IssuerSpec) CheckSecret(pointer, text string) string {
 	case "/dns/secret":
 		if s.DNS.Server != "" {
 			return checkTSIG(text)
+		}
+		if s.DNS.Provider != "" && strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '"' }) {
+			return "must be only the API token, without spaces, quotes or line breaks"
 		}
 	case "/eab/hmac_key":
 		if b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "=")); err != nil || len(b) == 0 {

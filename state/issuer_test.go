@@ -22,16 +22,21 @@ func TestIssuer_refuses(t *testing.T) {
 		`{` + dir + `,"email":"a,b@example.com"}`: `/email must be a single email address`,
 		`{` + dir + `,"ca":"x"}`:                  `/ca must be at most`,
 		`{` + dir + `,"challenge":"dns"}`:         `/challenge must be one of http-01, tls-alpn-01, dns-01, got "dns"`,
-		`{` + dir + `,"challenge":"dns-01"}`:      `/dns must have a server that accepts dynamic updates, or a webhook`,
+		`{` + dir + `,"challenge":"dns-01"}`:      `/dns must have a zone, a provider, a server or a webhook`,
 		`{` + dir + `,"eab":{"hmac_key":"x"}}`:    `/eab/kid must be the key ID`,
 		`{` + dir + `,"dns":{"webhook":"x"}}`:     `/dns/webhook must be a URL, got "x"`,
 
-		`{` + dir + `,"dns":{"wait":"2m"}}`:                             `/dns needs a server or a webhook`,
+		`{` + dir + `,"dns":{"wait":"2m"}}`:                             `/dns needs a zone, a provider, a server or a webhook`,
 		`{` + dir + `,"dns":{"webhook":"https://a/","wait":"2h"}}`:      `/dns/wait must be between 0s and 1h`,
 		`{` + dir + `,"dns":{"webhook":"https://a/","resolver":"a/b"}}`: `/dns/resolver must be the address of a DNS resolver`,
 
 		`{` + dir + `,"dns":{"webhook":"https://a/","server":"ns1","key":"k"}}`: `/dns/webhook cannot be combined with server`,
 		`{` + dir + `,"dns":{"server":"ns1","key":""}}`:                         `/dns/key must be the name of the TSIG key`,
+
+		`{` + dir + `,"dns":{"zone":"*.example.com"}}`:                         `/dns/zone must be the name of one of the cluster's zones`,
+		`{` + dir + `,"dns":{"zone":"lb.example.com","secret":"s"}}`:           `/dns/zone cannot be combined`,
+		`{` + dir + `,"dns":{"provider":"route53"}}`:                           `/dns/provider must be one of cloudflare`,
+		`{` + dir + `,"dns":{"provider":"cloudflare","webhook":"https://a/"}}`: `/dns/provider cannot be combined`,
 	} {
 		_, errs := decodeSpec(KindIssuer, "x", []byte(value), nil)
 		if len(errs) != 1 || !strings.HasPrefix(errs[0].Pointer+" "+errs[0].Message, want) {

@@ -78,7 +78,7 @@ func isMarkedSecret(spec state.Spec, pointer string) bool {
 func requiresSecret(spec state.Spec, pointer string) bool {
 	switch s := spec.(type) {
 	case *state.IssuerSpec:
-		return pointer == "/eab/hmac_key" && s.EAB.KeyID != "" || pointer == "/dns/secret" && s.DNS.Server != ""
+		return pointer == "/eab/hmac_key" && s.EAB.KeyID != "" || pointer == "/dns/secret" && (s.DNS.Server != "" || s.DNS.Provider != "")
 	case *state.ZoneSpec:
 		return s.Update.Server != ""
 	}

@@ -27,6 +27,8 @@ func seeds() map[state.Kind][]string {
 			`{"directory":"https://$server/acme","ca":"$ca","eab":{"kid":"kid-1","hmac_key":"$secret"},"challenge":"tls-alpn-01"}`,
 			`{"directory":"https://$server/acme","dns":{"server":"$dns","key":"lbnode","secret":"$secret"}}`,
 			`{"directory":"https://$server/acme","dns":{"webhook":"https://$server/hook"}}`,
+			`{"directory":"https://$server/acme","dns":{"provider":"cloudflare","secret":"$secret"}}`,
+			`{"directory":"https://$server/acme","dns":{"zone":"zone-0","resolver":"$dns"}}`,
 		},
 		state.KindCertificate: {
 			`{"certificate":"$certificate","private_key":"$key","hosts":["app.example.org"]}`,
