@@ -61,6 +61,7 @@ func (n *Node) buildProxy() (err error) {
 		n.log.Info("the open file limit reduces the maximum number of client connections", "max_connections", ecfg.Limits.Conns, "open_files", int(fdlimit.Current()))
 	}
 	ecfg.TLS, ecfg.HTTP3, ecfg.HTTP3Secret, ecfg.NodeID = n.certs.Server(), n.cfg.HTTP3, n.http3Secret, n.ID()
+	ecfg.HTTP3InboxDir = n.cfg.DataDir
 	eng, err := newEngine(n.cfg.Engine, ecfg)
 	if err != nil {
 		return err

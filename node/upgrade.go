@@ -205,7 +205,7 @@ func (n *Node) release(next *handover.Successor, stopLoops func()) (vips []byte)
 	defer cancel()
 	n.resign(ctx)
 	n.keepOrMoveVIPs(next)
-	n.stopHTTP3()
+	n.yieldHTTP3(next)
 	n.endStreams(context.Background())
 	n.closeAPI()
 	vips = n.bequeathVIPs() // from here on, no process renews the leases

@@ -31,6 +31,8 @@ type Config struct {
 	HTTP3 bool
 	// HTTP3Secret returns the secret from which QUIC's stateless reset and token keys are derived. It may be nil.
 	HTTP3Secret func() []byte
+	// HTTP3InboxDir is a private directory through which HTTP/3 connections outlast an upgrade.
+	HTTP3InboxDir string
 	// NodeID determines the prefix of the QUIC connection IDs.
 	NodeID string
 	// ProxyFrom lists the peers that send a PROXY protocol header on every connection, before TLS.

@@ -45,6 +45,7 @@ func (e *Engine) newH3Server() *quic.Server {
 	lim := &e.cfg.Limits
 	return quic.New(quic.Config{
 		Handler: h3Acceptor{e}, Listen: listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}, Secret: e.cfg.HTTP3Secret, NodeID: e.cfg.NodeID, Logger: e.cfg.Logger,
+		InboxDir:    e.cfg.HTTP3InboxDir,
 		TLS:         e.handshakes.ForQUIC(e.cfg.TLS, lim.HandshakeTimeout),
 		HeaderBytes: lim.Head.Head, Streams: lim.Streams, HandshakeTimeout: lim.HandshakeTimeout, HeadTimeout: lim.HeadTimeout,
 		IdleTimeout: lim.IdleTimeout, PingAfter: lim.PingAfter, PingWait: lim.PingWait, LingerTime: lim.LingerTime,
@@ -63,6 +64,9 @@ func (e *Engine) StopHTTP3(ctx context.Context) error {
 	e.h3Stopped.Store(true)
 	return e.h3.Shutdown(ctx)
 }
+
+// YieldHTTP3 leaves the UDP sockets from [Engine.Sockets] to the new process. Open connections continue.
+func (e *Engine) YieldHTTP3() error { return e.h3.Yield() }
 
 // httpsPortAt returns the HTTPS port that accepts TCP connections to the address local, or nil.
 func (e *Engine) httpsPortAt(local netip.AddrPort) *port {

@@ -105,6 +105,14 @@ func (e *Engine) Sockets() ([]*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	udp, err := e.h3.Sockets()
+	if err != nil {
+		for _, f := range files {
+			f.Close()
+		}
+		return nil, err
+	}
+	files = append(files, udp...)
 	for _, l := range e.loops {
 		own := make(chan []*os.File, 1)
 		l.post(func() { own <- l.dupListeners() })

@@ -1,6 +1,7 @@
 package quic
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 
@@ -14,16 +15,52 @@ func IDPrefix(node string) [4]byte {
 	return [4]byte(sum[:])
 }
 
-// connIDLen is the length of a connection ID: the node's prefix and 8 random bytes.
+// connIDLen is the length of a connection ID: the node's prefix, the port's tag and 6 random bytes.
 const connIDLen = 12
 
-// connIDs generates connection IDs with a fixed prefix. It implements [quicgo.ConnectionIDGenerator].
-type connIDs struct{ prefix [4]byte }
+// portTag tells a port from the ports of the node's old processes. It is random.
+type portTag [2]byte
+
+// connIDs generates the connection IDs of a port. It implements [quicgo.ConnectionIDGenerator].
+type connIDs struct {
+	prefix [4]byte
+	tag    portTag
+}
 
 func (g connIDs) GenerateConnectionID() (quicgo.ConnectionID, error) {
 	var id [connIDLen]byte
-	_, err := rand.Read(id[copy(id[:], g.prefix[:]):])
+	n := copy(id[:], g.prefix[:])
+	n += copy(id[n:], g.tag[:])
+	_, err := rand.Read(id[n:])
 	return quicgo.ConnectionIDFromBytes(id[:]), err
 }
 
 func (connIDs) ConnectionIDLen() int { return connIDLen }
+
+// tagOf returns the tag in a packet's destination connection ID, and reports whether the ID has this node's prefix.
+func (g connIDs) tagOf(packet []byte) (portTag, bool) {
+	start := 1
+	if len(packet) > 0 && packet[0]&0x80 != 0 {
+		start = 6 // a long header has the version and the ID's length first
+	}
+	if len(packet) < start+connIDLen {
+		return portTag{}, false
+	}
+	id, ok := bytes.CutPrefix(packet[start:], g.prefix[:])
+	return portTag(id), ok
+}
+
+// newConnIDs returns a generator whose tag no other port of the node has. The caller holds s.mu.
+func (s *Server) newConnIDs() connIDs {
+	for {
+		var tag portTag
+		rand.Read(tag[:])
+		taken := s.older[tag] != nil
+		for _, p := range s.ports {
+			taken = taken || p.socket.ids.tag == tag
+		}
+		if !taken {
+			return connIDs{IDPrefix(s.cfg.NodeID), tag}
+		}
+	}
+}

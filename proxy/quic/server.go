@@ -16,6 +16,7 @@ import (
 	"time"
 
 	quicgo "github.com/quic-go/quic-go"
+	"golang.org/x/net/ipv4"
 
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy/ports"
@@ -63,7 +64,9 @@ type Config struct {
 	// virtual IP has moved. If Secret is nil or returns nil, the keys are random.
 	Secret func() []byte
 	NodeID string // determines the prefix of the connection IDs; see [IDPrefix]
-	Logger *slog.Logger
+	// InboxDir is a private directory in which the processes of a node find each other; see [Server.Yield].
+	InboxDir string
+	Logger   *slog.Logger
 
 	HeaderBytes      int           // maximum size of a request's header section
 	Streams          int           // maximum concurrent requests on one connection
@@ -78,12 +81,13 @@ type Config struct {
 // Server serves HTTP/3 on a set of UDP ports. It is safe for concurrent use.
 type Server struct {
 	cfg        Config
-	handshakes atomic.Int64 // number of unfinished handshakes
+	older      map[portTag]*net.UnixConn // the inboxes of the old processes that were running at the start
+	handshakes atomic.Int64              // number of unfinished handshakes
 	requests   atomic.Uint64
 	warnOnce   sync.Once
 	wg         sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below, port.conns and port.retired
+	mu      sync.Mutex // guards the fields below, port.conns, port.retired and port.passed
 	ports   map[netip.AddrPort]*port
 	stopped bool
 }
@@ -91,14 +95,21 @@ type Server struct {
 // port is a UDP socket and its connections.
 type port struct {
 	addr      netip.AddrPort
-	socket    *net.UDPConn
+	socket    *socket
 	transport *quicgo.Transport
 	conns     map[*Conn]struct{}
 	retired   bool // the port rejects new connections and closes after its last connection
+	passed    bool // a new process has been given the socket
 }
 
 // New returns a Server without open ports.
-func New(cfg Config) *Server { return &Server{cfg: cfg, ports: map[netip.AddrPort]*port{}} }
+func New(cfg Config) *Server {
+	older, err := dialInboxes(cfg.InboxDir)
+	if err != nil {
+		cfg.Logger.Warn("cannot reach all old processes; their HTTP/3 connections will be reset", "error", err)
+	}
+	return &Server{cfg: cfg, older: older, ports: map[netip.AddrPort]*port{}}
+}
 
 // Stats returns the number of open connections, and the number of requests since the server was created.
 func (s *Server) Stats() (conns int, requests uint64) {
@@ -125,13 +136,13 @@ func (s *Server) ConnsTo(local netip.Addr) (n int) {
 }
 
 // OpenPort starts serving the address of a socket. If the port is open or still draining, OpenPort keeps using it.
-func (s *Server) OpenPort(socket ports.Socket) error {
+func (s *Server) OpenPort(want ports.Socket) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
 		return errStopped
 	}
-	if p := s.ports[socket.Addr]; p != nil {
+	if p := s.ports[want.Addr]; p != nil {
 		p.retired = false
 		return nil
 	}
@@ -139,13 +150,14 @@ func (s *Server) OpenPort(socket ports.Socket) error {
 	if err != nil {
 		return fmt.Errorf("derive the QUIC keys: %w", err)
 	}
-	conn, err := s.cfg.Listen.ListenUDP(socket.HostPort())
+	conn, err := s.cfg.Listen.ListenUDP(want.HostPort())
 	if err != nil {
 		return err
 	}
-	p := &port{addr: socket.Addr, socket: conn, conns: map[*Conn]struct{}{}}
+	sock := &socket{UDPConn: conn, batch: ipv4.NewPacketConn(conn), ids: s.newConnIDs(), older: s.older}
+	p := &port{addr: want.Addr, socket: sock, conns: map[*Conn]struct{}{}}
 	p.transport = &quicgo.Transport{
-		Conn: conn, ConnectionIDGenerator: connIDs{IDPrefix(s.cfg.NodeID)}, StatelessResetKey: &reset, TokenGeneratorKey: &token,
+		Conn: sock, ConnectionIDGenerator: sock.ids, StatelessResetKey: &reset, TokenGeneratorKey: &token,
 		VerifySourceAddress: func(net.Addr) bool { return s.handshakes.Load() >= retryHandshakes },
 		ConnContext:         s.beginHandshake,
 	}
@@ -296,9 +308,13 @@ func (s *Server) retire(p *port) {
 
 // closeIfDrained closes a retired port that has no connections. The caller holds s.mu.
 func (s *Server) closeIfDrained(p *port) {
-	if !p.retired || len(p.conns) > 0 || s.ports[p.addr] != p {
-		return
+	if p.retired && len(p.conns) == 0 && s.ports[p.addr] == p {
+		s.closeNow(p)
 	}
+}
+
+// closeNow closes a port, which ends its connections. The caller holds s.mu.
+func (s *Server) closeNow(p *port) {
 	delete(s.ports, p.addr)
 	// Closing the socket frees the address at once. Closing the transport can block on an unfinished handshake.
 	if err := p.socket.Close(); err != nil {
@@ -329,7 +345,11 @@ func (s *Server) Shutdown(ctx context.Context) error {
 			c.Close()
 		}
 	})()
-	if s.wg.Wait(); aborted.Load() {
+	s.wg.Wait()
+	for _, inbox := range s.older {
+		inbox.Close()
+	}
+	if aborted.Load() {
 		return ctx.Err()
 	}
 	return nil

@@ -153,7 +153,7 @@ func TestHTTP3_lifecycle(t *testing.T) {
 		t.Errorf("a UDP stream on the listener's port = %s", a)
 	}
 
-	// An upgrade does not wait for the request in progress. The request finishes, and the new process then opens its port.
+	// An upgrade does not wait for the request in progress. The request finishes, and new clients connect meanwhile.
 	held := make(chan error, 1)
 	c := dialHTTP3(t, other)
 	go func() { held <- getHTTP3(c, "/hold") }()
@@ -166,13 +166,14 @@ func TestHTTP3_lifecycle(t *testing.T) {
 	if a := n.must(2, http.MethodGet, "/metrics", nil); !containsAll(string(a.body), []string{"lb_http3_connections 1\n", "lb_http3_requests_total 1\n"}) {
 		t.Error("the metrics do not report one HTTP/3 connection and request")
 	}
-	n.replace(n.node)
-	eventually(t, formTime, "the status warns about HTTP/3", func() error {
-		if a := n.must(2, http.MethodGet, "/health", nil); !containsAll(string(a.body), []string{"new clients must use TCP", "wait for the old process"}) {
-			return errors.New(string(a.body))
+	for range 2 { // the second process relays packets to the first, and so does the third
+		n.replace(n.node)
+		for _, at := range []string{other, addr} {
+			if err := getHTTP3(dialHTTP3(t, at), "/"); err != nil {
+				t.Errorf("a new client of %s: %v", at, err)
+			}
 		}
-		return nil
-	})
+	}
 	n.backend.release()
 	if err := <-held; err != nil {
 		t.Error(err)
