@@ -46,9 +46,9 @@ func shareListener(a, b *state.Route) bool {
 	return len(a.Listeners)+len(b.Listeners) == 0 || slices.ContainsFunc(a.Listeners, func(id string) bool { return slices.Contains(b.Listeners, id) })
 }
 
-// checkRebinding warns if a listener changes between one address and all addresses, whose sockets cannot coexist.
+// checkRebinding warns if a listener changes between one address and all addresses, whose HTTP/3 sockets cannot coexist.
 func (a *adviser) checkRebinding(l *state.Listener) {
-	if old, ok := a.before.Listener(l.ID); ok && old.Port == l.Port && (old.Address == "") != (l.Address == "") {
-		a.add("the nodes may have to reopen port %d for listener %q, which refuses new connections for a moment", l.Port, l.ID)
+	if old, ok := a.before.Listener(l.ID); ok && old.HTTP3 && l.HTTP3 && old.Port == l.Port && (old.Address == "") != (l.Address == "") {
+		a.add("the nodes may have to reopen UDP port %d for listener %q; until its HTTP/3 requests have ended, new clients must use TCP", l.Port, l.ID)
 	}
 }

@@ -69,7 +69,7 @@ func TestWarnings_lostListenersAndRedirect(t *testing.T) {
 	h.do("PUT", "/listeners/office", `{"port":8443}`).want(http.StatusCreated)
 	for _, tt := range []struct{ path, before, after, warning string }{
 		{"/routes/r", `{"backend_pool":"p","listeners":["office"]}`, `{"backend_pool":"p"}`, "now applies on every port"},
-		{"/listeners/l", `{"port":81,"address":"192.0.2.1"}`, `{"port":81}`, "reopen port 81"},
+		{"/listeners/l", `{"port":81,"address":"192.0.2.1","http3":true}`, `{"port":81,"http3":true}`, "reopen UDP port 81"},
 		{"/frontends/f", `{"hosts":["a.test"],"https":{"redirect":true}}`, `{"hosts":["a.test"]}`, "no longer redirects to HTTPS"},
 	} {
 		h.do("PUT", tt.path, tt.before).want(http.StatusCreated)

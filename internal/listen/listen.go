@@ -34,12 +34,18 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Listen returns the inherited sockets for addr, or binds a new socket if there are none.
-func (c Config) Listen(addr string) ([]*Listener, error) {
+// Listen returns the inherited sockets for addr, or binds a new socket if there are none. overlapping lists the
+// caller's own sockets that would otherwise conflict with addr, as for [Config.ListenUDP].
+func (c Config) Listen(addr string, overlapping ...Controller) ([]*Listener, error) {
 	if given, err := c.Given.Take(addr); len(given) > 0 || err != nil {
 		return given, err
 	}
-	ln, err := c.Bind(addr, nil)
+	ln, err := bindBeside(overlapping, func(shared bool) (*Listener, error) {
+		if !shared {
+			return c.Bind(addr, nil)
+		}
+		return c.Bind(addr, func(fd uintptr) error { return sharePort(fd, true) })
+	})
 	if err != nil {
 		return nil, err
 	}

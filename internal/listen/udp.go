@@ -9,11 +9,6 @@ import (
 	"syscall"
 )
 
-// Controller gives access to a socket's descriptor. [syscall.RawConn] implements it.
-type Controller interface {
-	Control(f func(fd uintptr)) error
-}
-
 // ListenUDP returns the inherited UDP socket for addr, or binds a new socket if there is none. An address that is not on
 // this host is an error unless it is a virtual IP.
 //
@@ -27,38 +22,7 @@ func (c Config) ListenUDP(addr string, overlapping ...Controller) (*net.UDPConn,
 	if conn := c.Given.takeUDP(want); conn != nil {
 		return conn, nil
 	}
-	if len(overlapping) == 0 {
-		return c.bindUDP(want, false)
-	}
-	// Share the port only while binding, so that no other process can bind it afterwards.
-	if err := setShared(overlapping, true); err != nil {
-		return nil, errors.Join(err, setShared(overlapping, false))
-	}
-	conn, err := c.bindUDP(want, true)
-	if err != nil {
-		return nil, errors.Join(err, setShared(overlapping, false))
-	}
-	raw, err := conn.SyscallConn()
-	if err == nil {
-		err = setShared([]Controller{raw}, false)
-	}
-	if err := errors.Join(err, setShared(overlapping, false)); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn, nil
-}
-
-func setShared(sockets []Controller, on bool) error {
-	var errs []error
-	for _, s := range sockets {
-		errs = append(errs, control(s, func(fd uintptr) error { return sharePort(fd, on) }))
-	}
-	return errors.Join(errs...)
-}
-
-func control(s Controller, f func(fd uintptr) error) (err error) {
-	controlErr := s.Control(func(fd uintptr) { err = f(fd) })
-	return errors.Join(controlErr, err)
+	return bindBeside(overlapping, func(shared bool) (*net.UDPConn, error) { return c.bindUDP(want, shared) })
 }
 
 func (c Config) bindUDP(addr *net.UDPAddr, shared bool) (*net.UDPConn, error) {

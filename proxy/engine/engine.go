@@ -75,6 +75,7 @@ type Engine struct {
 	started  bool
 	stopping bool // the engine has stopped accepting connections
 	bindings []*binding
+	replaced []*binding // closing; see phaseOut
 }
 
 var _ proxy.Engine = (*Engine)(nil)

@@ -25,6 +25,7 @@ type binding struct {
 	addr    net.Addr
 	sockets []*listen.Listener // served by accept goroutines; empty if the event loops own the sockets
 	loop    *loop              // the loop that owns the sockets of a port from OpenPort, or nil
+	kept    bool               // systemd keeps the sockets open, so their options must not change
 	port    atomic.Pointer[port]
 }
 
@@ -78,7 +79,7 @@ func (e *Engine) addBinding(addr net.Addr, sockets []*listen.Listener, s ports.S
 	if tcp, ok := addr.(*net.TCPAddr); ok {
 		s.Addr = ports.Canonical(tcp.AddrPort())
 	}
-	b := &binding{addr: addr, sockets: sockets}
+	b := &binding{addr: addr, sockets: sockets, kept: len(sockets) > 0 && sockets[0].Shared()}
 	b.port.Store(newPort(s))
 	e.bindings = append(e.bindings, b)
 	return b
@@ -151,7 +152,7 @@ func (e *Engine) OpenPort(s ports.Socket) error {
 	if !e.started || e.stopping {
 		return errNotServing
 	}
-	sockets, err := listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}.Listen(s.HostPort())
+	sockets, err := listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}.Listen(s.HostPort(), e.overlapping(s.Addr)...)
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", s.HostPort(), err)
 	}
@@ -177,7 +178,11 @@ func (e *Engine) ClosePort(s ports.Socket) {
 	if b == nil || b.settings().Fixed {
 		return
 	}
-	e.removeBinding(b)
+	if slices.ContainsFunc(e.bindings, func(other *binding) bool { return other != b && ports.Overlaps(other.settings().Addr, s.Addr) }) {
+		e.phaseOut(b)
+	} else {
+		e.removeBinding(b)
+	}
 	e.retire(b.port.Load())
 	e.announcePorts()
 }
@@ -191,6 +196,7 @@ func (e *Engine) removeBinding(b *binding) {
 		b.loop.call(func() { b.loop.closeListenersOf(b) })
 	}
 	e.bindings = slices.DeleteFunc(e.bindings, func(other *binding) bool { return other == b })
+	e.replaced = slices.DeleteFunc(e.replaced, func(other *binding) bool { return other == b })
 }
 
 // call runs f on the loop and waits for it. It returns false if the loop has ended.

@@ -18,7 +18,7 @@ import (
 // e.mu.
 func (e *Engine) acceptOnLoop(sockets []*listen.Listener, s ports.Socket) (err error) {
 	b := e.addBinding(sockets[0].Addr(), nil, s)
-	b.loop = e.loops[len(e.bindings)%len(e.loops)]
+	b.loop, b.kept = e.loops[len(e.bindings)%len(e.loops)], sockets[0].Shared()
 	for _, ln := range sockets {
 		if err == nil {
 			err = b.adopt(ln)

@@ -14,7 +14,7 @@ type failure struct {
 // socketsAt returns the open TCP sockets that accept connections to local. If local has no IP address, it returns all TCP
 // sockets with the port.
 func (k *Keeper) socketsAt(local netip.AddrPort) []Socket {
-	return slices.DeleteFunc(k.Sockets(), func(s Socket) bool { return s.Protocol.IsUDP() || !overlaps(s.Addr, Canonical(local)) })
+	return slices.DeleteFunc(k.Sockets(), func(s Socket) bool { return s.Protocol.IsUDP() || !Overlaps(s.Addr, Canonical(local)) })
 }
 
 // ServesHTTPS reports whether the node serves HTTPS on a local address. An address without an IP stands for any IP.
@@ -42,7 +42,7 @@ func (k *Keeper) StreamError(id string, port uint16) error {
 // listener needs the address, or if another socket accepts connections there.
 func (k *Keeper) ListenerError(local netip.AddrPort) error {
 	for _, f := range *k.failures.Load() {
-		if f.listener != nil && !f.Protocol.IsUDP() && overlaps(f.Addr, Canonical(local)) && len(k.socketsAt(local)) == 0 {
+		if f.listener != nil && !f.Protocol.IsUDP() && Overlaps(f.Addr, Canonical(local)) && len(k.socketsAt(local)) == 0 {
 			return f.err
 		}
 	}

@@ -21,6 +21,7 @@ const retryInterval = 2 * time.Second
 // Engine opens and closes sockets. The Keeper never calls its methods concurrently.
 type Engine interface {
 	// OpenPort opens a socket. If a socket with the same address is open, OpenPort updates its settings instead.
+	// A TCP socket may overlap with the engine's other sockets.
 	OpenPort(Socket) error
 	// ClosePort closes a socket and drains its connections.
 	ClosePort(Socket)

@@ -33,8 +33,13 @@ func (k *Keeper) reconcile() {
 		at := key{Addr("", int(w.Addr.Port())), w.Protocol.IsUDP()}
 		groups[at] = append(groups[at], w)
 	}
+	var replaced []Socket // these stay open until the other sockets of their port accept connections
 	for at, s := range k.open {
-		if !s.Fixed && !slices.ContainsFunc(groups[key{Addr("", int(at.addr.Port())), at.udp}], func(w Want) bool { return w.Addr == at.addr }) {
+		switch group := groups[key{Addr("", int(at.addr.Port())), at.udp}]; {
+		case s.Fixed || slices.ContainsFunc(group, func(w Want) bool { return w.Addr == at.addr }):
+		case len(group) > 0 && !at.udp:
+			replaced = append(replaced, s)
+		default:
 			k.closeSocket(s)
 		}
 	}
@@ -44,6 +49,9 @@ func (k *Keeper) reconcile() {
 	for at, wants := range groups {
 		k.openGroup(at, wants)
 	}
+	for _, s := range replaced {
+		k.closeSocket(s)
+	}
 	k.publish()
 }
 
@@ -51,7 +59,7 @@ func (k *Keeper) reconcile() {
 // that socket's index. It reports whether there was such a socket.
 func (k *Keeper) shareFixed(w Want, shared [][]Want) (found bool) {
 	for i, s := range k.fixed {
-		if !w.Protocol.IsUDP() && overlaps(s.Addr, w.Addr) {
+		if !w.Protocol.IsUDP() && Overlaps(s.Addr, w.Addr) {
 			shared[i], found = append(shared[i], w), true
 		}
 	}
@@ -68,15 +76,15 @@ func (k *Keeper) checkPermitted(w Want) error {
 		return fmt.Errorf("port %d is not in this node's --allowed-ports (%s); allow the port or choose another", port, k.cfg.Allowed)
 	}
 	for _, r := range k.cfg.Reserved {
-		if overlaps(Canonical(r.Addr), w.Addr) && (!r.TCPOnly || w.Protocol != UDP) {
+		if Overlaps(Canonical(r.Addr), w.Addr) && (!r.TCPOnly || w.Protocol != UDP) {
 			return fmt.Errorf("port %d is used by this node's %s; choose another port", port, r.Setting)
 		}
 	}
 	return nil
 }
 
-// openGroup opens the sockets for all Wants with the same port. The kernel does not allow a wildcard socket alongside
-// sockets with specific addresses, so the Wants share the wildcard socket if any of them needs it.
+// openGroup opens the sockets for all Wants with the same port. The Wants share the wildcard socket if any of them
+// needs it.
 //
 // UDP streams are an exception. Their engine can bind overlapping addresses, so each address keeps its own socket and
 // its sessions when another stream is added or deleted.
@@ -96,10 +104,15 @@ func (k *Keeper) openGroup(wildcard key, wants []Want) {
 		if err == nil {
 			out := k.openSocket(Socket{Addr: wildcard.addr}, wants)
 			if err = out.err; err == nil {
+				for addr := range byAddr {
+					if s, open := k.open[key{addr, wildcard.udp}]; open {
+						k.closeSocket(s)
+					}
+				}
 				k.recordAll(out)
 				return
 			}
-			if len(byAddr) > 0 {
+			if len(byAddr) > 0 && wildcard.udp {
 				err = fmt.Errorf("%w. Other objects use this port on specific addresses; to retry, delete this object and add it again", err)
 			}
 		}
@@ -112,13 +125,13 @@ func (k *Keeper) openGroup(wildcard key, wants []Want) {
 	}
 }
 
-// makeRoomForWildcard closes the sockets with specific addresses that would prevent binding the wildcard address.
+// makeRoomForWildcard closes the HTTP/3 sockets with specific addresses that would prevent binding the wildcard address.
 // Closing a socket drains its connections, so it must not happen on every retry: if binding has already failed and the
 // Wants in broad are unchanged, the sockets stay open and the earlier error is returned.
 func (k *Keeper) makeRoomForWildcard(wildcard key, broad []Want, byAddr map[netip.AddrPort][]Want) error {
 	for addr := range byAddr {
 		s, open := k.open[key{addr, wildcard.udp}]
-		if !open {
+		if !open || !wildcard.udp {
 			continue
 		}
 		last := k.Report().Owners

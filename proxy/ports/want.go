@@ -78,8 +78,8 @@ func Canonical(addr netip.AddrPort) netip.AddrPort {
 
 func isWildcard(addr netip.AddrPort) bool { return addr.Addr().IsUnspecified() }
 
-// overlaps reports whether sockets on a and b would receive some of the same connections.
-func overlaps(a, b netip.AddrPort) bool {
+// Overlaps reports whether sockets on a and b would receive some of the same connections.
+func Overlaps(a, b netip.AddrPort) bool {
 	return a == b || a.Port() == b.Port() && (isWildcard(a) || isWildcard(b))
 }
 
