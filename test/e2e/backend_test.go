@@ -146,6 +146,11 @@ func (b *backend) serve(w http.ResponseWriter, r *http.Request) {
 		b.hold(w, r)
 		return
 	}
+	if r.URL.Path == "/count" {
+		n, err := io.Copy(io.Discard, r.Body)
+		fmt.Fprint(w, n, err)
+		return
+	}
 	for _, h := range []string{"X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host"} {
 		w.Header().Set("Got-"+h, r.Header.Get(h))
 	}

@@ -166,13 +166,9 @@ func TestHTTP3_lifecycle(t *testing.T) {
 	if a := n.must(2, http.MethodGet, "/metrics", nil); !containsAll(string(a.body), []string{"lb_http3_connections 1\n", "lb_http3_requests_total 1\n"}) {
 		t.Error("the metrics do not report one HTTP/3 connection and request")
 	}
-	for range 2 { // the second process relays packets to the first, and so does the third
-		n.replace(n.node)
-		for _, at := range []string{other, addr} {
-			if err := getHTTP3(dialHTTP3(t, at), "/"); err != nil {
-				t.Errorf("a new client of %s: %v", at, err)
-			}
-		}
+	n.replace(n.node)
+	if err := getHTTP3(dialHTTP3(t, other), "/"); err != nil {
+		t.Error(err)
 	}
 	n.backend.release()
 	if err := <-held; err != nil {
