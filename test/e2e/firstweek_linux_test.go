@@ -97,7 +97,7 @@ END`)
 		})
 	}
 	for i, m := range s.hosts {
-		m.put(later, "lbnode_0.3.0_amd64.deb")
+		m.put(later, "lbnode_VERSION_amd64.deb")
 		m.run(manualBlock(t, "runbooks/upgrade.md", "apt install"))
 		step("lbctl node upgrade", m.run(fmt.Sprintf("lbctl node upgrade host%d", i+1)))
 		s.says(m, "lbctl cluster status", "Healthy: all 3 voters alive")
