@@ -144,6 +144,9 @@ func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	if m != nil && m.On && m.Over(a.now) {
 		a.add("%s %q is not in maintenance mode, because its end time (until: %s) has passed", o.Kind(), o.ObjectID(), m.Until.Format(time.RFC3339))
 	}
+	if m != nil && m.On && m.Until.IsZero() && len(m.Allow) == 0 && o.Kind() != state.KindSettings {
+		a.checkLockout(o)
+	}
 }
 
 // adviseMasks warns about CIDR ranges with host bits set, such as 10.1.2.3/8, where a single address may have been

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/state"
 )
@@ -37,6 +38,9 @@ func (c *call) requestChecks(v *state.View, f *state.Frontend, address string) [
 		},
 	}
 	req := &http.Request{URL: &url.URL{Scheme: scheme, Host: strings.Trim(host, "/"), Path: "/"}, Header: http.Header{"User-Agent": {"lbnode-expose"}, "Accept": {"*/*"}}}
+	if slices.ContainsFunc(c.s.cfg.Cluster.Members(), func(m Member) bool { return m.Self && change.LeadsToAPI(v, route, m.API) }) {
+		req.Header.Set("Accept", "text/html") // only browsers are redirected to the dashboard
+	}
 	switch resp, err := transport.RoundTrip(req.WithContext(ctx)); {
 	case err == nil:
 		defer resp.Body.Close()

@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"sync"
 
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/cluster/peer"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/stats/timeline"
@@ -56,4 +58,14 @@ func (d apiDashboard) Timelines(ctx context.Context, q timeline.Query) (map[stri
 		d.n.history.Complete(q, reports)
 	}
 	return reports, missing.IDs()
+}
+
+// apiRoutes returns a function that reports whether a route publishes this node's admin API.
+func (n *Node) apiRoutes() func(routeID string) bool {
+	addr := sync.OnceValue(n.apiURL)
+	return func(routeID string) bool {
+		v := n.fsm.View()
+		r, ok := v.Route(routeID)
+		return ok && change.LeadsToAPI(v, r, addr())
+	}
 }

@@ -84,6 +84,8 @@ type Config struct {
 	IssuerKeysDir string
 	// Actions, if not nil, returns extra actions for a route, in addition to those of package action.
 	Actions func(*state.RouteSpec) []action.Step
+	// LeadsToAPI, if not nil, reports whether a route publishes the admin API. It must not block.
+	LeadsToAPI func(routeID string) bool
 }
 
 // DefaultConfig returns the default configuration. The caller must set NodeID, Logger and Stats.
@@ -159,6 +161,7 @@ func New(cfg Config) (*Proxy, error) {
 	p.issuerKeys = &jwks.Store{Logger: cfg.Logger, Dir: cfg.IssuerKeysDir}
 	p.compiler.Extend(func(env *action.Env) {
 		env.More, env.Ask, env.Background, env.Keys = cfg.Actions, p.askAuthService, p.runInBackground, p.issuerKeys
+		env.LeadsToAPI = cfg.LeadsToAPI
 	})
 	fail := func(reason any, stack []byte) {
 		cfg.Logger.Error("route action panicked", "panic", reason, "stack", string(stack))

@@ -17,7 +17,7 @@ func (a *app) maintenanceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "maintenance", Aliases: []string{"maint"}, Short: "Respond with 503 during maintenance",
 		Long: `Respond with 503, Retry-After and an HTML page to the requests of a route, a frontend, or all routes. In-flight requests and
-open WebSockets continue. Without on or off, list what is in maintenance.`,
+open WebSockets continue, and --all spares a published dashboard. Without on or off, list what is in maintenance.`,
 		Example: `  lbctl maintenance on --route shop --for 10m --allow 10.0.0.0/8
   lbctl maintenance off --route shop
   lbctl maintenance on --all`,

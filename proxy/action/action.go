@@ -81,6 +81,8 @@ type Env struct {
 	Background func(func(context.Context)) bool
 	// OneReading reports whether a URL path is unambiguous, so that all backends interpret it in the same way.
 	OneReading func(path string) bool
+	// LeadsToAPI, if not nil, reports whether a route publishes the admin API, which the cluster's maintenance mode spares.
+	LeadsToAPI func(routeID string) bool
 	// More, if not nil, returns extra actions that run after those of this package.
 	More func(*state.RouteSpec) []Step
 }

@@ -16,6 +16,7 @@ const defaultRetryAfter = 5 * time.Minute
 type maintenance struct {
 	until time.Time // zero if maintenance has no end time
 	allow addressSet
+	spare func(routeID string) bool // may be nil
 }
 
 func compileMaintenance(r *state.RouteSpec, _ Action, env *Env) Action {
@@ -29,7 +30,7 @@ func newMaintenance(m *state.Maintenance, env *Env) *maintenance {
 	if m == nil || !m.On || m.Over(time.Now()) {
 		return nil
 	}
-	return &maintenance{m.Until, env.compileAddressSet(m.Allow)}
+	return &maintenance{until: m.Until, allow: env.compileAddressSet(m.Allow)}
 }
 
 // Do implements [Action].
@@ -40,7 +41,7 @@ func (m *maintenance) Do(q *Request) *reply.Refusal {
 			return nil
 		}
 	}
-	if m.allow.has(q.Client) {
+	if m.allow.has(q.Client) || m.spare != nil && m.spare(q.Route) {
 		return nil
 	}
 	return reply.New(503, reply.CodeMaintenance, "the service is down for maintenance", stats.Maintenance,

@@ -25,6 +25,7 @@ type Site struct {
 func CompileSite(f *state.FrontendSpec, s *state.SettingsSpec, env *Env) *Site {
 	out := &Site{}
 	if m := newMaintenance(s.Maintenance, env); m != nil {
+		m.spare = env.LeadsToAPI
 		out.Before = append(out.Before, Step{Name: "cluster_maintenance", Action: m, text: s.Maintenance.String()})
 	}
 	if f != nil {
