@@ -8,7 +8,7 @@ type Auth struct {
 	JWT       *JWTAuth     `json:"jwt" inline:"true"`
 	Forward   *ForwardAuth `json:"forward" inline:"true"`
 	Preflight bool         `json:"preflight"` // Whether CORS preflight requests pass without authentication.
-	// The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network's ID.
+	// The clients that need no credentials: IP addresses, CIDR ranges, or @ followed by a network's ID.
 	TrustedClients *[]string `json:"trusted_clients"`
 	// Whether the route needs no login even if its frontend has auth. It is valid only on routes.
 	None bool `json:"none"`

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -19,6 +20,7 @@ type clusterPort struct {
 	scheme    string
 	port      int
 	addresses []string        // the nodes' sockets, as host:port
+	label     string          // the first address, as it is shown
 	listener  *state.Listener // nil if the port comes from the nodes' own settings
 }
 
@@ -42,11 +44,11 @@ func (m *siteMaker) clusterPorts() []clusterPort {
 		}
 		return &m.ports[i]
 	}
-	add := func(scheme string, addresses []string) {
+	add := func(scheme string, served *api.Served, addresses []string) {
 		for _, address := range addresses {
 			if port, err := strconv.Atoi(address[strings.LastIndexByte(address, ':')+1:]); err == nil {
 				p := find(scheme, port)
-				p.addresses = append(p.addresses, address)
+				p.addresses, p.label = append(p.addresses, address), cmp.Or(p.label, listensOn(served, address))
 			}
 		}
 	}
@@ -59,8 +61,8 @@ func (m *siteMaker) clusterPorts() []clusterPort {
 		if served == nil || len(served.HTTP)+len(served.HTTPS) == 0 { // nodes that run 0.2.0 report only their HTTP address
 			served = &api.Served{HTTP: []string{n.Proxy}}
 		}
-		add("http", served.HTTP)
-		add("https", served.HTTPS)
+		add("http", served, served.HTTP)
+		add("https", served, served.HTTPS)
 	}
 	for l := range m.v.Listeners() {
 		find(string(l.Protocol), l.Port)
@@ -215,7 +217,7 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 		if p.listener != nil {
 			h = m.hopOf(p.listener)
 		}
-		h.Title, h.Note = fmt.Sprintf("%s port %d", strings.ToUpper(p.scheme), p.port), describeAddresses(p.addresses)
+		h.Title, h.Note = fmt.Sprintf("%s port %d", strings.ToUpper(p.scheme), p.port), p.describe()
 		h.Ends = h.Tone == toneBad
 		switch {
 		case s.redirects(p):
@@ -233,10 +235,19 @@ func (m *siteMaker) addressHops(s *siteGroup) (hops []*hop) {
 	return hops
 }
 
-// describeAddresses returns the first address and the number of other addresses.
-func describeAddresses(addresses []string) string {
-	if len(addresses) <= 1 {
-		return strings.Join(addresses, "")
+// describe returns the port's first address and the number of its other addresses.
+func (p clusterPort) describe() string {
+	if len(p.addresses) <= 1 {
+		return p.label
 	}
-	return fmt.Sprintf("%s and %d more", addresses[0], len(addresses)-1)
+	return fmt.Sprintf("%s and %d more", p.label, len(p.addresses)-1)
+}
+
+// listensOn returns one of a node's addresses as it is shown. A node whose cluster address is on loopback reports its
+// wildcard sockets with that address, which would suggest that other hosts cannot connect.
+func listensOn(served *api.Served, address string) string {
+	if at, err := netip.ParseAddrPort(address); err == nil && at.Addr().IsLoopback() && slices.Contains(served.WildcardPorts, int(at.Port())) {
+		return netip.AddrPortFrom(netip.IPv4Unspecified(), at.Port()).String()
+	}
+	return address
 }

@@ -391,8 +391,11 @@ func (m *rowMaker) nodes() (rows []*row) {
 	for _, member := range m.c.s.cfg.Cluster.Members() {
 		n := m.c.nodeResponse(member, st)
 		r := &row{ID: n.ID, Text: n.Proxy, Detail: "voter"}
+		if n.Serves != nil && len(n.Serves.HTTP) > 0 {
+			r.Text = listensOn(n.Serves, n.Serves.HTTP[0])
+		}
 		if n.Serves != nil && len(n.Serves.HTTPS) > 0 {
-			r.URL = n.Serves.HTTPS[0]
+			r.URL = listensOn(n.Serves, n.Serves.HTTPS[0])
 		}
 		if n.Leader {
 			r.Detail = "leader"

@@ -83,7 +83,7 @@ Auth:
     keys: {type: object, nullable: true, description: Accepts API keys in a header., required: [header, keys], additionalProperties: false, properties: {header: {type: string, description: The header with the key. The default is X-Api-Key.}, keys: {type: array, items: {$ref: '#/components/schemas/Account'}, description: The accepted keys. Only their hashes are stored.}}}
     none: {type: boolean, description: Whether the route needs no login even if its frontend has auth. It is valid only on routes.}
     preflight: {type: boolean, description: Whether CORS preflight requests pass without authentication.}
-    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID.'}
+    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR ranges, or @ followed by a network''s ID.'}
 AuthInput:
   type: object
   description: Specifies how clients authenticate. A request is accepted if any one method succeeds. A method that is null is disabled.
@@ -97,7 +97,7 @@ AuthInput:
     none: {type: boolean, nullable: true, description: Whether the route needs no login even if its frontend has auth. It is valid only on routes.}
     preflight: {type: boolean, nullable: true, description: Whether CORS preflight requests pass without authentication.}
     remove: {allOf: [{$ref: '#/components/schemas/AccountNamesInput'}], nullable: true, description: 'In a patch, users and keys to remove. An unknown name is an error.'}
-    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR blocks, or @ followed by a network''s ID.'}
+    trusted_clients: {type: array, items: {type: string}, nullable: true, description: 'The clients that need no credentials: IP addresses, CIDR ranges, or @ followed by a network''s ID.'}
 Backend:
   type: object
   description: A destination server, with its configuration, its health, and the reasons why it is or is not routable.
@@ -1128,7 +1128,7 @@ Match:
   required: [clients, headers, host, hosts, method, path, path_type, query, scheme]
   additionalProperties: false
   properties:
-    clients: {type: array, items: {type: string}, description: 'The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
+    clients: {type: array, items: {type: string}, description: 'The client addresses to match: IP addresses, CIDR ranges, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
     headers: {type: object, description: 'Headers that the request must have, by name. An empty value matches any value, and a leading ~ starts a regular expression.', additionalProperties: {type: string}}
     host: {type: string, description: 'A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its first entry.'}
     hosts: {type: array, items: {type: string}, description: 'Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.'}
@@ -1142,7 +1142,7 @@ MatchInput:
   description: Selects the requests of a route. An empty field matches everything.
   additionalProperties: false
   properties:
-    clients: {type: array, items: {type: string}, nullable: true, description: 'The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
+    clients: {type: array, items: {type: string}, nullable: true, description: 'The client addresses to match: IP addresses, CIDR ranges, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
     headers: {type: object, nullable: true, description: 'Headers that the request must have, by name. An empty value matches any value, and a leading ~ starts a regular expression.', additionalProperties: {type: string, nullable: true}}
     host: {type: string, nullable: true, description: 'A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its first entry.'}
     hosts: {type: array, items: {type: string}, nullable: true, description: 'Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.'}

@@ -25,6 +25,7 @@ func TestDashboard(t *testing.T) {
 	t.Run("sites", dashboardSites)
 	t.Run("siteEdits", dashboardSiteEdits)
 	t.Run("siteActions", dashboardSiteActions)
+	t.Run("outage", dashboardOutage)
 	t.Run("objects", dashboardObjects)
 	t.Run("requests", dashboardRequests)
 	t.Run("droppedRequests", dashboardDroppedRequests)

@@ -7,7 +7,7 @@ import { h } from './dom.js';
 import { withHashes } from './fields.js';
 import { capital } from './format.js';
 import { attempt } from './notices.js';
-import { address, alert, field, words } from './parts.js';
+import { address, alert, field, link, words } from './parts.js';
 
 // The JSON pointers of the errors that each control shows.
 const pointers = { hosts: /^\/hosts/, backends: /^\/backends/, issuer: /^\/issuer/, email: /^\/email/, user: /^\/frontend\/auth.*name$/, password: /^\/frontend\/auth.*hash$/ };
@@ -33,7 +33,7 @@ async function readSite(id) {
   const [frontend, { rows }] = await Promise.all([ask('get', { kinds: 'frontends', id }), ask('rows', { kind: 'backend', pool: id, limit: 1000 })]);
   const hosts = frontend.hosts.toSorted((a, b) => (`site-${b}` === id) - (`site-${a}` === id));
   const backends = rows.filter((r) => r.id.startsWith(`${id}_`) && !['leaving', 'replaced'].includes(r.state)).map((r) => r.name).sort();
-  return { hosts: hosts.join(', '), backends: backends.join(', '), https: frontend.https.redirect, hasUsers: frontend.auth?.basic?.users?.length > 0 };
+  return { hosts: hosts.join(', '), backends: backends.join(', '), https: frontend.https.redirect, hasUsers: frontend.auth?.basic?.users?.length > 0, otherLogin: ['forward', 'jwt', 'keys'].some((name) => frontend.auth?.[name]) };
 }
 
 const invalid = (pointer, message) => new Failure(400, { detail: message, errors: [{ pointer, message }] });
@@ -111,7 +111,8 @@ function editor(form, { changed, failure, forced, plan, submitted }) {
         input('email', 'Email', 'The CA uses it to contact you about your account.', 'input', { type: 'email', value: form.email }),
         h('div', { class: 'field whole', 'data-key': 'terms' }, option('agree', 'I accept the CA’s terms of service', termsLink(form.terms))),
       ]),
-    form.hasUsers ? option('login', 'Add a user', 'The site already requires a login.') : option('login', 'Require a login', 'Browsers ask for a user name and password.'),
+    form.otherLogin && !form.hasUsers ? h('p', { class: 'hint', 'data-key': 'login' }, 'The site requires a login through single sign-on, tokens or API keys. To change it, edit the ', link('frontend', form.editing, 'frontend'), '.')
+      : form.hasUsers ? option('login', 'Add a user', 'The site already requires a login.') : option('login', 'Require a login', 'Browsers ask for a user name and password.'),
     form.login && group('login',
       input('user', 'User name', 'You can add more users later.', 'input', { value: form.user }),
       input('password', 'Password', 'Only a hash is stored.', 'input', { type: 'password', autocomplete: 'new-password', value: form.password })),

@@ -75,7 +75,7 @@ function head(health, here) {
   const icon = (name, onclick, more, ...shapes) => h('button', { class: 'quiet icon', onclick, 'aria-label': name, title: name, ...more },
     svg('svg', { viewBox: '0 0 20 20', 'aria-hidden': 'true', fill: 'none', stroke: 'currentColor', 'stroke-width': 1.6 }, shapes));
   return [
-    h('a', { class: 'brand', href: '#overview' }, h('img', { src: 'mark.svg', alt: '', width: 22, height: 22 }), 'lbnode'),
+    h('a', { class: 'brand', href: '#overview', 'aria-label': 'lbnode' }, h('img', { src: 'mark.svg', alt: '', width: 22, height: 22 }), h('span', { class: 'wide' }, 'lbnode')),
     h('a', { class: `state health ${health.tone}`, href: '#overview', title: health.title }, health.text),
     h('div', { class: 'buttons' },
       h('span', { class: 'sub wide' }, [cluster && `on ${cluster.node}`, cluster && (cluster.leader ? `leader ${cluster.leader.id}` : 'no leader'), who && !who.open && `${who.actor}, ${who.role}`].filter(Boolean).join(' · ')),

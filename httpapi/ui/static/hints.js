@@ -50,6 +50,7 @@ const titles = {
   '/health/type': 'Health check', '/health/path': 'Health check path', '/health/rise': 'Passes until healthy', '/health/fall': 'Failures until down',
   '/on_empty': 'If no backend is healthy', '/fallback': 'Fallback pool', '/admin_state': 'State',
   '/auth/basic/users': 'Users', '/auth/keys/keys': 'API keys', '/auth/keys/header': 'API key header', '/auth/none': 'No login, even if the frontend has one',
+  '/access/deny': 'Block these clients', '/access/allow': 'Allow only these clients', '/auth/trusted_clients': 'Clients that need no login',
   '/starttls': 'STARTTLS', '/https/redirect': 'Redirect HTTP to HTTPS', '/fence_after': 'Stop serving without a leader after', '/old_secrets_for': 'Accept replaced secrets for',
 };
 

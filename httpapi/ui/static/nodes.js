@@ -24,11 +24,12 @@ function node(id) {
   const n = data.status.nodes.find((o) => o.id === id);
   if (!n) return [bar(crumbs('node', id)), h('div', { class: 'card' }, empty(`There is no node “${id}”.`))];
   const r = use('nodes', 'rows', { kind: 'node', q: id }).answer?.rows.find((o) => o.id === id);
+  const sockets = (list) => list?.map((a) => a.replace(/^127\.[\d.]+:(\d+)$/, (all, port) => (n.serves.wildcard_ports?.includes(Number(port)) ? `0.0.0.0:${port}` : all))).join(', ');
   return [
     bar(crumbs('node', id), r && [stateOf(r), h('span', { class: 'sub' }, [r.detail, r.outlier && linkedRemark('node', { ...r, why: undefined }), r.why].filter(Boolean).map((part, i) => [i > 0 && '; ', part]))], nodeActions(n)),
     charts('node', id),
     card('About', n.self && aside('serves this page'), fieldList([
-      ['Version', n.version || '–'], n.started && ['Started', `${ago(n.started)} ago`], ['HTTP', n.serves?.http.join(', ') || n.proxy || '–'], ['HTTPS', n.serves?.https.join(', ') || '–'],
+      ['Version', n.version || '–'], n.started && ['Started', `${ago(n.started)} ago`], ['HTTP', sockets(n.serves?.http) || n.proxy || '–'], ['HTTPS', sockets(n.serves?.https) || '–'],
       ['API', n.api || '–'], ['Cluster address', n.address],
       ['Log', n.lag === null ? 'unknown' : n.lag === 0 ? 'up to date' : `${plural(n.lag, 'entry', 'entries')} behind`], !n.self && n.last_contact && ['Last contact', `${n.last_contact.replace(/\.\d+/, '')} ago`],
     ])),

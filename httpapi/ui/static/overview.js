@@ -20,10 +20,10 @@ export function overview() {
     const slot = use(`top ${kind}`, 'rows', { kind, sort, limit });
     return !slot.answer ? waiting(slot) : slot.answer.total === 0 ? empty('None yet.') : shortGrid(kind, slot.answer.rows, ['id', 'state', 'rps', 'p95', 'failed', ...columns]);
   };
+  const problems = h('div', { class: 'columns', 'data-key': 'trouble' }, findings(), trouble());
   return [
     h('h1', { class: 'out' }, 'Overview'),
-    guide(),
-    h('div', { class: 'columns', 'data-key': 'trouble' }, findings(), trouble()),
+    data.status.problems ? [problems, guide()] : [guide(), problems],
     siteTiles(),
     charts('node'),
     h('div', { class: 'columns', 'data-key': 'lists' },

@@ -128,14 +128,14 @@ function liveList(filter) {
 
 const cut = (text) => h('span', { title: text }, text);
 
-// requestCell omits the host on phones, to leave room for the path.
+// requestCell leaves the host to a second line on phones, to make room for the path.
 const requestCell = (r) => (r.path ? [`${r.method} `, h('span', { class: 'wide' }, r.host), r.path] : requestLine(r));
 
 // Each column is [header, width, classes, cell].
 const columns = [
   ['Time', '108px', 'sub time', (r) => h('time', { title: r.time }, when(r.time))],
   ['Status', '124px', 'status', (r) => h('span', { class: `state ${outcomeTones[r.outcome]}` }, r.status || spaced(r.outcome), r.status > 0 && h('span', { class: 'sub wide' }, ` ${spaced(r.outcome)}`))],
-  ['Request', null, '', (r) => [button(requestCell(r), () => explainRequest(r), { class: 'plain', title: requestLine(r) }), h('span', { class: 'narrow sub' }, causeOf(r) || backendName(r))]],
+  ['Request', null, '', (r) => [button(requestCell(r), () => explainRequest(r), { class: 'plain', title: requestLine(r) }), h('span', { class: 'narrow sub' }, [r.path && r.host, causeOf(r) || backendName(r)].filter(Boolean).join(' · '))]],
   ['Cause', '14%', 'wide sub', (r) => cut(causeOf(r))],
   ['Route', '8%', 'wider', (r) => (r.stream ? link('stream', r.stream) : r.route && link('route', r.route))],
   ['Backend', '10%', 'wide', (r) => r.backend && link('backend', r.backend, backendName(r))],
