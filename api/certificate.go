@@ -12,6 +12,10 @@ type Certificate struct {
 	// Whether the certificate is served only for hosts, instead of also for the names that it contains. For those hosts,
 	// it takes precedence over other certificates.
 	HostsOnly bool `json:"hosts_only,omitempty"`
+	// The IDs of the only listeners that present the certificate. Empty means all ports.
+	Listeners []string `json:"listeners,omitempty"`
+	// Whether those listeners also present the certificate for the names that have no other.
+	Fallback bool `json:"fallback,omitempty"`
 	// All names that the certificate is served for.
 	Names  []string `json:"names"`
 	Issuer string   `json:"issuer"`
@@ -68,6 +72,8 @@ type CertificateInput struct {
 	PrivateKey  string   `json:"private_key,omitempty"` // The private key as PEM, without a passphrase. A PUT that omits it keeps the stored key.
 	Hosts       []string `json:"hosts,omitempty"`
 	HostsOnly   bool     `json:"hosts_only,omitempty"`
+	Listeners   []string `json:"listeners,omitempty"`
+	Fallback    bool     `json:"fallback,omitempty"`
 
 	Names   []string `json:"names,omitempty"` // The names to request from the issuers: DNS names, or *.domain with dns-01.
 	Issuers []string `json:"issuers,omitempty"`

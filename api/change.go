@@ -150,6 +150,10 @@ type UploadedCertificate struct {
 	Hosts []string `json:"hosts,omitempty"`
 	// Whether the certificate is served only for hosts.
 	HostsOnly bool `json:"hosts_only,omitempty"`
+	// The IDs of the only listeners that present the certificate.
+	Listeners []string `json:"listeners,omitempty"`
+	// Whether those listeners also present the certificate for the names that have no other.
+	Fallback bool `json:"fallback,omitempty"`
 }
 
 // ApplyResult is the response of POST /apply.

@@ -396,8 +396,13 @@ func (a *adviser) certificate(cert *state.Certificate) {
 	case leaf.NotBefore.After(now):
 		a.add("certificate %q is not valid before %s", cert.ID, leaf.NotBefore.UTC().Format("2006-01-02 15:04 MST"))
 	}
+	for _, id := range cert.Listeners {
+		if _, ok := a.after.Listener(id); !ok {
+			a.add("certificate %q is for the listener %q, which does not exist; add the listener, or change the certificate's listeners", cert.ID, id)
+		}
+	}
 	forClients := len(leaf.ExtKeyUsage) > 0 && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny)
-	if len(tlsstore.Names(leaf, cert.Hosts)) == 0 && cert.ID != tlsstore.DefaultID && !forClients {
+	if len(tlsstore.Names(leaf, cert.Hosts)) == 0 && cert.ID != tlsstore.DefaultID && !cert.Fallback && !forClients {
 		a.add("certificate %q has no host names, so it is never served; set hosts, or use the id %q", cert.ID, tlsstore.DefaultID)
 	}
 }

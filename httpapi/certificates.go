@@ -241,7 +241,7 @@ func (c *call) sealKey(id string, in *state.CertificateSpec, doc map[string]json
 func certificateResponse(v *state.View, c *state.Certificate, now time.Time) api.Certificate {
 	out := api.Certificate{
 		ID: c.ID, Certificate: tlsstore.Public(c.CertificateSpec.Certificate), Hosts: orEmptyList(c.Hosts), Names: orEmptyList(c.Hosts), Issuers: orEmptyList(c.Issuers), Automatic: c.Automatic,
-		HostsOnly: c.HostsOnly, KeyType: string(c.KeyType), Owner: c.OwnedBy(), CreateIndex: c.CreateIndex, ModifyIndex: c.ModifyIndex,
+		HostsOnly: c.HostsOnly, Listeners: c.Listeners, Fallback: c.Fallback, KeyType: string(c.KeyType), Owner: c.OwnedBy(), CreateIndex: c.CreateIndex, ModifyIndex: c.ModifyIndex,
 	}
 	leaf, err := tlsstore.Leaf([]byte(c.CertificateSpec.Certificate))
 	if err == nil { // parsing fails if no certificate was issued yet or its format is unsupported

@@ -56,7 +56,7 @@ func (c *call) uploadedCertificates(v *state.View) (out []api.UploadedCertificat
 	}
 	for cert := range v.Certificates() {
 		if len(cert.Issuers) == 0 && cert.Owner == nil {
-			out = append(out, api.UploadedCertificate{ID: cert.ID, Hosts: cert.Hosts, HostsOnly: cert.HostsOnly})
+			out = append(out, api.UploadedCertificate{ID: cert.ID, Hosts: cert.Hosts, HostsOnly: cert.HostsOnly, Listeners: cert.Listeners, Fallback: cert.Fallback})
 		}
 	}
 	return out

@@ -204,6 +204,8 @@ func TestSources_limits(t *testing.T) {
 		{`"certificates":[{"hosts_only":true,"hosts":["bank.example"],` + certificate("c", "a.apps.example")[1:] + `]`, 403, "not among the hosts"},
 		{`"certificates":[{"hosts_only":true,"hosts":["tls.apps.example"],` + certificate("c", "a.apps.example")[1:] + `]`, 409, "certificate/ops"},
 		{`"certificates":[{"hosts_only":true,` + certificate("c", "bank.example")[1:] + `]`, 400, "requires hosts"},
+		{`"certificates":[{"fallback":true,` + certificate("c", "a.apps.example")[1:] + `]`, 400, "requires listeners"},
+		{`"certificates":[{"hosts_only":true,"fallback":true,"listeners":["l"],` + certificate("c", "bank.example")[1:] + `]`, 200, ""},
 		{`"certificates":[` + certificate("default", "a.apps.example") + `]`, 400, "reserved"},
 		{`"streams":[{"id":"t","port":443,"sni":["db.apps.example"],"backend_pool":"p"}]`, 200, ""},
 		{route("a.apps.example", "") + `,"certificates":[` + certificate("c", "a.apps.example") + `]`, 200, ""},

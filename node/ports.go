@@ -13,6 +13,7 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/ports"
 	"github.com/lbnode/lbnode/proxy/route"
+	"github.com/lbnode/lbnode/state"
 )
 
 // buildPorts creates the components that open ports at run time and report their state to the other nodes.
@@ -47,18 +48,15 @@ func (n *Node) reservedPorts() (out []ports.Reserved) {
 	return out
 }
 
-// listenerCertificates returns the ids of the certificates that may be presented in a TLS handshake, or nil if the
-// handshake's listener allows all of them.
-func (n *Node) listenerCertificates(hello *tls.ClientHelloInfo) []string {
+// handshakeListener returns the listener that a TLS handshake belongs to, or nil.
+func (n *Node) handshakeListener(hello *tls.ClientHelloInfo) *state.Listener {
 	local, ok := hello.Conn.LocalAddr().(interface{ AddrPort() netip.AddrPort }) // a TCP address, or a UDP address for HTTP/3
 	if !ok {
 		return nil
 	}
 	at := local.AddrPort()
 	if s, ok := n.ports.SocketAt(at); ok && s.Listeners != nil {
-		if l := s.Listeners.Find(at.Addr(), hello.ServerName); l != nil {
-			return l.Certificates
-		}
+		return s.Listeners.Find(at.Addr(), hello.ServerName)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 // buildCertificates creates the certificate store, with the default certificate and those in the replicated state.
 func (n *Node) buildCertificates() error {
-	cfg := tlsstore.Config{Box: n.currentKeyring, Logger: n.log, Allowed: n.listenerCertificates, Order: func(ctx context.Context, id string) bool { return n.acme.OrderNow(ctx, id) }}
+	cfg := tlsstore.Config{Box: n.currentKeyring, Logger: n.log, Listener: n.handshakeListener, Order: func(ctx context.Context, id string) bool { return n.acme.OrderNow(ctx, id) }}
 	if n.cfg.TLSCertFile != "" {
 		pair, err := n.loadKeyPair("--tls", n.cfg.TLSCertFile, n.cfg.TLSKeyFile)
 		if err != nil {

@@ -26,6 +26,10 @@ type CertificateSpec struct {
 	Hosts       []string `json:"hosts"`       // additional host names to serve the certificate for, exact or *.suffix
 	// HostsOnly serves the certificate only for Hosts, for which it takes precedence over other certificates.
 	HostsOnly bool `json:"hosts_only,omitzero" since:"6"`
+	// Listeners lists the IDs of the only listeners that present the certificate. The listeners need not exist.
+	Listeners []string `json:"listeners,omitempty" since:"6"`
+	// Fallback makes those listeners present the certificate for the names that have no other.
+	Fallback bool `json:"fallback,omitzero" since:"6"`
 
 	// Issuers lists the ACME issuers to try, in order, to obtain and renew a certificate for Names. Until one succeeds,
 	// Certificate and PrivateKey are empty or keep their previous values. If Issuers is empty, the operator supplies
@@ -87,6 +91,9 @@ func (s *CertificateSpec) Normalize() {
 		hosts[i] = strings.ToLower(strings.TrimSpace(h))
 	}
 	s.Hosts = sortedSet(hosts)
+	if s.Listeners = sortedSet(s.Listeners); len(s.Listeners) == 0 {
+		s.Listeners = nil
+	}
 	if len(s.Issuers) == 0 && len(s.Names) == 0 {
 		s.Issuers, s.Names, s.KeyType, s.Until, s.Automatic = nil, nil, "", time.Time{}, false
 		return
@@ -130,8 +137,17 @@ func (s *CertificateSpec) Validate() []FieldError {
 	case strings.Contains(s.PrivateKey, "-----BEGIN"):
 		c.add("/private_key", "must be encrypted with the cluster key before it is stored")
 	}
-	if s.HostsOnly && (len(s.Hosts) == 0 || len(s.Issuers) > 0) {
+	if s.HostsOnly && (len(s.Hosts) == 0 && !s.Fallback || len(s.Issuers) > 0) {
 		c.add("/hosts_only", "requires hosts and an uploaded certificate; set hosts, or turn it off")
+	}
+	if s.Fallback && len(s.Listeners) == 0 {
+		c.add("/fallback", "requires listeners; set listeners, or turn it off")
+	}
+	if len(s.Listeners) > maxTags || len(s.Listeners) > 0 && len(s.Issuers) > 0 {
+		c.add("/listeners", "must have at most %d entries, and must be empty when issuers is set", maxTags)
+	}
+	for i, id := range s.Listeners {
+		c.id(fmt.Sprintf("/listeners/%d", i), id)
 	}
 	if len(s.Hosts) > maxTags {
 		c.add("/hosts", "must have at most %d entries, got %d", maxTags, len(s.Hosts))
@@ -217,7 +233,7 @@ func (s *CertificateSpec) checkRefs(a *applier) *Refusal {
 
 // Lists implements [Listed].
 func (s *CertificateSpec) Lists() map[string][]string {
-	return map[string][]string{"/hosts": slices.Clone(s.Hosts), "/names": slices.Clone(s.Names)}
+	return map[string][]string{"/hosts": slices.Clone(s.Hosts), "/names": slices.Clone(s.Names), "/listeners": slices.Clone(s.Listeners)}
 }
 
 // SecretFields implements [Secretive].

@@ -208,7 +208,7 @@ func (d *Planner) addUploadedCertificates(list []api.UploadedCertificate) error 
 			continue
 		}
 		old := d.v.Get(state.KindCertificate, u.ID)
-		spec := &state.CertificateSpec{ID: u.ID, Hosts: u.Hosts, HostsOnly: u.HostsOnly, Certificate: d.secrets.take(name + "/certificate"), PrivateKey: d.secrets.take(name + "/private_key")}
+		spec := &state.CertificateSpec{ID: u.ID, Hosts: u.Hosts, HostsOnly: u.HostsOnly, Listeners: u.Listeners, Fallback: u.Fallback, Certificate: d.secrets.take(name + "/certificate"), PrivateKey: d.secrets.take(name + "/private_key")}
 		if spec.Certificate == "" && spec.PrivateKey == "" && old != nil {
 			continue
 		}
@@ -227,6 +227,9 @@ func (d *Planner) addUploadedCertificates(list []api.UploadedCertificate) error 
 		doc := map[string]json.RawMessage{"id": Quote(u.ID), "hosts": MarshalOr(append([]string{}, u.Hosts...), nil), "certificate": Quote(spec.Certificate)}
 		if u.HostsOnly {
 			doc["hosts_only"] = MarshalOr(true, nil)
+		}
+		if len(u.Listeners) > 0 || u.Fallback {
+			doc["listeners"], doc["fallback"] = MarshalOr(append([]string{}, u.Listeners...), nil), MarshalOr(u.Fallback, nil)
 		}
 		if err := d.c.SealKey(u.ID, spec, doc, old); err != nil {
 			return strictjson.Errors{{Pointer: at, Message: fmt.Sprintf("cannot use the secrets of certificate %q: %s", u.ID, err)}}

@@ -10,32 +10,37 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/handshake"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Certificate selects the certificate for a client. It has the signature of [tls.Config.GetCertificate].
 //
 // The candidates are the certificates for the exact name, then wildcards, then the default certificate from files if it
 // contains the name. A client that sends no name is matched by the IP address it connected to. If the store has no
-// certificate for the name, the candidates are the defaults and, for a client without a name, all certificates for IP
-// addresses (the node may be behind NAT).
+// certificate for the name, the candidates are the listener's fallbacks, or else the defaults and, for a client without
+// a name, all certificates for IP addresses (the node may be behind NAT).
 func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	t, name := s.table.Load(), strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
 	unnamed := name == ""
 	if unnamed && len(t.byIP) > 0 {
 		name = localIP(hello)
 	}
-	if s.cfg.Allowed != nil {
-		if ids := s.cfg.Allowed(hello); len(ids) > 0 {
-			return t.certificateAmong(ids, name, hello)
+	var l *state.Listener
+	if s.cfg.Listener != nil {
+		if l = s.cfg.Listener(hello); l != nil && len(l.Certificates) > 0 {
+			return t.certificateAmong(l, name, hello)
 		}
 	}
-	candidates := t.list(name)
+	candidates := appendCertificates(nil, l, t.named(name)...)
 	if len(candidates) == 0 && !unnamed && s.hasOrder(name) && !s.defaultServes(name) {
 		if err := handshake.Wait(hello.Context(), func() { s.awaitCertificate(hello.Context(), name) }); err != nil {
 			return nil, err
 		}
 		t = s.table.Load()
-		candidates = t.list(name)
+		candidates = appendCertificates(nil, l, t.named(name)...)
+	}
+	if len(candidates) == 0 && len(t.fallbacks) > 0 && !s.defaultServes(name) {
+		candidates = appendCertificates(nil, l, t.fallbacks...)
 	}
 	useDefaults := len(candidates) == 0
 	if s.cfg.Default != nil {
@@ -44,10 +49,10 @@ func (s *Store) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 		}
 	}
 	if e, ok := t.byID.Get(DefaultID); useDefaults && ok {
-		candidates = append(candidates, e.cert)
+		candidates = appendCertificates(candidates, l, e)
 	}
 	if useDefaults && unnamed {
-		candidates = appendCertificates(candidates, t.byIP)
+		candidates = appendCertificates(candidates, l, t.byIP...)
 	}
 	if len(candidates) == 0 {
 		return nil, ErrNoCertificate
@@ -80,9 +85,12 @@ func localIP(hello *tls.ClientHelloInfo) string {
 	return a.Addr().Unmap().WithZone("").String()
 }
 
-func appendCertificates(list []*tls.Certificate, entries []*entry) []*tls.Certificate {
+// appendCertificates appends the certificates that a listener, which may be nil, can present.
+func appendCertificates(list []*tls.Certificate, l *state.Listener, entries ...*entry) []*tls.Certificate {
 	for _, e := range entries {
-		list = append(list, e.cert)
+		if e.servesOn(l) {
+			list = append(list, e.cert)
+		}
 	}
 	return list
 }

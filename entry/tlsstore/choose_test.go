@@ -79,6 +79,43 @@ func TestStore_hostsOnly(t *testing.T) {
 	}
 }
 
+func TestStore_listeners(t *testing.T) {
+	t.Parallel()
+	ca, w := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}
+	for id, patch := range map[string]string{
+		"www": `{}`, DefaultID: `{}`, "lan": `{"listeners":["private"]}`, "self": `{"listeners":["public"],"fallback":true,"hosts_only":true}`,
+	} {
+		w.put(id, ca.Leaf(id, id+".example"))
+		w.do(state.Op{Verb: state.VerbPatch, Kind: state.KindCertificate, ID: id, Value: []byte(patch)})
+	}
+	s := newStore(t, nil, slog.New(slog.DiscardHandler))
+	s.Update(w.view)
+	listener := func(id string, certificates ...string) *state.Listener {
+		return &state.Listener{ListenerSpec: state.ListenerSpec{ID: id, Certificates: certificates}}
+	}
+	for _, tt := range []struct {
+		listener   *state.Listener
+		name, want string
+	}{
+		{listener("public"), "www.example", "www"},
+		{listener("public"), "other.example", "self"},
+		{listener("public"), "", "self"},
+		{listener("public"), "lan.example", "self"},
+		{listener("public", "lan", "www", "self"), "lan.example", "self"},
+		{listener("private"), "lan.example", "lan"},
+		{listener("private"), "self.example", DefaultID},
+		{nil, "lan.example", DefaultID},
+	} {
+		s.cfg.Listener = func(*tls.ClientHelloInfo) *state.Listener { return tt.listener }
+		if got := chosen(t, s, tt.name, anyKey); got != tt.want {
+			t.Errorf("%q on %+v: got %s, want %s", tt.name, tt.listener, got, tt.want)
+		}
+	}
+	if (&entry{listeners: []string{"public"}, owner: "apps"}).servesOn(listener("public")) {
+		t.Error("a source's certificate is served on the operator's listener")
+	}
+}
+
 func TestStore_choiceByKeyType(t *testing.T) {
 	t.Parallel()
 	ca, w := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}

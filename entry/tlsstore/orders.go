@@ -95,7 +95,7 @@ func (s *Store) awaitCertificate(ctx context.Context, name string) {
 	for {
 		news := s.nextUpdate()
 		now, ok := s.table.Load().order(name)
-		if !ok || now.tries > o.tries || len(s.table.Load().list(name)) > 0 {
+		if !ok || now.tries > o.tries || len(s.table.Load().named(name)) > 0 {
 			return
 		}
 		select {

@@ -35,12 +35,10 @@ func Purpose(id string) string { return seal.CertificateKey(id) }
 
 // Config configures [New].
 type Config struct {
-	// Allowed, if not nil, returns the ids of the only certificates that may be presented in a handshake. An empty
-	// result allows all certificates.
-	Allowed func(*tls.ClientHelloInfo) []string
-	Default func() *tls.Certificate      // returns the default certificate from files; may be nil or return nil
-	Box     func() (*seal.Keyring, bool) // returns the current keyring, and whether it holds the built-in, publicly known key
-	Logger  *slog.Logger
+	Listener func(*tls.ClientHelloInfo) *state.Listener // returns the listener of a handshake; may be nil or return nil
+	Default  func() *tls.Certificate                    // returns the default certificate from files; may be nil or return nil
+	Box      func() (*seal.Keyring, bool)               // returns the current keyring, and whether it holds the built-in, publicly known key
+	Logger   *slog.Logger
 	// Order, if set, retries a failed certificate order and reports whether a retry was started.
 	Order func(ctx context.Context, id string) bool
 }
@@ -88,7 +86,7 @@ func (s *Store) Unusable() map[string]error { return s.table.Load().unusable }
 // Lacks reports whether there is neither a usable certificate nor an order for a host name in lower case.
 func (s *Store) Lacks(name string) bool {
 	_, ordered := s.table.Load().order(name)
-	return !ordered && len(s.table.Load().list(name)) == 0 && !s.defaultServes(name)
+	return !ordered && len(s.table.Load().named(name)) == 0 && !s.defaultServes(name)
 }
 
 func (s *Store) report(c *state.Certificate, err error) {
@@ -113,7 +111,10 @@ func read(c *state.Certificate, keyring *seal.Keyring) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &entry{id: c.ID, version: versionOf(c), cert: cert, names: ServedNames(cert.Leaf, &c.CertificateSpec), hostsOnly: c.HostsOnly}, nil
+	return &entry{
+		id: c.ID, version: versionOf(c), cert: cert, names: ServedNames(cert.Leaf, &c.CertificateSpec),
+		hostsOnly: c.HostsOnly, listeners: c.Listeners, fallback: c.Fallback, owner: c.OwnedBy(),
+	}, nil
 }
 
 // Parse parses a PEM certificate chain and private key. Its errors never contain key material.

@@ -18,6 +18,15 @@ type entry struct {
 	cert      *tls.Certificate
 	names     []string
 	hostsOnly bool
+	listeners []string
+	fallback  bool
+	owner     string
+}
+
+// servesOn reports whether a listener may present the certificate. l is nil for a port without a listener. A source
+// cannot put a certificate on the listener of another owner.
+func (e *entry) servesOn(l *state.Listener) bool {
+	return len(e.listeners) == 0 || l != nil && slices.Contains(e.listeners, l.ID) && (e.owner == "" || e.owner == l.OwnedBy())
 }
 
 // version identifies a revision of a certificate, so that unchanged certificates are not parsed again.
@@ -32,12 +41,13 @@ func versionOf(c *state.Certificate) version {
 
 // table is an immutable index of the certificates in a view. Names are exact or *.suffix.
 type table struct {
-	view     *state.View
-	byID     btree.Map[string, *entry]
-	byName   btree.Map[string, []*entry]           // in order of preference
-	byIP     []*entry                              // certificates with IP addresses, in order of preference
-	ordered  btree.Map[string, *state.Certificate] // certificates that have issuers, by name and ID; see orderKey
-	unusable map[string]error                      // why certificates could not be loaded, by ID
+	view      *state.View
+	byID      btree.Map[string, *entry]
+	byName    btree.Map[string, []*entry]           // in order of preference
+	byIP      []*entry                              // certificates with IP addresses, in order of preference
+	fallbacks []*entry                              // in order of preference
+	ordered   btree.Map[string, *state.Certificate] // certificates that have issuers, by name and ID; see orderKey
+	unusable  map[string]error                      // why certificates could not be loaded, by ID
 }
 
 // Update loads the certificates that have changed in v. A certificate that cannot be loaded is skipped and logged once,
@@ -93,6 +103,9 @@ func (t *table) add(batch *btree.Batch, e *entry) {
 	if len(e.cert.Leaf.IPAddresses) > 0 && !e.hostsOnly {
 		t.byIP = with(t.byIP, "")
 	}
+	if e.fallback {
+		t.fallbacks = with(t.fallbacks, "")
+	}
 }
 
 func (t *table) remove(batch *btree.Batch, e *entry) {
@@ -107,12 +120,12 @@ func (t *table) remove(batch *btree.Batch, e *entry) {
 			t.byName.Delete(batch, name)
 		}
 	}
-	t.byIP = without(t.byIP)
+	t.byIP, t.fallbacks = without(t.byIP), without(t.fallbacks)
 }
 
-// list returns a new slice with the certificates for name, followed by the wildcards that match it.
-func (t *table) list(name string) []*tls.Certificate {
+// named returns the certificates for name, followed by the wildcards that match it.
+func (t *table) named(name string) []*entry {
 	exact, _ := t.byName.Get(name)
 	wild, _ := t.byName.Get(hostname.Wildcard(name))
-	return appendCertificates(appendCertificates(nil, exact), wild)
+	return slices.Concat(exact, wild)
 }
