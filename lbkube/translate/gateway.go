@@ -5,93 +5,35 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
+	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1 "k8s.io/api/core/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/lbnode/lbnode/api"
 )
 
-// supportedFeatures returns the Gateway API features that lbkube implements, in alphabetical order.
-func supportedFeatures() []gatewayv1.SupportedFeature {
-	var out []gatewayv1.SupportedFeature
-	for _, name := range []gatewayv1.FeatureName{
-		"BackendTLSPolicy", "GRPCRoute", "GRPCRouteNamedRouteRule", "Gateway", "GatewayAddressEmpty", "GatewayHTTPListenerIsolation",
-		"GatewayHTTPSListenerDetectMisdirectedRequests", "GatewayPort8080", "GatewayStaticAddresses", "HTTPRoute",
-		"HTTPRoute303RedirectStatusCode", "HTTPRoute307RedirectStatusCode", "HTTPRoute308RedirectStatusCode",
-		"HTTPRouteBackendProtocolH2C", "HTTPRouteBackendProtocolWebSocket", "HTTPRouteBackendTimeout",
-		"HTTPRouteDestinationPortMatching", "HTTPRouteHostRewrite", "HTTPRouteMethodMatching", "HTTPRouteNamedRouteRule",
-		"HTTPRouteParentRefPort", "HTTPRoutePathRedirect", "HTTPRoutePathRewrite", "HTTPRoutePortRedirect",
-		"HTTPRouteQueryParamMatching", "HTTPRouteRequestMirror", "HTTPRouteRequestPercentageMirror", "HTTPRouteRequestTimeout",
-		"HTTPRouteResponseHeaderModification", "HTTPRouteSchemeRedirect", "ReferenceGrant", "TCPRoute", "TLSRoute",
-		"TLSRouteModeMixed", "TLSRouteModeTerminate", "UDPRoute",
-	} {
-		out = append(out, gatewayv1.SupportedFeature{Name: name})
-	}
-	return out
-}
-
-// gateway is a Gateway of one of lbkube's classes.
+// gateway is a set of addresses with listeners. Each Gateway and each IngressClass becomes one.
 type gateway struct {
-	ref       Ref
-	vips      []api.VIPInput
-	requested map[string]string // the address in the spec for each virtual IP, by ID
-	listeners []*listener
-	rejected  *fault // why the Gateway is not accepted
+	ref         Ref // the Gateway, or zero for an IngressClass
+	group       string
+	vips        []api.VIPInput    // the cluster allocates the addresses that are empty
+	requested   map[string]string // the address that the owner has set for each virtual IP, by ID
+	listeners   []*listener
+	rejected    *fault   // why the Gateway is not accepted
+	restrictive bool     // see Group
+	groups      []string // the groups of the addresses, listeners and certificates
 }
 
-func (t *translation) addGateways() {
-	classes := map[gatewayv1.ObjectName]*fault{}
-	for _, class := range All[*gatewayv1.GatewayClass](t.objects) {
-		if string(class.Spec.ControllerName) != t.cfg.Controller {
-			continue
-		}
-		var f *fault
-		if class.Spec.ParametersRef != nil {
-			f = newFault(gatewayv1.GatewayClassReasonInvalidParameters, "lbkube has no parameters; remove parametersRef from GatewayClass "+class.Name)
-		}
-		classes[gatewayv1.ObjectName(class.Name)] = f
-		t.setStatus(class, nil, func(o Object, _ States) {
-			status := &o.(*gatewayv1.GatewayClass).Status
-			setConditions(&status.Conditions, class.Generation, condition(accepted, f))
-			status.SupportedFeatures = supportedFeatures()
-		})
+// addGateway adds the virtual IPs and the HTTP and HTTPS listeners of a gateway to the result.
+func (t *translation) addGateway(g *gateway) {
+	add := func(name string) *Group {
+		group := &Group{Name: name, VIPs: g.vips, restrictive: g.restrictive}
+		t.Groups, g.groups = append(t.Groups, group), append(g.groups, name)
+		return group
 	}
-	gateways := slices.DeleteFunc(All[*gatewayv1.Gateway](t.objects), func(gw *gatewayv1.Gateway) bool {
-		_, served := classes[gw.Spec.GatewayClassName]
-		return !served
-	})
-	t.reserveAddresses(gateways)
-	for _, gw := range gateways {
-		t.addGateway(gw, classes[gw.Spec.GatewayClassName])
-	}
-}
-
-func (t *translation) addGateway(gw *gatewayv1.Gateway, classFault *fault) {
-	g := &gateway{ref: RefOf(gw), requested: map[string]string{}}
-	t.gateways[g.ref] = g
-	g.vips, g.rejected = t.gatewayAddresses(gw)
-	for i, vip := range g.vips {
-		// The status restores the address after the cluster has lost it, so that DNS records and port forwards stay valid.
-		if g.requested[vip.ID] = vip.Address; vip.Address == "" && i < len(gw.Status.Addresses) {
-			g.vips[i].Address = t.adoptAddress(g.ref, gw.Status.Addresses[i].Value)
-		}
-	}
-	if infra := gw.Spec.Infrastructure; infra != nil && infra.ParametersRef != nil {
-		g.rejected = newFault(gatewayv1.GatewayReasonInvalidParameters, "lbkube has no parameters; remove infrastructure.parametersRef")
-	}
-	g.rejected = cmp.Or(classFault, g.rejected)
-	for _, spec := range gw.Spec.Listeners {
-		g.listeners = append(g.listeners, t.newListener(g, gw, spec))
-	}
-	markConflicts(g.listeners)
-	if !slices.ContainsFunc(g.listeners, func(l *listener) bool { return l.rejected == nil }) {
-		g.rejected = cmp.Or(g.rejected, newFault(gatewayv1.GatewayReasonListenersNotValid, "no listener is valid; see the conditions of the listeners"))
-	}
-
-	group := &Group{Name: g.ref.group(), VIPs: g.vips, restrictive: gw.Spec.TLS != nil && gw.Spec.TLS.Frontend != nil}
-	var problems, groups []string
+	own := add(g.group)
+	var problems []string
 	if g.rejected != nil {
 		problems = append(problems, g.rejected.message)
 	}
@@ -99,107 +41,73 @@ func (t *translation) addGateway(gw *gatewayv1.Gateway, classFault *fault) {
 		if f := cmp.Or(l.rejected, l.badCertificate); f != nil {
 			problems = append(problems, fmt.Sprintf("listener %s: %s", l.Name, f.message))
 		}
-		if l.fault() == nil {
-			group.Listeners = append(group.Listeners, t.httpListeners(l)...)
-			groups = append(groups, l.secretGroups...)
+		if l.fault() != nil {
+			continue
+		}
+		group := own
+		if g.groups = append(g.groups, l.secretGroups...); l.group != "" {
+			group = add(l.group)
+		}
+		for i, id := range l.ids {
+			group.Listeners = append(group.Listeners, api.ListenerInput{
+				ID: id, Address: "vip:" + g.vips[i].ID, Port: int(l.Port), Protocol: strings.ToLower(string(l.Protocol)), Hosts: l.hosts, Certificates: l.certificates,
+			})
 		}
 	}
-	group.Error = summarize(problems)
-	t.Groups = append(t.Groups, group)
-	groups = append(groups, group.Name)
-	t.setStatus(gw, groups, func(o Object, states States) {
-		g.setStatus(&o.(*gatewayv1.Gateway).Status, gw.Generation, states, groups)
-	})
+	own.Error = summarize(problems)
 }
 
-// gatewayAddresses returns the virtual IPs of a Gateway. Their IDs do not depend on the addresses, so that a Gateway
-// can pin the address that was allocated for it.
-func (t *translation) gatewayAddresses(gw *gatewayv1.Gateway) ([]api.VIPInput, *fault) {
-	addresses := gw.Spec.Addresses
-	if len(addresses) == 0 {
-		addresses = []gatewayv1.GatewaySpecAddress{{}}
+// listenerIDs returns the IDs of the gateway's HTTP and HTTPS listeners in lbnode.
+func (g *gateway) listenerIDs() (ids []string) {
+	for _, l := range g.listeners {
+		ids = append(ids, l.ids...)
 	}
-	var vips []api.VIPInput
-	for i, a := range addresses {
-		if _, err := netip.ParseAddr(a.Value); valueOr(a.Type, gatewayv1.IPAddressType) != gatewayv1.IPAddressType || a.Value != "" && err != nil {
-			return nil, newFault(gatewayv1.GatewayReasonUnsupportedAddress, fmt.Sprintf("address %q is not supported; use an address of type IPAddress", a.Value))
-		}
-		vips = append(vips, api.VIPInput{ID: t.cfg.objectID(RefOf(gw), strconv.Itoa(i)), Address: a.Value})
-	}
-	return vips, nil
+	return ids
 }
 
 // reserveAddresses keeps the addresses that Services have, and those that the operator or a Gateway requests, from
-// being adopted.
+// being adopted. A Service may belong to another load balancer, or to the previous ingress controller.
 func (t *translation) reserveAddresses(gateways []*gatewayv1.Gateway) {
-	reserve := func(text string, owner Ref) {
-		if ip, err := netip.ParseAddr(text); err == nil {
-			t.claim("address "+ip.String(), owner)
-		}
-	}
-	reserve(t.cfg.IngressAddress, Ref{})
+	t.reserve(t.cfg.IngressAddress, Ref{})
 	for _, gw := range gateways {
 		for _, a := range gw.Spec.Addresses {
-			reserve(a.Value, RefOf(gw))
+			t.reserve(a.Value, RefOf(gw))
 		}
 	}
-	for _, svc := range t.servedLoadBalancers() {
+	for _, svc := range All[*corev1.Service](t.objects) {
 		for _, in := range svc.Status.LoadBalancer.Ingress {
-			reserve(in.IP, RefOf(svc))
+			t.reserve(in.IP, RefOf(svc))
 		}
+	}
+	for id, address := range t.cfg.Limits.VIPs {
+		t.vipAt[address] = id
 	}
 }
 
-// adoptAddress returns an address from an object's status if the object may keep it, and otherwise "".
-func (t *translation) adoptAddress(owner Ref, text string) string {
+// reserve claims an address for owner, and reports whether the address is valid and had no claim.
+func (t *translation) reserve(text string, owner Ref) (ok bool) {
+	if ip, err := netip.ParseAddr(text); err == nil {
+		_, ok = t.claim("address "+ip.String(), owner)
+	}
+	return ok
+}
+
+// availableAddress returns the canonical form of an address that the source may use, and that nothing has or requests
+// apart from the given gateways. Those must have the same ref.
+func (t *translation) availableAddress(text string, gateways ...*gateway) (string, error) {
 	ip, err := netip.ParseAddr(text)
-	if err != nil || t.cfg.checkAddress(ip) != nil {
-		return ""
+	if err != nil {
+		return "", fmt.Errorf("%q is not one IP address", text)
 	}
-	if _, ok := t.claim("address "+ip.String(), owner); !ok {
-		return ""
+	holder, claimed := t.claimed["address "+ip.String()]
+	vip, exists := t.vipAt[ip.String()]
+	if claimed && holder != gateways[0].ref || exists && !slices.ContainsFunc(gateways, func(g *gateway) bool {
+		return slices.ContainsFunc(g.vips, func(v api.VIPInput) bool { return v.ID == vip })
+	}) {
+		return "", fmt.Errorf("%s is in use; release it, or request another address", ip)
 	}
-	return ip.String()
-}
-
-func (g *gateway) setStatus(status *gatewayv1.GatewayStatus, generation int64, states States, groups []string) {
-	own := states(g.ref.group())
-	acceptance := condition(accepted, g.rejected)
-	if g.rejected == nil && slices.ContainsFunc(g.listeners, func(l *listener) bool { return l.rejected != nil }) {
-		acceptance.Reason, acceptance.Message = string(gatewayv1.GatewayReasonListenersNotValid), "some listeners are not valid; see their conditions"
+	if err := t.cfg.checkAddress(ip); err != nil {
+		return "", err
 	}
-	pending := states.Of(groups...).fault()
-	switch {
-	case !slices.ContainsFunc(g.listeners, func(l *listener) bool { return l.fault() == nil }):
-		pending = newFault(gatewayv1.GatewayReasonInvalid, "no listener can be served; see the other conditions")
-	case own.AddressRejected && slices.ContainsFunc(g.vips, func(v api.VIPInput) bool { return v.Address != "" }):
-		pending.reason = string(gatewayv1.GatewayReasonAddressNotUsable)
-	case own.AddressRejected:
-		pending.reason = string(gatewayv1.GatewayReasonAddressNotAssigned)
-	}
-	setConditions(&status.Conditions, generation, acceptance, condition(programmed, pending))
-
-	// The addresses are unknown until the group is written. Keep the previous ones, because DNS records may follow them.
-	if len(own.Addresses) > 0 || len(g.vips) == 0 {
-		status.Addresses = nil
-		for _, vip := range g.vips {
-			if address := own.Addresses[vip.ID]; address != "" {
-				status.Addresses = append(status.Addresses, gatewayv1.GatewayStatusAddress{Type: new(gatewayv1.IPAddressType), Value: address})
-			}
-		}
-	}
-
-	previous := map[gatewayv1.SectionName][]metav1.Condition{}
-	for _, l := range status.Listeners {
-		previous[l.Name] = l.Conditions
-	}
-	status.Listeners = nil
-	for _, l := range g.listeners {
-		s := gatewayv1.ListenerStatus{Name: l.Name, AttachedRoutes: l.attached, Conditions: previous[l.Name]}
-		for _, kind := range l.kinds {
-			s.SupportedKinds = append(s.SupportedKinds, gatewayv1.RouteGroupKind{Group: new(gatewayv1.Group(gatewayv1.GroupName)), Kind: gatewayv1.Kind(kind)})
-		}
-		setConditions(&s.Conditions, generation, l.conditions(states)...)
-		status.Listeners = append(status.Listeners, s)
-	}
+	return ip.String(), nil
 }

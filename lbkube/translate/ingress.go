@@ -60,7 +60,7 @@ func (in *ingress) hostNames() []string {
 // addIngresses translates the Ingresses that have a class, and returns them in order of age.
 func (t *translation) addIngresses(classes map[*networkingv1.Ingress]*ingressClass) []*ingress {
 	var ingresses []*ingress
-	var gateways []*ingressGateway
+	var gateways []*classGateway
 	for _, o := range All[*networkingv1.Ingress](t.objects) {
 		if classes[o] == nil {
 			continue
@@ -114,7 +114,7 @@ func (t *translation) addIngress(in *ingress) {
 		}
 		parts[h] = g
 	}
-	names := append([]string{gw.group(""), gw.group("-https")}, in.groups...)
+	names := slices.Concat(gw.groups, in.groups)
 	problems := summarize(in.Report.Warnings)
 	if len(in.Report.Blockers) > 0 {
 		problems, in.external = "the Ingress is not served: "+summarize(in.Report.Blockers), nil
@@ -140,11 +140,11 @@ func (t *translation) addIngress(in *ingress) {
 	slices.Sort(names)
 	forbidden := len(parts) == 0 && len(in.paths) > 0
 	t.setStatus(in.Ingress, names, func(o Object, states States) {
-		status, gateway := &o.(*networkingv1.Ingress).Status.LoadBalancer, states(gw.group(""))
-		if forbidden || gw.address == "" && gateway.AddressRejected { // external-dns would publish an address that does not serve the hosts
+		status, gateway := &o.(*networkingv1.Ingress).Status.LoadBalancer, states(gw.group)
+		if forbidden || gw.vip.Address == "" && gateway.AddressRejected { // external-dns would publish an address that does not serve the hosts
 			status.Ingress = nil
 		} else if states.Of(names...).Serving {
-			status.Ingress = []networkingv1.IngressLoadBalancerIngress{{IP: gateway.Addresses[gw.vip]}}
+			status.Ingress = []networkingv1.IngressLoadBalancerIngress{{IP: gateway.Addresses[gw.vip.ID]}}
 		}
 	}).Warning = problems
 }
@@ -152,7 +152,7 @@ func (t *translation) addIngress(in *ingress) {
 // bind sets the ID and the listeners of a route. position is the position of the route's path.
 func (t *translation) bind(in *ingress, r *api.RouteInput, position int) {
 	g := in.class.gateway
-	r.Listeners = []string{t.ingressID(g, "http"), t.ingressID(g, "https")}
+	r.Listeners = g.listenerIDs()
 	r.ID = t.cfg.routeID(in.Ingress, r.Match, position, g.key(r.Match.Host))
 }
 
@@ -242,12 +242,12 @@ func (t *translation) addPassthrough(in *ingress, g *Group, h *ingressHost) {
 		return
 	}
 	gw := in.class.gateway
-	id := t.cfg.id("k8s-ingress-"+host, gw.key(host), gw.requested) // a new address forces a write
+	id := t.cfg.id("k8s-ingress-"+host, gw.key(host), gw.requested[gw.vip.ID]) // a new address forces a write
 	if holder, ok := t.claim(id, in.Report.Ingress); !ok {
 		in.warn("%s already passes through the connections for %s", holder, host)
 		return
 	}
 	// The stream's pool must not encrypt the client's TLS connection a second time.
 	pool, _ := t.ingressBackend(in, in.paths[host][0].Backend, poolOptions{}) // the route has already resolved this backend
-	g.Streams = []api.StreamInput{{ID: id, Address: "vip:" + gw.vip, Port: 443, SNI: []string{host}, BackendPool: pool, Access: in.template.Access}}
+	g.Streams = []api.StreamInput{{ID: id, Address: "vip:" + gw.vip.ID, Port: 443, SNI: []string{host}, BackendPool: pool, Access: in.template.Access}}
 }

@@ -117,7 +117,7 @@ var (
 )
 
 // resolveAuth finds the pool of the auth service for each host of an Ingress.
-func (t *translation) resolveAuth(in *ingress, gateways []*ingressGateway) {
+func (t *translation) resolveAuth(in *ingress, gateways []*classGateway) {
 	if in.template.Auth == nil || in.template.Auth.Forward == nil {
 		return
 	}
@@ -130,7 +130,7 @@ func (t *translation) resolveAuth(in *ingress, gateways []*ingressGateway) {
 	}
 }
 
-func (t *translation) authPool(in *ingress, host string, gateways []*ingressGateway) (string, error) {
+func (t *translation) authPool(in *ingress, host string, gateways []*classGateway) (string, error) {
 	u := in.authURL
 	if service, ok := serviceNamed(u.Hostname()); ok {
 		port, err := strconv.ParseUint(cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]), 10, 16)
@@ -147,7 +147,7 @@ func (t *translation) authPool(in *ingress, host string, gateways []*ingressGate
 		return t.poolBehind(in.class.gateway.hosts[host], u.Path)
 	}
 	if !t.cfg.allowsBackend(u.Hostname()) {
-		for _, g := range append([]*ingressGateway{in.class.gateway}, gateways...) {
+		for _, g := range append([]*classGateway{in.class.gateway}, gateways...) {
 			if h := g.hosts[u.Host]; h != nil && t.cfg.checkHost(h.name) == nil {
 				return t.poolBehind(h, u.Path)
 			}

@@ -26,7 +26,7 @@ func CheckIngresses(objects *Objects, class string, defaultCertificate Ref) []Re
 	classes := map[*networkingv1.Ingress]*ingressClass{}
 	for name, ingresses := range ingressesByClass(objects, All[*networkingv1.IngressClass](objects)) {
 		o, _ := get[*networkingv1.IngressClass](objects, "", name)
-		c := &ingressClass{IngressClass: valueOr(o, networkingv1.IngressClass{}), gateway: t.newIngressGateway(name)}
+		c := &ingressClass{IngressClass: valueOr(o, networkingv1.IngressClass{}), gateway: t.newClassGateway(name)}
 		for _, in := range ingresses {
 			if class == "" || name == class {
 				classes[in] = c

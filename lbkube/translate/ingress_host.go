@@ -26,8 +26,8 @@ type ingressHost struct {
 	ranks     map[string]int    // see breakTies
 }
 
-func newIngressHost(g *ingressGateway, name string) *ingressHost {
-	group := &Group{Name: g.group("", strings.Replace(cmp.Or(name, "*"), "*", "_", 1)), guards: map[string]api.RouteInput{}}
+func newIngressHost(g *classGateway, name string) *ingressHost {
+	group := &Group{Name: g.groupName("", strings.Replace(cmp.Or(name, "*"), "*", "_", 1)), guards: map[string]api.RouteInput{}}
 	group.hostLength = len(strings.TrimPrefix(name, "*"))
 	return &ingressHost{name: name, group: group, secure: map[string]bool{}, spellings: map[string]string{}, ranks: map[string]int{}}
 }

@@ -11,20 +11,20 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
-
-	"github.com/lbnode/lbnode/api"
 )
 
-// listener is a listener of a Gateway.
+// listener is a listener of a gateway.
 type listener struct {
 	gatewayv1.Listener
 	gateway      *gateway
 	host         string   // empty matches all hosts
+	hosts        []string // the hosts of the lbnode listeners
+	group        string   // the listener's own group, if it is not in the gateway's group
 	kinds        []string // the route kinds that may attach
 	terminates   bool     // whether the node decrypts TLS
 	certificates []string
 	secretGroups []string
-	ids          []string // the lbnode listeners, one for each address of the Gateway
+	ids          []string // for HTTP and HTTPS, the lbnode listener for each address of the gateway
 	attached     int32
 
 	rejected, conflict, badCertificate, badKinds *fault
@@ -45,6 +45,16 @@ func (t *translation) newListener(g *gateway, gw *gatewayv1.Gateway, spec gatewa
 	if l.kinds == nil {
 		l.rejected = newFault(gatewayv1.ListenerReasonUnsupportedProtocol, fmt.Sprintf("protocol %s is not supported; use HTTP, HTTPS, TLS, TCP or UDP", spec.Protocol))
 		return l
+	}
+	if l.host != "" {
+		l.hosts = []string{l.host}
+	}
+	if port := strconv.Itoa(int(l.Port)); slices.Contains(l.kinds, "HTTPRoute") {
+		// The IDs depend on the port and host instead of the listener's name. Otherwise a renamed listener would conflict
+		// with its previous form, which stays in the cluster while routes refer to it.
+		for _, vip := range g.vips {
+			l.ids = append(l.ids, t.cfg.id(gw.Namespace+"-"+gw.Name+"-"+port, vip.ID, port, l.host))
+		}
 	}
 	if err := t.cfg.checkPort(spec.Port); err != nil {
 		l.rejected = newFault(gatewayv1.ListenerReasonPortUnavailable, err.Error())
@@ -123,35 +133,12 @@ func (l *listener) fault() *fault {
 	return nil
 }
 
-// httpListeners returns the lbnode listeners for an HTTP or HTTPS listener, and records their IDs in l.
-//
-// The IDs depend on the port and host instead of the listener's name. Otherwise a renamed listener would conflict with
-// its previous form, which stays in the cluster while routes refer to it.
-func (t *translation) httpListeners(l *listener) []api.ListenerInput {
-	if l.Protocol != gatewayv1.HTTPProtocolType && l.Protocol != gatewayv1.HTTPSProtocolType {
-		return nil
-	}
-	var out []api.ListenerInput
-	for _, vip := range l.gateway.vips {
-		port := strconv.Itoa(int(l.Port))
-		in := api.ListenerInput{
-			ID:      t.cfg.id(l.gateway.ref.Namespace+"-"+l.gateway.ref.Name+"-"+port, vip.ID, port, l.host),
-			Address: "vip:" + vip.ID, Port: int(l.Port), Protocol: strings.ToLower(string(l.Protocol)), Certificates: l.certificates,
-		}
-		if l.host != "" {
-			in.Hosts = []string{l.host}
-		}
-		out, l.ids = append(out, in), append(l.ids, in.ID)
-	}
-	return out
-}
-
 func (l *listener) conditions(states States) []metav1.Condition {
 	conflicted := metav1.Condition{Type: string(gatewayv1.ListenerConditionConflicted), Status: metav1.ConditionFalse, Reason: string(gatewayv1.ListenerReasonNoConflicts)}
 	if l.conflict != nil {
 		conflicted.Status, conflicted.Reason, conflicted.Message = metav1.ConditionTrue, l.conflict.reason, l.conflict.message
 	}
-	pending := cmp.Or(l.fault(), states.Of(l.secretGroups...).fault(), states(l.gateway.ref.group()).fault())
+	pending := cmp.Or(l.fault(), states.Of(l.secretGroups...).fault(), states(l.gateway.group).fault())
 	return []metav1.Condition{condition(accepted, l.rejected), condition(resolvedRefs, cmp.Or(l.badCertificate, l.badKinds)), condition(programmed, pending), conflicted}
 }
 

@@ -107,7 +107,7 @@ func (t *translation) addRoute(o Object, parents []gatewayv1.ParentReference, ho
 	for _, l := range attached {
 		l.attached++
 		if l.fault() == nil {
-			r.listeners, groups = append(r.listeners, l), appendNew(groups, l.gateway.ref.group())
+			r.listeners, groups = append(r.listeners, l), appendNew(groups, l.gateway.group)
 		}
 	}
 	hasGroup := len(r.listeners) > 0
@@ -219,7 +219,7 @@ func (r *route) pending(p parent, states States) *fault {
 	var f *fault
 	for _, l := range p.listeners {
 		if f = l.fault(); f == nil {
-			return cmp.Or(r.displaced, states.Of(l.gateway.ref.group(), r.group.Name).fault(), states.backendFault(r.backends))
+			return cmp.Or(r.displaced, states.Of(l.gateway.group, r.group.Name).fault(), states.backendFault(r.backends))
 		}
 	}
 	return f

@@ -57,9 +57,10 @@ type translation struct {
 	grants      grants
 	tlsPolicies tlsPolicies
 	gateways    map[Ref]*gateway
-	secrets     map[Ref]string // the certificate ID of each Secret that has a group
-	claimed     map[string]Ref // the first user of each path, port, server name or ID that objects compete for
-	checking    bool           // whether this is CheckIngresses, which does not know the limits
+	vipAt       map[string]string // the ID of the cluster's virtual IP at each address
+	secrets     map[Ref]string    // the certificate ID of each Secret that has a group
+	claimed     map[string]Ref    // the first user of each path, port, server name or ID that objects compete for
+	checking    bool              // whether this is CheckIngresses, which does not know the limits
 }
 
 // Translate converts objects to groups and statuses. It ignores EndpointSlices; see [Result.Endpoints].
@@ -80,7 +81,7 @@ func newTranslation(cfg Config, objects *Objects) *translation {
 	return &translation{
 		Result:  &Result{Statuses: map[Ref]*Status{}, cfg: &cfg, pools: map[Ref][]pool{}},
 		objects: objects, grants: byNamespace[*gatewayv1.ReferenceGrant](objects), tlsPolicies: newTLSPolicies(objects), backends: map[Ref][]string{},
-		gateways: map[Ref]*gateway{}, secrets: map[Ref]string{}, claimed: map[string]Ref{},
+		gateways: map[Ref]*gateway{}, vipAt: map[string]string{}, secrets: map[Ref]string{}, claimed: map[string]Ref{},
 	}
 }
 
