@@ -23,10 +23,11 @@ const controllerDefaults = `Unlike ingress-nginx with its default settings, lbno
   - sends no Strict-Transport-Security header, unless the IngressClass has the annotation lbnode.io/hsts
   - has no body limit and no read timeout, unless the Ingress sets proxy-body-size or proxy-read-timeout
   - sends X-Forwarded-Port only for hosts that redirect to HTTPS, and no X-Scheme or X-Forwarded-Scheme
-  - passes a client's X-Scheme on, and the Authorization header after auth-type: basic; to remove either,
-    use a configuration-snippet such as: proxy_set_header Authorization "";
+  - passes a client's X-Scheme on
+  - fails the TLS handshake for a host without a certificate, unless lbkube has --default-ssl-certificate
+Unless lbkube has --nginx-compatible, which the Helm chart sets, lbnode also:
+  - passes the Authorization header on after auth-type: basic
   - gives the paths that a host lacks to an Ingress with a wildcard host or without a host
-  - fails the TLS handshake for a host without a certificate
 The ConfigMap of ingress-nginx was not checked.
 `
 

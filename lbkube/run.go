@@ -66,6 +66,7 @@ func (p process) parseOptions(args []string) (*options, error) {
 	flags.IntVar(&o.NodeHealthPort, "node-health-port", 0, "with --backends nodes, check the nodes for UDP at this health `PORT` of kube-proxy, usually 10256")
 	flags.StringVar(&o.IngressAddress, "ingress-address", "", "`IP` address for all IngressClasses that have no address of their own (default: an address from the source's range)")
 	defaultCertificateFlag(flags, &o.DefaultCertificate)
+	flags.BoolVar(&o.NginxCompatible, "nginx-compatible", false, "like ingress-nginx, respond with 404 to the paths that a host lacks instead of using a wildcard Ingress, and keep basic-auth passwords from backends")
 	flags.BoolVar(&o.CloseExistingAddresses, "close-existing-addresses", false, "also close the undeclared ports of the addresses that were created with version 0.3.0")
 	withoutQuorumFlag(flags, &o.WithoutQuorum)
 	flags.StringVar(&o.healthAddr, "health-addr", "", "`ADDRESS` on which to serve /healthz and /readyz, such as :8081")

@@ -12,6 +12,7 @@
 //	ingress:HOST            the routes of all Ingresses of that class for one host
 //	ingressclass:NAME...    the same groups for each further IngressClass
 //	secret-hosts:NS:NAME    a certificate for only those hosts of Ingresses that could otherwise get another certificate
+//	secret-default          the default certificate, for the names that have no other
 //	auth:ID, external:ID    the pool and backend for an auth-url or ExternalName outside Kubernetes
 //
 // The cluster keeps the previous form of a group that it rejects, and that form may lack a new access rule. The

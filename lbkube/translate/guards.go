@@ -52,6 +52,9 @@ func (t *translation) readAuth(in *ingress) {
 		in.block("auth-type and auth-url cannot be combined; remove one of them")
 	case basic:
 		in.template.Auth = &api.AuthInput{Basic: t.basicAuth(in)}
+		if ops := &in.requestHeaders; t.cfg.NginxCompatible && ops.Set["Authorization"] == "" {
+			ops.Remove = appendNew(ops.Remove, "Authorization")
+		}
 	case forward:
 		in.template.Auth = &api.AuthInput{Forward: t.forwardAuth(in)}
 	}

@@ -162,7 +162,9 @@ func describeStatus(o translate.Object) (lines []string) {
 		}
 	case *networkingv1.Ingress:
 		for _, in := range o.Status.LoadBalancer.Ingress {
-			lines = append(lines, "address "+in.IP)
+			if lines = append(lines, "address "+in.IP); len(in.Ports) > 0 {
+				lines = append(lines, "ports")
+			}
 		}
 	case *gatewayv1.HTTPRoute:
 		parents = o.Status.Parents

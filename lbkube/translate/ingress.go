@@ -15,6 +15,8 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
+const challengePath = "/.well-known/acme-challenge/"
+
 // ingress holds the working state for one Ingress.
 type ingress struct {
 	*networkingv1.Ingress
@@ -80,7 +82,7 @@ func (t *translation) addIngresses(classes map[*networkingv1.Ingress]*ingressCla
 			h.breakTies()
 		}
 	}
-	t.addIngressCertificates(ingresses)
+	t.addIngressCertificates(ingresses, gateways)
 	for _, in := range ingresses {
 		t.resolveAuth(in, gateways)
 	}
@@ -88,7 +90,7 @@ func (t *translation) addIngresses(classes map[*networkingv1.Ingress]*ingressCla
 		t.addIngress(in)
 	}
 	for _, g := range gateways {
-		t.addIngressHosts(g.hosts)
+		t.addIngressHosts(g)
 	}
 	return ingresses
 }
@@ -144,7 +146,7 @@ func (t *translation) addIngress(in *ingress) {
 		if forbidden || gw.vip.Address == "" && gateway.AddressRejected { // external-dns would publish an address that does not serve the hosts
 			status.Ingress = nil
 		} else if states.Of(names...).Serving {
-			status.Ingress = []networkingv1.IngressLoadBalancerIngress{{IP: gateway.Addresses[gw.vip.ID]}}
+			status.Ingress = gw.ingressStatus(gateway.Addresses[gw.vip.ID])
 		}
 	}).Warning = problems
 }
@@ -183,7 +185,7 @@ func (t *translation) ingressRoute(in *ingress, h *ingressHost, p ingressPath) a
 		forward.Pool, r.Auth = pool, &api.AuthInput{Forward: &forward}
 	}
 	// cert-manager may add its challenge to the Ingress, and the host has no certificate until the challenge succeeds.
-	challenge := strings.HasPrefix(p.Path, "/.well-known/acme-challenge/")
+	challenge := strings.HasPrefix(p.Path, challengePath)
 	if challenge || len(in.Report.Blockers) > 0 {
 		r.Auth = nil // as in ingress-nginx, because the CA cannot log in; a blocked Ingress may lack the pool
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -187,9 +188,9 @@ func (a *classAddresses) assign(o *networkingv1.IngressClass, ingresses []*netwo
 	case own.vip.Address != "":
 	case len(unnamed.classes) == 0 && (holder == nil || holder == unnamed):
 		g = unnamed
-	// A class keeps sharing an address, as all classes did in release 0.3.0. But the Ingresses of a new class have the
-	// address only because they have just moved there.
-	case a.cfg.IngressAddress != "", holder != nil && o.CreationTimestamp.Time.Before(a.cfg.Started):
+	// A class keeps sharing an address, as all classes did in release 0.3.0. But if the class is new, or the address was
+	// not shared, its Ingresses have the address only because they have just moved there.
+	case a.cfg.IngressAddress != "", holder != nil && o.CreationTimestamp.Time.Before(a.cfg.Started) && hasShared(ingresses, published):
 		g = cmp.Or(holder, unnamed)
 		g.implicit = true
 	}
@@ -198,6 +199,23 @@ func (a *classAddresses) assign(o *networkingv1.IngressClass, ingresses []*netwo
 	}
 	g.classes, class.gateway = append(g.classes, o.Name), g
 	return class
+}
+
+// ingressStatus returns the status of the gateway's Ingresses. It lists the ports only if the address belongs to a single
+// class. Release 0.3.0 never listed them, so the status tells a later run of lbkube whether the address was shared.
+func (g *classGateway) ingressStatus(address string) []networkingv1.IngressLoadBalancerIngress {
+	status := networkingv1.IngressLoadBalancerIngress{IP: address}
+	if len(g.classes) == 1 {
+		status.Ports = []networkingv1.IngressPortStatus{{Port: 80, Protocol: corev1.ProtocolTCP}, {Port: 443, Protocol: corev1.ProtocolTCP}}
+	}
+	return []networkingv1.IngressLoadBalancerIngress{status}
+}
+
+// hasShared reports whether one of the Ingresses got the address as a shared one; see ingressStatus.
+func hasShared(ingresses []*networkingv1.Ingress, address string) bool {
+	return slices.ContainsFunc(ingresses, func(o *networkingv1.Ingress) bool {
+		return slices.ContainsFunc(o.Status.LoadBalancer.Ingress, func(in networkingv1.IngressLoadBalancerIngress) bool { return in.IP == address && len(in.Ports) == 0 })
+	})
 }
 
 func (a *classAddresses) find(match func(*classGateway) bool) *classGateway {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -48,14 +49,28 @@ func (h *ingressHost) add(in *ingress, part *Group) {
 	}
 }
 
-// addIngressHosts adds the groups of the hosts to the result.
-func (t *translation) addIngressHosts(hosts map[string]*ingressHost) {
-	for _, name := range slices.Sorted(maps.Keys(hosts)) {
-		if h := hosts[name]; len(h.group.ingresses) > 0 {
+// addIngressHosts adds the groups of a gateway's hosts to the result.
+func (t *translation) addIngressHosts(g *classGateway) {
+	names := slices.Sorted(maps.Keys(g.hosts))
+	wildcards := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name != "" && name[0] != '*' })
+	for _, name := range names {
+		if h := g.hosts[name]; len(h.group.ingresses) > 0 {
+			if t.cfg.NginxCompatible && h.fallsThrough(wildcards) {
+				notFound := api.RouteInput{ID: t.cfg.id("kzz-"+name, g.key(name)), Match: api.MatchInput{Host: name, Path: "/"}, Listeners: g.listenerIDs()} // sorts last
+				h.group.Routes = append(h.group.Routes, errorRoute(notFound, http.StatusNotFound))
+			}
 			h.group.Error = summarize(h.problems)
 			t.Groups = append(t.Groups, h.group)
 		}
 	}
+}
+
+// fallsThrough reports whether one of the wildcards would get the paths that the host lacks. A host that has only
+// cert-manager's challenges does not count, because its site is still the wildcard's.
+func (h *ingressHost) fallsThrough(wildcards []string) bool {
+	return slices.ContainsFunc(wildcards, func(w string) bool { return w != h.name && covers(w, h.name) }) &&
+		!slices.ContainsFunc(h.group.Routes, func(r api.RouteInput) bool { return r.Match.Path == "/" && r.Match.PathType == "" }) &&
+		slices.ContainsFunc(h.group.Routes, func(r api.RouteInput) bool { return !strings.Contains(r.Match.Path, challengePath) })
 }
 
 func (t *translation) joinHost(h *ingressHost, in *ingress) {

@@ -240,6 +240,7 @@ func TestIngress_defaultCertificate(t *testing.T) {
 	set := func(c *translate.Config) {
 		c.DefaultCertificate = translate.Ref{Kind: "Secret", Namespace: "ops", Name: "cert"}
 	}
+	const fallback = "secret-default certificate ...hosts_only:true,listeners:[k8s-ingress-https],fallback:true}\n"
 	runCases(t, ingressBase(), []testCase{
 		{name: "none", manifests: site, want: "Ingress a/i event no Secret has a certificate for a.test..."},
 		{name: "redirect without tls", manifests: ingress("a/i", "/", "force-ssl-redirect", "true"), want: "Ingress a/i event no Secret has a certificate for a.test..."},
@@ -247,7 +248,36 @@ func TestIngress_defaultCertificate(t *testing.T) {
 		{name: "no tls", manifests: ingress("a/i", "/") + tlsSecret(t, "ops/cert"), configure: set, want: "secret:ops:cert certificate ...\n!... event ..."},
 		{name: "missing", manifests: site, configure: set, want: "Ingress a/i event ...Secret ops/cert does not exist"},
 		{name: "used", manifests: site + tlsSecret(t, "ops/cert"), configure: set, want: "secret:ops:cert certificate ...\n!... event ..."},
-		{name: "other host", manifests: strings.ReplaceAll(site, "a.test", "b.test") + tlsSecret(t, "ops/cert"), configure: set, want: "... event ...is not valid for b.test..."},
+		{name: "other host", manifests: strings.ReplaceAll(site, "a.test", "b.test") + tlsSecret(t, "ops/cert"), configure: set, want: fallback + "... event ...is not valid for b.test..."},
+		{name: "rules without a host", manifests: strings.Replace(site, "host: a.test, ", "", 1) + tlsSecret(t, "ops/cert"), configure: set, want: fallback + "... event ...rules without a host..."},
+		{
+			name: "names outside the source", manifests: site + tlsSecret(t, "ops/cert", "ingress.local"), want: fallback + "!secret:...\n... event ...is not valid for a.test...",
+			configure: func(c *translate.Config) { set(c); c.Limits.Hosts = []string{"a.test"} },
+		},
+		{
+			name: "older nodes", manifests: site + tlsSecret(t, "ops/cert", "b.test"), want: "!secret-default ...\n... event ...upgrade all nodes",
+			configure: func(c *translate.Config) { set(c); c.Limits.Protocol = 5 },
+		},
+	})
+}
+
+func TestIngress_nginxCompatible(t *testing.T) {
+	on := func(c *translate.Config) { c.NginxCompatible = true }
+	wildcard := strings.Replace(ingress("a/all", "/"), "a.test", "'*.test'", 1)
+	login := []string{"auth-type", "basic", "auth-secret", "users"}
+	const notFound, none = "ingress:a.test route {match:{host:a.test,path:/},listeners:[k8s-ingress-http,k8s-ingress-https],respond:{status:404,...", "!...status:404..."
+	runCases(t, ingressBase(), []testCase{
+		{name: "off", manifests: wildcard + ingress("a/i", "/x", login...), want: none + "\n!...Authorization..."},
+		{name: "wildcard", manifests: wildcard + ingress("a/i", "/x"), configure: on, want: notFound},
+		{name: "no host", manifests: strings.Replace(wildcard, "host: '*.test', ", "", 1) + ingress("a/i", "/x"), configure: on, want: notFound},
+		{name: "no wildcard", manifests: ingress("a/i", "/x"), configure: on, want: none},
+		{name: "root", manifests: wildcard + ingress("a/i", "/"), configure: on, want: none},
+		{name: "challenge", manifests: wildcard + ingress("a/i", "/.well-known/acme-challenge/x"), configure: on, want: none},
+		{name: "password", manifests: ingress("a/i", "/", login...), configure: on, want: "... request_headers:{remove:[Authorization,Proxy]}..."},
+		{
+			name: "own header", manifests: ingress("a/i", "/", append(login, "configuration-snippet", "proxy_set_header Authorization x;")...), configure: on,
+			want: "... request_headers:{set:{Authorization:x},remove:[Proxy]}...",
+		},
 	})
 }
 

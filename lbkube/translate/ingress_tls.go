@@ -3,6 +3,7 @@ package translate
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -18,20 +19,27 @@ import (
 // maxCertificateHosts is the cluster's limit on the hosts of a certificate.
 const maxCertificateHosts = 64
 
+// defaultCertificateGroup holds a copy of the default certificate for the names that no certificate covers.
+const defaultCertificateGroup = "secret-default"
+
 // hostCertificates binds the hosts of Ingresses to Secrets.
 //
 // lbnode chooses among all certificates by name and expiry. If that could give a host another certificate, the host is
 // pinned: a second copy of its certificate is served only for the pinned hosts, and takes precedence for them.
 type hostCertificates struct {
 	*translation
-	bound   map[string]Ref   // the Secret of each host
-	partial map[Ref]bool     // the Secrets with names outside the source's hosts, which can serve only pinned hosts
-	byName  map[string][]Ref // the Secrets in use, by the names in their certificates
+	bound      map[string]Ref                // the Secret of each host
+	partial    map[Ref]bool                  // the Secrets with names outside the source's hosts, which can serve only pinned hosts
+	byName     map[string][]Ref              // the Secrets in use, by the names in their certificates
+	users      map[Ref][]*classGateway       // the gateways that need each Secret
+	ofGateways map[Ref]*api.CertificateInput // the Secrets that Gateways use
 }
 
 // addIngressCertificates adds the certificates of the Ingresses, which are sorted by age, to the result.
-func (t *translation) addIngressCertificates(ingresses []*ingress) {
-	c := &hostCertificates{translation: t, bound: map[string]Ref{}, partial: map[Ref]bool{}, byName: map[string][]Ref{}}
+func (t *translation) addIngressCertificates(ingresses []*ingress, gateways []*classGateway) {
+	c := &hostCertificates{
+		translation: t, bound: map[string]Ref{}, partial: map[Ref]bool{}, byName: map[string][]Ref{}, users: map[Ref][]*classGateway{}, ofGateways: maps.Clone(t.secrets),
+	}
 	ingresses = slices.DeleteFunc(slices.Clone(ingresses), func(in *ingress) bool { return in.passthrough })
 	for _, in := range ingresses {
 		c.bindNamed(in)
@@ -49,8 +57,13 @@ func (t *translation) addIngressCertificates(ingresses []*ingress) {
 	for _, secret := range slices.SortedFunc(maps.Keys(c.partial), compareRefs) {
 		c.index(secret)
 	}
+	fallbackErr := c.addFallback(gateways)
 	for _, in := range ingresses {
-		c.bindRemaining(in)
+		c.bindRemaining(in, fallbackErr)
+		c.recordUses(in)
+	}
+	for secret, cert := range t.secrets {
+		cert.Listeners = c.listeners(secret)
 	}
 	pinned := c.pin()
 	for _, in := range ingresses {
@@ -82,13 +95,9 @@ func (c *hostCertificates) certifies(secret Ref, host string) bool {
 	})
 }
 
-// data returns a field of a Secret that exists.
-func (c *hostCertificates) data(secret Ref, key string) []byte {
-	return c.objects.Get(secret).(*corev1.Secret).Data[key]
-}
-
+// differ reports whether two Secrets, which must exist, hold different certificates.
 func (c *hostCertificates) differ(a, b Ref) bool {
-	return !bytes.Equal(c.data(a, corev1.TLSCertKey), c.data(b, corev1.TLSCertKey))
+	return !bytes.Equal(c.objects.Get(a).(*corev1.Secret).Data[corev1.TLSCertKey], c.objects.Get(b).(*corev1.Secret).Data[corev1.TLSCertKey])
 }
 
 // use adds the certificate in a Secret to the result, or records that it can serve only pinned hosts.
@@ -146,11 +155,76 @@ func (c *hostCertificates) isNeeded(in *ingress, tls networkingv1.IngressTLS, na
 	})
 }
 
-// bindRemaining looks for a certificate for each remaining host of an Ingress, and warns if an HTTPS host has none.
-func (c *hostCertificates) bindRemaining(in *ingress) {
+// addFallback makes the gateways present the default certificate for every name that has no other, as ingress-nginx does.
+// It returns an error if there is a default certificate, but it cannot serve such names.
+func (c *hostCertificates) addFallback(gateways []*classGateway) error {
+	if c.cfg.DefaultCertificate == (Ref{}) || len(gateways) == 0 {
+		return nil
+	}
+	cert, err := c.certificate(c.cfg.DefaultCertificate, "default")
+	if err != nil {
+		return err
+	}
+	if c.cfg.Limits.Protocol < 6 {
+		return errors.New("it serves only its own names before lbnode 0.4.0; upgrade all nodes")
+	}
+	cert.Listeners, cert.Fallback, cert.HostsOnly = secureListeners(gateways), true, true
+	c.Groups = append(c.Groups, &Group{Name: defaultCertificateGroup, Certificates: []api.CertificateInput{cert}})
+	return nil
+}
+
+func secureListeners(gateways []*classGateway) (ids []string) {
+	for _, g := range gateways {
+		ids = append(ids, g.listeners[1].ids...)
+	}
+	return slices.Sorted(slices.Values(ids))
+}
+
+// recordUses records the Secrets that the gateway of an Ingress must present for the Ingress.
+func (c *hostCertificates) recordUses(in *ingress) {
+	secrets := slices.Clone(in.secrets)
+	for _, host := range in.hostNames() {
+		if secret, ok := c.bound[host]; ok {
+			secrets = append(secrets, secret)
+		} else {
+			secrets = slices.Concat(secrets, c.byName[host], c.byName[hostname.Wildcard(host)])
+		}
+	}
+	for _, secret := range secrets {
+		c.users[secret] = appendNew(c.users[secret], in.class.gateway)
+	}
+}
+
+// listeners returns the only listeners that may present a Secret, so that the public address does not reveal the names of
+// a private class. It returns nil for the Secrets that release 0.3.0 presented on all ports.
+func (c *hostCertificates) listeners(secret Ref) []string {
+	if c.cfg.Limits.Protocol < 6 || c.ofGateways[secret] != nil || slices.ContainsFunc(c.users[secret], func(g *classGateway) bool { return g.name == "" }) {
+		return nil
+	}
+	return secureListeners(c.users[secret])
+}
+
+// bindRemaining looks for a certificate for each remaining host of an Ingress, and warns if an HTTPS host has no valid
+// one. fallbackErr is the result of addFallback.
+func (c *hostCertificates) bindRemaining(in *ingress, fallbackErr error) {
 	fallback := c.cfg.DefaultCertificate
+	lacks := func(what string) {
+		switch {
+		case fallback == Ref{}:
+			in.warn("no Secret has a certificate for %s, so HTTPS fails unless lbnode has one; set secretName, or lbkube's --default-ssl-certificate", what)
+		case fallbackErr != nil:
+			in.warn("the default certificate is needed for %s, but %s", what, fallbackErr)
+		default:
+			in.groups = appendNew(in.groups, defaultCertificateGroup)
+			in.warn("the default certificate in %s is not valid for %s, so clients that verify it fail unless lbnode has another; set secretName", fallback, what)
+		}
+	}
 	if in.paths[""] != nil && (in.forceSSL || len(in.Spec.TLS) > 0 && len(in.hostNames()) == 0) && len(in.secrets) == 0 {
-		in.warn("the rules without a host have no certificate, so HTTPS fails for every name that lbnode has none for; set tls with a secretName")
+		if fallback == (Ref{}) {
+			in.warn("the rules without a host have no certificate, so HTTPS fails for every name that lbnode has none for; set tls with a secretName")
+		} else {
+			lacks("every name that the rules without a host match")
+		}
 	}
 	for _, host := range in.hostNames() {
 		others := slices.Concat(c.byName[host], c.byName[hostname.Wildcard(host)])
@@ -165,15 +239,8 @@ func (c *hostCertificates) bindRemaining(in *ingress) {
 			if !slices.ContainsFunc(others, func(secret Ref) bool { return !c.partial[secret] }) {
 				c.bound[host] = others[0]
 			}
-		case !secure:
-		case fallback == Ref{}:
-			in.warn("no Secret has a certificate for %s, so HTTPS fails unless lbnode has one; set secretName, or lbkube's --default-ssl-certificate", host)
-		default:
-			if err := c.use(fallback); err != nil {
-				in.warn("%s needs the default certificate, but %s", host, err)
-			} else {
-				in.warn("the default certificate in %s is not valid for %s, so HTTPS fails unless lbnode has one; set secretName", fallback, host)
-			}
+		case secure:
+			lacks(host)
 		}
 	}
 }
@@ -194,11 +261,10 @@ func (c *hostCertificates) pin() map[Ref][]string {
 	for _, secret := range slices.SortedFunc(maps.Keys(pinned), compareRefs) {
 		g := &Group{Name: pinGroup(secret)}
 		for hosts := range slices.Chunk(pinned[secret], maxCertificateHosts) {
-			g.Certificates = append(g.Certificates, api.CertificateInput{
-				ID: c.cfg.objectID(secret, "hosts", strconv.Itoa(len(g.Certificates))), Certificate: string(c.data(secret, corev1.TLSCertKey)),
-				PrivateKey: string(c.data(secret, corev1.TLSPrivateKeyKey)), Hosts: hosts,
-				HostsOnly: c.cfg.Limits.Protocol >= 6, // in older clusters, hosts alone still beat other wildcards
-			})
+			cert, _ := c.certificate(secret, "hosts", strconv.Itoa(len(g.Certificates))) // only valid Secrets are bound
+			cert.Hosts, cert.Listeners = hosts, c.listeners(secret)
+			cert.HostsOnly = c.cfg.Limits.Protocol >= 6 // in older clusters, hosts alone still beat other wildcards
+			g.Certificates = append(g.Certificates, cert)
 		}
 		groups = append(groups, g)
 	}

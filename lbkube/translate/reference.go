@@ -40,29 +40,35 @@ func (g grants) check(from, to Ref) *fault {
 	return newFault(gatewayv1.RouteReasonRefNotPermitted, fmt.Sprintf("the reference to %s is not permitted; add a ReferenceGrant in namespace %s", to, to.Namespace))
 }
 
-// useSecret returns the ID of the certificate in a Secret, and adds the certificate to the result.
-func (t *translation) useSecret(ref Ref) (string, error) {
-	if id, ok := t.secrets[ref]; ok {
-		return id, nil
-	}
+// certificate returns the certificate in a Secret. The details distinguish the IDs of several copies.
+func (t *translation) certificate(ref Ref, details ...string) (api.CertificateInput, error) {
 	secret, ok := t.objects.Get(ref).(*corev1.Secret)
 	if !ok {
-		return "", fmt.Errorf("%s does not exist", ref)
+		return api.CertificateInput{}, fmt.Errorf("%s does not exist", ref)
 	}
 	if err := t.objects.keyPairs[ref].err; err != nil {
-		return "", fmt.Errorf("%s has no valid tls.crt and tls.key: %w", ref, err)
+		return api.CertificateInput{}, fmt.Errorf("%s has no valid tls.crt and tls.key: %w", ref, err)
+	}
+	return api.CertificateInput{ID: t.cfg.objectID(ref, details...), Certificate: string(secret.Data[corev1.TLSCertKey]), PrivateKey: string(secret.Data[corev1.TLSPrivateKeyKey])}, nil
+}
+
+// useSecret returns the ID of the certificate in a Secret, and adds the certificate to the result.
+func (t *translation) useSecret(ref Ref) (string, error) {
+	if cert, ok := t.secrets[ref]; ok {
+		return cert.ID, nil
+	}
+	cert, err := t.certificate(ref)
+	if err != nil {
+		return "", err
 	}
 	for _, name := range t.objects.keyPairs[ref].names {
 		if err := t.cfg.checkHost(name); err != nil {
 			return "", fmt.Errorf("the certificate in %s cannot be used: %w", ref, err)
 		}
 	}
-	id := t.cfg.objectID(ref)
-	t.secrets[ref] = id
-	t.Groups = append(t.Groups, &Group{Name: ref.group(), Certificates: []api.CertificateInput{
-		{ID: id, Certificate: string(secret.Data[corev1.TLSCertKey]), PrivateKey: string(secret.Data[corev1.TLSPrivateKeyKey])},
-	}})
-	return id, nil
+	g := &Group{Name: ref.group(), Certificates: []api.CertificateInput{cert}}
+	t.Groups, t.secrets[ref] = append(t.Groups, g), &g.Certificates[0]
+	return cert.ID, nil
 }
 
 // useBackend returns the ID of the pool for a route's backend. If the reference is invalid, useBackend records the

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/lbnode/lbnode/api"
 )
 
 // Config holds the settings that affect a translation.
@@ -33,6 +35,9 @@ type Config struct {
 	Started time.Time
 	// DefaultCertificate, if set, is the Secret for the TLS hosts of Ingresses that have no other certificate.
 	DefaultCertificate Ref
+	// NginxCompatible follows ingress-nginx where release 0.3.0 differed: the paths that a host lacks get 404 instead of
+	// going to a wildcard, and backends get no basic-auth password.
+	NginxCompatible bool
 }
 
 // Result is the outcome of a translation. It must not be modified.
@@ -57,10 +62,10 @@ type translation struct {
 	grants      grants
 	tlsPolicies tlsPolicies
 	gateways    map[Ref]*gateway
-	vipAt       map[string]string // the ID of the cluster's virtual IP at each address
-	secrets     map[Ref]string    // the certificate ID of each Secret that has a group
-	claimed     map[string]Ref    // the first user of each path, port, server name or ID that objects compete for
-	checking    bool              // whether this is CheckIngresses, which does not know the limits
+	vipAt       map[string]string             // the ID of the cluster's virtual IP at each address
+	secrets     map[Ref]*api.CertificateInput // the certificate of each Secret that has a group
+	claimed     map[string]Ref                // the first user of each path, port, server name or ID that objects compete for
+	checking    bool                          // whether this is CheckIngresses, which does not know the limits
 }
 
 // Translate converts objects to groups and statuses. It ignores EndpointSlices; see [Result.Endpoints].
@@ -81,7 +86,7 @@ func newTranslation(cfg Config, objects *Objects) *translation {
 	return &translation{
 		Result:  &Result{Statuses: map[Ref]*Status{}, cfg: &cfg, pools: map[Ref][]pool{}},
 		objects: objects, grants: byNamespace[*gatewayv1.ReferenceGrant](objects), tlsPolicies: newTLSPolicies(objects), backends: map[Ref][]string{},
-		gateways: map[Ref]*gateway{}, vipAt: map[string]string{}, secrets: map[Ref]string{}, claimed: map[string]Ref{},
+		gateways: map[Ref]*gateway{}, vipAt: map[string]string{}, secrets: map[Ref]*api.CertificateInput{}, claimed: map[string]Ref{},
 	}
 }
 

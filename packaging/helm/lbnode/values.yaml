@@ -14,6 +14,7 @@ ingressClass:
   default: false # also serve the Ingresses that name no class
   annotations: {} # such as lbnode.io/addresses, to choose the address; see docs/reference/kubernetes.md
   defaultCertificate: "" # NAMESPACE/NAME of the Secret for TLS hosts that have no other certificate
+  nginxCompatible: true # in all classes, a wildcard Ingress gets no paths of other hosts, and backends get no basic-auth password
 
 gatewayClass:
   create: auto # auto creates the class if the Gateway API is installed

@@ -51,6 +51,7 @@ spec:
             - --backends={{ .Values.lbkube.backends }}
             - --without-quorum={{ .Values.withoutQuorum }}
             - --default-load-balancer={{ include "lbnode.defaultLoadBalancer" . }}
+            - --nginx-compatible={{ .Values.ingressClass.nginxCompatible }}
             {{- with .Values.ingressClass.defaultCertificate }}
             - --default-ssl-certificate={{ . }}
             {{- end }}
