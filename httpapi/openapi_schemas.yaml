@@ -321,6 +321,7 @@ Certificate:
     create_index: {type: integer, format: int64, minimum: 0}
     dns_records: {type: array, items: {type: string}, description: 'The records that your DNS provider must have if an issuer uses dns.zone, in zone file format: a CNAME for each domain, and the zone''s delegation.'}
     expired: {type: boolean, description: 'Whether the certificate has expired, according to the responding node''s clock.'}
+    fallback: {type: boolean, description: Whether those listeners also present the certificate for the names that have no other.}
     hosts: {type: array, items: {type: string}, description: Additional names that the certificate is served for.}
     hosts_only: {type: boolean, description: 'Whether the certificate is served only for hosts, instead of also for the names that it contains. For those hosts, it takes precedence over other certificates.'}
     id: {$ref: '#/components/schemas/ObjectID'}
@@ -329,6 +330,7 @@ Certificate:
     issuers: {type: array, items: {type: string}, description: 'The IDs of the issuers to request the certificate from, in order of preference. Empty for an uploaded certificate.'}
     key_type: {type: string, enum: ["", ecdsa, rsa], description: 'The type of key to request from the issuers: ecdsa (P-256, the default) or rsa (2048 bits).'}
     last_error: {type: string, description: 'Why the last attempt failed, with a suggested fix. Empty after a success.'}
+    listeners: {type: array, items: {type: string}, description: The IDs of the only listeners that present the certificate. Empty means all ports.}
     modify_index: {type: integer, format: int64, minimum: 0}
     names: {type: array, items: {type: string}, description: All names that the certificate is served for.}
     next_renewal: {type: string, format: date-time, nullable: true, description: When the next renewal will be attempted.}
@@ -343,11 +345,13 @@ CertificateInput:
   description: The writable form of Certificate. It needs either certificate and private_key, or names and issuers. Read-only fields are ignored, and unknown fields are rejected.
   properties:
     certificate: {type: string, description: 'The leaf certificate followed by its chain, as PEM.'}
+    fallback: {type: boolean, description: Whether those listeners also present the certificate for the names that have no other.}
     hosts: {type: array, items: {type: string}, description: Additional names that the certificate is served for.}
     hosts_only: {type: boolean, description: 'Whether the certificate is served only for hosts, instead of also for the names that it contains. For those hosts, it takes precedence over other certificates.'}
     id: {type: string, description: A short name that other objects and commands use for the certificate.}
     issuers: {type: array, items: {type: string}, description: 'The IDs of the issuers to request the certificate from, in order of preference. Empty for an uploaded certificate.'}
     key_type: {type: string, enum: ["", ecdsa, rsa], description: 'The type of key to request from the issuers: ecdsa (P-256, the default) or rsa (2048 bits).'}
+    listeners: {type: array, items: {type: string}, description: The IDs of the only listeners that present the certificate. Empty means all ports.}
     names: {type: array, items: {type: string}, description: 'The names to request from the issuers: DNS names, or *.domain with dns-01.'}
     private_key: {type: string, description: 'The private key as PEM, without a passphrase. A PUT that omits it keeps the stored key.'}
 CertificatePatch:
@@ -355,11 +359,13 @@ CertificatePatch:
   additionalProperties: false
   properties:
     certificate: {type: string, nullable: true, description: 'The leaf certificate followed by its chain, as PEM.'}
+    fallback: {type: boolean, nullable: true, description: Whether those listeners also present the certificate for the names that have no other.}
     hosts: {type: array, items: {type: string}, nullable: true, description: Additional names that the certificate is served for.}
     hosts_only: {type: boolean, nullable: true, description: 'Whether the certificate is served only for hosts, instead of also for the names that it contains. For those hosts, it takes precedence over other certificates.'}
     id: {type: string, nullable: true, description: A short name that other objects and commands use for the certificate.}
     issuers: {type: array, items: {type: string}, nullable: true, description: 'The IDs of the issuers to request the certificate from, in order of preference. Empty for an uploaded certificate.'}
     key_type: {type: string, enum: ["", ecdsa, rsa], nullable: true, description: 'The type of key to request from the issuers: ecdsa (P-256, the default) or rsa (2048 bits).'}
+    listeners: {type: array, items: {type: string}, nullable: true, description: The IDs of the only listeners that present the certificate. Empty means all ports.}
     names: {type: array, items: {type: string}, nullable: true, description: 'The names to request from the issuers: DNS names, or *.domain with dns-01.'}
     private_key: {type: string, nullable: true, description: 'The private key as PEM, without a passphrase. A PUT that omits it keeps the stored key.'}
 Change:
@@ -2460,9 +2466,11 @@ UploadedCertificate:
   required: [id]
   additionalProperties: false
   properties:
+    fallback: {type: boolean, description: Whether those listeners also present the certificate for the names that have no other.}
     hosts: {type: array, items: {type: string}, description: Additional host names to serve the certificate for.}
     hosts_only: {type: boolean, description: Whether the certificate is served only for hosts.}
     id: {type: string}
+    listeners: {type: array, items: {type: string}, description: The IDs of the only listeners that present the certificate.}
 VIPState:
   type: object
   description: Describes the most recent move of a virtual IP between nodes.
