@@ -19,7 +19,7 @@ type ServiceHealth struct {
 	Missing  []string  `json:"missing"`  // Nodes that did not respond. Their traffic is not included.
 	// Nodes that did not report the status of their backups, their JWT keys or their degraded states. Omitted if all did.
 	Unchecked []MissingNode `json:"unchecked,omitempty"`
-	// How to add a node to the cluster. Omitted if the responding node has not joined a cluster.
+	// How to add a node to the cluster. Omitted if the responding node has not joined a cluster, or runs in Kubernetes.
 	Join *Join `json:"join,omitempty"`
 }
 
@@ -34,6 +34,8 @@ type Join struct {
 	// The command to run on the new host. NEW_HOST_IP stands for that host's IP address. If loopback is true,
 	// THIS_HOST_IP stands for the IP address of the responding node's host.
 	Command string `json:"command"`
+	// Whether `lbctl node invite` can be used instead of these steps.
+	Invite bool `json:"invite,omitempty"`
 }
 
 // Finding is one item in the service health report: a problem that needs attention, or an informational note.

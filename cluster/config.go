@@ -59,6 +59,8 @@ type Config struct {
 	StateProtocol func() uint8
 	// Added, if set, is called on the leader after it has added a node to the cluster. It may propose commands.
 	Added func(ctx context.Context, id string)
+	// Guests, if set, serves invited hosts on the cluster port.
+	Guests transport.Guests
 	// Sealed, if set, lists the objects in this node's state that only key k can decrypt. While any exist, k can be
 	// removed only by force.
 	Sealed func(k transport.Key) []string

@@ -215,7 +215,7 @@ func (n *Node) listen() error {
 				id := n.dir.Identity()
 				return transport.Identity{NodeID: id.NodeID, ClusterID: id.ClusterID}
 			},
-			CallTimeout: n.timing.ApplyTimeout,
+			CallTimeout: n.timing.ApplyTimeout, Guests: n.cfg.Guests,
 		})
 		if err != nil {
 			return err

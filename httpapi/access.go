@@ -139,6 +139,7 @@ func accessTable() map[string]access {
 		"GET /cluster":                  viewer,
 		"POST /cluster/transfer-leader": operator,
 		"GET /cluster/keys":             viewer,
+		"POST /cluster/invitations":     admin,
 		"POST /cluster/keys":            admin,
 		"POST /cluster/keys/{id}/use":   admin,
 		"DELETE /cluster/keys/{id}":     admin,

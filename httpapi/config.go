@@ -38,6 +38,9 @@ type Config struct {
 	Requests Requests
 	// Listeners returns this node's proxy addresses. They are used to warn about backends that point back at the node.
 	Listeners func() []netip.AddrPort
+	// Kubernetes is true if the node runs in a pod, where the chart adds the nodes.
+	Kubernetes bool
+	Inviter    Inviter
 	// JoinFlags holds the flags with which a new node listens for traffic like this one. They complete the join command.
 	JoinFlags []string
 	Loads     Loads
@@ -103,6 +106,7 @@ func (c Config) Validate() error {
 	need(c.Runtime != nil, "Runtime")
 	need(c.Drain != nil, "Drain")
 	need(c.Keys != nil, "Keys")
+	need(c.Inviter != nil, "Inviter")
 	need(c.Nodes != nil, "Nodes")
 	need(c.Reads != nil, "Reads")
 	need(c.Backups != nil, "Backups")

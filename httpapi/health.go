@@ -40,8 +40,10 @@ func getHealth(c *call) (response, error) {
 	f.Maintenance = maintenanceNotes(v, f.Now)
 	f.Impaired = c.s.cfg.VIPs.Impaired()
 	f.Labels = backendLabels(v)
+	join := c.joinCommand(f)
+	f.AddNodes = c.howToAddNodes(join)
 	out := diagnose.Of(f)
-	out.Join = c.joinCommand(f)
+	out.Join = join
 	out.Missing, out.Unchecked = orEmptyList(missing), unchecked
 	return response{body: out, view: v}, nil
 }

@@ -11,14 +11,32 @@ import (
 	"github.com/lbnode/lbnode/httpapi/diagnose"
 )
 
-// joinCommand returns the instructions for adding a node. It returns nil if this node has not joined a cluster.
+// joinCommand returns the instructions for adding a node. It returns nil if this node has not joined a cluster, or runs
+// in Kubernetes.
 func (c *call) joinCommand(f diagnose.Facts) *api.Join {
 	self := slices.IndexFunc(f.Nodes, func(n api.Node) bool { return n.Self })
-	if self < 0 || f.Cluster.ID == "" {
+	if self < 0 || f.Cluster.ID == "" || c.s.cfg.Kubernetes {
 		return nil
 	}
 	_, keyless := c.s.cfg.Backups.Box()
-	return joinOf(f.Nodes[self], keyless, c.s.cfg.JoinFlags)
+	j := joinOf(f.Nodes[self], keyless, c.s.cfg.JoinFlags)
+	if j != nil {
+		j.Invite = c.s.cfg.Inviter.CanInvite()
+	}
+	return j
+}
+
+const addInKubernetes = "by letting the chart's value lbnode.nodeSelector match more machines"
+
+// howToAddNodes returns the value of [diagnose.Facts.AddNodes].
+func (c *call) howToAddNodes(j *api.Join) string {
+	switch {
+	case c.s.cfg.Kubernetes:
+		return addInKubernetes
+	case j != nil && j.Invite:
+		return "with `lbctl node invite`"
+	}
+	return "with --join"
 }
 
 // joinOf returns the instructions for joining through node n. keyless reports whether the cluster runs without a key,

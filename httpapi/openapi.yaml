@@ -918,6 +918,35 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Unknown"}
+  /cluster/invitations:
+    post:
+      operationId: createInvitation
+      tags: [cluster]
+      summary: Invite one host to join the cluster
+      description: |
+        The invitation is kept in the responding node's memory. Each request creates a new one, whatever its `Idempotency-Key`.
+      parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
+      responses:
+        "200":
+          description: The command to run on the new host
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestId"}
+            X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+            X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+            X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+            X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Invitation"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "403": {$ref: "#/components/responses/CrossOrigin"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/MediaType"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Unknown"}
   /cluster/keys:
     get:
       operationId: listKeys

@@ -561,7 +561,7 @@ Event:
     node: {type: string, description: The node that observed the event.}
     text: {type: string}
     time: {type: string, format: date-time}
-    type: {type: string, enum: [finding_started, finding_ended, address_moved, rollout_ended]}
+    type: {type: string, enum: [finding_started, finding_ended, address_moved, rollout_ended, node_restarted]}
 ExplainedHeaders:
   type: object
   description: Lists the changes made to request or response headers. {request_id} is a placeholder for the request ID.
@@ -925,6 +925,14 @@ InstallKeyInput:
   additionalProperties: false
   properties:
     key: {type: string, writeOnly: true, description: 'A key from `lbnode keygen`. If omitted, the cluster generates one.'}
+Invitation:
+  type: object
+  description: Lets one host join the cluster. It is the response to POST /cluster/invitations.
+  required: [command, expires_at]
+  additionalProperties: false
+  properties:
+    command: {type: string, description: The command to run as root on the new host. Its token can be exchanged for the cluster key once.}
+    expires_at: {type: string, format: date-time, description: When the token expires. It also ends if the responding node restarts or reloads.}
 Issuer:
   type: object
   description: A CA that issues certificates through ACME (RFC 8555), or a local CA in the cluster. Its secrets are never shown.
@@ -1007,6 +1015,7 @@ Join:
   properties:
     address: {type: string, description: 'The responding node''s cluster address, which is the value of --join.'}
     command: {type: string, description: 'The command to run on the new host. NEW_HOST_IP stands for that host''s IP address. If loopback is true, THIS_HOST_IP stands for the IP address of the responding node''s host.'}
+    invite: {type: boolean, description: Whether `lbctl node invite` can be used instead of these steps.}
     loopback: {type: boolean, description: 'Whether the address is a loopback address, which other hosts cannot reach.'}
     text: {type: string, description: The steps to take before running the command.}
 KeepAlive:
@@ -1134,7 +1143,7 @@ Match:
   required: [clients, headers, host, hosts, method, path, path_type, query, scheme]
   additionalProperties: false
   properties:
-    clients: {type: array, items: {type: string}, description: 'The client addresses to match: IP addresses, CIDR ranges, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
+    clients: {type: array, items: {type: string}, description: 'The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
     headers: {type: object, description: 'Headers that the request must have, by name. An empty value matches any value, and a leading ~ starts a regular expression.', additionalProperties: {type: string}}
     host: {type: string, description: 'A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its first entry.'}
     hosts: {type: array, items: {type: string}, description: 'Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.'}
@@ -1148,7 +1157,7 @@ MatchInput:
   description: Selects the requests of a route. An empty field matches everything.
   additionalProperties: false
   properties:
-    clients: {type: array, items: {type: string}, nullable: true, description: 'The client addresses to match: IP addresses, CIDR ranges, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
+    clients: {type: array, items: {type: string}, nullable: true, description: 'The client addresses to match: IP addresses, CIDR blocks, or @ followed by a network''s ID. Other clients go to the next matching route. Empty matches any client.'}
     headers: {type: object, nullable: true, description: 'Headers that the request must have, by name. An empty value matches any value, and a leading ~ starts a regular expression.', additionalProperties: {type: string, nullable: true}}
     host: {type: string, nullable: true, description: 'A host such as www.example.org or *.example.org. Empty matches any host. If hosts is set, host shows its first entry.'}
     hosts: {type: array, items: {type: string}, nullable: true, description: 'Several hosts, at most 64. Use it instead of host. A list with one entry is stored in host.'}
@@ -2003,7 +2012,7 @@ ServiceHealth:
   additionalProperties: false
   properties:
     findings: {type: array, items: {$ref: '#/components/schemas/Finding'}, description: 'The findings, most severe first.'}
-    join: {allOf: [{$ref: '#/components/schemas/Join'}], description: How to add a node to the cluster. Omitted if the responding node has not joined a cluster.}
+    join: {allOf: [{$ref: '#/components/schemas/Join'}], description: 'How to add a node to the cluster. Omitted if the responding node has not joined a cluster, or runs in Kubernetes.'}
     level: {type: string, enum: [ok, warning, critical]}
     missing: {type: array, items: {type: string}, description: Nodes that did not respond. Their traffic is not included.}
     node: {type: string, description: The responding node.}

@@ -32,7 +32,7 @@ func (n *Node) buildAPI() (err error) {
 	cfg.Drain, cfg.Reads, cfg.Keys = apiDrain{n.drains}, apiReads{n.cluster}, apiKeys{n}
 	cfg.Probe, cfg.Conditions = n.health.Probe, n.allConditions
 	handleQuery(n.cluster, conditionsMethod, n.conditions.current)
-	cfg.JoinFlags = n.joinFlags()
+	cfg.JoinFlags, cfg.Inviter, cfg.Kubernetes = n.joinFlags(), inviter{n}, n.opts.Kubernetes
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}

@@ -10,6 +10,7 @@ import (
 	"github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/internal/textfile"
+	"github.com/lbnode/lbnode/node/invite"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -18,11 +19,14 @@ func (n *Node) buildCluster() error {
 	if err != nil {
 		return err
 	}
+	if n.invitations, err = invite.NewServer(inviter{n}, n.log); err != nil {
+		return err
+	}
 	n.cluster, err = cluster.New(cluster.Config{
 		NodeID: n.cfg.Name, DataDir: n.cfg.DataDir, Addr: n.cfg.ClusterAddr, Advertise: n.cfg.AdvertiseAddr,
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, NonVoter: n.cfg.NonVoter,
 		Keys: keys, Meta: n.meta(), FSM: n.fsm, InitCommand: initCommand, Logger: n.log, Timing: n.opts.Timing,
-		Reserve: n.cfg.DiskReserve, Essential: isEssential, CommandProtocol: state.Requires, Added: n.recordJoin,
+		Reserve: n.cfg.DiskReserve, Essential: isEssential, CommandProtocol: state.Requires, Added: n.recordJoin, Guests: n.invitations,
 		Sealed:        func(k transport.Key) []string { return fsm.SealedWith(n.fsm.View(), k[:]) },
 		StateProtocol: func() uint8 { return n.fsm.View().Protocol() },
 	})

@@ -51,11 +51,8 @@ func (n *Node) watchDisk() {
 func rejoinCommand(cfg config.Config, members []cluster.Member) string {
 	command := "lbnode rejoin"
 	add := func(flag, value string) {
-		if strings.ContainsAny(value, " \t\n\"'`$&|;<>()[]*?\\") {
-			value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-		}
 		if value != "" {
-			command += " " + flag + " " + value
+			command += " " + flag + " " + shellWord(value)
 		}
 	}
 	for _, f := range [][2]string{{"--data-dir", cfg.DataDir}, {"--config", cfg.File}, {"--cluster-key-file", cfg.ClusterKeyFile}} {
@@ -87,6 +84,14 @@ func rejoinCommand(cfg config.Config, members []cluster.Member) string {
 	}
 	add("--join", cmp.Or(strings.Join(peers, ","), "HOST:PORT"))
 	return command
+}
+
+// shellWord quotes s if a shell would interpret it.
+func shellWord(s string) string {
+	if strings.ContainsAny(s, " \t\n\"'`$&|;<>()[]*?\\") {
+		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	}
+	return s
 }
 
 // diskFault returns the reason why this node cannot store changes, or nil.

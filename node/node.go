@@ -30,6 +30,7 @@ import (
 	"github.com/lbnode/lbnode/internal/resolve"
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/node/config"
+	"github.com/lbnode/lbnode/node/invite"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/accesslog"
 	"github.com/lbnode/lbnode/proxy/engine"
@@ -51,6 +52,8 @@ type Options struct {
 	Logger  *slog.Logger
 	Timing  cluster.Timing // the zero value selects the defaults
 	Stdout  io.Writer      // destination of --access-log stdout; nil means os.Stdout
+	// Kubernetes is true if the process runs in a pod, where nodes are not added by hand.
+	Kubernetes bool
 	// LogQueue, if not nil, is the queue that Logger writes to.
 	LogQueue *telemetry.LogQueue
 	// CompareEvery is the minimum time between two comparisons of the members' states. Zero selects the default.
@@ -118,6 +121,8 @@ type Node struct {
 	savedGen   uint64 // View.ConfigGen in the view file at startup, or 0 if that file was not used
 	comparison *fsm.Comparison
 	apiTLS     *tls.Config // nil if the admin API uses plain HTTP
+
+	invitations *invite.Server
 
 	drainer   *drain.Switch // drains this node
 	caughtUp  atomic.Bool   // the node has caught up with the cluster since it started

@@ -76,7 +76,7 @@ func (d *Dir) load(want string) error {
 				ErrForeign, path, d.File(raftDir, boltFile), d.rejoinAdvice())
 		}
 		if want == "" {
-			if want, err = hostID(); err != nil {
+			if want, err = HostID(); err != nil {
 				return err
 			}
 		}
@@ -136,8 +136,8 @@ func (d *Dir) save(id Identity) error {
 	return nil
 }
 
-// hostID derives a node ID from the host name.
-func hostID() (string, error) {
+// HostID derives a node ID from the host name.
+func HostID() (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
 		return "", fmt.Errorf("derive the node id from the host name: %w", err)

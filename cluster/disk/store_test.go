@@ -52,7 +52,7 @@ func TestOpen_defaultsToHostName(t *testing.T) {
 	d, err := Open(t.TempDir(), "")
 	must(t, err)
 	defer d.Close()
-	if want, err := hostID(); err != nil || d.Identity().NodeID != want {
+	if want, err := HostID(); err != nil || d.Identity().NodeID != want {
 		t.Errorf("node id = %q, want %q (%v)", d.Identity().NodeID, want, err)
 	}
 }

@@ -46,6 +46,10 @@ func (m *Mux) serverHandshake(raw net.Conn) (*Conn, error) {
 		return nil, err
 	}
 	cs := tc.ConnectionState()
+	if cs.NegotiatedProtocol == ProtoGuest {
+		m.cfg.Guests.Serve(m.ctx, tc)
+		return nil, errGuest
+	}
 	leaf := cs.PeerCertificates[0]
 	key, err := m.creds.Load().verify(leaf)
 	if err != nil {

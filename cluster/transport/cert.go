@@ -170,7 +170,10 @@ func (m *Mux) serverConfig() *tls.Config {
 	cfg := m.tlsConfig()
 	cfg.NextProtos = []string{ProtoRaft, ProtoRPC, ProtoGossip, ProtoFeed}
 	base := cfg.Clone()
-	cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if c := m.guestConfig(hello); c != nil {
+			return c, nil
+		}
 		c := base.Clone()
 		c.ClientCAs = m.creds.Load().clientCAs
 		return c, nil

@@ -25,6 +25,8 @@ type Config struct {
 	Identity func() Identity
 	// Dial, if set, opens the TCP connections to other nodes. Tests use it to inject faults.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Guests, if set, serves hosts that have no cluster key.
+	Guests Guests
 	// Logger receives the transport's log messages. If nil, they are discarded.
 	Logger *slog.Logger
 

@@ -100,6 +100,7 @@ across restarts until you run undrain.`, "drained node: %s (until `lbctl node un
 		a.nodeActionCmd("leave", "Drain a node, remove it from the cluster and stop it",
 			`Drain a node, permanently remove it from the cluster, and stop it with exit code 0. The request is rejected if the cluster
 would lose its quorum. For a dead node, use "lbctl node remove".`, "node is leaving: %s (it drains first; `lbctl show nodes` shows when it is gone)"),
+		a.inviteCmd(),
 		a.reloadCmd(),
 		a.upgradeCmd(),
 	}

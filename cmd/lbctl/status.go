@@ -68,7 +68,9 @@ func (a *app) printService(h api.ServiceHealth) {
 			fmt.Fprintf(a.stdout, "%-9s to see the failed requests, run `%s`\n", "", sanitize(requestsCommand(f.Requests)))
 		}
 	}
-	if j := h.Join; j != nil {
+	if j := h.Join; j != nil && j.Invite {
+		fmt.Fprintln(a.stdout, "\nTo add a node, run `lbctl node invite`.")
+	} else if j != nil {
 		fmt.Fprintf(a.stdout, "\n%s\n  %s\n", sanitize(j.Text), sanitize(j.Command))
 	}
 	if len(h.Missing) > 0 {

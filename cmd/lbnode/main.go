@@ -1,5 +1,5 @@
 // Command lbnode runs one node of a highly available load balancer cluster. It parses the command line and calls
-// package node. The subcommands check, demo, recover, rejoin, keygen and version are described by `lbnode --help`.
+// package node. The subcommands check, demo, join, recover, rejoin, keygen and version are described by `lbnode --help`.
 package main
 
 import (
@@ -57,6 +57,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return exitOK
 	case "check":
 		return runCheck(args, stdout, stderr)
+	case "join":
+		return runJoin(ctx, args, stdout, stderr)
 	case "recover":
 		return runRecover(args, stdout, stderr)
 	case "rejoin":
@@ -128,7 +130,7 @@ func serve(ctx context.Context, cfg config.Config, opts node.Options, stdout, st
 		log.Warn("possible mistake in the settings", "warning", text)
 	}
 	addSpareProcessor()
-	opts.LogQueue = out
+	opts.LogQueue, opts.Kubernetes = out, os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 	opts.Version, opts.Logger, opts.Stdout, opts.Guard = buildinfo.Version(), log, stdout, guardCommand()
 	if err := runWith(ctx, cfg, opts); err != nil {
 		opts.Before.Refuse(err)

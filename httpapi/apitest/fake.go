@@ -255,7 +255,7 @@ func NewConfig(s *Store, f *Fake) httpapi.Config {
 	cfg.Drain, cfg.Reads, cfg.Keys = drain{s, f}, f, keys{f}
 	cfg.Backups = &Backups{Keys: []byte{1}, Schedule: api.BackupStatus{Interval: "1h0m0s", Keep: 24}}
 	cfg.Nodes, cfg.VIPs, cfg.Dashboard = f, vips{f}, dashboard{f}
-	cfg.Ports = ports{f}
+	cfg.Ports, cfg.Inviter = ports{f}, inviter{}
 	cfg.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		_, _ = w.Write([]byte("lb_up 1\n"))

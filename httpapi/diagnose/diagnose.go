@@ -21,6 +21,7 @@ type Facts struct {
 	Now           time.Time
 	Cluster       api.Cluster
 	Nodes         []api.Node
+	AddNodes      string // how to add nodes, such as "with --join"
 	Pools         []Pool
 	Certificates  []api.Certificate
 	VIPs          []api.VIP
@@ -162,9 +163,9 @@ func (f Facts) cluster() (out []api.Finding) {
 		add(api.LevelWarning, "voters_down", f.deadVotersFix(),
 			"%d of %s down; %s", dead, count(len(c.Voters), "voter"), tolerance(c.FailureTolerance))
 	case len(c.Voters) == 1:
-		add(api.LevelNote, "single_voter", "add two more nodes with --join", "the cluster has only one voter; if it fails, the configuration cannot be changed")
+		add(api.LevelNote, "single_voter", "add two more nodes "+f.AddNodes, "the cluster has only one voter; if it fails, the configuration cannot be changed")
 	case len(c.Voters) == 2:
-		add(api.LevelNote, "two_voters", "add a third node with --join", "the cluster has only two voters; if either fails, the configuration cannot be changed")
+		add(api.LevelNote, "two_voters", "add a third node "+f.AddNodes, "the cluster has only two voters; if either fails, the configuration cannot be changed")
 	}
 	if c.Stale && c.Leader != nil { // without a leader, no_leader has said it
 		add(api.LevelWarning, "stale", "", "node %s has not caught up with the leader yet", c.Node)

@@ -30,6 +30,7 @@ const guideVar = "LBNODE_TEST_GUIDE"
 //   - A command with the comment "# keeps running" runs in the background.
 //   - Each output line must match a whole line of the real output, in order. Other lines are ignored, and "..." matches any text.
 //   - Read-only commands are retried until they match.
+//   - In the arguments of lbnode join, TOKEN stands for the token of the last invitation that was printed.
 //
 // HTML comments control the rest:
 //
@@ -142,7 +143,11 @@ func TestGuides_isolated(t *testing.T) {
 		lab.usePackage(deb)
 		g = packagedTutorial(t, lab.read("../../docs/"+page))
 	}
+	token, invitation := "", regexp.MustCompile(`(?m)^lbnode join \S+ (\w+)$`)
 	for _, step := range append(lab.clusterSteps(g.nodes), g.steps...) {
+		if strings.Contains(step.command, "lbnode join ") {
+			step.command = strings.ReplaceAll(step.command, "TOKEN", token)
+		}
 		var output string
 		attempt := func() error {
 			var exit int
@@ -152,6 +157,9 @@ func TestGuides_isolated(t *testing.T) {
 		err := attempt()
 		if err != nil && step.readOnly() {
 			err = poll(formTime, attempt)
+		}
+		if m := invitation.FindStringSubmatch(output); m != nil {
+			token = m[1]
 		}
 		fmt.Printf("%s$ %s\n%s", step.host, step.command, output)
 		if err != nil {

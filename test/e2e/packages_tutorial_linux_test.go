@@ -67,9 +67,6 @@ func packagedTutorial(t *testing.T, text string) guide {
 		var all strings.Builder
 		for _, host := range []string{"lb1", "lb2", "lb3"} {
 			all.WriteString(strings.ReplaceAll(skipped.FindStringSubmatch(block)[1], "$ ", host+"$ "))
-			if strings.Contains(block, "systemctl restart") { // unlike systemd, the stand-in does not wait for readiness
-				all.WriteString(host + "$ curl -sf 127.0.0.1:9080/readyz && lbctl cluster status\n...all 3 voters alive...\n")
-			}
 		}
 		return "```console\n" + all.String() + "```"
 	}))
@@ -78,7 +75,9 @@ func packagedTutorial(t *testing.T, text string) guide {
 	}
 	g.steps = append(g.steps,
 		guideStep{host: "lb2", command: "stat -c %U /var/lib/lbnode/identity.json", output: []string{"lbnode"}},
+		guideStep{host: "lb2", command: "stat -c '%U %G %a' /etc/lbnode/cluster.key", output: []string{"root lbnode 640"}},
 		guideStep{host: "lb2", command: "finding gone vip_filter_off"},
+		guideStep{host: "lb3", command: "cd /etc/systemd/system/lbnode.service.d && rm vip.conf && apt install ~/lbnode_*.deb && test ! -L vip.conf"},
 	)
 	return g
 }

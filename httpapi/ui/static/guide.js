@@ -54,7 +54,8 @@ function stepsOf(sites) {
     },
     {
       title: 'Add a node', done: nodes.length > 1,
-      show: () => body(h('p', {}, 'With three nodes, the cluster survives the loss of any one. ', join && capital(join.text)), join && command(join.command),
+      show: () => body(h('p', {}, 'With three nodes, the cluster survives the loss of any one. ', join && (join.invite ? 'Install the package on the new host. Then run this as root on this node, and paste the line that it prints on the new host:' : capital(join.text))),
+        join && command(join.invite ? 'lbctl node invite' : join.command),
         buttons(outside(manual('runbooks/grow-cluster'), 'Cluster guide'))),
     },
   ];
