@@ -46,5 +46,6 @@ func rules() []rule {
 		{warns: edits | Rollback, warn: (*adviser).adviseMasks},
 		{warns: edits, warn: (*adviser).adviseEmptyAllow},
 		{warns: edits | Rollback, warn: (*adviser).adviseObjects},
+		{warns: edits | Rollback, warn: (*adviser).adviseIssuerZones},
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/entry/acme/problem"
 	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
@@ -20,7 +21,13 @@ func certificates() resource {
 	return resource{
 		Resource: document.ResourceOf(state.KindCertificate), read: viewer(), write: operator(),
 		object: func(c *converter, o state.Object) any {
-			return certificateResponse(c.v, o.(*state.Certificate), c.s.cfg.Now())
+			out := certificateResponse(c.v, o.(*state.Certificate), c.s.cfg.Now())
+			for _, id := range out.Issuers {
+				if i, ok := c.v.Issuer(id); ok && i.DNS.Zone != "" && out.DNSRecords == nil { // a name can have only one CNAME
+					out.DNSRecords = c.dnsTable().Setup(i.DNS.Zone, out.Names)
+				}
+			}
+			return out
 		},
 		fromSpec: func(s state.Spec) any {
 			return certificateResponse(state.NewView(), &state.Certificate{CertificateSpec: *s.(*state.CertificateSpec)}, time.Time{})
@@ -253,7 +260,7 @@ func certificateResponse(v *state.View, c *state.Certificate, now time.Time) api
 	}
 	out.Status = certificateStatus(v, c, leaf, now)
 	if i := c.Issuance; i != nil {
-		out.IssuedBy, out.NextRenewal, out.LastError = i.Issuer, timeOrNil(i.Due), hideUserinfo(i.Error) // version 0.2.0 stored URLs with their credentials
+		out.IssuedBy, out.NextRenewal, out.LastError = i.Issuer, timeOrNil(i.Due), hideUserinfo(problem.Stored(v, c)) // version 0.2.0 stored URLs with their credentials
 		switch {
 		case i.Order != nil:
 			out.Progress = i.Order.Issuer + ": " + i.Order.Step

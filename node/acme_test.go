@@ -243,12 +243,12 @@ func TestACME_refused(t *testing.T) {
 	}
 	s.send(n, "POST", "/issuers", s.issuer(nil))
 	s.send(n, "POST", "/certificates", map[string]any{"id": "shop", "names": []string{"shop.example"}, "issuers": []string{"ca"}})
-	failing("externalAccountRequired", "Fix: give the issuer eab")
+	failing("requires a valid external account binding", "Fix: set the issuer's --eab-kid")
 
 	s.ca.DNS.Lead(netip.Addr{})
 	eab := map[string]any{"eab": map[string]any{"kid": "k1", "hmac_key": "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"}}
 	s.send(n, "PATCH", "/issuers/ca", eab)
-	failing("could not resolve", "Fix: let shop.example lead to the nodes in the DNS, and port 80 there to their --proxy-addr")
+	failing("cannot resolve shop.example", "Fix: add an A or AAAA record")
 
 	s.ca.DNS.Lead(s.hosts[0])
 	s.send(n, "PATCH", "/issuers/ca", map[string]any{"email": "other@example.com"})
@@ -262,7 +262,7 @@ func TestACME_refused(t *testing.T) {
 		return 0
 	})
 	s.send(n, "PATCH", "/certificates/shop", map[string]any{"names": []string{"more.shop.example", "shop.example"}})
-	c := failing("too many certificates already issued", "rateLimited")
+	c := failing("too many certificates already issued", "rate limit is reached")
 	if c.Serial != first.Serial || serial(t, n, "shop.example") != first.Serial {
 		t.Error("the certificate of before is gone")
 	}

@@ -70,6 +70,7 @@ type Options struct {
 	// LoadSettings, if not nil, loads the settings again, to detect changes that have not been applied.
 	LoadSettings func() (config.Config, error)
 	DNS          string // DNS server that tests use instead of those in resolv.conf
+	Cloudflare   string // host:port of the HTTP server that tests use instead of Cloudflare's API
 }
 
 // Node is a running lbnode with all its components. Create it with [New], and call [Node.Run] once.

@@ -39,7 +39,7 @@ func testOptions() Options {
 		*d *= 4
 	}
 	timing.StoreStall = 20 * time.Second
-	return Options{Version: "test", Logger: slog.New(slog.DiscardHandler), Timing: timing}
+	return Options{Version: "test", Logger: slog.New(slog.DiscardHandler), Timing: timing, Cloudflare: "127.0.0.1:1"}
 }
 
 // runNode runs a node until the returned function is called. That function fails the test if Run returned an error.

@@ -90,7 +90,7 @@ func (n *Node) followTicketKeys(ctx context.Context) {
 // buildACME creates the component that orders certificates while this node is the leader.
 func (n *Node) buildACME() {
 	n.acme = acme.New(acme.Config{
-		NodeID: n.ID(), Store: n.unattendedStore(), Log: n.log, Box: n.keyring,
+		NodeID: n.ID(), Store: n.unattendedStore(), Log: n.log, Box: n.keyring, Cloudflare: n.opts.Cloudflare,
 		Ready: func(ctx context.Context, index uint64) []string {
 			return n.drains.Await(ctx, "", index, false).Unconfirmed // wait until the nodes have applied this log index, and thus loaded the certificate
 		},

@@ -129,7 +129,7 @@ func cannotIssue(s *state.IssuerSpec, hosts []string) string {
 		case s.IsPublic() && hostname.IsPrivate(host):
 			return fmt.Sprintf("%s is a public CA and cannot issue a certificate for the private name %s; use the issuer \"local\"", s.ID, host)
 		case strings.HasPrefix(host, "*.") && s.Challenge != state.ChallengeDNS:
-			return fmt.Sprintf("%s cannot issue a certificate for %s, because wildcards need dns-01; add an issuer with --dns-server or --dns-webhook, or use the issuer \"local\"", s.ID, host)
+			return fmt.Sprintf("%s cannot issue a certificate for %s, because wildcards need dns-01; add an issuer with --dns-zone, --dns-provider, --dns-server or --dns-webhook, or use the issuer \"local\"", s.ID, host)
 		case isIP && (s.Challenge == state.ChallengeDNS || strings.HasPrefix(s.Directory, letsEncrypt) && s.Profile == ""):
 			return fmt.Sprintf("%s cannot issue a certificate for the IP address %s; add an issuer with --profile shortlived and http-01, or use the issuer \"local\"", s.ID, host)
 		}

@@ -31,6 +31,7 @@ func certificateResource() *resource {
 		},
 		settle: awaitCertificate, until: "wait until the certificate is issued",
 		place:    placeID,
+		created:  textOf(printDNSRecords),
 		describe: textOf(describeCertificate),
 		table:    tableOf(certificateColumns),
 	}
@@ -86,6 +87,16 @@ func describeCertificate(a *app, c api.Certificate) {
 		{"Owner", sourceText(c.Owner)},
 		{"Modified at", fmt.Sprint(c.ModifyIndex)},
 	})
+	printDNSRecords(a, c)
+}
+
+func printDNSRecords(a *app, c api.Certificate) {
+	if len(c.DNSRecords) > 0 {
+		fmt.Fprintln(a.stdout, "\nThe certificate needs these records at your DNS provider:")
+	}
+	for _, line := range c.DNSRecords {
+		fmt.Fprintln(a.stdout, sanitize(line))
+	}
 }
 
 func (a *app) renewCmd() *cobra.Command {

@@ -38,6 +38,8 @@ type resource struct {
 
 	// advise, if set, prints advice about an object that add has created from doc.
 	advise func(a *app, id string, doc map[string]any)
+	// created, if set, prints more about an object that add has created, in the default format.
+	created func(a *app, body []byte) error
 
 	// settle, if set, waits until a write has taken effect. Setting it adds a --wait flag to the commands, with the
 	// until field as its help text.

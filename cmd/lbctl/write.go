@@ -117,6 +117,9 @@ func (a *app) create(ctx context.Context, n *resource, doc map[string]any) error
 	if n.advise != nil {
 		n.advise(a, h.ID, doc)
 	}
+	if n.created != nil && a.output == "" {
+		return n.created(a, resp.Body)
+	}
 	return a.printShares(n, doc, resp)
 }
 

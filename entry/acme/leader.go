@@ -35,7 +35,7 @@ type Store interface {
 	Do(ctx context.Context, c state.Command) (state.Result, error)
 }
 
-// Config configures [New]. All fields are required.
+// Config configures [New]. All fields except Cloudflare are required.
 type Config struct {
 	NodeID string
 	Store  Store
@@ -44,6 +44,8 @@ type Config struct {
 	// that have not.
 	Ready func(ctx context.Context, index uint64) (missing []string)
 	Log   *slog.Logger
+
+	Cloudflare string // host:port of the HTTP server that tests use instead of Cloudflare's API
 }
 
 // Leader orders and renews certificates while this node is the cluster leader.

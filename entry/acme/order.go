@@ -93,7 +93,7 @@ func (l *Leader) order(ctx context.Context, c *state.Certificate) time.Time {
 	for _, id := range ids {
 		issuer, ok := l.cfg.Store.View().Issuer(id)
 		if !ok {
-			said = append(said, id+": there is no such issuer. Fix: give the certificate another one")
+			said = append(said, id+": there is no such issuer. Fix: change the certificate's --issuer")
 			continue
 		}
 		err := f.obtain(ctx, issuer)
@@ -110,7 +110,10 @@ func (l *Leader) order(ctx context.Context, c *state.Certificate) time.Time {
 		l.failed.Add(1)
 		text, until := explain(err, issuer, c.Names)
 		said = append(said, id+": "+text)
-		l.cfg.Log.Warn("certificate order failed", "certificate", c.ID, "names", c.Names, "issuer", id, "error", err)
+		l.cfg.Log.Warn("certificate order failed", "certificate", c.ID, "names", c.Names, "issuer", id, "error", text)
+		if setup := (*setupError)(nil); errors.As(err, &setup) {
+			id = "" // delays the retries that handshakes trigger, but does not count against the issuer
+		}
 		f.state.Refusals = append(activeRefusals(f.state.Refusals, time.Now()), state.Refused{Issuer: id, At: time.Now().UTC().Truncate(time.Second), Until: until})
 		f.state.Order = nil
 	}
@@ -154,6 +157,11 @@ func (f *issuanceRun) obtain(ctx context.Context, issuer *state.Issuer) error {
 	timeout := orderTimeout + time.Duration(issuer.DNS.Wait)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if issuer.DNS.Zone != "" && issuer.Challenge == state.ChallengeDNS {
+		if err := f.checkZone(ctx, issuer); err != nil {
+			return err
+		}
+	}
 	s, err := f.l.newSession(issuer)
 	if err != nil {
 		return err
@@ -170,7 +178,7 @@ func (f *issuanceRun) obtain(ctx context.Context, issuer *state.Issuer) error {
 		err = f.finish(ctx, s, order, key)
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil && f.state.Order != nil {
-		err = fmt.Errorf("the order timed out after %s while %s", timeout, f.state.Order.Step)
+		err = fmt.Errorf("the order timed out after %s while %s. Fix: check the CA's status page, or add a second issuer", timeout, f.state.Order.Step)
 	}
 	return s.withRetryAfter(err)
 }
@@ -216,7 +224,7 @@ func (f *issuanceRun) begin(ctx context.Context, s *session) (ca.Order, crypto.S
 	if err != nil {
 		return order, nil, err
 	}
-	return order, key, f.setStep(ctx, &state.Order{Issuer: s.issuer.ID, URL: order.Location, PrivateKey: sealed, Step: "showing whose the names are"})
+	return order, key, f.setStep(ctx, &state.Order{Issuer: s.issuer.ID, URL: order.Location, PrivateKey: sealed, Step: "fetching the challenges"})
 }
 
 // replaces returns the RFC 9773 identifier of the certificate being renewed, which exempts the order from rate limits.
@@ -256,20 +264,25 @@ func (f *issuanceRun) authorize(ctx context.Context, s *session, order ca.Order)
 		}
 		i := slices.IndexFunc(a.Challenges, func(c ca.Challenge) bool { return c.Type == string(s.issuer.Challenge) })
 		if i < 0 {
-			return order, fmt.Errorf("the authority offers no %s for %s: give the issuer another challenge", s.issuer.Challenge, a.Identifier.Value)
+			return order, fmt.Errorf("the CA does not offer %s for %s. Fix: change the issuer's --challenge", s.issuer.Challenge, a.Identifier.Value)
 		}
 		pending, challenges = append(pending, a), append(challenges, a.Challenges[i])
 		o.Tokens = append(o.Tokens, state.OrderToken{Name: a.Identifier.Value, Token: a.Challenges[i].Token, Answer: a.Challenges[i].KeyAuthorization})
 	}
-	o.Step = "telling all nodes"
+	o.Step = "sending the challenges to all nodes"
 	if o.Challenge == state.ChallengeDNS {
-		o.Step = "making DNS records"
+		o.Step = "creating DNS records"
 	}
 	if err := f.setStep(ctx, &o); err != nil {
 		return order, err
 	}
 	var unconfirmed error // why the DNS records could not be confirmed on all name servers
-	if o.Challenge == state.ChallengeDNS {
+	switch {
+	case o.Challenge != state.ChallengeDNS:
+		f.awaitNodes(ctx, readyTimeout)
+	case s.issuer.DNS.Zone != "":
+		f.awaitZone(ctx, dnsWait(s.issuer))
+	default:
 		defer f.l.removeRecords(ctx, s.issuer, challengeRecords(append(before, o.Tokens...)))
 		if err := f.l.addRecords(ctx, s.issuer, challengeRecords(o.Tokens)); err != nil {
 			return order, err
@@ -279,10 +292,8 @@ func (f *issuanceRun) authorize(ctx context.Context, s *session, order ca.Order)
 			return order, err
 		}
 		unconfirmed = f.l.awaitRecords(ctx, s.issuer, challengeRecords(o.Tokens))
-	} else {
-		f.awaitNodes(ctx)
 	}
-	o.Step = "waiting for the authority to look"
+	o.Step = "waiting for the CA to validate the names"
 	if err := f.setStep(ctx, &o); err != nil {
 		return order, err
 	}
@@ -312,10 +323,10 @@ type nameError struct {
 
 func (e *nameError) Unwrap() error { return e.error }
 
-// awaitNodes waits up to readyTimeout until all live nodes can respond to the challenge. The order then continues
+// awaitNodes waits up to limit until all live nodes can respond to the challenge. The order then continues
 // regardless.
-func (f *issuanceRun) awaitNodes(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+func (f *issuanceRun) awaitNodes(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if missing := f.l.cfg.Ready(ctx, f.epoch); len(missing) > 0 {
 		f.l.cfg.Log.Warn("starting ACME validation although some nodes do not have the challenge token yet", "certificate", f.cert.ID, "nodes", missing)
@@ -397,7 +408,7 @@ func (f *issuanceRun) install(ctx context.Context, issuer *state.Issuer, chain c
 	}
 	pair, err := tlsstore.Parse(chain.ChainPEM, text)
 	if err != nil {
-		return fmt.Errorf("the authority's certificate is of no use: %w", err)
+		return fmt.Errorf("the CA sent an unusable certificate: %w", err)
 	}
 	sealed, err := f.l.cfg.Box().Seal(seal.CertificateKey(f.cert.ID), text) // encrypt the private key again, because the cluster key may have changed
 	if err != nil {

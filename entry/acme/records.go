@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -55,14 +56,14 @@ func (l *Leader) removeRecords(ctx context.Context, issuer *state.Issuer, texts 
 // cannot.
 func (l *Leader) awaitRecords(ctx context.Context, issuer *state.Issuer, texts map[string][]string) error {
 	p := dns.Propagation{Resolver: issuer.DNS.Resolver}
-	if issuer.DNS.Webhook == "" {
+	if issuer.DNS.Server != "" {
 		u, err := l.updater(issuer)
 		if err != nil {
 			return err
 		}
 		p.Primary = &u
 	}
-	limit := time.Duration(cmp.Or(issuer.DNS.Wait, state.DefaultDNSWait))
+	limit := dnsWait(issuer)
 	wait, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := p.Await(wait, texts)
@@ -73,7 +74,11 @@ func (l *Leader) awaitRecords(ctx context.Context, issuer *state.Issuer, texts m
 	return fmt.Errorf("after %s, %w", limit, err)
 }
 
-// updater returns the issuer's DNS settings with the secret decrypted. For a webhook, only Secret is set.
+func dnsWait(issuer *state.Issuer) time.Duration {
+	return time.Duration(cmp.Or(issuer.DNS.Wait, state.DefaultDNSWait))
+}
+
+// updater returns the issuer's DNS settings with the secret decrypted. For a provider or a webhook, only Secret is set.
 func (l *Leader) updater(issuer *state.Issuer) (dns.Updater, error) {
 	d := issuer.DNS
 	u := dns.Updater{Server: d.Server, Key: d.Key, Algorithm: d.Algorithm}
@@ -87,11 +92,25 @@ func (l *Leader) updater(issuer *state.Issuer) (dns.Updater, error) {
 	return u, nil
 }
 
-// changeRecords adds or removes TXT records, through a webhook or a dynamic DNS update.
-func (l *Leader) changeRecords(ctx context.Context, issuer *state.Issuer, name string, texts []string, add bool) error {
+// changeRecords adds or removes TXT records, through a provider's API, a webhook or a dynamic DNS update. The cluster's
+// own zones need no change, because the nodes serve the order's tokens.
+func (l *Leader) changeRecords(ctx context.Context, issuer *state.Issuer, name string, texts []string, add bool) (err error) {
 	u, err := l.updater(issuer)
-	if err != nil {
+	if err != nil || issuer.DNS.Zone != "" {
 		return err
+	}
+	defer func() {
+		if err != nil && u.Secret != "" && strings.Contains(err.Error(), u.Secret) { // the server has echoed the token
+			err = errors.New(strings.ReplaceAll(err.Error(), u.Secret, "xxxxx"))
+		}
+	}()
+	if issuer.DNS.Provider == state.ProviderCloudflare {
+		for _, text := range texts {
+			if err := l.changeCloudflare(ctx, u.Secret, name, text, add); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	if url := issuer.DNS.Webhook; url != "" {
 		action := "cleanup"
@@ -133,12 +152,12 @@ func callWebhook(ctx context.Context, url, token, name, text string) error {
 	req.URL.User = nil // keep the password out of errors, which are logged and stored
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return fmt.Errorf("the webhook for DNS records: %w", err)
+		return fmt.Errorf("cannot reach the webhook %s: %w", req.URL, err)
 	}
 	defer resp.Body.Close()
 	said, _ := io.ReadAll(io.LimitReader(resp.Body, 500)) // only used in the error message
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("the webhook for DNS records: %s answers %s: %s", req.URL, resp.Status, strings.TrimSpace(string(said)))
+		return fmt.Errorf("the webhook %s returned %s: %s", req.URL, resp.Status, strings.TrimSpace(string(said)))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (l *Leader) newSession(issuer *state.Issuer) (*session, error) {
 	if issuer.CA != "" {
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM([]byte(issuer.CA)) {
-			return nil, errors.New("the issuer's ca holds no certificate that can be read")
+			return nil, errors.New("the issuer's ca contains no valid certificate. Fix: set its --ca-file to the root certificate of the ACME server")
 		}
 		t.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}

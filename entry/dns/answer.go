@@ -57,6 +57,10 @@ func (t *Table) fill(m *dns.Msg, q dns.Question) {
 	default:
 		m.Answer = records[q.Qtype].pick(q.Name)
 	}
+	if len(m.Answer) == 0 && t.stale && (!exists || q.Qtype == dns.TypeTXT) && strings.Contains(name, challengeLabel) {
+		m.Rcode, m.Authoritative = dns.RcodeServerFailure, false // makes the resolver ask another node
+		return
+	}
 	if len(m.Answer) == 0 {
 		soa := dns.Copy(z.soa)
 		soa.Header().Name, soa.Header().Ttl = q.Name[len(q.Name)-len(z.apex):], negativeTTL

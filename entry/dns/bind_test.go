@@ -131,7 +131,7 @@ func TestUpdate(t *testing.T) {
 
 	wrong := next
 	wrong.Secret = "d3Jvbmc="
-	send("a wrong secret", wrong, nil, "the secret or the algorithm is another one")
+	send("a wrong secret", wrong, nil, "the secret or the algorithm is wrong")
 	wrong = next
 	wrong.Key = "nobody"
 	send("a wrong key", wrong, nil, "does not know the key")

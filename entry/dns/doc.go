@@ -3,7 +3,8 @@
 //
 // [Compile] turns a [Cluster] into an immutable [Table] of records, which is the same on every node. A [Server]
 // responds from the last table it was given. It never depends on other nodes, so it keeps working during a partition.
-// [Service] runs the server and updates its table when the state changes.
+// [Service] runs the server and updates its table when the state changes. The table includes the dns-01 responses of
+// running certificate orders.
 //
 // An [Updater] sends TSIG-signed dynamic updates to an external name server, either with a zone's addresses ([Update])
 // or with ACME challenge records.

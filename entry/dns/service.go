@@ -66,7 +66,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer check.Stop()
 	var compiled uint64
 	var without []string
-	hadZones := true
+	hadZones, wasStale := true, false
 	for {
 		select {
 		case _, ok := <-views:
@@ -82,12 +82,15 @@ func (s *Service) Run(ctx context.Context) {
 			check.Reset(leaderCheckInterval)
 		}
 		gen, gone := max(v.ConfigGen, v.StateGen), s.silentWithoutLeader(v)
-		if gen == compiled && slices.Equal(gone, without) {
+		stale := v.Len(state.KindZone) > 0 && s.cfg.Leader() == ""
+		if gen == compiled && slices.Equal(gone, without) && stale == wasStale {
 			continue
 		}
-		compiled, without = gen, gone
+		compiled, without, wasStale = gen, gone, stale
 		if some := v.Len(state.KindZone) > 0; some || hadZones {
-			s.table.Store(s.compile(v, gone))
+			t := s.compile(v, gone)
+			t.stale = stale
+			s.table.Store(t)
 			hadZones = some
 		}
 		if s.cfg.Server != nil {

@@ -26,6 +26,8 @@ type Cluster struct {
 	Nodes  []Node
 	VIPs   []netip.Addr
 	Serial uint32 // SOA serial number; increases with each change
+
+	Challenges []Challenge
 }
 
 // Zone is a DNS zone that the cluster serves.
@@ -49,6 +51,7 @@ type Node struct {
 type Table struct {
 	zones      map[string]*zone // by zone name, with a trailing dot
 	noneUsable bool
+	stale      bool // this node has no leader, so it may lack the latest challenges
 }
 
 type zone struct {
@@ -76,6 +79,9 @@ func Compile(c Cluster) *Table {
 	t := &Table{zones: map[string]*zone{}, noneUsable: len(c.Nodes) > 0 && !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Usable })}
 	for _, z := range c.Zones {
 		t.zones[z.Name+"."] = c.compile(z)
+	}
+	for _, challenge := range c.Challenges {
+		t.addChallenge(challenge)
 	}
 	return t
 }

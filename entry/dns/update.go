@@ -196,28 +196,28 @@ func (u Updater) exchange(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
 	c := dns.Client{Net: "tcp", Timeout: updateTimeout, TsigSecret: map[string]string{key: u.Secret}}
 	answer, _, err := c.ExchangeContext(ctx, m, u.Server)
 	if answer == nil {
-		return nil, fmt.Errorf("ask the name server %s: %w", u.Server, err)
+		return nil, fmt.Errorf("cannot reach the name server %s: %w", u.Server, err)
 	}
 	signed := answer.IsTsig()
 	if signed != nil && signed.Error != 0 || answer.Rcode == dns.RcodeNotAuth {
 		why := map[uint16]string{
-			dns.RcodeBadKey: "it does not know the key", dns.RcodeBadSig: "the secret or the algorithm is another one",
-			dns.RcodeBadTime: "its clock and that of this node differ by more than five minutes",
+			dns.RcodeBadKey: "it does not know the key", dns.RcodeBadSig: "the secret or the algorithm is wrong",
+			dns.RcodeBadTime: "its clock differs from this node's by more than five minutes",
 		}
 		code := uint16(0)
 		if signed != nil {
 			code = signed.Error
 		}
 		if text := why[code]; text != "" {
-			return nil, fmt.Errorf("%s refuses the key %q: %s", u.Server, u.Key, text)
+			return nil, fmt.Errorf("%s rejected the key %q: %s", u.Server, u.Key, text)
 		}
-		return nil, fmt.Errorf("%s refuses the key %q, or is not the primary server of the zone", u.Server, u.Key)
+		return nil, fmt.Errorf("%s rejected the key %q, or is not the primary server of the zone", u.Server, u.Key)
 	}
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("ask the name server %s: %w", u.Server, err)
+		return nil, fmt.Errorf("cannot reach the name server %s: %w", u.Server, err)
 	case signed == nil:
-		return nil, fmt.Errorf("the answer of %s is not signed (%s)", u.Server, dns.RcodeToString[answer.Rcode])
+		return nil, fmt.Errorf("the response of %s is not signed (%s)", u.Server, dns.RcodeToString[answer.Rcode])
 	}
 	return answer, nil
 }

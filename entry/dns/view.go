@@ -13,7 +13,7 @@ import (
 
 // ClusterOf extracts the data for the DNS records from a view.
 func ClusterOf(v *state.View) Cluster {
-	c := Cluster{Serial: uint32(max(v.ConfigGen, v.StateGen))}
+	c := Cluster{Serial: uint32(max(v.ConfigGen, v.StateGen)), Challenges: challengesOf(v)}
 	for z := range v.Zones() {
 		c.Zones = append(c.Zones, Zone{Name: z.ID, TTL: time.Duration(z.TTL), Answers: z.Answers, VIPs: z.Point == state.PointVIPs})
 	}

@@ -349,9 +349,13 @@ const renewalFraction = 5 // a certificate with less than 1/5 of its lifetime le
 func (f Facts) certificates() (out []api.Finding) {
 	for _, c := range f.Certificates {
 		if c.Status == api.CertificateFailing {
+			text, fix := c.LastError, "run `lbctl show certificate "+c.ID+"` for details"
+			if parts := strings.Split(text, ". Fix: "); len(parts) == 2 && len(c.Issuers) < 2 {
+				text, fix = parts[0], parts[1]+"; to retry now, run `lbctl renew certificate "+c.ID+"`"
+			}
 			out = append(out, api.Finding{
 				Level: api.LevelWarning, Code: "certificate_refused", Kind: "certificate", ID: c.ID,
-				Text: fmt.Sprintf("certificate %s could not be issued: %s", c.ID, c.LastError), Fix: "run `lbctl show certificate " + c.ID + "` for details",
+				Text: fmt.Sprintf("certificate %s could not be issued: %s", c.ID, text), Fix: fix,
 			})
 		}
 		if c.NotAfter == nil || c.NotBefore == nil {

@@ -4,6 +4,7 @@
 package acmetest
 
 import (
+	"cmp"
 	"encoding/pem"
 	"io"
 	"log"
@@ -35,6 +36,7 @@ const Lifetime = 6 * 24 * time.Hour
 type Config struct {
 	HTTPPort, TLSPort int               // the ports on which challenges are validated
 	EAB               map[string]string // external account binding keys by ID; if empty, binding is not required
+	Resolver          string            // the host:port that the CA queries instead of Authority.DNS
 }
 
 // Authority is a test CA that runs until the test ends.
@@ -69,7 +71,7 @@ func Start(t testing.TB, cfg Config) *Authority {
 	}
 	profile := map[string]ca.Profile{"short": {Description: "six days", ValidityPeriod: uint64(Lifetime / time.Second)}}
 	issuer := ca.New(quiet, a.Store, "", "ecdsa", 0, 1, profile)
-	checks := va.New(quiet, cfg.HTTPPort, cfg.TLSPort, false, a.DNS.Addr, a.Store)
+	checks := va.New(quiet, cfg.HTTPPort, cfg.TLSPort, false, cmp.Or(cfg.Resolver, a.DNS.Addr), a.Store)
 	front := wfe.New(quiet, a.Store, checks, issuer, []string{"127.0.0.1"}, false, len(cfg.EAB) > 0, 1, 1)
 	handler := front.Handler()
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
