@@ -38,9 +38,9 @@ func (f *issuanceRun) checkZone(ctx context.Context, issuer *state.Issuer) error
 		return nil
 	}
 	if len(records) > maxListed {
-		problems, records = problems[:min(len(problems), maxListed)], append(records[:maxListed], "and the others that `lbctl show certificate "+f.cert.ID+"` lists")
+		problems, records = problems[:maxListed], append(records[:maxListed], "the others that `lbctl show certificate "+f.cert.ID+"` lists")
 	}
-	return &setupError{fmt.Errorf("%s. Fix: set these records at your DNS provider: %s", strings.Join(problems, ", and "), strings.Join(records, ", "))}
+	return &setupError{fmt.Errorf("%s. Fix: at your DNS provider, set %s", strings.Join(problems, ", and "), strings.Join(records, " and "))}
 }
 
 // maxListed limits the DNS records in an error.

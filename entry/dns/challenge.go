@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -85,8 +86,8 @@ func (t *Table) Setup(zone string, names []string) (records []string) {
 	return append(records, t.Delegation(zone)...)
 }
 
-// CheckSetup describes which records of [Table.Setup] are missing or wrong, and returns the correct records. err is the
-// first lookup that failed; such a lookup is not a problem.
+// CheckSetup describes which records of [Table.Setup] are missing or wrong, and for each problem what to set. err is
+// the first lookup that failed; such a lookup is not a problem.
 //
 // It does not ask a resolver for a record that may be missing, because the resolver would cache the absence, often for
 // an hour after the record was added.
@@ -94,7 +95,8 @@ func (p *Propagation) CheckSetup(ctx context.Context, t *Table, zone string, nam
 	p.servers = map[string][]nameServer{}
 	for _, name := range names {
 		queried, served := t.challengeNames(zone, name)
-		if queried == served || slices.Contains(records, aliasRecord(queried, served)) {
+		record := strconv.Quote(aliasRecord(queried, served))
+		if queried == served || slices.Contains(records, record) {
 			continue
 		}
 		server, resp, failed := p.findDissent(ctx, queried, dns.TypeCNAME, func(m *dns.Msg) bool { return strings.EqualFold(aliasOf(m, queried), served) })
@@ -105,7 +107,7 @@ func (p *Propagation) CheckSetup(ctx context.Context, t *Table, zone string, nam
 		if target := aliasOf(resp, queried); target != "" {
 			problem = fmt.Sprintf("%s points %s to %s", server, strings.TrimSuffix(queried, "."), strings.TrimSuffix(target, "."))
 		}
-		problems, records = append(problems, problem), append(records, aliasRecord(queried, served))
+		problems, records = append(problems, problem), append(records, record)
 	}
 	apex := zone + "."
 	server, resp, failed := p.findDissent(ctx, apex, dns.TypeNS, func(m *dns.Msg) bool {
@@ -116,7 +118,7 @@ func (p *Propagation) CheckSetup(ctx context.Context, t *Table, zone string, nam
 	if resp != nil {
 		// The resolver of a private CA may know the zone without a delegation.
 		if m, err := p.resolve(ctx, apex, dns.TypeNS); err != nil || len(answersFor[*dns.NS](m, apex)) == 0 {
-			problems, records = append(problems, server+" does not delegate "+zone+" to the nodes"), append(records, t.Delegation(zone)...)
+			problems, records = append(problems, server+" does not delegate "+zone+" to the nodes"), append(records, "the delegation that `lbctl show zone "+zone+"` prints")
 		}
 	}
 	return problems, records, cmp.Or(err, failed)
