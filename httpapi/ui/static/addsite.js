@@ -7,7 +7,7 @@ import { h } from './dom.js';
 import { withHashes } from './fields.js';
 import { capital } from './format.js';
 import { attempt } from './notices.js';
-import { address, alert, field, link, words } from './parts.js';
+import { address, alert, field, words } from './parts.js';
 
 // The JSON pointers of the errors that each control shows.
 const pointers = { hosts: /^\/hosts/, backends: /^\/backends/, issuer: /^\/issuer/, email: /^\/email/, user: /^\/frontend\/auth.*name$/, password: /^\/frontend\/auth.*hash$/ };
@@ -111,7 +111,7 @@ function editor(form, { changed, failure, forced, plan, submitted }) {
         input('email', 'Email', 'The CA uses it to contact you about your account.', 'input', { type: 'email', value: form.email }),
         h('div', { class: 'field whole', 'data-key': 'terms' }, option('agree', 'I accept the CA’s terms of service', termsLink(form.terms))),
       ]),
-    form.otherLogin && !form.hasUsers ? h('p', { class: 'hint', 'data-key': 'login' }, 'The site requires a login through single sign-on, tokens or API keys. To change it, edit the ', link('frontend', form.editing, 'frontend'), '.')
+    form.otherLogin && !form.hasUsers ? h('p', { class: 'hint', 'data-key': 'login' }, 'The site requires a login through single sign-on, tokens or API keys. To change it, edit the site’s frontend.')
       : form.hasUsers ? option('login', 'Add a user', 'The site already requires a login.') : option('login', 'Require a login', 'Browsers ask for a user name and password.'),
     form.login && group('login',
       input('user', 'User name', 'You can add more users later.', 'input', { value: form.user }),
