@@ -77,7 +77,7 @@ func packagedTutorial(t *testing.T, text string) guide {
 		guideStep{host: "lb2", command: "stat -c %U /var/lib/lbnode/identity.json", output: []string{"lbnode"}},
 		guideStep{host: "lb2", command: "stat -c '%U %G %a' /etc/lbnode/cluster.key", output: []string{"root lbnode 640"}},
 		guideStep{host: "lb2", command: "finding gone vip_filter_off"},
-		guideStep{host: "lb3", command: "cd /etc/systemd/system/lbnode.service.d && rm vip.conf && apt install ~/lbnode_*.deb && test ! -L vip.conf"},
+		guideStep{host: "lb3", command: "cd /etc/systemd/system/lbnode.service.d && ln -s /usr/share/lbnode/vip.conf . && rm *.conf && apt install ~/lbnode_*.deb && test ! -L capabilities.conf"},
 	)
 	return g
 }
