@@ -11,16 +11,18 @@ import (
 	"github.com/lbnode/lbnode/httpapi/diagnose"
 )
 
-// joinCommand returns the instructions for adding a node. It returns nil if this node has not joined a cluster, or runs
-// in Kubernetes.
+// joinCommand returns the instructions for adding a node. It returns nil if this node has not joined a cluster.
 func (c *call) joinCommand(f diagnose.Facts) *api.Join {
 	self := slices.IndexFunc(f.Nodes, func(n api.Node) bool { return n.Self })
-	if self < 0 || f.Cluster.ID == "" || c.s.cfg.Kubernetes {
+	if self < 0 || f.Cluster.ID == "" {
 		return nil
 	}
 	_, keyless := c.s.cfg.Backups.Box()
 	j := joinOf(f.Nodes[self], keyless, c.s.cfg.JoinFlags)
-	if j != nil {
+	switch {
+	case j != nil && c.s.cfg.Kubernetes:
+		j.Text, j.Command = "To add a node, give another machine the labels in the chart's value lbnode.nodeSelector:", "kubectl label node MACHINE LABEL=VALUE"
+	case j != nil:
 		j.Invite = c.s.cfg.Inviter.CanInvite()
 	}
 	return j
