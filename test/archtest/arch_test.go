@@ -64,7 +64,7 @@ var rules = map[string]rule{
 	"proxy/ports":             {ours: []string{"state", "proxy/route", "internal/listen"}},
 	"proxy/reply":             {ours: []string{"stats", "proxy/http1"}},
 	"proxy/action":            {ours: []string{"state", "stats", "proxy/http1", "proxy/reply", "internal/password", "proxy/jwks", "proxy/gzip"}, others: []string{"github.com/cespare/xxhash/v2"}},
-	"proxy/quic":              {ours: []string{"internal/contain", "proxy/http1", "proxy/http2", "proxy/ports", "internal/listen"}, others: []string{"github.com/quic-go/quic-go", "github.com/quic-go/qpack"}},
+	"proxy/quic":              {ours: []string{"internal/contain", "proxy/http1", "proxy/http2", "proxy/ports", "internal/listen"}, others: []string{"github.com/quic-go/quic-go", "github.com/quic-go/qpack", "golang.org/x/net"}},
 	"proxy/netpoll":           {},
 	"proxy/upstream":          {ours: []string{"state", "stats", "proxy/http1", "proxy/http2", "internal/prefetch", "internal/resolve", "internal/fdlimit", "internal/proxymark", "stats/telemetry"}},
 	"proxy/balance":           {ours: []string{"state", "proxy/upstream"}, others: []string{"github.com/cespare/xxhash/v2"}},
