@@ -86,6 +86,9 @@ func TestIngressDefaults(t *testing.T) {
 	s.awaitStatus("http://"+public, "api.example.org", http.StatusNotFound)
 	s.awaitBody(public+"/api", "api.example.org", "version-1")
 	s.awaitBody(public, "other.example.org", "version-1")
+	// The namespace is deleted in the background, so the wildcard could get the requests of the next test.
+	check(t, env.client.Delete(t.Context(), &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "all"}}))
+	s.awaitStatus("http://"+public, "other.example.org", http.StatusNotFound)
 
 	s.apply(fmt.Sprintf("apiVersion: v1\nkind: Secret\nmetadata: {name: users}\nstringData: {auth: %q}", "ann:$apr1$salt$VEpBc9VHGUKwI9.yg13Iu0"))
 	s.apply(ingressManifest("login", "nginx.ingress.kubernetes.io/auth-type: basic, nginx.ingress.kubernetes.io/auth-secret: users", "", "login.example.org", "/", "web"))

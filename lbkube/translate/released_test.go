@@ -1,6 +1,7 @@
 package translate_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -33,5 +34,19 @@ func TestReleasedIDs(t *testing.T) {
 	const want = "a-gw-0-b35f293d9756 a-gw-53-04d66281fec2 a-gw-80-8193ada08d31 a-s-80-bfb8841df12d a-s-ipv4-a73317951c87 a-s-tcp-80-ipv4-8fc12a4cefa0 a-web-53-0b6075a9a924"
 	if slices.Sort(ids); strings.Join(ids, " ") != want {
 		t.Errorf("IDs = %s, want %s", ids, want)
+	}
+}
+
+func TestReleasedIDs_ingress(t *testing.T) {
+	var written []byte
+	for _, g := range translate.Translate(config(), load(t, ingressBase()+ingress("a/i", "/", "ssl-passthrough", "true"))).Groups {
+		written = fmt.Append(written, g.VIPs, g.Listeners, g.Streams)
+	}
+	for _, id := range []string{
+		"k8s-ingress-a.test-706cafbcf70a", "k8s-ingress-address-34b80648b648", "k8s-ingress-http-04816b9660d6", "k8s-ingress-https-b76aedb655f2",
+	} {
+		if !strings.Contains(string(written), "{"+id+" ") {
+			t.Errorf("no object has the ID %s in %s", id, written)
+		}
 	}
 }
