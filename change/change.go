@@ -39,6 +39,8 @@ type Cluster struct {
 	Supports  func(protocol uint8) bool     // reports whether all members support a command protocol
 	// Probe runs a pool's health check against a backend once.
 	Probe func(context.Context, *state.Backend, *state.Pool) (status int, err error)
+	// NotifierURL returns the decrypted URL of a notifier.
+	NotifierURL func(*state.Notifier) (string, error)
 }
 
 // Change is one change of the configuration. It is not safe for concurrent use.

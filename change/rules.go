@@ -40,6 +40,7 @@ func rules() []rule {
 		// state.Apply rejects a source's port conflicts.
 		{rejects: edits | Rollback, check: (*Change).checkPorts, warns: operators | Unattended, warn: (*adviser).advisePorts},
 		{rejects: edits | Rollback | Source, check: (*Change).checkFallbacks},
+		{rejects: edits, check: (*Change).checkNotifiers},
 
 		{warns: operators, warn: (*adviser).adviseExposure},
 		{warns: operators | Unattended, warn: (*adviser).adviseOutages},

@@ -76,6 +76,11 @@ func (c *Client) Issuers() Collection[api.Issuer, api.IssuerInput] {
 	return Collection[api.Issuer, api.IssuerInput]{c, "issuers"}
 }
 
+// Notifiers returns the collection of webhooks and mail servers that receive the cluster's events.
+func (c *Client) Notifiers() Collection[api.Notifier, api.NotifierInput] {
+	return Collection[api.Notifier, api.NotifierInput]{c, "notifiers"}
+}
+
 // Certificates returns the collection of TLS certificates.
 func (c *Client) Certificates() Collection[api.Certificate, api.CertificateInput] {
 	return Collection[api.Certificate, api.CertificateInput]{c, "certificates"}

@@ -60,6 +60,8 @@ type Config struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Probe runs a pool's health check against a backend once, and returns the reason if the check fails.
 	Probe func(context.Context, *state.Backend, *state.Pool) (status int, err error)
+	// TestNotifier sends a test message. Its error contains no secret.
+	TestNotifier func(context.Context, *state.Notifier) error
 	// Room returns an error if the node lacks the memory to process a body of the given size in bytes.
 	Room func(size int) error
 
@@ -85,6 +87,7 @@ func DefaultConfig() Config {
 		Conditions:   func(context.Context) (map[string][]diagnose.Condition, []api.MissingNode) { return nil, nil },
 		LookupHost:   net.DefaultResolver.LookupHost,
 		Probe:        func(context.Context, *state.Backend, *state.Pool) (int, error) { return 0, nil },
+		TestNotifier: func(context.Context, *state.Notifier) error { return errors.ErrUnsupported },
 		Room:         func(int) error { return nil },
 		WriteTimeout: 15 * time.Second, IndexTimeout: api.DefaultReadWait, StatsTimeout: 2 * time.Second, JoinWait: time.Second,
 	}
@@ -127,6 +130,7 @@ func (c Config) Validate() error {
 	need(c.Conditions != nil, "Conditions")
 	need(c.LookupHost != nil, "LookupHost")
 	need(c.Probe != nil, "Probe")
+	need(c.TestNotifier != nil, "TestNotifier")
 	need(c.Room != nil, "Room")
 	need(c.Logger != nil, "Logger")
 	need(c.Now != nil, "Now")

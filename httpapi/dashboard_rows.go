@@ -364,6 +364,8 @@ func (m *rowMaker) generic(r *row, object any) {
 		fillListenerRow(r, a)
 	case api.Issuer:
 		r.Text, r.Detail = a.Directory, a.Challenge
+	case api.Notifier:
+		r.Text, r.Detail = cmp.Or(join(a.To), "webhook"), a.Level
 	case api.Zone:
 		r.Text, r.Detail = join(a.Addresses), a.Point
 		if r.setState(toneOK, "ready"); len(a.Addresses) == 0 {

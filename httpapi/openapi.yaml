@@ -35,6 +35,7 @@ tags:
   - {name: networks, description: "Named lists of addresses"}
   - {name: vips, description: "Virtual IP addresses, which move when a node fails or drains"}
   - {name: zones, description: DNS names that the nodes serve}
+  - {name: notifiers, description: Webhooks and mail servers that receive events}
   - {name: settings, description: Cluster-wide settings}
   - {name: cluster, description: Nodes and leadership}
   - {name: changes, description: "Transactions, declarative configuration, history and backups"}
@@ -1898,6 +1899,32 @@ paths:
       tags: [access]
       description: |
         A certificate that a pool presents to its backends cannot be deleted, even with `force`.
+  /notifiers/{id}/test:
+    parameters:
+      - {$ref: "#/components/parameters/ID"}
+    post:
+      operationId: testNotifier
+      tags: [notifiers]
+      summary: Send a test message
+      description: The responding node sends one message and does not retry. If that fails, the response is 409 and has the reason.
+      responses:
+        "200":
+          description: The receiver accepted the message
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestId"}
+            X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+            X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+            X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+            X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Notifier"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "403": {$ref: "#/components/responses/CrossOrigin"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /certificates/{id}/renew:
     parameters:
       - {$ref: "#/components/parameters/ID"}

@@ -48,6 +48,7 @@ ApplyInput:
     issuers: {type: array, items: {type: object}}
     listeners: {type: array, items: {type: object}}
     networks: {type: array, items: {type: object}}
+    notifiers: {type: array, items: {type: object}}
     pools: {type: array, items: {type: object}}
     routes: {type: array, items: {type: object}}
     secrets: {type: object, writeOnly: true, description: 'The secrets that an export omits, by name, such as frontend/shop/secret. Responses name the missing secrets.', additionalProperties: {type: string}}
@@ -1324,6 +1325,36 @@ NotReady:
     status: {type: integer, minimum: 400, maximum: 599}
     title: {type: string, description: 'The HTTP status text, such as Not Found.'}
     type: {type: string, description: 'Always about:blank. Programs should check the code field instead.'}
+Notifier:
+  type: object
+  description: A webhook or a mail server that receives the cluster's events. Its URL is a secret and is never shown.
+  required: [create_index, from, id, level, modify_index, to]
+  additionalProperties: false
+  properties:
+    create_index: {type: integer, format: int64, minimum: 0}
+    from: {type: string, description: 'The sender of email. The default is the URL''s user name if that is an email address, and otherwise the first recipient.'}
+    id: {$ref: '#/components/schemas/ObjectID'}
+    level: {type: string, enum: [note, warning, critical], description: 'The lowest level of the events to send. The default is note, which sends all events.'}
+    modify_index: {type: integer, format: int64, minimum: 0}
+    to: {type: array, items: {type: string}, description: 'The recipients of email. Required for a mail server, and empty for a webhook.'}
+NotifierInput:
+  type: object
+  description: The writable form of Notifier. Read-only fields are ignored, and unknown fields are rejected.
+  properties:
+    from: {type: string, nullable: true, description: 'The sender of email. The default is the URL''s user name if that is an email address, and otherwise the first recipient.'}
+    id: {type: string, nullable: true, description: A short name for the notifier.}
+    level: {type: string, nullable: true, description: 'The lowest level of the events to send. The default is note, which sends all events.'}
+    to: {type: array, items: {type: string}, nullable: true, description: 'The recipients of email. Required for a mail server, and empty for a webhook.'}
+    url: {type: string, nullable: true, writeOnly: true, description: 'The http or https URL of a webhook, or a mail server as smtp://USER:PASSWORD@HOST:PORT or smtps://. If omitted, the stored URL is kept.'}
+NotifierPatch:
+  type: object
+  additionalProperties: false
+  properties:
+    from: {type: string, nullable: true, description: 'The sender of email. The default is the URL''s user name if that is an email address, and otherwise the first recipient.'}
+    id: {type: string, nullable: true, description: A short name for the notifier.}
+    level: {type: string, nullable: true, description: 'The lowest level of the events to send. The default is note, which sends all events.'}
+    to: {type: array, items: {type: string}, nullable: true, description: 'The recipients of email. Required for a mail server, and empty for a webhook.'}
+    url: {type: string, nullable: true, writeOnly: true, description: 'The http or https URL of a webhook, or a mail server as smtp://USER:PASSWORD@HOST:PORT or smtps://. If omitted, the stored URL is kept.'}
 ObjectChange:
   type: object
   description: 'Describes the change to one object. It never contains secrets: secret_set reports whether a secret is set, and fields includes /secret if the secret changed.'

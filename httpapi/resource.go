@@ -52,6 +52,8 @@ func resourceOf(k state.Kind) resource {
 		return zones()
 	case state.KindIssuer:
 		return issuers()
+	case state.KindNotifier:
+		return notifiers()
 	case state.KindListener:
 		return listeners()
 	case state.KindStream:

@@ -148,6 +148,7 @@ func apiTypesOf(t *testing.T, k state.Kind) apiTypes {
 		state.KindListener:    typesOf[api.ListenerInput, api.Listener](),
 		state.KindStream:      typesOf[api.StreamInput, api.Stream](),
 		state.KindSource:      typesOf[api.SourceInput, api.Source](),
+		state.KindNotifier:    typesOf[api.NotifierInput, api.Notifier](),
 	}[k]
 	if !ok {
 		t.Fatalf("apiTypesOf lacks the kind %s", k)

@@ -23,6 +23,7 @@ func (n *Node) listenAPI() error {
 
 func (n *Node) buildAPI() (err error) {
 	n.buildBackups()
+	n.buildNotifiers()
 	n.buildHistory()
 	cfg := httpapi.DefaultConfig()
 	cfg.NodeID, cfg.Version, cfg.Logger = n.ID(), n.opts.Version, n.log
@@ -33,6 +34,7 @@ func (n *Node) buildAPI() (err error) {
 	cfg.Probe, cfg.Conditions = n.health.Probe, n.allConditions
 	handleQuery(n.cluster, conditionsMethod, n.conditions.current)
 	cfg.JoinFlags, cfg.Inviter, cfg.Kubernetes = n.joinFlags(), inviter{n}, n.opts.Kubernetes
+	cfg.TestNotifier = n.notifiers.Test
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}

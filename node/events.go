@@ -69,6 +69,7 @@ func (n *Node) buildEvents() {
 
 // announce is called with new events, only on the node that has observed them. It must not block.
 func (n *Node) announce(events []api.Event) {
+	n.notifiers.Send(events)
 	for _, e := range events {
 		n.log.Info("cluster event", "type", e.Type, "severity", e.Level, "text", e.Text)
 	}

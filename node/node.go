@@ -31,6 +31,7 @@ import (
 	"github.com/lbnode/lbnode/internal/textfile"
 	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/node/invite"
+	"github.com/lbnode/lbnode/notify"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/accesslog"
 	"github.com/lbnode/lbnode/proxy/engine"
@@ -142,6 +143,7 @@ type Node struct {
 	vips      *vip.Keeper
 	reach     *reach.Checker
 	zones     *dns.Service
+	notifiers *notify.Service
 	dnsServer *dns.Server // nil without --dns-addr
 	acme      *acme.Leader
 	discovery *discover.Leader

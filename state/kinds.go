@@ -26,6 +26,7 @@ const (
 	KindIssuer      Kind = "issuer"
 	KindListener    Kind = "listener"
 	KindStream      Kind = "stream"
+	KindNotifier    Kind = "notifier"
 )
 
 // kindRow describes a kind. All other kind-specific behavior is in methods; see [Spec].
@@ -55,6 +56,7 @@ var kinds = []kindRow{
 	{KindStream, 55, 5, newStreamSpec, func() Object { return &Stream{} }},
 	{KindRollout, 90, 5, func() Spec { return &RolloutSpec{MinRequests: unset} }, func() Object { return &Rollout{} }},
 	{KindSource, 3, 5, func() Spec { return &SourceSpec{} }, func() Object { return &Source{} }},
+	{KindNotifier, 85, 6, func() Spec { return &NotifierSpec{} }, func() Object { return &Notifier{} }},
 }
 
 // unset marks an omitted number in a field where zero is a meaningful value. Normalize replaces it with the default.

@@ -30,6 +30,8 @@ func ResourceOf(k state.Kind) Resource {
 		return Resource{Kind: k, Path: "/listeners", Config: true, ReadOnly: readOnlyFields("node_states")}
 	case state.KindNetwork:
 		return Resource{Kind: k, Path: "/networks", Config: true, ReadOnly: readOnlyFields()}
+	case state.KindNotifier:
+		return Resource{Kind: k, Path: "/notifiers", Config: true, ReadOnly: readOnlyFields()}
 	case state.KindPool:
 		return Resource{Kind: k, Path: "/pools", Config: true, ReadOnly: readOnlyFields("secret_set", "discovery", "stream_check")}
 	case state.KindRollout:

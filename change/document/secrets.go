@@ -79,6 +79,8 @@ func requiresSecret(spec state.Spec, pointer string) bool {
 	switch s := spec.(type) {
 	case *state.IssuerSpec:
 		return pointer == "/eab/hmac_key" && s.EAB.KeyID != "" || pointer == "/dns/secret" && (s.DNS.Server != "" || s.DNS.Provider != "")
+	case *state.NotifierSpec:
+		return true
 	case *state.ZoneSpec:
 		return s.Update.Server != ""
 	}

@@ -33,6 +33,7 @@ func flagChoices() map[string]string {
 		"add pool answers": "lenient strict", "set pool answers": "lenient strict",
 		"add stream protocol": "tcp udp", "set stream protocol": "tcp udp", "starttls": "postgres",
 		"add listener protocol": "http https", "set listener protocol": "http https",
+		"add notifier level": "note warning critical", "set notifier level": "note warning critical",
 		"protocol": "auto http1 h2 h2c", "proxy-protocol": "none v1 v2", "sticky-same-site": "lax strict none",
 		"retry-on": "connect_failure reset timeout 502 503 504",
 		"method":   "GET HEAD POST PUT PATCH DELETE OPTIONS", "path-type": "prefix exact regex", "rewrite-host": "preserve backend",

@@ -31,7 +31,7 @@ func commandSections() []section {
 	return []section{
 		{"Publish sites", "expose unexpose deploy rollout"},
 		{"Inspect", "status show top tail explain watch history"},
-		{"Change", "add set delete enable disable maintenance rollback move claim renew"},
+		{"Change", "add set delete enable disable maintenance rollback move claim renew test"},
 		{"Configuration files", "example schema export validate plan apply confirm import"},
 		{"Cluster administration", "cluster node token snapshot"},
 		{"BigBlueButton", "end callback"},

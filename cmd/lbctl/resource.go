@@ -57,7 +57,7 @@ type resource struct {
 
 // resources returns all kinds of objects, in the order in which the help lists them.
 func (a *app) resources() []*resource {
-	return []*resource{backendResource(), poolResource(), routeResource(), frontendResource(), listenerResource(), streamResource(), certificateResource(), issuerResource(), networkResource(), vipResource(), zoneResource(), sourceResource()}
+	return []*resource{backendResource(), poolResource(), routeResource(), frontendResource(), listenerResource(), streamResource(), certificateResource(), issuerResource(), networkResource(), vipResource(), zoneResource(), sourceResource(), notifierResource()}
 }
 
 // kindList returns the names of all kinds of objects.

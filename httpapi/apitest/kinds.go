@@ -38,6 +38,7 @@ func Samples(t testing.TB) map[state.Kind]Sample {
 		state.KindListener:    {`{"port":8443,"protocol":"https"}`, `{"hosts":["a.example.org"]}`, ""},
 		state.KindStream:      {`{"port":5432,"backend_pool":"default"}`, `{"retries":1}`, ""},
 		state.KindSource:      {`{"hosts":["*.example.org"]}`, `{"ports":["80"]}`, ""},
+		state.KindNotifier:    {`{"url":"https://chat.invalid/hush-hush"}`, `{"level":"critical"}`, "hush-hush"},
 		state.KindSettings:    {`{"fence_after":"5s"}`, `{"fence_after":"6s"}`, ""},
 	}
 }

@@ -66,9 +66,10 @@ func seeds() map[state.Kind][]string {
 			`{"hosts":["app.example.org"],"key":"app","https":{"hsts":{"max_age":"8760h0m0s","include_subdomains":true,"preload":true}},"client_auth":{"ca":"$ca"},` + auth + `,` + limit + `,` + maintenance + `}`,
 			`{"hosts":["bbb.example.org"],"key":"uni","bbb":{"default_presentation":{"url":"https://$server/slides.pdf"}}}`,
 		},
-		state.KindToken:  {`{"role":"admin"}`, `{"role":"operator","pools":["pool-0"]}`, `{"role":"viewer","source":"source-0"}`},
-		state.KindSource: {`{"hosts":["*.apps.example.org"],"addresses":["192.0.2.200-192.0.2.250"],"ports":["5000-5999"],"backend_addresses":["198.51.100.0/24"],"uses":["pool/pool-0"],"expire_after":"1h0m0s"}`},
-		state.KindVIP:    {`{"address":"192.0.2.10","lease":"2s","declared_ports_only":true}`, `{"address":"2001:db8::10"}`},
+		state.KindToken:    {`{"role":"admin"}`, `{"role":"operator","pools":["pool-0"]}`, `{"role":"viewer","source":"source-0"}`},
+		state.KindSource:   {`{"hosts":["*.apps.example.org"],"addresses":["192.0.2.200-192.0.2.250"],"ports":["5000-5999"],"backend_addresses":["198.51.100.0/24"],"uses":["pool/pool-0"],"expire_after":"1h0m0s"}`},
+		state.KindVIP:      {`{"address":"192.0.2.10","lease":"2s","declared_ports_only":true}`, `{"address":"2001:db8::10"}`},
+		state.KindNotifier: {`{"url":"$secret"}`, `{"url":"$secret","to":["ops@example.org"]}`},
 		state.KindZone: {
 			`{"id":"lb.example.org"}`,
 			`{"id":"pushed.example.org","update":{"server":"$dns","key":"lbnode","secret":"$secret"}}`,

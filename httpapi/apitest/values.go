@@ -127,6 +127,8 @@ func (g *generator) secrets(f Field) []func() any {
 		func() any { return encoded() },
 		func() any { return "{SHA}" + encoded() },
 		func() any { return fmt.Sprintf("%s%x", state.KeyHashPrefix, g.marker(f)+"............") },
+		func() any { return "https://" + g.server + "/" + g.marker(f) },
+		func() any { return "smtps://user:" + g.marker(f) + "@" + g.server },
 		func() any {
 			key := g.ca.Leaf("account.example.org").Key
 			g.markers[keyLine(key)] = f.Name

@@ -155,3 +155,6 @@ func Purpose(kind, id, field string) string { return kind + " " + id + " " + fie
 
 // CertificateKey returns the [Purpose] of a certificate's private key.
 func CertificateKey(id string) string { return Purpose("certificate", id, "private_key") }
+
+// NotifierURL returns the purpose of a notifier's URL.
+func NotifierURL(id string) string { return Purpose("notifier", id, "url") }

@@ -127,6 +127,7 @@ var rules = map[string]rule{
 	"entry/dns":               {ours: []string{"internal/contain", "state", "stats/telemetry", "internal/seal"}, others: []string{"github.com/miekg/dns"}},
 	"sourcesync":              {ours: []string{"api", "client"}},
 	"rollout":                 {ours: []string{"internal/contain", "api", "state", "proxy/upstream"}},
+	"notify":                  {ours: []string{"internal/contain", "api", "state"}},
 	"discover":                {ours: []string{"internal/contain", "state", "stats/telemetry"}, others: []string{"github.com/miekg/dns"}},
 	"entry/acme":              {ours: []string{"internal/contain", "internal/hostname", "entry/acme/problem", "entry/dns", "internal/seal", "state", "entry/tlsstore", "stats/telemetry"}, others: []string{"github.com/mholt/acmez/v3", "github.com/libdns/cloudflare", "github.com/libdns/libdns", "golang.org/x/net"}},
 	"entry/acme/problem":      {ours: []string{"state"}},

@@ -18,7 +18,7 @@ import (
 // The clients of TestOutcomes run for outcomesTime. Traffic must have shifted after outcomesShift.
 const outcomesTime, outcomesShift = 50 * time.Second, 36 * time.Second
 
-// outcomeCase is a way in which one backend behaves. docs/guides/monitoring.md lists the ways that a proxy cannot detect.
+// outcomeCase is a way in which one backend behaves. docs/reference/findings.md lists the ways that a proxy cannot detect.
 type outcomeCase struct {
 	name  string
 	wires []wire

@@ -24,6 +24,7 @@ const pages = {
   meetings: 'bigbluebutton/meetings',
   callbacks: 'bigbluebutton/callbacks',
   sources: 'guides/sources',
+  notifiers: 'guides/notifications',
   tokens: 'guides/access',
   settings: 'reference/fields',
   files: 'guides/import',

@@ -104,6 +104,10 @@ export const kinds = {
     title: 'Sources', first: ['id', 'hosts', 'addresses', 'ports', 'backend_addresses', 'uses'], none: 'A source lets a program, such as lbagent or lbkube, manage its own routes and backends.',
     columns: [name('source', 'Source'), state, text('text', 'Hosts', '25%', 'wide mono'), figure('number', 'Objects', 'wide', (r) => count(r.number))],
   },
+  notifier: {
+    title: 'Notifiers', first: ['id', 'url', 'to', 'level'], none: 'A notifier sends a chat message or an email when a problem starts or ends.',
+    columns: [name('notifier', 'Notifier'), text('text', 'Sends to', null, ''), text('detail', 'Lowest level', '25%')],
+  },
   token: {
     title: 'Tokens', first: ['id', 'role', 'description', 'expires_at', 'pools'], none: 'The first token must have the admin role. After that, every API request needs a token.',
     columns: [name('token', 'Token'), state, text('text', 'Role', '20%', ''), text('detail', 'Description', '28%'), expires],

@@ -1,0 +1,80 @@
+package notify
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+)
+
+// A subject flaps if it starts flapStarts times within flapWindow.
+const (
+	flapStarts = 3
+	flapWindow = 10 * time.Minute
+)
+
+// subject identifies a finding or a moving address.
+type subject struct{ code, kind, id string }
+
+// flaps groups the events of flapping subjects. Events are withheld only after a start was sent, so the last message
+// never calls a present problem resolved.
+type flaps map[subject]*flap
+
+type flap struct {
+	until    time.Time // the end of the window
+	starts   int
+	levels   []string // of the starts that were sent since it began to flap
+	withheld int
+	last     api.Event // the last withheld event
+}
+
+// filter returns the events to send now.
+func (m flaps) filter(events []api.Event, now time.Time) (out []api.Event) {
+	for _, e := range events {
+		key := subject{e.Code, e.Kind, e.ID}
+		f := m[key]
+		switch {
+		case e.Type == api.EventRolloutEnded:
+		case f != nil && f.starts == flapStarts:
+			if e.Type == api.EventEnded || slices.Contains(f.levels, e.Level) {
+				f.withheld, f.last = f.withheld+1, e
+				continue
+			}
+			f.withheld, f.levels = 0, append(f.levels, e.Level) // an escalation is news
+		case e.Type == api.EventEnded:
+		case f == nil:
+			m[key] = &flap{until: now.Add(flapWindow), starts: 1}
+		default:
+			if f.starts++; f.starts == flapStarts {
+				f.until, f.levels = now.Add(flapWindow), []string{e.Level}
+				e.Text += fmt.Sprintf(" (flapping: further changes are summarized every %.0f minutes)", flapWindow.Minutes())
+			}
+		}
+		out = append(out, e)
+	}
+	return out
+}
+
+// expire returns a summary for each window that has ended with withheld events, and the time at which the next window
+// ends, if any.
+func (m flaps) expire(now time.Time) (summaries []api.Event, next time.Time) {
+	for key, f := range m {
+		if !f.until.After(now) {
+			if f.withheld == 0 {
+				delete(m, key)
+				continue
+			}
+			f.last.Text += fmt.Sprintf(" (changes in the last %.0f minutes: %d)", flapWindow.Minutes(), f.withheld)
+			summaries = append(summaries, f.last)
+			if f.until, f.withheld = now.Add(flapWindow), 0; f.last.Type == api.EventEnded {
+				f.starts = flapStarts - 1
+			}
+		}
+		if next.IsZero() || f.until.Before(next) {
+			next = f.until
+		}
+	}
+	slices.SortFunc(summaries, func(a, b api.Event) int { return a.Time.Compare(b.Time) })
+	return summaries, next
+}
