@@ -162,6 +162,6 @@ func (n *Node) recentPanic() (diagnose.Condition, bool) {
 	return diagnose.Condition{
 		Level: api.LevelWarning, Since: p.At,
 		Text: fmt.Sprintf("recovered from a panic in %q (%.200q; %d since it started)", p.Task, p.Value, p.Count),
-		Fix:  "This is a bug in lbnode. Please report it with the stack in the node's log. If it began with a change, undo that change.",
+		Fix:  "This is a bug in lbnode. Please report it with the stack in the node's log. If it began with a change, undo that change. This finding ends after 15 minutes, or with a restart.",
 	}, true
 }

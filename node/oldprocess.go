@@ -149,7 +149,7 @@ func (n *Node) endedProcessCondition() (diagnose.Condition, bool) {
 	return diagnose.Condition{
 		Level: api.LevelWarning, Since: e.At,
 		Text: fmt.Sprintf("keeps at most %d old processes, so it has ended %s and closed its connections: %d in flight", handover.MaxOldProcesses, processName(e.Process), e.InFlight),
-		Fix:  "reload the node less often, or let long connections end between reloads",
+		Fix:  "reload the node less often, or let long connections end between reloads; this finding ends after an hour, or with a restart",
 	}, true
 }
 

@@ -28,7 +28,9 @@ func (n *Node) checkDescriptors() (diagnose.Condition, bool) {
 	}
 	if pool != "" {
 		c.Text = fmt.Sprintf("has rejected requests for pool %s in the last minute, because that pool holds too much of the open file limit of %d", pool, fdlimit.Current())
-		c.Fix = "If the pool's backends hang, set a timeout with `lbctl set route ROUTE --timeout-first-byte 30s`. Otherwise raise the limit (LimitNOFILE or ulimit -n) and restart the node."
+		c.Fix = "If the pool's backends hang, set a timeout with `lbctl set route ROUTE --timeout-first-byte 30s`. " +
+			"It applies to new requests, so end the others with `lbctl disable backend ID --deadline 1s --on-deadline close --wait`, and enable the backend again. " +
+			"Otherwise raise the limit (LimitNOFILE or ulimit -n) and restart the node."
 	}
 	return c, true
 }

@@ -44,7 +44,7 @@ func (n *Node) watchVIPs() {
 		}
 		return diagnose.Condition{
 			Level: api.LevelWarning, Text: "cannot close the undeclared ports of vip " + strings.Join(ids, ", ") + " without its kernel filter, so the host's own servers, such as sshd, answer there while it is the holder",
-			Fix: "repair the filter, or close those ports in the host's firewall",
+			Fix: "repair the filter, or close those ports in the host's firewall and run `lbctl set vip " + ids[0] + " --declared-ports-only=false`",
 		}, true
 	})
 	n.conditions.watch("vip_cannot_claim", func() (diagnose.Condition, bool) {

@@ -269,6 +269,7 @@ func (f Facts) pools() (out []api.Finding) {
 			})
 		}
 		o := api.Finding{Kind: "pool", ID: p.ID, Since: latestFailure(p.Failing)}
+		o.Fix = "run `lbctl show backends --pool " + p.ID + " -o table`, then repair, enable or replace the backends that are out of service"
 		verb := "are down"
 		if len(p.Failing) == 1 {
 			verb = "is down"

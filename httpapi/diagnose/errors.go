@@ -91,7 +91,7 @@ func (t Traffic) symptom(kind, id, name string) (symptom, bool) {
 	noun := "requests"
 	switch kind {
 	case "backend":
-		s.Fix = "run `lbctl show backend " + id + "` to see its last error"
+		s.Fix = "check `lbctl show backend " + id + "` and the backend's log, or take it out with `lbctl disable backend " + id + "`"
 	case "pool":
 		s.Fix = "run `lbctl top` to see which backends are failing"
 	case "stream":
@@ -200,7 +200,7 @@ func (f Facts) backendSymptoms(p Pool) (out []symptom) {
 			s.Text = fmt.Sprintf("backend %s is very slow: 90 %% of its requests in the last minute took at least %s, compared with at most %s on another backend of pool %s",
 				f.label(id), t.Fast.Round(100*time.Millisecond), max(fastest.Round(time.Millisecond), time.Millisecond), p.ID)
 		case anyCertain && t.Doubtful >= minFailures && t.Doubtful*10 >= n*9:
-			s.Code = "backend_differs"
+			s.Code, s.Fix = "backend_differs", "compare its version and settings with the others', or take it out with `lbctl disable backend "+id+"`"
 			s.Text = fmt.Sprintf("backend %s gave a 4xx status or no response to %d of %d requests in the last minute, unlike others in pool %s", f.label(id), t.Doubtful, n, p.ID)
 		default:
 			continue

@@ -38,6 +38,7 @@ func (f Facts) issuerKeys() (out []api.Finding) {
 		out = append(out, api.Finding{
 			Level: level, Code: "jwks_failing", Kind: k.Kind, ID: k.ID,
 			Text: fmt.Sprintf("%s %s %s, because %s cannot fetch %s: %s", k.Kind, k.ID, effect, strings.Join(nodes[k], ", "), k.URL, k.Error),
+			Fix:  fmt.Sprintf("make that URL reachable, or correct it with `lbctl set %s %s --jwks-url URL`; a node tries again when it receives a token", k.Kind, k.ID),
 		})
 	}
 	return out
