@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -177,6 +178,8 @@ func TestBugs_inApply(t *testing.T) {
 		n.start()
 	}
 	c.everywhere("/pools/later")
+	leader.awaitFindings("apply_stopped", 0)
+	leader.awaitFindings("panic", 0)
 }
 
 func TestBugs_inCompilationControllersAndRequests(t *testing.T) {
@@ -338,6 +341,13 @@ func TestBugs_hungEventLoop(t *testing.T) {
 		t.Error("a stalled node is ready")
 	}
 	fed(false)
+
+	n.signal(syscall.SIGQUIT)
+	n.wait(formTime)
+	n.logged(formTime, "internal/fault.At")
+	n.start()
+	c.formed(n)
+	n.awaitFindings("event_loop_stalled", 0)
 }
 
 func TestViewFile_damaged(t *testing.T) {

@@ -107,6 +107,7 @@ func TestDisk_full(t *testing.T) {
 	if !full(leader) {
 		t.Errorf("GET /nodes does not say that the disk of %s is full", leader.name)
 	}
+	leader.reportsAbout("disk_full", leader)
 
 	for n, d := range disks {
 		if n != leader {
@@ -153,6 +154,7 @@ func TestDisk_full(t *testing.T) {
 			return nil
 		})
 	}
+	leader.awaitFindings("disk_full", 0)
 	c.formed(c.nodes...)
 	traffic.stop()
 	traffic.wantAtMost(t, 0, time.Time{}, c.nodes...)
@@ -236,6 +238,7 @@ func TestDisk_readOnly(t *testing.T) {
 	traffic := startLoad(t, "/", c.nodes...)
 	d.remount(0)
 	put(t, c.nodes[0], "writable", formTime)
+	c.nodes[0].awaitFindings("disk_failing", 0)
 	c.formed(c.nodes...)
 	eventually(t, formTime, "the access log resumes", func() error {
 		if b, err := os.ReadFile(filepath.Join(d.dir, "n1.log")); len(b) == 0 {

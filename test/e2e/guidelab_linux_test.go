@@ -169,6 +169,7 @@ func (l *guideLab) startBackends(ca *certtest.Authority) {
 		l.serve(port, echo)
 	}
 	l.serve(":8443", echo, ca.Leaf("*.internal", "api.internal", "app.internal").TLS(l.t))
+	l.startAdviceServers(ca)
 }
 
 // startACME starts the test CA and returns the root of the certificates that it issues.
@@ -203,7 +204,8 @@ func (l *guideLab) startDNS() {
 	srv := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg).SetReply(q)
 		m.RecursionAvailable = true
-		for _, data := range resolveExample(strings.ToLower(q.Question[0].Name), q.Question[0].Qtype) {
+		name, qtype := strings.ToLower(q.Question[0].Name), q.Question[0].Qtype
+		for _, data := range append(resolveExample(name, qtype), l.addedRecords(name, qtype)...) {
 			m.Answer = append(m.Answer, dnstest.Records(q.Question[0].Name+" 5 IN "+data)...)
 		}
 		_ = w.WriteMsg(m) // ignore the error, because the client may have disconnected
@@ -218,6 +220,8 @@ func resolveExample(name string, qtype uint16) []string {
 	matches := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(name) }
 	internal := matches(`\.(internal|consul|local)\.$`)
 	switch {
+	case qtype == dns.TypeSRV && matches(`^_grown\.`):
+		return []string{"SRV 0 1 8080 host5.internal.", "SRV 0 1 8080 new.test."}
 	case qtype == dns.TypeSRV && internal:
 		return []string{"SRV 0 1 8080 host5.internal.", "SRV 0 1 8080 host6.internal."}
 	case qtype != dns.TypeA:

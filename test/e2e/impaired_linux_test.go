@@ -149,6 +149,7 @@ func TestVIP_impairedHolder(t *testing.T) {
 		}
 		repair()
 		l.zoneWithout(nil)
+		holder.awaitFindings("node_impaired", 0)
 		if v := l.vip(); v.Holder != next.name || !strings.Contains(v.Why, tc.cause) {
 			t.Errorf("%s: after the repair, the holder is %s because %q; want %s and the cause", tc.name, v.Holder, v.Why, next.name)
 		}

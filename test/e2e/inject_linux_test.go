@@ -97,6 +97,7 @@ func TestDisk_faults(t *testing.T) {
 			l.more(t, 20, c.nodes...)
 			release()
 			put(t, leader, "resumed", formTime)
+			rest[0].awaitFindings(tc.code, 0)
 			c.formed(c.nodes...)
 			l.stop()
 			l.wantAtMost(t, 0, time.Time{}, c.nodes...)

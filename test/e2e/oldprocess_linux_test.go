@@ -149,6 +149,9 @@ func TestOldProcesses_limit(t *testing.T) {
 	for _, s := range sessions {
 		wantExit(t, s.pid)
 	}
+	n.wait(formTime)
+	n.start()
+	n.awaitFindings("old_process_ended", 0)
 }
 
 // An explicit --drain-timeout also limits an upgrade, and the access log gives the cause.

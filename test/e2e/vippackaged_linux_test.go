@@ -29,6 +29,18 @@ func (h *bedHost) findings() (codes []string, err error) {
 	return codes, nil
 }
 
+// awaitFinding waits until the host reports a finding with the code, or until it no longer does.
+func (h *bedHost) awaitFinding(code string, want bool) {
+	h.t.Helper()
+	eventually(h.t, bedTimeout, fmt.Sprintf("%s reports %s: %t", h.name, code, want), func() error {
+		codes, err := h.findings()
+		if err == nil && slices.Contains(codes, code) != want {
+			err = fmt.Errorf("the findings are %v", codes)
+		}
+		return err
+	})
+}
+
 // With the package's capabilities, a download through a virtual IP survives upgrades of all nodes and a planned move.
 func TestVIP_keepsConnections(t *testing.T) {
 	t.Parallel()
@@ -89,6 +101,8 @@ func TestVIP_claimedByOperator(t *testing.T) {
 	b.powerOn(b.hosts[0])
 	b.ip(b.sw(), "addr add %s/32 dev brb", b.strict.Addr())
 	first(diagnose.VIPConflict)
+	b.ip(b.sw(), "addr del %s/32 dev brb", b.strict.Addr())
+	last.awaitFinding("vip_conflict", false)
 }
 
 // A holder that stops without a successor keeps accepting connections while it waits for a long request.

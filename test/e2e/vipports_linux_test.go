@@ -60,20 +60,26 @@ func TestVIP_declaredPortsOnly(t *testing.T) {
 	b.check(first.lbctl("node", "upgrade", first.name))
 	check("after an upgrade")
 
-	warns := func() error {
-		codes, err := first.findings()
-		if err == nil && !slices.Contains(codes, "vip_ports_open") {
-			err = fmt.Errorf("the findings are %v", codes)
-		}
-		return err
+	if codes, err := first.findings(); err != nil || slices.Contains(codes, "vip_ports_open") {
+		t.Errorf("with a working filter, the findings are %v, %v", codes, err)
 	}
-	if warns() == nil {
-		t.Error("a node with a working filter reports open ports")
-	}
+	packaged := slices.Clone(second.lbnode.args)
 	second.lbnode.stop()
 	for i, arg := range second.lbnode.args {
 		second.lbnode.args[i] = strings.ReplaceAll(arg, ",+bpf", "")
 	}
 	second.lbnode.start()
-	eventually(t, bedTimeout, "the node without eBPF is reported", warns)
+	second.awaitFinding("vip_filter_off", true)
+	first.awaitFinding("vip_ports_open", true)
+	b.check(first.lbctl("set", "vip", "public", "--declared-ports-only=false"))
+	second.awaitFinding("vip_ports_open", false)
+
+	b.check(first.lbctl("set", "vip", "public", "--declared-ports-only"))
+	second.awaitFinding("vip_ports_open", true)
+	second.lbnode.stop()
+	second.lbnode.args = packaged
+	second.lbnode.start()
+	check("after the filter has returned")
+	second.awaitFinding("vip_filter_off", false)
+	second.awaitFinding("vip_ports_open", false)
 }

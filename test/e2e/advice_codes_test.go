@@ -1,0 +1,112 @@
+package e2e
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// followedBy names the test that follows a finding's fix, for the codes that no page in testdata/advice covers.
+var followedBy = map[string]string{
+	"apply_stopped":      "TestBugs_inApply",
+	"compile_failed":     "TestBugs_inCompilationControllersAndRequests",
+	"crash_loop":         "TestBugs_crashLoop",
+	"disk_failing":       "TestDisk_readOnly",
+	"disk_full":          "TestDisk_full",
+	"disk_stalled":       "TestDisk_faults",
+	"event_loop_stalled": "TestBugs_hungEventLoop",
+	"fallback_cycle":     "TestAdvice_storedMistakes",
+	"log_blocked":        "TestAdvice_logBlocked",
+	"node_impaired":      "TestVIP_impairedHolder",
+	"old_process_ended":  "TestOldProcesses_limit",
+	"panic":              "TestBugs_inApply",
+	"port_conflict":      "TestAdvice_storedMistakes",
+	"reload_failed":      "TestReload_lateFailure",
+	"state_differs":      "TestQuarantine",
+	"versions_differ":    "TestAdvice_versionsDiffer",
+	"vip_conflict":       "TestVIP_claimedByOperator",
+	"vip_filter_off":     "TestVIP_declaredPortsOnly",
+	"vip_ports_open":     "TestVIP_declaredPortsOnly",
+}
+
+// notFollowed gives the reason why no test follows a finding's fix.
+var notFollowed = map[string]string{
+	"stale":           "it has no fix, and ends as soon as the node has applied the leader's log",
+	"vip_two_holders": "it needs two holders whose heartbeats arrive, and then one of them gives up by itself",
+}
+
+// TestAdvice_complete fails for a finding whose fix no test follows.
+func TestAdvice_complete(t *testing.T) {
+	t.Parallel()
+	codes, pages, tests := findingCodes(t), "", ""
+	readSources(t, "testdata/advice", func(_, text string) { pages += text })
+	readSources(t, ".", func(path, text string) {
+		if strings.HasSuffix(path, "_test.go") {
+			tests += text
+		}
+	})
+	for _, code := range slices.Sorted(maps.Keys(codes)) {
+		onPage := regexp.MustCompile(`(?s)finding (follow|(shown|explain) ` + code + `\b.*finding gone) ` + code + `\b`).MatchString(pages)
+		test, listed := followedBy[code]
+		switch _, excused := notFollowed[code]; {
+		case onPage && (listed || excused):
+			t.Errorf("a page follows the fix of %s; remove the code from this file", code)
+		case listed && !strings.Contains(tests, "\nfunc "+test+"("):
+			t.Errorf("%s, which should follow the fix of %s, does not exist", test, code)
+		case !onPage && !listed && !excused:
+			t.Errorf("no test follows the fix of %s (%s); add a case to testdata/advice, or list the code in this file", code, codes[code])
+		}
+	}
+	named := slices.Concat(slices.Collect(maps.Keys(followedBy)), slices.Collect(maps.Keys(notFollowed)))
+	for _, m := range regexp.MustCompile(`finding (?:shown|gone|follow|explain) (\w+)`).FindAllStringSubmatch(pages, -1) {
+		named = append(named, m[1])
+	}
+	for _, code := range named {
+		if codes[code] == "" {
+			t.Errorf("the tests name the code %s, but findingCodes does not find it", code)
+		}
+	}
+}
+
+// findingCodes returns the codes of all findings, each with a file that has it. In the files that make findings, any string
+// in snake case counts as a code, so that a new way to write one cannot hide it. A single word counts where a code belongs.
+func findingCodes(t *testing.T) map[string]string {
+	t.Helper()
+	makesFindings := regexp.MustCompile(`(?m)^package diagnose$|api\.Finding\{|diagnose\.Condition\{|conditions\.watch\(`)
+	literal := regexp.MustCompile(`(?:\bCode: |\.Code\b[\w., ]* = |watch\(|Level\w*, )"([a-z]+)"|[^:]"([a-z][a-z0-9]*(?:_[a-z0-9]+)+)"`)
+	codes := map[string]string{}
+	for _, dir := range []string{"../../httpapi", "../../node"} {
+		readSources(t, dir, func(path, text string) {
+			if strings.HasSuffix(path, "_test.go") || !makesFindings.MatchString(text) {
+				return
+			}
+			for _, m := range literal.FindAllStringSubmatch(text, -1) {
+				if code := m[1] + m[2]; !strings.HasPrefix(code, "lb_") { // the prefix of metrics
+					codes[code] = path
+				}
+			}
+		})
+	}
+	return codes
+}
+
+// readSources calls use for each Go and Markdown file below dir.
+func readSources(t *testing.T, dir string, use func(path, text string)) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		if ext := filepath.Ext(path); err != nil || ext != ".go" && ext != ".md" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		use(path, string(text))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
