@@ -29,3 +29,9 @@ type Event struct {
 	// The node that observed the event.
 	Node string `json:"node"`
 }
+
+// Events is the response to GET /events.
+type Events struct {
+	Events []Event `json:"events"` // The matching events, newest first.
+	More   bool    `json:"more"`   // Whether more events match than the limit allows.
+}

@@ -132,6 +132,8 @@ func accessTable() map[string]access {
 
 		"GET /requests":      viewer, // the handler hides clients and paths from viewers
 		"GET /requests/tail": viewer,
+		"GET /events":        viewer,
+		"GET /traffic":       viewer,
 
 		"GET /stats":                    viewer,
 		"GET /explain":                  viewer,

@@ -56,6 +56,8 @@ type Config struct {
 	KeyFailures func(context.Context) (map[string][]diagnose.KeyFailure, []api.MissingNode)
 	// Conditions asks all nodes for their degraded states. The result is keyed by node ID.
 	Conditions func(context.Context) (map[string][]diagnose.Condition, []api.MissingNode)
+	// Events returns the cluster's events, oldest first.
+	Events func() []api.Event
 	// LookupHost returns the IP addresses of a host name. It is used to check that a site's names point to the cluster.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Probe runs a pool's health check against a backend once, and returns the reason if the check fails.
@@ -85,6 +87,7 @@ func DefaultConfig() Config {
 		Version: "dev", Access: Access{Bootstrap: func() string { return "" }, Limiter: auth.NewLimiter(auth.DefaultLimiter())}, Logger: slog.Default(), Now: time.Now, NewID: newUUID, NewRequestID: newTimeUUID,
 		KeyFailures:  func(context.Context) (map[string][]diagnose.KeyFailure, []api.MissingNode) { return nil, nil },
 		Conditions:   func(context.Context) (map[string][]diagnose.Condition, []api.MissingNode) { return nil, nil },
+		Events:       func() []api.Event { return nil },
 		LookupHost:   net.DefaultResolver.LookupHost,
 		Probe:        func(context.Context, *state.Backend, *state.Pool) (int, error) { return 0, nil },
 		TestNotifier: func(context.Context, *state.Notifier) error { return errors.ErrUnsupported },
@@ -128,6 +131,7 @@ func (c Config) Validate() error {
 	need(c.Access.Limiter != nil, "Access.Limiter")
 	need(c.KeyFailures != nil, "KeyFailures")
 	need(c.Conditions != nil, "Conditions")
+	need(c.Events != nil, "Events")
 	need(c.LookupHost != nil, "LookupHost")
 	need(c.Probe != nil, "Probe")
 	need(c.TestNotifier != nil, "TestNotifier")

@@ -14,7 +14,7 @@ import (
 // Dashboard provides recent traffic and outage history to the dashboard and to GET /health. Its methods are safe for
 // concurrent use.
 type Dashboard interface {
-	// Timelines fetches every node's traffic history. It waits at most one second.
+	// Timelines fetches every node's traffic history. It waits at most two seconds.
 	Timelines(ctx context.Context, q timeline.Query) (byNode map[string]timeline.Report, missing []string)
 	// RouteOrder returns the route IDs in the order in which the proxy matches them.
 	RouteOrder() []string
@@ -35,7 +35,7 @@ func dashboardEndpoints() []endpoint {
 	return []endpoint{
 		{method: http.MethodGet, path: "/dashboard/status", allowUnjoined: true, handle: dashboardStatus},
 		{method: http.MethodGet, path: "/dashboard/rows", allowUnjoined: true, params: []string{paramKind, "q", "state", paramPool, "sort", "fold", "except", "offset", paramLimit}, handle: dashboardRows},
-		{method: http.MethodGet, path: "/dashboard/chart", allowUnjoined: true, params: []string{paramKind, paramID, "hour"}, handle: dashboardChart},
+		{method: http.MethodGet, path: "/dashboard/chart", allowUnjoined: true, params: []string{paramKind, paramID, "hour", "days"}, handle: dashboardChart},
 		{method: http.MethodGet, path: "/dashboard/object", params: []string{paramKind, paramID}, handle: dashboardObject},
 		{method: http.MethodGet, path: "/dashboard/path", params: []string{paramKind, paramID}, handle: dashboardPath},
 		{method: http.MethodGet, path: "/dashboard/defaults", allowUnjoined: true, handle: dashboardDefaults},

@@ -134,6 +134,10 @@ func dashboardChart(c *call) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	days, _, err := c.params.number("days", 0, 7)
+	if err != nil {
+		return response{}, err
+	}
 	q := timeline.Query{Scope: timelineScope(c.params.get(paramKind)), Chart: true, ID: c.params.get(paramID), Hour: hour}
 	only, step := "", timeline.Step
 	switch {
@@ -158,17 +162,24 @@ func dashboardChart(c *call) (response, error) {
 	if hour {
 		step = timeline.LongStep
 	}
+	now := c.now()
+	newest := step // the time that the newest step covers
+	if length := time.Duration(days) * 24 * time.Hour; length > 0 {
+		step = timeline.StepAt(now.Add(-length), now)
+		end := now.Truncate(step).Add(step)
+		q.Span, newest = &timeline.Span{From: end.Add(-length), To: end, Step: step}, max(now.Sub(now.Truncate(step)), timeline.Step)
+	}
 	reports, missing := c.s.cfg.Dashboard.Timelines(c.r.Context(), q)
 	if only != "" {
 		reports = map[string]timeline.Report{only: reports[only]}
 		missing = slices.DeleteFunc(missing, func(id string) bool { return id != only })
 	}
-	out := chartOf(reports, step)
-	out.End, out.Missing = c.now().Truncate(step), orEmptyList(missing)
+	out := chartOf(reports, step, newest)
+	out.End, out.Missing = now.Truncate(step), orEmptyList(missing)
 	return response{body: out}, nil
 }
 
-func chartOf(reports map[string]timeline.Report, step time.Duration) chart {
+func chartOf(reports map[string]timeline.Report, step, newest time.Duration) chart {
 	out := chart{Step: step.Seconds(), Lines: map[string][]float64{}, Errors: map[string]uint64{}, Nodes: map[string]rowTraffic{}}
 	var steps []timeline.Sample
 	var all timeline.Sample
@@ -190,15 +201,18 @@ func chartOf(reports map[string]timeline.Report, step time.Duration) chart {
 		out.Codes[fmt.Sprint(status, " ", http.StatusText(status))] = n
 	}
 	for i := range steps {
-		s := &steps[i]
-		rate := func(n uint64) float64 { return float64(n) / out.Step }
-		mean := func(n uint64) float64 { return float64(n) / float64(step/timeline.Step) }
+		s, length := &steps[i], step
+		if i == 0 {
+			length = newest
+		}
+		rate := func(n uint64) float64 { return float64(n) / length.Seconds() }
+		mean := func(n uint64) float64 { return float64(n) / float64(length/timeline.Step) }
 		for name, value := range map[string]float64{
 			"requests": rate(s.Requests()), "failed": rate(s[timeline.Failed]), "4xx": rate(s[4]), "in": rate(s[timeline.BytesIn]), "out": rate(s[timeline.BytesOut]),
 			"p50": ms(s.Quantile(0.5)), "p95": ms(s.Quantile(0.95)), "p99": ms(s.Quantile(0.99)),
 			"running": mean(s[timeline.Running]), "connections": mean(s[timeline.Connections]), "queued": mean(s[timeline.Queued]),
 		} {
-			out.Lines[name] = append(out.Lines[name], hundredths(value))
+			out.Lines[name] = append(out.Lines[name], math.Round(value*1e4)/1e4) // one failure per hour must not become 0
 		}
 	}
 	return out

@@ -4,7 +4,7 @@
     tags: [observability]
     summary: List recent failed and slow requests of all nodes
     description: |
-      Each node retains its recent requests in memory, except those with the outcome `ok`. A request must match every filter.
+      Each node retains its recent requests, except those with the outcome `ok`. A request must match every filter.
       The viewer role does not see clients, paths or users. A token that is restricted to pools sees only their requests.
     parameters:
       - &node {name: node, in: query, schema: {type: string}, description: "The id of the node that served the request."}
@@ -22,7 +22,8 @@
       - &min_duration {name: min_duration, in: query, schema: {type: string}, description: "The minimum duration of the whole request, such as 500ms."}
       - &request_id {name: request_id, in: query, schema: {type: string}, description: "The id from an error response or the X-Request-Id header. Clients can choose ids, so several requests may match."}
       - &trace_id {name: trace_id, in: query, schema: {type: string}, description: "The trace id from the traceparent header."}
-      - {name: since, in: query, schema: {type: string}, description: "The maximum time since the request ended, such as 10m."}
+      - &since {name: since, in: query, schema: {type: string}, description: "The start of the period: an age such as 10m or 1d, or an RFC 3339 time."}
+      - &until {name: until, in: query, schema: {type: string}, description: "The end of the period, in the same format."}
       - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}, description: The maximum number of requests.}
     responses:
       "200":
@@ -59,3 +60,43 @@
             schema: {type: string}
       "400": {$ref: "#/components/responses/Invalid"}
       "500": {$ref: "#/components/responses/Internal"}
+/events:
+  get:
+    operationId: listEvents
+    tags: [observability]
+    summary: List past findings, node failures, address moves and rollouts
+    description: Every node has a copy of the latest 2,000 events, and responds without a leader.
+    parameters:
+      - *since
+      - *until
+      - {name: kind, in: query, schema: {type: string}, description: "The kind of the affected object, such as node, pool or vip."}
+      - {name: id, in: query, schema: {type: string}, description: The id of the affected object.}
+      - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 2000, default: 100}, description: The maximum number of events.}
+    responses:
+      "200":
+        description: The matching events
+        headers: *headers
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Events"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "500": {$ref: "#/components/responses/Internal"}
+/traffic:
+  get:
+    operationId: getTraffic
+    tags: [observability]
+    summary: Get each site's traffic in a period of the last week
+    description: Without `since`, the period is one day long.
+    parameters:
+      - *since
+      - *until
+    responses:
+      "200":
+        description: The traffic of all nodes that responded
+        headers: *headers
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Traffic"}
+      "400": {$ref: "#/components/responses/Invalid"}
+      "500": {$ref: "#/components/responses/Internal"}
+      "503": {$ref: "#/components/responses/Unavailable"}

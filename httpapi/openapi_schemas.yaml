@@ -563,6 +563,14 @@ Event:
     text: {type: string}
     time: {type: string, format: date-time}
     type: {type: string, enum: [finding_started, finding_ended, address_moved, rollout_ended, node_restarted]}
+Events:
+  type: object
+  description: The response to GET /events.
+  required: [events, more]
+  additionalProperties: false
+  properties:
+    events: {type: array, items: {$ref: '#/components/schemas/Event'}, description: 'The matching events, newest first.'}
+    more: {type: boolean, description: Whether more events match than the limit allows.}
 ExplainedHeaders:
   type: object
   description: Lists the changes made to request or response headers. {request_id} is a placeholder for the request ID.
@@ -2132,6 +2140,19 @@ SiteStatus:
     local_ca: {type: boolean, description: 'Whether that issuer is a local CA, whose root certificate clients must trust.'}
     ready: {type: boolean, description: Whether no check is pending or has failed.}
     url: {type: string}
+SiteTraffic:
+  type: object
+  description: The traffic of a site's routes.
+  required: [bytes_in, bytes_out, client_errors, failed, p95_ms, requests, site]
+  additionalProperties: false
+  properties:
+    bytes_in: {type: integer, format: int64, minimum: 0}
+    bytes_out: {type: integer, format: int64, minimum: 0}
+    client_errors: {type: integer, format: int64, minimum: 0, description: Responses with a 4xx status.}
+    failed: {type: integer, format: int64, minimum: 0}
+    p95_ms: {type: number, description: 'The 95th percentile of the latency, in milliseconds.'}
+    requests: {type: integer, format: int64, minimum: 0}
+    site: {type: string, description: 'The site''s first host name, or * for the routes without a host. Empty in the total.'}
 Source:
   type: object
   description: Lets a program, such as lbagent or lbkube, manage its own objects within limits.
@@ -2466,6 +2487,17 @@ TokenSecret:
     role: {allOf: [{$ref: '#/components/schemas/Role'}], description: 'The token''s permissions. A viewer can read, an operator can also change how traffic is handled, and an admin can do everything.'}
     source: {type: string, description: Restricts the token to writing the groups of this source. Empty means no restriction.}
     token: {type: string, description: 'The secret to send as Authorization: Bearer. It is not stored.'}
+Traffic:
+  type: object
+  description: The response to GET /traffic.
+  required: [from, missing, sites, to, total]
+  additionalProperties: false
+  properties:
+    from: {type: string, format: date-time, description: 'The start of the period, rounded down to 15 minutes, or to an hour if it is more than two days ago.'}
+    missing: {type: array, items: {type: string}, description: The nodes whose traffic is not included.}
+    sites: {type: array, items: {$ref: '#/components/schemas/SiteTraffic'}, description: 'The sites that had traffic, busiest first.'}
+    to: {type: string, format: date-time, description: 'The end of the period, rounded up in the same way.'}
+    total: {allOf: [{$ref: '#/components/schemas/SiteTraffic'}], description: 'All traffic, including streams, deleted routes and requests without a route.'}
 TransferInput:
   type: object
   description: The optional body of POST /cluster/transfer-leader.

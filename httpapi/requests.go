@@ -19,8 +19,10 @@ type Requests interface {
 
 func requestEndpoints() []endpoint {
 	return []endpoint{
-		{method: http.MethodGet, path: "/requests", allowUnjoined: true, params: append(requestFilterParams(), paramSince, paramLimit), handle: listRequests},
+		{method: http.MethodGet, path: "/requests", allowUnjoined: true, params: append(requestFilterParams(), paramSince, paramUntil, paramLimit), handle: listRequests},
 		{method: http.MethodGet, path: "/requests/tail", allowUnjoined: true, params: requestFilterParams(), handle: tailRequests},
+		{method: http.MethodGet, path: "/events", allowUnjoined: true, params: []string{paramSince, paramUntil, paramKind, paramID, paramLimit}, handle: listEvents},
+		{method: http.MethodGet, path: "/traffic", params: []string{paramSince, paramUntil}, handle: getTraffic},
 	}
 }
 
@@ -29,6 +31,13 @@ func listRequests(c *call) (response, error) {
 	f, err := c.requestFilter()
 	if err != nil {
 		return response{}, err
+	}
+	from, to, err := c.period()
+	if err != nil {
+		return response{}, err
+	}
+	if f.Until = to; !from.IsZero() {
+		f.MaxAge = max(c.now().Sub(from), 1)
 	}
 	n, given, err := c.params.number(paramLimit, 1, api.MaxRequestLimit)
 	if err != nil {
@@ -42,7 +51,7 @@ func listRequests(c *call) (response, error) {
 	if len(results)+len(missing) == 0 {
 		return response{}, unknownNodeParam(f.Node)
 	}
-	all := c.caller.mergeRequests(results)
+	all := slices.DeleteFunc(c.caller.mergeRequests(results), func(r api.Request) bool { return !to.IsZero() && r.End().After(to) })
 	slices.Reverse(all)
 	return response{body: api.Requests{
 		Requests: all[:min(limit, len(all))], More: len(all) > limit, Redacted: !c.caller.seesClients(), Missing: append([]api.MissingNode{}, missing...),

@@ -59,9 +59,6 @@ func (c *call) requestFilter() (f recent.Filter, err error) {
 	if f.MinDuration, err = p.positiveDuration("min_duration"); err != nil {
 		return f, err
 	}
-	if f.MaxAge, err = p.positiveDuration(paramSince); err != nil {
-		return f, err
-	}
 	if f.Results, err = c.listParam("result", resultNames()...); err != nil {
 		return f, err
 	}

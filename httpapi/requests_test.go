@@ -62,7 +62,7 @@ func TestRequests_filters(t *testing.T) {
 		"": "dcba", "limit=2": "dc", "route=shop": "da", "route=shop&status=5xx": "a", "status=404,5XX": "ba", "pool=api": "c", "frontend=f": "c",
 		"backend=b2": "d", "backend=b1": "da", "backend=10.0.0.1:80&outcome=failed": "a", "host=shop.example": "a", "host=shop.example:443": "",
 		"path=/cart": "a", "client=192.0.2.7": "a", "client=::ffff:192.0.2.7": "a", "client=2001:db8::/32": "b", "outcome=rejected,retried": "dcb",
-		"result=no_route": "b", "min_duration=1s": "d", "since=10m": "dcb", "request_id=b": "b", "trace_id=ABC": "a", "stream=db": "",
+		"result=no_route": "b", "min_duration=1s": "d", "since=10m": "dcb", "since=1d&until=30s": "ba", "until=2000-01-01T00:00:00Z": "", "request_id=b": "b", "trace_id=ABC": "a", "stream=db": "",
 		"node=n1": "dcba", "backend=http://10.0.0.1": "da", "backend=https://10.0.0.1:80/app": "da", "backend=https://10.0.0.1": "",
 		"route=api,shop": "dca", "route=api,": "c", "backend=b0,b2": "d", "backend=10.0.0.9:80,10.0.0.1:80": "da",
 	} {
@@ -70,7 +70,7 @@ func TestRequests_filters(t *testing.T) {
 			t.Errorf("GET /requests?%s = %q, more %t, want %q", query, got, out.More, want)
 		}
 	}
-	for _, query := range []string{"status=5x", "status=42", "status=10xx", "route=", "client=me", "path=cart", "path=/a%3Fb", "outcome=bad", "result=bad", "since=-1s", "min_duration=5", "limit=0", "node=n2", "host=*.example", "host=http://a"} {
+	for _, query := range []string{"status=5x", "status=42", "status=10xx", "route=", "client=me", "path=cart", "path=/a%3Fb", "outcome=bad", "result=bad", "since=-1s", "until=03:00", "since=1h&until=2h", "min_duration=5", "limit=0", "node=n2", "host=*.example", "host=http://a"} {
 		name, _, _ := strings.Cut(query, "=")
 		if r := h.do(http.MethodGet, "/requests?"+query, "").want(http.StatusBadRequest); !strings.Contains(r.body, `parameter \"`+name) {
 			t.Errorf("GET /requests?%s = %s, want an error that names the parameter", query, r.body)

@@ -35,6 +35,7 @@ func (n *Node) buildAPI() (err error) {
 	handleQuery(n.cluster, conditionsMethod, n.conditions.current)
 	cfg.JoinFlags, cfg.Inviter, cfg.Kubernetes = n.joinFlags(), inviter{n}, n.opts.Kubernetes
 	cfg.TestNotifier = n.notifiers.Test
+	cfg.Events = n.events.log.All
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}

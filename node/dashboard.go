@@ -12,12 +12,14 @@ import (
 
 const (
 	timelineMethod peer.Method[timeline.Query, timeline.Report] = "timeline"
+	weekMethod     peer.Method[timeline.Query, timeline.Report] = "timeline-week"
 	digestMethod   peer.Method[timeline.Digest, peer.None]      = "timeline-digest"
 )
 
 func (n *Node) buildHistory() {
 	n.history = timeline.NewHistory(n.requests, n.fsm.View, n.queued)
 	handleRequest(n.cluster, timelineMethod, n.history.Report)
+	handleRequest(n.cluster, weekMethod, n.history.Week.Report)
 	handleBroadcast(n.cluster, digestMethod, func(d timeline.Digest) error { n.history.Receive(d); return nil })
 }
 
@@ -52,6 +54,11 @@ func (d apiDashboard) Outages(backend string) httpapi.Outages {
 func (d apiDashboard) RouteOrder() []string { return d.n.proxy.Table().Order() }
 
 func (d apiDashboard) Timelines(ctx context.Context, q timeline.Query) (map[string]timeline.Report, []string) {
+	if q.Span != nil {
+		reports, missing := weekMethod.All(ctx, d.n.cluster, q, otherMembers, detailTimeout)
+		reports[d.n.ID()] = d.n.history.Week.Report(q)
+		return reports, missing.IDs()
+	}
 	reports, missing := timelineMethod.All(ctx, d.n.cluster, q, otherMembers, queryTimeout)
 	reports[d.n.ID()] = d.n.history.Report(q)
 	if q.Chart {

@@ -27,6 +27,8 @@ const (
 	watchInterval = 5 * time.Second
 	// idleSurvey is the time between surveys if nothing seems to change. Some findings depend only on the time.
 	idleSurvey = 2 * time.Minute
+	// A survey takes time in proportion to the configuration, so a large cluster pauses between surveys.
+	pausePerRoute, maxPause = 2 * time.Millisecond, 14 * time.Second
 	// settleTime is how long a new process needs to find the other nodes and its own problems.
 	settleTime = 10 * time.Second
 	// maxEventDelay is the age up to which a new leader reports a move or a rollout that no node has reported.
@@ -46,10 +48,11 @@ type eventWatch struct {
 	crashed atomic.Bool // the previous process did not shut down, and that has not been reported yet
 
 	// Only the loop uses these fields.
-	watcher        events.Watcher
-	members, signs string
-	surveyed       time.Time
-	shared         bool // all live nodes have this node's events
+	watcher         events.Watcher
+	members, signs  string
+	surveyed        time.Time
+	surveyedMembers string
+	shared          bool // all live nodes have this node's events
 }
 
 func (n *Node) buildEvents() {
@@ -125,10 +128,19 @@ func (n *Node) observe(ctx context.Context) []api.Event {
 		}
 		return nil
 	}
-	if !w.due.Swap(false) && !changed && w.watcher.Settled() && time.Since(w.surveyed) < idleSurvey {
+	wait := idleSurvey
+	switch {
+	case !w.watcher.Settled() || w.members != w.surveyedMembers:
+		wait = 0
+	case changed || w.due.Load():
+		w.due.Store(true)
+		wait = min(time.Duration(n.fsm.View().Len(state.KindRoute))*pausePerRoute, maxPause)
+	}
+	if time.Since(w.surveyed) < wait {
 		return nil
 	}
-	w.surveyed = time.Now()
+	w.due.Store(false)
+	w.surveyed, w.surveyedMembers = time.Now(), w.members
 	s := n.survey(ctx)
 	if ctx.Err() != nil {
 		return nil

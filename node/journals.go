@@ -43,6 +43,8 @@ func (n *Node) startJournals() {
 	dir := filepath.Join(n.cfg.DataDir, historyDir)
 	files := []journalFile{
 		journal.New(filepath.Join(dir, "events"), &n.events.log),
+		journal.New(filepath.Join(dir, "requests"), n.recent),
+		journal.New(filepath.Join(dir, "traffic"), &n.history.Week),
 	}
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -51,10 +53,14 @@ func (n *Node) startJournals() {
 	}()
 	n.cleanup.push(func() error {
 		n.journals.released.Store(true)
+		n.history.Flush()
+		n.recent.Flush()
 		wake(n.journals.flush)
 		return nil
 	})
 	n.dataPath.push(func() error {
+		n.history.Flush() // after an upgrade, the process has served more requests
+		n.recent.Flush()
 		close(stop)
 		finishes(journalTimeout, func() { <-done })
 		return nil
@@ -65,7 +71,12 @@ func (n *Node) keepJournals(dir string, files []journalFile, stop <-chan struct{
 	running := filepath.Join(dir, runningFile)
 	_, err := os.Stat(running)
 	n.events.crashed.Store(err == nil && n.opts.Before == nil)
-	prepare := func() error { return errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(running, nil, 0o600)) }
+	prepare := func() error {
+		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		return os.WriteFile(running, nil, 0o600)
+	}
 	err = prepare()
 	for stopping, failing := false, false; ; {
 		for _, f := range files {

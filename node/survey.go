@@ -98,7 +98,7 @@ func memberSigns(members []cluster.Member) string {
 func (n *Node) healthSigns() string {
 	var b strings.Builder
 	v := n.fsm.View()
-	fmt.Fprintln(&b, v.Index, n.history.LastActive(), n.localKeyFailures(), n.backups.Status().LastError, n.vips.Impaired(), n.ports.Report().Seq)
+	fmt.Fprintln(&b, v.Index, n.history.LastTrouble(), n.localKeyFailures(), n.backups.Status().LastError, n.vips.Impaired(), n.ports.Report().Seq)
 	if check := (apiNodes{n}).StateCheck(); check != nil {
 		fmt.Fprintln(&b, len(check.Different))
 	}

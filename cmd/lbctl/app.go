@@ -154,7 +154,7 @@ Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 conflict, 5 not au
 	f.StringVar(&a.requestID, "request-id", "", "Idempotency-Key for a write; a retry with the same key is applied only once")
 	f.StringVar(&a.note, "note", "", "one-line reason for the change, shown by lbctl history")
 	root.AddCommand(a.addCmd(), a.setCmd(), a.showCmd(), a.switchCmd(true), a.switchCmd(false), a.deleteCmd(), a.moveCmd(), a.claimCmd(), a.renewCmd(), a.testCmd(), a.endCmd(),
-		a.statusCmd(), a.clusterCmd(), a.callbackCmd(), a.nodeCmd(), a.tokenCmd(), a.applyCmd(false), a.applyCmd(true), a.exportCmd(), a.validateCmd(), a.schemaCmd(), a.importCmd(), a.confirmCmd(), a.historyCmd(), a.explainCmd(), a.watchCmd(), a.tailCmd(), a.topCmd(), a.rollbackCmd(), a.maintenanceCmd(), a.snapshotCmd(), a.keygenCmd(), a.hashCmd(), a.versionCmd(), a.completionCmd())
+		a.statusCmd(), a.clusterCmd(), a.callbackCmd(), a.nodeCmd(), a.tokenCmd(), a.applyCmd(false), a.applyCmd(true), a.exportCmd(), a.validateCmd(), a.schemaCmd(), a.importCmd(), a.confirmCmd(), a.historyCmd(), a.eventsCmd(), a.explainCmd(), a.watchCmd(), a.tailCmd(), a.topCmd(), a.rollbackCmd(), a.maintenanceCmd(), a.snapshotCmd(), a.keygenCmd(), a.hashCmd(), a.versionCmd(), a.completionCmd())
 	root.AddCommand(a.exposeCmd(), a.unexposeCmd(), a.deployCmd(), a.rolloutCmd(), a.contextCmd(), a.exampleCmd())
 	eachCommand(root, a.addViewFlags)
 	addExamples(root)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +60,7 @@ func (a *app) showRequestsCmd() *cobra.Command {
 response or an X-Request-Id header, explain that request. Successful requests are not retained; see lbctl tail.`,
 	}
 	filter := requestFilterFlags(cmd)
-	cmd.Flags().StringVar(&filter.Since, "since", "", "show only requests that ended within this `DURATION`, such as 10m")
+	period := a.periodFlags(cmd)
 	limit := cmd.Flags().Int("limit", 20, "maximum number of requests to show")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if filter.RequestID = a.requestID; len(args) > 0 { // users take the global --request-id flag for a filter
@@ -66,17 +68,25 @@ response or an X-Request-Id header, explain that request. Successful requests ar
 				return usagef("the request id must not be empty")
 			}
 		}
-		return a.showRequests(cmd.Context(), *filter, *limit)
+		from, to, err := period()
+		if err != nil {
+			return err
+		}
+		query := periodQuery(time.Time{}, to)
+		if !from.IsZero() { // nodes that run 0.3.0 accept only a duration
+			filter.Since = a.now().Sub(from).String()
+		}
+		query.Set("limit", strconv.Itoa(*limit))
+		return a.showRequests(cmd.Context(), *filter, query)
 	}
 	return cmd
 }
 
-func (a *app) showRequests(ctx context.Context, f client.RequestFilter, limit int) error {
-	query := f.Query()
-	query.Set("limit", strconv.Itoa(limit))
+func (a *app) showRequests(ctx context.Context, f client.RequestFilter, query url.Values) error {
+	maps.Copy(query, f.Query())
 	resp, err := a.get(ctx, "/requests", query)
 	if err != nil {
-		return withVersionHint(err)
+		return withVersionHint(err, "0.3.0", "requests")
 	}
 	out, err := client.Decode[api.Requests](resp)
 	if err != nil {
@@ -107,11 +117,11 @@ func (a *app) showRequests(ctx context.Context, f client.RequestFilter, limit in
 
 const redactedNote = "clients and paths are hidden, because they require the operator role"
 
-// withVersionHint explains the 404 response of a node that is too old to report requests. The result does not wrap
-// the response, because exit code 3 would mean that a request was not found.
-func withVersionHint(err error) error {
+// withVersionHint explains the 404 response of a node that is older than the version that added an endpoint. The
+// result does not wrap the response, because exit code 3 would mean that an object was not found.
+func withVersionHint(err error, version, subject string) error {
 	if errors.Is(err, client.ErrNotFound) {
-		return &hintedError{errors.New("the node runs a version before 0.3.0, which does not report requests"), "upgrade the node, or select a newer node with --api"}
+		return &hintedError{fmt.Errorf("the node runs a version before %s, which does not report %s", version, subject), "upgrade the node, or select a newer node with --api"}
 	}
 	return err
 }

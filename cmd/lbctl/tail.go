@@ -61,7 +61,7 @@ func (t *tailer) follow(ctx context.Context, f client.RequestFilter, limit int) 
 	for e, err := range c.Tail(ctx, f) {
 		if err != nil {
 			if problem, ok := errors.AsType[*client.Error](err); ok && problem.Status >= http.StatusMultipleChoices && problem.Status < http.StatusInternalServerError {
-				return withVersionHint(err)
+				return withVersionHint(err, "0.3.0", "requests")
 			}
 			if !t.lost {
 				t.notef("%s; trying again", sanitize(err.Error()))

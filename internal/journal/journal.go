@@ -19,7 +19,7 @@ import (
 
 const (
 	minRewrite = 1 << 20   // the size below which a file is not worth rewriting
-	maxRead    = 128 << 20 // more than any store writes
+	maxSize    = 128 << 20 // more than any store writes
 )
 
 // Store holds the records in memory. It limits their number and size.
@@ -76,7 +76,7 @@ func (f *File[T]) Load() error {
 		return nil
 	case err != nil || info.Size() == f.read:
 		return err
-	case info.Size() < f.read || info.Size() > maxRead:
+	case info.Size() < f.read || info.Size() > 2*maxSize:
 		f.behind = true
 		return nil
 	}
@@ -111,7 +111,10 @@ func (f *File[T]) Append() (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(append([]byte("\n"), lines...)) // a crash may have left half a line
+	size, err := file.Seek(0, io.SeekEnd)
+	if err == nil && size < maxSize { // a replaced process cannot rewrite the file
+		_, err = file.Write(append([]byte("\n"), lines...)) // a crash may have left half a line
+	}
 	return errors.Join(err, file.Close())
 }
 

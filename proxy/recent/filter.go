@@ -24,6 +24,7 @@ type Filter struct {
 	Client      netip.Prefix  `json:"client,omitzero"`
 	MinDuration time.Duration `json:"min_duration,omitempty"`
 	MaxAge      time.Duration `json:"max_age,omitempty"` // measured from the end of the request, on the node that served it
+	Until       time.Time     `json:"until,omitzero"`    // the latest end of the request; nodes that run 0.3.0 ignore it
 
 	Host      string `json:"host,omitempty"` // compared without case; a host without a port matches every port
 	Path      string `json:"path,omitempty"` // a prefix of the path
@@ -37,7 +38,7 @@ type StatusRange struct {
 	Max int `json:"max"`
 }
 
-// matches reports whether a complete entry matches f. It ignores MaxAge.
+// matches reports whether a complete entry matches f. It ignores MaxAge and Until.
 func (f *Filter) matches(e *proxy.Entry) bool {
 	return f.matchesOutcome(e) && (f.Host == "" || matchesHost(f.Host, e.Host)) && strings.HasPrefix(e.Path, f.Path) &&
 		equalIfSet(f.RequestID, e.RequestID) && equalIfSet(f.TraceID, e.TraceID)

@@ -24,6 +24,7 @@ type Log struct {
 	node  string
 	quota *quota
 	store store
+	flush atomic.Bool // see Flush
 
 	mu    sync.Mutex              // serializes changes to tails
 	tails atomic.Pointer[[]*tail] // nil if there is no tail; the slice is never modified
@@ -33,7 +34,7 @@ var _ proxy.RequestLog = (*Log)(nil)
 
 // New returns an empty Log for the node with the given id.
 func New(node string) *Log {
-	return &Log{node: node, quota: newQuota(), store: store{groups: map[groupKey]*group{}}}
+	return &Log{node: node, quota: newQuota(), store: store{groups: map[groupKey]*group{}, unsaved: map[*proxy.Entry]bool{}}}
 }
 
 // Query is a request for the recent or live requests of a node. Nodes exchange it as JSON.

@@ -12,7 +12,7 @@ import (
 const (
 	maxEntries      = 4096 // the number of requests that a node retains
 	maxGroupEntries = 256  // the number of requests that a group retains
-	maxAge          = 24 * time.Hour
+	maxAge          = 7 * 24 * time.Hour
 	expireInterval  = time.Minute
 )
 
@@ -40,16 +40,23 @@ type store struct {
 	mu      sync.Mutex
 	groups  map[groupKey]*group
 	largest groupHeap
+	unsaved map[*proxy.Entry]bool
 	size    int
 	expired time.Time // when expire last scanned the groups
 }
 
-// add stores e, and evicts a request if e's group or the store is full.
+// add stores a new request.
 func (s *store) add(e *proxy.Entry) {
-	key := keyOf(e)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expire(endOf(e))
+	s.unsaved[e] = true
+	s.insert(e)
+}
+
+// insert stores e, and evicts a request if e's group or the store is full.
+func (s *store) insert(e *proxy.Entry) {
+	key := keyOf(e)
 	s.size++
 	g := s.groups[key]
 	if g == nil {
@@ -57,7 +64,11 @@ func (s *store) add(e *proxy.Entry) {
 		s.groups[key] = g
 		heap.Push(&s.largest, g)
 	} else {
-		g.entries = append(g.entries, e)
+		i := len(g.entries)
+		for i > 0 && endOf(g.entries[i-1]).After(endOf(e)) { // a restored request may be older than the others
+			i--
+		}
+		g.entries = slices.Insert(g.entries, i, e)
 		heap.Fix(&s.largest, g.index)
 	}
 	if s.size > maxEntries || len(g.entries) > maxGroupEntries {
@@ -68,6 +79,7 @@ func (s *store) add(e *proxy.Entry) {
 // evictOldest removes the oldest request of g, and removes g if it becomes empty.
 func (s *store) evictOldest(g *group) {
 	s.size--
+	delete(s.unsaved, g.entries[0])
 	if len(g.entries) == 1 {
 		heap.Remove(&s.largest, g.index)
 		delete(s.groups, g.key)
@@ -100,7 +112,7 @@ func (s *store) find(f *Filter, limit int, now time.Time) []*proxy.Entry {
 	}
 	s.mu.Unlock()
 	all = slices.DeleteFunc(all, func(e *proxy.Entry) bool {
-		return !f.matches(e) || f.MaxAge > 0 && now.Sub(endOf(e)) > f.MaxAge
+		return !f.matches(e) || f.MaxAge > 0 && now.Sub(endOf(e)) > f.MaxAge || !f.Until.IsZero() && endOf(e).After(f.Until)
 	})
 	slices.SortFunc(all, func(a, b *proxy.Entry) int { return endOf(b).Compare(endOf(a)) })
 	return all[:min(len(all), max(limit, 0))]

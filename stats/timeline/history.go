@@ -13,11 +13,12 @@ import (
 // History feeds a [Recorder] once per [Step], and counts the outages of backends.
 type History struct {
 	*Recorder
+	Week  Week
 	peers Peers
 	view  func() *state.View
 	start time.Time
 
-	active atomic.Int64 // the last step in which the node had traffic
+	troubled atomic.Int64 // the last step with a failed, retried, doubtful or slow request
 
 	outagesMu sync.Mutex
 	outages   map[string]Outages // by backend ID; has no entry for a backend without outages
@@ -53,10 +54,15 @@ func (h *History) Run(ctx context.Context, share func(Digest)) {
 		}
 		step := int64(h.clock() / Step)
 		h.Record(step)
+		h.Week.record(h.Recorder, time.Now().Add(-Step/2))
 		h.peers.Expire(step)
 		if d := h.Digest(); len(d.Samples) > 0 {
 			share(d)
-			h.active.Store(step)
+			var s Sample
+			s.Add(d.Samples[stats.Total][""])
+			if s[Failed]+s[Unanswered]+s[Doubtful]+s[Overdue]+s[4]+s[5]+s[firstKind+int(stats.Retry)] > 0 || s.Quantile(1) >= time.Second {
+				h.troubled.Store(step)
+			}
 		}
 		now := h.view()
 		h.countOutages(before, now)
@@ -64,9 +70,16 @@ func (h *History) Run(ctx context.Context, share func(Digest)) {
 	}
 }
 
-// LastActive returns a number that changes with every step until the node has been idle for five minutes.
-func (h *History) LastActive() int64 {
-	return min(h.active.Load()+int64(shortSteps)+1, int64(h.clock()/Step))
+// Flush records the traffic since the last step, so that all traffic can be saved. Call it only after Run has returned.
+func (h *History) Flush() {
+	h.Record(max(h.newest(), int64(h.clock()/Step)) + 1)
+	h.Week.record(h.Recorder, time.Now())
+	h.Week.flush()
+}
+
+// LastTrouble returns a number that changes with every step until all requests have gone well for five minutes.
+func (h *History) LastTrouble() int64 {
+	return min(h.troubled.Load()+int64(shortSteps)+1, int64(h.clock()/Step))
 }
 
 // Receive stores another node's latest traffic samples. They are assigned to the sampling interval nearest to the local

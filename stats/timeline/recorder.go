@@ -79,6 +79,12 @@ func (r *Recorder) begin(step int64) bool {
 	return true
 }
 
+func (r *Recorder) newest() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.step
+}
+
 // Record stores the traffic of the step that has just ended. The step number increases by one for each [Step] of time.
 func (r *Recorder) Record(step int64) {
 	r.mu.Lock()
@@ -203,6 +209,8 @@ type Query struct {
 	Hour  bool        `json:"hour"` // chart the last hour instead of the last five minutes
 	// Also lists more objects whose traffic is added to the chart. Nodes that run 0.2.0 ignore this field.
 	Also []string `json:"also,omitempty"`
+	// Span, if set, makes this a query for the [Week].
+	Span *Span `json:"span,omitempty"`
 }
 
 // Report is the response to a Query. Its samples are positioned relative to the node's most recent sample, so the

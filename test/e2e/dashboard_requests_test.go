@@ -86,6 +86,14 @@ func dashboardRequests(t *testing.T) {
 	// Error counts and findings lead to their requests.
 	p.see("main", "Show requests", "Show failures", "500 Internal Server Error")
 	p.audit()
+	for _, period := range []string{"day", "week"} {
+		p.click("1 " + period)
+		p.see("main", "Statuses and errors, last "+period, "500 Internal Server Error")
+	}
+	p.click("5 min")
+	p.visit("events")
+	p.see(".events", "critical", "Pool api has no backends")
+	p.audit()
 	for _, link := range [][3]string{
 		{"overview", `.see[href*="route=shop"]`, "route=shop&outcome=failed"},
 		{"overview", ".tiles .figures .failures", "route=api,shop&outcome=failed"},

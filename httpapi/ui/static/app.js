@@ -3,6 +3,7 @@
 import { endMaintenance } from './actions.js';
 import { token } from './api.js';
 import { h, show, svg } from './dom.js';
+import { events } from './events.js';
 import { explain } from './explain.js';
 import { files } from './files.js';
 import { capital, clock, count, plural, when } from './format.js';
@@ -23,7 +24,7 @@ import { data, draw, redraw, start } from './store.js';
 const view = (name, title, show, kind) => ({ name, title, show, kind });
 const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(kind, id) : list(kind)), kind);
 const menu = {
-  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('route'), ofKind('pool'), ofKind('backend'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('history', 'History', history), view('explain', 'Explain', explain),
+  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('route'), ofKind('pool'), ofKind('backend'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('events', 'Events', events), view('history', 'History', history), view('explain', 'Explain', explain),
     view('requests', 'Requests', requests), view('rollouts', 'Rollouts', rollouts, 'rollout')],
   'TLS and network': [ofKind('listener'), ofKind('certificate'), ofKind('issuer'), ofKind('network'), ofKind('vip'), ofKind('zone')],
   BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', () => list('callback'))],

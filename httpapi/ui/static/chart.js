@@ -2,11 +2,12 @@
 
 import { h, svg } from './dom.js';
 import { errorFilter, failures, failuresOf, requestsLink, statusFilter } from './failures.js';
-import { bytes, clock, count, label, ms, percent, rate } from './format.js';
+import { bytes, clock, count, label, ms, percent, rate, when } from './format.js';
 import { aside, button, card, empty, link, meter, simpleTable, waiting, without } from './parts.js';
 import { data, redraw, use } from './store.js';
 
-const ranges = [{ text: '5 min', seconds: 300, tick: 60 }, { text: '15 min', seconds: 900, tick: 300 }, { text: '1 hour', seconds: 3600, tick: 900 }];
+const ranges = [{ text: '5 min', seconds: 300, tick: 60 }, { text: '15 min', seconds: 900, tick: 300 }, { text: '1 hour', seconds: 3600, tick: 900 },
+  { text: '1 day', seconds: 86_400, tick: 21_600 }, { text: '1 week', seconds: 604_800, tick: 86_400 }];
 let range = ranges[0];
 let cursor = null; // cursor position in steps before the end, or null
 
@@ -26,8 +27,8 @@ const requestCharts = (kind) => [
   { title: 'Bytes per second', format: bytes, lines: [['out', 'out', 'accent'], ['in', 'in', 'ok']] },
 ];
 
-const usePast = (kind, id) => use(`chart ${kind} ${id}`, 'chart', { kind, id, hour: range.seconds > 300 });
-const covered = (past) => (past.step > 5 ? 'last hour' : 'last 5 minutes');
+const usePast = (kind, id) => use(`chart ${kind} ${id}`, 'chart', { kind, id, hour: range.seconds > 300, days: Math.floor(range.seconds / 86_400) });
+const covered = (past) => ({ 5: 'last 5 minutes', 30: 'last hour', 900: 'last day', 3600: 'last week' })[past.step];
 
 export const useChanges = () => use('changes', 'rows', { kind: 'change', limit: 20 }, data.status.changed);
 
@@ -39,7 +40,7 @@ export function charts(kind, id = '', scope = { [kind]: id }) {
   const time = past && cursor !== null && Date.parse(past.end) - cursor * past.step * 1000;
   const change = time && changes.find((c) => Math.abs(Date.parse(c.time) - time) <= past.step * 1000);
   return card('Traffic', [
-    without(past?.missing, 'Current traffic'), h('span', { class: 'sub moment' }, time && clock(time), change && ` · ${change.text}`),
+    without(past?.missing, 'Current traffic'), h('span', { class: 'sub moment' }, time && when(time), change && ` · ${change.text}`),
     aside(requestsLink({ ...scope, live: '1' }, {}, 'Live requests')),
     h('div', { class: 'chips' }, ranges.map((r) => button(r.text, () => ((range = r), redraw()), { class: 'chip', 'aria-pressed': String(r === range) }))),
   ], !past ? waiting(slot) : Object.values(past.lines).flat().some(Boolean) ? h('div', { class: 'charts' }, (kind === 'stream' ? streamCharts : requestCharts(kind)).map((c) => chart(c, past, changes, scope)), answers(past, kind, scope)) : empty(`No traffic in the ${covered(past)}.`));
@@ -70,7 +71,9 @@ function chart({ title, format, gaps, lines }, past, changes, scope) {
   const xOf = (time) => x((end - time) / 1000 / past.step);
   const shown = (name) => (values(name)[cursor ?? 0] === undefined ? '–' : format(values(name)[cursor ?? 0]));
   const path = (run) => `M${run.map(([age, v]) => `${x(age)} ${y(v)}`).join('L')}h0`;
-  const ticks = Array.from({ length: range.seconds / range.tick }, (_, i) => (Math.floor(end / 1000 / range.tick) - i) * range.tick * 1000);
+  const zone = new Date(end).getTimezoneOffset() * 60; // ticks fall on local hours and days
+  const ticks = Array.from({ length: range.seconds / range.tick }, (_, i) => ((Math.floor((end / 1000 - zone) / range.tick) - i) * range.tick + zone) * 1000);
+  const tickText = (t) => (range.tick < 86_400 ? clock(t).slice(0, 5) : new Date(t + 43_200_000).toLocaleDateString([], { weekday: 'short' }));
   const point = (age) => {
     const next = age === null ? null : Math.max(0, Math.min(steps, Math.round(age)));
     if (next !== cursor) redraw();
@@ -93,7 +96,7 @@ function chart({ title, format, gaps, lines }, past, changes, scope) {
       svg('path', { class: `area ${lines[0][2]}`, d: runs(values(lines[0][0]), gaps).map((run) => `${path(run)}V100H${x(run[0][0])}Z`).join('') }),
       lines.map(([name, , tone]) => svg('path', { class: `line ${toneOf(name, tone)}`, d: runs(values(name), gaps).map(path).join('') })).reverse(),
       cursor !== null && svg('path', { class: 'cursor', d: `M${x(cursor)} 0V100` })),
-    ticks.filter((t) => xOf(t) > 3 && xOf(t) < 98).map((t) => h('span', { style: `left:${xOf(t)}%` }, clock(t).slice(0, 5)))));
+    ticks.filter((t) => xOf(t) > 3 && xOf(t) < 98).map((t) => h('span', { style: `left:${xOf(t)}%` }, tickText(t)))));
 }
 
 // answers shows the counts by status code and kind of error.

@@ -10,6 +10,7 @@ const pages = {
   routes: 'guides/routing',
   frontends: 'guides/routing',
   nodes: 'runbooks/grow-cluster',
+  events: 'guides/requests',
   history: 'guides/changes',
   explain: 'guides/troubleshooting',
   requests: 'guides/requests',

@@ -12,7 +12,7 @@ import { togglePause, useTail } from './tail.js';
 const fields = {
   route: ['Route'], pool: ['Pool'], backend: ['Backend', 'id or address'], frontend: ['Frontend'], stream: ['Stream'], node: ['Node'], host: ['Host'], path: ['Path', 'e.g. /cart'],
   client: ['Client', 'e.g. 192.0.2.0/24'], status: ['Status', 'e.g. 429,5xx'], result: ['Kind of error', 'e.g. timeout'], min_duration: ['Minimum duration', 'e.g. 500ms'],
-  since: ['Maximum age', 'e.g. 10m'], request_id: ['Request ID'], trace_id: ['Trace ID'],
+  since: ['Maximum age', 'e.g. 10m or 1d'], until: ['Minimum age', 'e.g. 6h'], request_id: ['Request ID'], trace_id: ['Trace ID'],
 };
 const limits = [100, 300, 1000];
 let limit = limits[0];
@@ -26,7 +26,7 @@ addEventListener('hashchange', () => {
 export function requests(id, query) {
   if (id) return lookup(id);
   const { live, ...filter } = Object.fromEntries([...new URLSearchParams(query)].filter(([name, value]) => value && (Object.hasOwn(fields, name) || ['outcome', 'live'].includes(name))));
-  if (live) delete filter.since; // a tail has no maximum age
+  if (live) for (const name of ['since', 'until']) delete filter[name]; // a tail has no period
   const go = (changes) => (location.hash = requestsAddress({ ...filter, live, ...changes }));
   const mode = (text, value) => button(text, () => go({ live: value, outcome: filter.outcome?.replace(/^ok,?|,ok\b/, '') }), { class: 'chip', 'aria-pressed': String(Boolean(live) === Boolean(value)) });
   return [
@@ -74,7 +74,7 @@ function filterForm(filter, live, go) {
     event.preventDefault();
     go(Object.fromEntries([...new FormData(event.currentTarget)].map(([name, value]) => [name, value.trim()])));
   };
-  const offered = (name) => (name === 'since' ? !live : !['client', 'path'].includes(name) || may([]));
+  const offered = (name) => (['since', 'until'].includes(name) ? !live : !['client', 'path'].includes(name) || may([]));
   return h('details', { class: 'filters', 'data-key': 'filters' }, h('summary', {}, 'Filters'),
     h('form', { onsubmit: submit }, Object.entries(fields).map(([name, [title, placeholder]]) => offered(name) &&
       h('label', { 'data-key': name }, h('span', {}, title), h('input', { name, value: filter[name] ?? '', placeholder, autocomplete: 'off', spellcheck: 'false', autocapitalize: 'off' }))),
