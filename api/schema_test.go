@@ -325,6 +325,9 @@ func (g *generator) value(goType string, f field, use usage) *schema {
 	if ref := f.tags["ref"]; ref != "" && goType != "[]string" {
 		return reference(ref)
 	}
+	if goType == "[]byte" {
+		return &schema{Type: "string", Format: "byte"}
+	}
 	if element, ok := strings.CutPrefix(goType, "[]"); ok {
 		// The min and max tags limit the list's length, so the items must not inherit them. A patch replaces the whole
 		// list, so items are never nullable.

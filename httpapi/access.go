@@ -167,6 +167,7 @@ func accessTable() map[string]access {
 		"POST /dashboard/import":   operator,
 		"GET /dashboard/export":    viewer,
 
+		"GET /debug":             admin,
 		"GET /snapshot":          admin,
 		"PUT /snapshot":          admin,
 		"GET /snapshot/schedule": viewer,

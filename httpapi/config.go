@@ -58,6 +58,10 @@ type Config struct {
 	Conditions func(context.Context) (map[string][]diagnose.Condition, []api.MissingNode)
 	// Events returns the cluster's events, oldest first.
 	Events func() []api.Event
+	// Debug asks all nodes for their diagnostics, with a CPU profile of the given length.
+	Debug func(ctx context.Context, cpu time.Duration) api.Debug
+	// TrustedProxies lists the networks from which this node accepts client addresses in headers or the PROXY protocol.
+	TrustedProxies []netip.Prefix
 	// LookupHost returns the IP addresses of a host name. It is used to check that a site's names point to the cluster.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Probe runs a pool's health check against a backend once, and returns the reason if the check fails.
@@ -88,6 +92,7 @@ func DefaultConfig() Config {
 		KeyFailures:  func(context.Context) (map[string][]diagnose.KeyFailure, []api.MissingNode) { return nil, nil },
 		Conditions:   func(context.Context) (map[string][]diagnose.Condition, []api.MissingNode) { return nil, nil },
 		Events:       func() []api.Event { return nil },
+		Debug:        func(context.Context, time.Duration) api.Debug { return api.Debug{} },
 		LookupHost:   net.DefaultResolver.LookupHost,
 		Probe:        func(context.Context, *state.Backend, *state.Pool) (int, error) { return 0, nil },
 		TestNotifier: func(context.Context, *state.Notifier) error { return errors.ErrUnsupported },
@@ -132,6 +137,7 @@ func (c Config) Validate() error {
 	need(c.KeyFailures != nil, "KeyFailures")
 	need(c.Conditions != nil, "Conditions")
 	need(c.Events != nil, "Events")
+	need(c.Debug != nil, "Debug")
 	need(c.LookupHost != nil, "LookupHost")
 	need(c.Probe != nil, "Probe")
 	need(c.TestNotifier != nil, "TestNotifier")

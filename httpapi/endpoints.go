@@ -75,6 +75,7 @@ func (s *Server) endpoints() []endpoint {
 	all = append(all, dashboardEndpoints()...)
 	all = append(all, exposeEndpoints()...)
 	all = append(all, requestEndpoints()...)
+	all = append(all, debugEndpoint())
 	all = append(all, keyEndpoints()...)
 	all = append(all, loadEndpoints()...)
 	all = append(all, callbackEndpoints()...)

@@ -258,7 +258,7 @@ func TestConfig_validate(t *testing.T) {
 	}
 	rt := reflect.TypeFor[httpapi.Config]()
 	for i := range rt.NumField() {
-		if rt.Field(i).Name == "JoinFlags" { // optional
+		if name := rt.Field(i).Name; name == "JoinFlags" || name == "TrustedProxies" { // optional
 			continue
 		}
 		cfg := good()

@@ -33,6 +33,7 @@ tags:
   - {name: sources, description: Programs that manage their own objects}
   - {name: rollouts, description: Deployments that replace the backends of a pool}
   - {name: networks, description: "Named lists of addresses"}
+  - {name: blocks, description: Addresses that are barred from all sites and streams for some time}
   - {name: vips, description: "Virtual IP addresses, which move when a node fails or drains"}
   - {name: zones, description: DNS names that the nodes serve}
   - {name: notifiers, description: Webhooks and mail servers that receive events}
@@ -1771,6 +1772,54 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /blocks:
+    get:
+      summary: List the blocks that are in effect, sorted by ID
+      parameters:
+      - $ref: "#/components/parameters/MinIndex"
+      - $ref: "#/components/parameters/Limit"
+      - $ref: "#/components/parameters/After"
+      - {name: address, in: query, schema: {type: string}, description: Return only the blocks that overlap this IP address or CIDR range.}
+    post:
+      summary: Block an address, or extend its block
+      description: |
+        Without `force`, the response is 409 for a range larger than a /8, and for one that contains an address in the request's `X-Forwarded-For`.
+      parameters:
+      - $ref: "#/components/parameters/Force"
+      - $ref: "#/components/parameters/IdempotencyKey"
+      responses:
+        "200": {description: The address was already blocked}
+  /blocks/{id}:
+    get: null
+    put: null
+    patch: null
+    delete:
+      summary: End a block
+      description: null
+      parameters:
+      - $ref: "#/components/parameters/IfMatch"
+      - $ref: "#/components/parameters/IdempotencyKey"
+  /debug:
+    get:
+      operationId: getDebug
+      tags: [observability]
+      summary: Collect the settings, recent log and profiles of all nodes
+      parameters:
+      - {name: cpu_seconds, in: query, schema: {type: integer, minimum: 0, maximum: 10, default: 0}, description: The length of the CPU profile. 0 omits it.}
+      responses:
+        "200":
+          description: The diagnostics, and the nodes that did not respond
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestId"}
+            X-Lbnode-Index: {$ref: "#/components/headers/Index"}
+            X-Lbnode-Node: {$ref: "#/components/headers/Node"}
+            X-Lbnode-Leader: {$ref: "#/components/headers/Leader"}
+            X-Lbnode-Stale: {$ref: "#/components/headers/Stale"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Debug"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "500": {$ref: "#/components/responses/Internal"}
   /rollouts:
     get:
       parameters:

@@ -271,6 +271,33 @@ BackupStatus:
     last_file: {type: string, description: 'The newest backup file, if any.'}
     last_index: {type: integer, format: int64, minimum: 0, description: The index of the last log entry in the newest backup file.}
     last_success: {type: string, format: date-time, nullable: true, description: When the node last wrote a backup or found that the newest file was up to date. Null if it never has.}
+Block:
+  type: object
+  description: Bars an IP address or a CIDR range from all sites and streams until it ends.
+  required: [address, create_index, id, modify_index, reason, until]
+  additionalProperties: false
+  properties:
+    address: {type: string, example: 192.0.2.0/24, description: The IP address or CIDR range.}
+    create_index: {type: integer, format: int64, minimum: 0}
+    id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The address, with "-" for ":" and "_" for "/". An ID that would start with "-" starts with "0-".'}
+    modify_index: {type: integer, format: int64, minimum: 0}
+    reason: {type: string, maxLength: 256, description: Why the address is blocked. Clients do not see it.}
+    until: {type: string, format: date-time, description: When the block ends.}
+BlockInput:
+  type: object
+  description: The writable form of Block. Read-only fields are ignored, and unknown fields are rejected.
+  required: [address, for]
+  properties:
+    address: {type: string, example: 192.0.2.0/24, description: The IP address or CIDR range.}
+    for: {type: string, example: 1h, description: 'How long the block lasts, from 1s to 8760h. If the address is already blocked for longer, nothing changes.'}
+    reason: {type: string, maxLength: 256, description: Why the address is blocked. Clients do not see it.}
+BlockPatch:
+  type: object
+  additionalProperties: false
+  properties:
+    address: {type: string, example: 192.0.2.0/24, nullable: true, description: The IP address or CIDR range.}
+    for: {type: string, example: 1h, nullable: true, description: 'How long the block lasts, from 1s to 8760h. If the address is already blocked for longer, nothing changes.'}
+    reason: {type: string, maxLength: 256, nullable: true, description: Why the address is blocked. Clients do not see it.}
 CORS:
   type: object
   description: Lets scripts from other origins call the route. The node responds to preflight requests and replaces the backends' CORS headers.
@@ -472,6 +499,23 @@ ConfirmResult:
   properties:
     confirmed: {type: integer, format: int64, minimum: 1, description: The log index of the confirmed change.}
     index: {type: integer, format: int64, minimum: 1, description: The log index of the confirmation.}
+Debug:
+  type: object
+  description: Holds the diagnostics of all nodes, for a bug report. It contains no secrets.
+  required: [missing, nodes]
+  additionalProperties: false
+  properties:
+    missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: The nodes that sent no diagnostics.}
+    nodes: {type: array, items: {$ref: '#/components/schemas/NodeDebug'}}
+DebugFile:
+  type: object
+  description: One part of a node's diagnostics.
+  required: [name]
+  additionalProperties: false
+  properties:
+    data: {type: string, format: byte, description: 'The content, in base64.'}
+    error: {type: string, description: Why the content is missing.}
+    name: {type: string, example: heap.pprof}
 Diff:
   type: object
   description: Lists the configuration changes between two log indexes, or the changes that applying a configuration document would make.
@@ -1285,6 +1329,16 @@ Node:
     store_full: {type: boolean, description: Whether the node's disk is full. A leader with a full disk rejects configuration changes.}
     version: {type: string}
     voter: {type: boolean}
+NodeDebug:
+  type: object
+  description: Holds the diagnostics of one node.
+  required: [files, node, time, version]
+  additionalProperties: false
+  properties:
+    files: {type: array, items: {$ref: '#/components/schemas/DebugFile'}, description: 'The node''s settings, recent log and profiles.'}
+    node: {type: string}
+    time: {type: string, format: date-time, description: The node's clock when it received the request.}
+    version: {type: string}
 NodeExplanation:
   type: object
   description: Describes what one node would do with the request.

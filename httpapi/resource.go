@@ -60,6 +60,8 @@ func resourceOf(k state.Kind) resource {
 		return streamResource()
 	case state.KindRollout:
 		return rollouts()
+	case state.KindBlock:
+		return blocks()
 	case state.KindSource:
 		return sources()
 	}

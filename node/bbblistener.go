@@ -15,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/recording"
 	"github.com/lbnode/lbnode/bbb/service"
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/proxy"
 )
 
 // bbbListener serves --bbb-addr, which exposes only the endpoints that b3scale served publicly. The zero value has no
@@ -55,6 +56,8 @@ func (n *Node) listenBBB(b3scale http.Handler) (err error) {
 func (n *Node) bbbHandler(b3scale http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
+		case n.proxy.BlockedRequest(r):
+			http.Error(w, proxy.RefuseBlocked.Detail, proxy.RefuseBlocked.Status)
 		case isUnderPath(path, b3api.Path):
 			b3scale.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), publicRequest{}, true)))
 		case service.Own(path), isUnderPath(path, "/bigbluebutton/api"), strings.HasPrefix(path, "/bbb/"), strings.HasPrefix(path, "//bbb/"):

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/httpapi"
@@ -36,6 +37,7 @@ func (n *Node) buildAPI() (err error) {
 	cfg.JoinFlags, cfg.Inviter, cfg.Kubernetes = n.joinFlags(), inviter{n}, n.opts.Kubernetes
 	cfg.TestNotifier = n.notifiers.Test
 	cfg.Events = n.events.log.All
+	cfg.Debug, cfg.TrustedProxies = n.buildDebug(), slices.Concat(n.cfg.TrustedProxies, n.cfg.ProxyProtocol)
 	cfg.Access = n.access(cfg.Access)
 	cfg.Backups, cfg.Room = apiBackups{n.backups, n}, n.capacity().CheckSize
 	cfg.Nodes, cfg.VIPs = apiNodes{n}, apiVIPs{n.vips}

@@ -2,6 +2,8 @@ package node
 
 import (
 	"bufio"
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -21,6 +23,7 @@ import (
 	"github.com/lbnode/lbnode/internal/password"
 	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/telemetry"
 	"github.com/lbnode/lbnode/test/dnstest"
 )
 
@@ -42,7 +45,8 @@ func TestSecrets_neverLeak(t *testing.T) {
 
 	var logged logBuffer
 	opts, cfg, boot := testOptions(), testConfig(t, "n1"), auth.Mint("bootstrap")
-	opts.Logger, opts.DNS = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug})), servers.DNS
+	opts.LogQueue = telemetry.NewLogQueue(io.Discard, "text")
+	opts.Logger, opts.DNS = telemetry.NewLogger(io.MultiWriter(&logged, opts.LogQueue), "text", slog.LevelDebug), servers.DNS
 	cfg.APITokenFile, cfg.VIP = tokenFile(t, boot), config.VIPOff
 	n, stop := runNodeWith(t, cfg, opts)
 	s := &leakSearch{t: t, n: n, objects: generated.Objects, markers: markersOf(t, generated), tokens: map[string]string{"admin": boot}, seen: map[string]string{}}
@@ -63,6 +67,7 @@ func TestSecrets_neverLeak(t *testing.T) {
 	s.addGroup()
 	s.callEveryEndpoint()
 	s.writeMistakes(servers.HTTP)
+	s.readDiagnostics()
 	s.deleteAndRollBack()
 	s.watch()
 	for role := range s.tokens {
@@ -214,6 +219,32 @@ func (s *leakSearch) writeMistakes(server string) {
 				s.write("admin", o, o.Seed.With(f, func() any { return value }))
 			}
 		}
+	}
+}
+
+// readDiagnostics records the files that lbctl debug puts into its archive for each node. The archive's other files are
+// responses of endpoints that callEveryEndpoint covers.
+func (s *leakSearch) readDiagnostics() {
+	for role := range s.tokens {
+		if status, _ := s.send(role, http.MethodGet, "/debug", ""); (status == http.StatusOK) != (role == "admin") {
+			s.t.Errorf("GET /debug as %s = %d, but only an admin may read it", role, status)
+		}
+	}
+	var all api.Debug
+	if err := json.Unmarshal([]byte(s.ok(http.MethodGet, "/debug?cpu_seconds=1", "")), &all); err != nil {
+		s.t.Fatal(err)
+	}
+	var names []string
+	for _, f := range all.Nodes[0].Files {
+		if z, err := gzip.NewReader(bytes.NewReader(f.Data)); err == nil {
+			if f.Data, err = io.ReadAll(z); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+		s.seen[string(f.Data)], names = "the debug file "+f.Name, append(names, f.Name)
+	}
+	if got, want := strings.Join(names, " "), "settings.txt lbnode.log goroutines.txt heap.pprof cpu.pprof"; got != want {
+		s.t.Errorf("the debug files are %s, want %s", got, want)
 	}
 }
 

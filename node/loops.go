@@ -89,6 +89,7 @@ func (n *Node) followViews(ctx context.Context) {
 			}
 		}
 		contain.Run(n.log, "failed backends", func() { n.closeVotedDown(last, served) })
+		contain.Run(n.log, "blocks", func() { n.closeBlocked(last, served) })
 		last = served
 		contain.Run(n.log, "drain deadlines", func() { n.deadlines.Update(v) })
 		contain.Run(n.log, "health checks", func() { n.health.Update(v) })

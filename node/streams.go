@@ -22,6 +22,14 @@ func (n *Node) closeVotedDown(old, v *state.View) {
 	}
 }
 
+// closeBlocked closes the long-lived connections of blocked clients if the blocks differ between the views old and v.
+// The proxy must already have applied v.
+func (n *Node) closeBlocked(old, v *state.View) {
+	if len(v.Changed(old, state.KindBlock)) > 0 {
+		n.engine.CutOffBlocked()
+	}
+}
+
 // cutOffForSuccessor aborts the connections to a backend when the serving process requests it after an upgrade.
 func (n *Node) cutOffForSuccessor(backendID string, streamsOnly bool) {
 	if streamsOnly {

@@ -57,6 +57,9 @@ func (p *Proxy) match(x *Exchange, t *route.Table, r *route.Request) *Refusal {
 			return f
 		}
 	}
+	if p.Blocked(r.Client) {
+		return RefuseBlocked
+	}
 	if r.Stray != route.NotStray {
 		return refuseStray(r.Stray)
 	}

@@ -116,6 +116,10 @@ func (p *Proxy) Explain(q Question) Explanation {
 func (p *Proxy) explain(out *Explanation, t *route.Table, r *route.Request) {
 	var x Exchange
 	out.Refusal = p.match(&x, t, r)
+	if out.Refusal == RefuseBlocked {
+		p.explainBlock(out)
+		return
+	}
 	if x.Target == nil && out.Refusal.Redirects() {
 		out.Redirect, out.Refusal, out.Answers = out.Refusal, nil, "frontend_https"
 		out.Notes = append(out.Notes, "the frontend redirects plain HTTP to HTTPS before routing; explain the https:// URL to see the route")

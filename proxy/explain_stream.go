@@ -74,6 +74,7 @@ func (p *Proxy) ExplainStream(q Question, sockets Sockets) (Explanation, *state.
 	if err := sockets.StreamError(m.Stream.Spec.ID, c.Local.Port()); err != nil {
 		out.Refusal = refuseClosedPort(err)
 	}
+	p.explainBlock(&out)
 	out.describeStream(&x, m)
 	p.explainPick(&out, &x, &route.Request{})
 	out.Sent = nil

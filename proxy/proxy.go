@@ -130,7 +130,8 @@ type Proxy struct {
 	issuerKeys   *jwks.Store
 	headerErrors proxyHeaderErrors
 	applied      appliedIndex
-	buffered     atomic.Int64 // bytes of memory reserved for buffering bodies; see ReserveBody
+	buffered     atomic.Int64              // bytes of memory reserved for buffering bodies; see ReserveBody
+	blocks       atomic.Pointer[blocklist] // nil if nothing is blocked
 	tokens       atomic.Pointer[challenges]
 	ports        atomic.Pointer[ports]      // nil before SetListeners
 	inEffect     atomic.Pointer[state.View] // the newest view that compiled, or nil
@@ -139,7 +140,7 @@ type Proxy struct {
 	compiler   *route.Compiler
 	compiled   uint64      // configuration version (View.ConfigGen) of the last compilation
 	failure    error       // the panic of the last compilation, or nil
-	tokensView *state.View // the view from which the ACME challenge tokens were loaded
+	tokensView *state.View // the view from which the ACME challenge tokens and the blocks were loaded
 	sticky     uint64      // version of the sticky cookie keys (Set.StickyGen) in the last compilation
 }
 

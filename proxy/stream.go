@@ -47,10 +47,15 @@ func (p *Proxy) StreamPort(local netip.AddrPort) *route.Port {
 
 // MatchStream routes a TCP connection, and returns nil if no stream matches. It updates no counters.
 func (p *Proxy) MatchStream(c *route.Connection) *route.StreamMatch {
-	if t := p.table.Load(); t != nil {
-		return t.MatchStream(c)
+	t := p.table.Load()
+	if t == nil {
+		return nil
 	}
-	return nil
+	m := t.MatchStream(c)
+	if m != nil && p.Blocked(c.Client) {
+		m.Denied = true // a denied client gets no TLS handshake
+	}
+	return m
 }
 
 // HasTCPStreams reports whether any TCP stream is configured.
@@ -126,6 +131,8 @@ func (p *Proxy) matchStream(x *Exchange, m *route.StreamMatch) *Refusal {
 		x.spillIfEmpty(r)
 	}
 	switch {
+	case p.Blocked(m.Client):
+		return RefuseBlocked
 	case m.Denied:
 		return refuseClient
 	case p.set.Fenced():

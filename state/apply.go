@@ -197,6 +197,9 @@ func (a *applier) op(op Op) (OpResult, *Refusal) {
 	if kindIndex(op.Kind) < 0 {
 		return res, &Refusal{Code: CodeInvalid, Message: fmt.Sprintf("unknown kind %q", op.Kind)}
 	}
+	if op.Kind == KindBlock {
+		a.dropEndedBlocks()
+	}
 	old := a.t.get(op.Kind, op.ID)
 	base := old
 	if old == nil && op.Kind == KindSettings && op.Verb == VerbPatch {

@@ -57,6 +57,7 @@ var kinds = []kindRow{
 	{KindRollout, 90, 5, func() Spec { return &RolloutSpec{MinRequests: unset} }, func() Object { return &Rollout{} }},
 	{KindSource, 3, 5, func() Spec { return &SourceSpec{} }, func() Object { return &Source{} }},
 	{KindNotifier, 85, 6, func() Spec { return &NotifierSpec{} }, func() Object { return &Notifier{} }},
+	{KindBlock, 95, 6, func() Spec { return &BlockSpec{} }, func() Object { return &Block{} }},
 }
 
 // unset marks an omitted number in a field where zero is a meaningful value. Normalize replaces it with the default.
@@ -86,9 +87,10 @@ func listKinds(rows []kindRow) []Kind {
 // AllKinds returns all kinds in a fixed order.
 func AllKinds() []Kind { return listKinds(kinds) }
 
-// Kinds returns the kinds that make up the configuration, in a fixed order. These are all kinds except [KindRollout].
+// Kinds returns the kinds that make up the configuration, in a fixed order. These are all kinds except [KindRollout]
+// and [KindBlock].
 func Kinds() []Kind {
-	return slices.DeleteFunc(AllKinds(), func(k Kind) bool { return k == KindRollout })
+	return slices.DeleteFunc(AllKinds(), func(k Kind) bool { return k == KindRollout || k == KindBlock })
 }
 
 // KindsByDependency returns the result of [Kinds], with each kind listed before the kinds that refer to it.

@@ -22,6 +22,8 @@ func Undo(v *View, ch *Change, force bool) Undoing {
 	r.plan.force = force
 	r.run()
 	r.undoRollouts()
+	r.restore(KindBlock)
+	r.each(KindBlock, r.remove)
 	return Undoing{Ops: r.plan.ops, Changed: r.changed, Kept: r.kept}
 }
 

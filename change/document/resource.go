@@ -20,6 +20,8 @@ func ResourceOf(k state.Kind) Resource {
 	case state.KindBackend:
 		return Resource{Kind: k, Path: "/backends", Config: true, ReadOnly: readOnlyFields("node_state", "draining", "drained", "verdict", "verdict_text", "admin_since", "state_since", "routable",
 			"reasons", "latency_ms", "in_flight", "meetings", "attendees", "bbb_version", "bbb_api_version", "state_index", "admin_index", "gen", "bbb_secrets", "source", "missing_since", "rollout")}
+	case state.KindBlock:
+		return Resource{Kind: k, Path: "/blocks", ReadOnly: readOnlyFields("id", "until")}
 	case state.KindCertificate:
 		return Resource{Kind: k, Path: "/certificates", ReadOnly: readOnlyFields("issuer", "serial", "not_before", "not_after", "expired", "until", "automatic", "issued_by", "status", "progress", "next_renewal", "last_error", "dns_records")}
 	case state.KindFrontend:

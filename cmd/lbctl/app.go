@@ -156,6 +156,7 @@ Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 conflict, 5 not au
 	root.AddCommand(a.addCmd(), a.setCmd(), a.showCmd(), a.switchCmd(true), a.switchCmd(false), a.deleteCmd(), a.moveCmd(), a.claimCmd(), a.renewCmd(), a.testCmd(), a.endCmd(),
 		a.statusCmd(), a.clusterCmd(), a.callbackCmd(), a.nodeCmd(), a.tokenCmd(), a.applyCmd(false), a.applyCmd(true), a.exportCmd(), a.validateCmd(), a.schemaCmd(), a.importCmd(), a.confirmCmd(), a.historyCmd(), a.eventsCmd(), a.explainCmd(), a.watchCmd(), a.tailCmd(), a.topCmd(), a.rollbackCmd(), a.maintenanceCmd(), a.snapshotCmd(), a.keygenCmd(), a.hashCmd(), a.versionCmd(), a.completionCmd())
 	root.AddCommand(a.exposeCmd(), a.unexposeCmd(), a.deployCmd(), a.rolloutCmd(), a.contextCmd(), a.exampleCmd())
+	root.AddCommand(a.blockCmd(), a.unblockCmd(), a.debugCmd())
 	eachCommand(root, a.addViewFlags)
 	addExamples(root)
 	return root

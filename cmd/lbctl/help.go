@@ -30,8 +30,8 @@ type section struct{ title, names string }
 func commandSections() []section {
 	return []section{
 		{"Publish sites", "expose unexpose deploy rollout"},
-		{"Inspect", "status show top tail explain watch events history"},
-		{"Change", "add set delete enable disable maintenance rollback move claim renew test"},
+		{"Inspect", "status show top tail explain watch events history debug"},
+		{"Change", "add set delete enable disable block unblock maintenance rollback move claim renew test"},
 		{"Configuration files", "example schema export validate plan apply confirm import"},
 		{"Cluster administration", "cluster node token snapshot"},
 		{"BigBlueButton", "end callback"},

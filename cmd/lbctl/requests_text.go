@@ -84,6 +84,8 @@ func requestCause(r api.Request) string {
 		return ""
 	case r.Result == "no_backend" && r.Reason != "": // this kind also counts auth_unavailable, fenced and not_ready
 		return r.Reason
+	case r.Reason == "blocked": // the kind, denied, would point to an access list
+		return r.Reason
 	case r.Result != api.RequestOK:
 		return r.Result
 	case r.Status >= http.StatusBadRequest && r.Attempts > 0:
@@ -162,6 +164,7 @@ func explainCause(cause string) string {
 		"no_backend":       "the pool had no usable backend",
 		"queue_full":       "all backends were at their connection limit",
 		"rate_limited":     "the client exceeded a rate limit",
+		"blocked":          "the client's address was blocked",
 		"denied":           "access was denied",
 		"unauthorized":     "the client did not send valid credentials",
 		"too_large":        "the request exceeded a size limit",

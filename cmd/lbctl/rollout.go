@@ -199,7 +199,7 @@ func (a *app) printVersions(e *api.RolloutEvidence) {
 }
 
 // changedKinds returns the kinds that appear in the history and the watch.
-func changedKinds() []string { return append(kindList(), rolloutResource().name) }
+func changedKinds() []string { return append(kindList(), rolloutResource().name, blockResource().name) }
 
 // adminState returns a backend's admin state for display, which is "canary" for the new version of an unfinished rollout.
 func adminState(b api.Backend) string {

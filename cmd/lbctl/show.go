@@ -29,7 +29,7 @@ func (a *app) showCmd() *cobra.Command {
 		sub.RunE = func(cmd *cobra.Command, refs []string) error { return a.show(cmd, n, refs) }
 		cmd.AddCommand(sub)
 	}
-	cmd.AddCommand(a.showSitesCmd(), a.showHealthCmd(), a.showStatsCmd(), a.showTrafficCmd(), a.showRequestsCmd(), a.showNodesCmd(), a.showRootCmd(), a.showSettingsCmd(), a.showPendingCmd(), a.showGroupsCmd(), a.showCallbacksCmd("callbacks"), a.showMeetingsCmd(), a.clusterStatusCmd("cluster"))
+	cmd.AddCommand(a.showSitesCmd(), a.showBlocksCmd(), a.showHealthCmd(), a.showStatsCmd(), a.showTrafficCmd(), a.showRequestsCmd(), a.showNodesCmd(), a.showRootCmd(), a.showSettingsCmd(), a.showPendingCmd(), a.showGroupsCmd(), a.showCallbacksCmd("callbacks"), a.showMeetingsCmd(), a.clusterStatusCmd("cluster"))
 	return cmd
 }
 

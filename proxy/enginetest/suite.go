@@ -162,6 +162,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"error_pages", testErrorPages},
 		{"response_paths", testResponsePaths},
 		{"maintenance", testMaintenance},
+		{"block", testBlock},
 		{"frontend_defaults", testFrontendDefaults},
 		{"client_certificate", testClientCertificate},
 		{"slow_action", testSlowAction},

@@ -97,9 +97,14 @@ func (s *session) endAttempt(kind upstream.Kind) stats.Class {
 	return o.Class
 }
 
-// checkAccess reports whether a connected session may continue, and ends the session if an access list now denies its
-// client. If the session's stream has been deleted, the list of the stream that now serves the address applies.
+// checkAccess reports whether a connected session may continue, and ends the session if a block or an access list now
+// denies its client. If the session's stream has been deleted, the list of the stream that now serves the address applies.
 func (s *session) checkAccess() bool {
+	if s.proxy.Blocked(s.conn.Client) {
+		s.endAttempt(upstream.OK)
+		s.end(refused(proxy.RefuseBlocked))
+		return false
+	}
 	t := s.proxy.Table()
 	if t == s.checked {
 		return true

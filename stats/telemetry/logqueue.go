@@ -16,6 +16,8 @@ import (
 const (
 	// logQueueSize is the number of bytes that may wait for the log's destination, enough for thousands of lines.
 	logQueueSize = 1 << 20
+	// recentLogSize is the number of bytes of the newest lines that are kept for WriteRecent.
+	recentLogSize = 512 << 10
 	// logPatience is how long Flush waits, and how long a write may take before the destination counts as blocked.
 	logPatience = 2 * time.Second
 )
@@ -35,6 +37,8 @@ type LogQueue struct {
 	dropped    uint64
 	reported   uint64    // dropped lines that the log has reported
 	firstDrop  time.Time // when the first unreported line was dropped
+	recent     [][]byte  // the newest lines, whether or not they reached the destination
+	recentSize int
 }
 
 // NewLogQueue returns a queue that writes to out. format is the log's format, as for [NewLogger].
@@ -55,16 +59,36 @@ func QueueProcessLog(stderr io.Writer, format string) *LogQueue {
 func (q *LogQueue) Write(line []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	line = bytes.Clone(line)
+	q.remember(line)
 	if q.size >= logQueueSize {
 		q.drop()
 		return len(line), nil
 	}
-	q.lines, q.size = append(q.lines, bytes.Clone(line)), q.size+len(line)
+	q.lines, q.size = append(q.lines, line), q.size+len(line)
 	if q.idle == nil {
 		q.idle = make(chan struct{})
 		go q.drain() // Flush waits for this goroutine
 	}
 	return len(line), nil
+}
+
+// remember keeps a line for WriteRecent, and forgets the oldest lines to make room. q.mu must be held.
+func (q *LogQueue) remember(line []byte) {
+	q.recent, q.recentSize = append(q.recent, line), q.recentSize+len(line)
+	for q.recentSize > recentLogSize {
+		q.recentSize -= len(q.recent[0])
+		q.recent[0], q.recent = nil, q.recent[1:]
+	}
+}
+
+// WriteRecent writes the newest lines of the log to w.
+func (q *LogQueue) WriteRecent(w io.Writer) error {
+	q.mu.Lock()
+	text := bytes.Join(q.recent, nil)
+	q.mu.Unlock()
+	_, err := w.Write(text)
+	return err
 }
 
 // drop counts a lost line. q.mu must be held.

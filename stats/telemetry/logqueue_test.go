@@ -79,3 +79,18 @@ func TestLogQueue_writeErrors(t *testing.T) {
 		t.Errorf("log = %q, want the third line and a notice about two", got)
 	}
 }
+
+func TestLogQueue_writeRecent(t *testing.T) {
+	q := NewLogQueue(io.Discard, "text")
+	const kept, forgotten = recentLogSize / 1024, 7
+	var want, got strings.Builder
+	for i := range forgotten + kept {
+		if fmt.Fprintf(q, "%1023d\n", i); i >= forgotten {
+			fmt.Fprintf(&want, "%1023d\n", i)
+		}
+	}
+	q.Flush()
+	if err := q.WriteRecent(&got); err != nil || got.String() != want.String() {
+		t.Errorf("WriteRecent wrote %d bytes, %v; want the newest %d bytes", got.Len(), err, want.Len())
+	}
+}
