@@ -64,8 +64,8 @@ The command needs the admin role, and works without a leader. FILE defaults to l
 // addNodes adds the diagnostics of each node.
 func (d *debugArchive) addNodes(ctx context.Context, a *app, seconds uint) error {
 	resp, err := a.get(ctx, "/debug", url.Values{"cpu_seconds": {strconv.FormatUint(uint64(seconds), 10)}})
-	if errors.Is(err, client.ErrNotFound) {
-		d.missing = append(d.missing, "all logs and profiles: the node that lbctl contacted runs an older version; choose an upgraded node with --api")
+	if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrNotFound) {
+		d.missing = append(d.missing, "all logs and profiles: the node at "+e.Node+" runs an older version; choose an upgraded node with --api")
 		return nil
 	} else if err != nil {
 		return err

@@ -110,11 +110,11 @@ func (a *app) printNodeExplanation(q api.ExplainedRequest, n api.NodeExplanation
 	if explainsConnection(n) {
 		facts = connectionFacts(q, n)
 	}
-	// A request with an ambiguous path is rejected before routing, so do not report that no route matches it.
-	ambiguous := n.Route == nil && n.Refusal != nil && n.Refusal.Code == "ambiguous_path"
+	// A request with an ambiguous path or a blocked client is rejected before routing, so do not report that no route matches it.
+	unrouted := n.Route == nil && n.Refusal != nil && (n.Refusal.Code == "ambiguous_path" || n.Refusal.Code == "blocked")
 	if r := n.Route; r != nil {
 		facts = append(facts, fact{"Route", r.ID + ": " + clausesText(r.Clauses)})
-	} else if n.Read.Host != "" && !ambiguous {
+	} else if n.Read.Host != "" && !unrouted {
 		facts = append(facts, fact{"Route", "none matches"})
 	}
 	if f := n.Frontend; f != nil {
@@ -137,7 +137,7 @@ func (a *app) printNodeExplanation(q api.ExplainedRequest, n api.NodeExplanation
 		fmt.Fprintln(w)
 		a.printCandidates(p)
 	}
-	if len(n.Near) > 0 && !ambiguous {
+	if len(n.Near) > 0 && !unrouted {
 		fmt.Fprintln(w)
 		printTable(w, []column[api.NearRoute]{
 			{head: "OTHER ROUTE", cell: func(r api.NearRoute) string { return r.ID }},
