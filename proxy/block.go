@@ -47,11 +47,15 @@ func (p *Proxy) updateBlocks(old, v *state.View) {
 
 // find returns a block that applies to client now, or nil. l may be nil.
 func (l *blocklist) find(client netip.Addr) *state.Block {
-	if l == nil {
+	if l == nil || !client.IsValid() {
 		return nil
 	}
+	client = client.Unmap()
 	for _, bits := range l.lengths {
-		prefix, _ := client.Unmap().Prefix(bits) // an IPv6 length yields the zero Prefix for IPv4, which matches nothing
+		if bits > client.BitLen() { // Masked would allocate an error
+			continue
+		}
+		prefix := netip.PrefixFrom(client, bits).Masked()
 		if b := l.byPrefix[prefix]; b != nil && time.Now().Before(b.Until) {
 			return b
 		}
