@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"iter"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/btree"
 )
 
 // KindBlock is the kind of a [Block]. Like rollouts, blocks are replicated and appear in the history, but they are not
@@ -14,8 +17,11 @@ const KindBlock Kind = "block"
 
 // Limits of blocks.
 const (
-	maxBlocks   = 10_000
-	maxBlockFor = Duration(365 * 24 * time.Hour)
+	maxBlocks = 10_000
+	// maxBlockChanges limits the history entries about blocks, so that a busy fail2ban cannot displace the changes of the
+	// configuration.
+	maxBlockChanges = 100
+	maxBlockFor     = Duration(365 * 24 * time.Hour)
 )
 
 // BlockSpec bars an IP address or a CIDR range from all sites and streams for some time.
@@ -127,5 +133,25 @@ func (a *applier) dropEndedBlocks() {
 	}
 	for _, id := range ended {
 		a.t.delete(KindBlock, id)
+	}
+}
+
+func (c *Change) onlyBlocks() bool {
+	return len(c.Objects) > 0 && !c.Truncated && !c.large() && !slices.ContainsFunc(c.Objects, func(o ObjectChange) bool { return o.Kind != KindBlock })
+}
+
+// limitBlockChanges drops the oldest history entry about blocks if there are too many. The history of the configuration
+// stays complete.
+func (v *View) limitBlockChanges(batch *btree.Batch) {
+	count := 0
+	for c := range v.ChangesBefore(0) {
+		if !c.onlyBlocks() {
+			continue
+		}
+		if count++; count > maxBlockChanges {
+			v.history.Delete(batch, c.Index)
+			v.historySize -= c.weight()
+			return
+		}
 	}
 }

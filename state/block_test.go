@@ -89,3 +89,19 @@ func TestBlock_limit(t *testing.T) {
 		}
 	}
 }
+
+func TestBlock_sparesTheHistory(t *testing.T) {
+	t.Parallel()
+	l := newLog(t)
+	l.must(parse(t, `put pool p {}`))
+	first := l.view.Index
+	for i := range maxHistory + 1 {
+		l.must(blockOp(t, "192.0.2.1", fmt.Sprint(i+1, "s")))
+	}
+	if _, kept := l.view.Change(first); !kept || l.view.HistoryBase() != 0 || l.view.history.Len() != maxBlockChanges+1 {
+		t.Errorf("the pool's change is kept: %t; the history has %d entries after %d", kept, l.view.history.Len(), l.view.HistoryBase())
+	}
+	if Hash(restored(t, l.view)) != Hash(l.view) {
+		t.Error("the history does not survive a snapshot")
+	}
+}

@@ -357,6 +357,9 @@ func (v *View) record(batch *btree.Batch, c *Change) {
 	}
 	v.history.Set(batch, c.Index, c)
 	v.historySize += c.weight()
+	if c.onlyBlocks() {
+		v.limitBlockChanges(batch)
+	}
 	for v.history.Len() > maxHistory || v.historySize > maxHistoryBytes && v.history.Len() > 0 {
 		at, oldest := v.history.Min()
 		v.history.Delete(batch, at)
