@@ -30,7 +30,7 @@ func TestInvitations_kubernetes(t *testing.T) {
 	h := newHarness(t, func(c *httpapi.Config) { c.Kubernetes = true })
 	h.do(http.MethodPost, "/cluster/invitations", "").problem(http.StatusConflict, api.CodeNotSafe)
 	var health api.ServiceHealth
-	if h.do(http.MethodGet, "/health", "").want(http.StatusOK).into(&health); health.Join != nil {
+	if h.do(http.MethodGet, "/health", "").want(http.StatusOK).into(&health); health.Join.Invite || health.Join.Address == "" || strings.Contains(health.Join.Command, "--join") {
 		t.Errorf("a pod advises %+v", health.Join)
 	}
 }

@@ -193,7 +193,7 @@ func TestACME_webhookWaits(t *testing.T) {
 
 	s.send(n, "PATCH", "/issuers/ca", map[string]any{"dns": map[string]any{"wait": "300ms"}})
 	s.order("lost", "lost.example")
-	if c := s.outcome("lost"); !strings.Contains(c.LastError, "after 300ms") || !strings.Contains(c.LastError, "raise the issuer's dns.wait") {
+	if c := s.outcome("lost"); !strings.Contains(c.LastError, "after 300ms") || !strings.Contains(c.LastError, "raise its --dns-wait") {
 		t.Errorf("the certificate is %s: %s", c.Status, c.LastError)
 	}
 }

@@ -27,7 +27,7 @@ func certificateResource() *resource {
 			{flag: "host", path: "hosts", typ: listField, usage: "additional host name or *.suffix to serve the certificate for; repeatable, replaces the whole list"},
 			{flag: "hosts-only", path: "hosts_only", typ: toggleField, usage: "serve the certificate only for the names in --host, and prefer it for those names"},
 			{flag: "listener", path: "listeners", typ: listField, usage: "id of a listener to serve the certificate on (default: every port); replaces the whole list"},
-			{flag: "fallback", path: "fallback", typ: toggleField, usage: "also serve the certificate on the listeners in --listener for the names that have no other"},
+			{flag: "as-fallback", path: "fallback", typ: toggleField, usage: "also serve the certificate on the listeners in --listener for the names that have no other"},
 		},
 		settle: awaitCertificate, until: "wait until the certificate is issued",
 		place:    placeID,
