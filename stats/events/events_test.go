@@ -54,7 +54,11 @@ func TestWatcher_reportsLastingChangesOnce(t *testing.T) {
 	worse := errs
 	worse.Level = api.LevelCritical
 	o.expect(2, "started errors critical", worse)
+	o.expect(2, "started errors warning", errs)
 	o.expect(3, "ended errors critical")
+	o.expect(2, "started errors warning", errs)
+	o.expect(3, "ended errors warning")
+	o.expect(7, "", api.Finding{Level: api.LevelNote, Code: "node_drained", Kind: "node", ID: "lb3"}) // a restart
 	if o.expect(9, ""); !o.Settled() {
 		t.Error("the watcher is not settled")
 	}

@@ -11,9 +11,10 @@ import (
 
 // How long a change must last before it is reported. Surveys are five seconds apart.
 const (
-	startAfter = 4 * time.Second
-	downAfter  = 9 * time.Second // for a node or the leader, so that restarts and elections go unreported
-	endAfter   = 9 * time.Second
+	startAfter   = 4 * time.Second
+	downAfter    = 9 * time.Second // for a node or the leader, so that restarts and elections go unreported
+	endAfter     = 9 * time.Second
+	drainedAfter = time.Minute // a node also counts as drained while it shuts down
 	// blindAfter applies to the end of a finding about traffic while a node's traffic is unknown. Such a finding covers
 	// at most five minutes.
 	blindAfter = 5 * time.Minute
@@ -57,7 +58,8 @@ func (w *Watcher) Reset() { w.pending = nil }
 // Observe adds the changes that have lasted long enough to the log, and returns them.
 func (w *Watcher) Observe(s Survey) []api.Event {
 	var out []api.Event
-	latest, open, before := latestOf(w.Log.All()), w.Log.Open(), w.pending
+	all := w.Log.All()
+	latest, open, before := latestOf(all), w.Log.Open(), w.pending
 	w.pending = map[key]change{}
 	lasted := func(k key, level string, wait time.Duration) bool {
 		c, ok := before[k]
@@ -88,11 +90,16 @@ func (w *Watcher) Observe(s Survey) []api.Event {
 			return
 		case IsDown(f.Code):
 			wait = downAfter
+		case f.Code == "node_drained":
+			wait = drainedAfter
 		case last.Type != api.EventStarted && f.Kind != "" && f.Kind != "node" && f.Kind != "vip":
 			if room--; room < 0 {
 				omitted++
 				return
 			}
+		}
+		if f.Code == "no_leader" { // the other nodes may have one
+			f.Text = "as seen from " + w.Node + ", " + f.Text
 		}
 		if lasted(k, f.Level, wait) {
 			report(api.Event{Type: api.EventStarted, Level: f.Level, Code: f.Code, Kind: f.Kind, ID: f.ID, Text: f.Text, Fix: f.Fix})
@@ -110,11 +117,27 @@ func (w *Watcher) Observe(s Survey) []api.Event {
 			continue
 		}
 		if lasted(keyOf(e), "", s.endDelay(e)) && (e.Node == w.Node || s.observerAgrees(e)) {
-			e.Type, e.Fix = api.EventEnded, ""
+			e.Type, e.Level, e.Fix = api.EventEnded, worstLevel(all, e), ""
 			report(e)
 		}
 	}
 	return w.Log.Add(out...)
+}
+
+// worstLevel returns the highest level that an open finding has had, so that its end reaches everyone who was told of it.
+func worstLevel(all []api.Event, open api.Event) string {
+	levels := []string{api.LevelNote, api.LevelWarning, api.LevelCritical}
+	worst := open.Level
+	for _, e := range slices.Backward(all) {
+		switch {
+		case keyOf(e) != keyOf(open):
+		case e.Type == api.EventEnded:
+			return worst
+		case slices.Index(levels, e.Level) > slices.Index(levels, worst):
+			worst = e.Level
+		}
+	}
+	return worst
 }
 
 // IsDown reports whether a finding with this code means that a node or the leader is missing.
