@@ -45,7 +45,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	start("BigBlueButton", n.bbb.Run)
 	start("reachability", n.reach.Run)
 	start("zones", n.zones.Run)
-	start("notifications", n.notifiers.Run)
+	start("notifications", n.runNotifiers)
 	start("DNS server", n.serveDNS)
 	start("view file", n.saveViews)
 	start("suspension", n.resignIfSuspended)

@@ -1,7 +1,14 @@
 package node
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/diagnose"
@@ -9,6 +16,18 @@ import (
 	"github.com/lbnode/lbnode/notify"
 	"github.com/lbnode/lbnode/state"
 )
+
+// maxUnsentAge is how long after a process has stopped its notifications are still sent. Later, other nodes may have
+// reported that the problems have ended.
+const maxUnsentAge = 5 * time.Minute
+
+// unsent is the file in which a process leaves its queued notifications to the next.
+type unsent struct {
+	Saved  time.Time              `json:"saved"`
+	Events map[string][]api.Event `json:"events"`
+}
+
+func (n *Node) unsentFile() string { return filepath.Join(n.cfg.DataDir, historyDir, "unsent") }
 
 func (n *Node) buildNotifiers() {
 	n.notifiers = notify.New(notify.Config{
@@ -20,6 +39,43 @@ func (n *Node) buildNotifiers() {
 		},
 	})
 	n.conditions.watch("notifier_failing", n.checkNotifiers)
+	if err := n.resumeNotifications(); err != nil {
+		n.log.Warn("cannot load the unsent notifications of the previous process", "error", err)
+	}
+}
+
+func (n *Node) resumeNotifications() error {
+	text, err := os.ReadFile(n.unsentFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var u unsent
+	if err == nil {
+		err = json.Unmarshal(text, &u)
+	}
+	if err == nil && time.Since(u.Saved) < maxUnsentAge {
+		n.notifiers.Resume(u.Events)
+	}
+	return errors.Join(err, os.Remove(n.unsentFile()))
+}
+
+// runNotifiers sends notifications until ctx is done, and then saves those that are left.
+func (n *Node) runNotifiers(ctx context.Context) {
+	n.notifiers.Run(ctx)
+	u := unsent{time.Now(), n.notifiers.Unsent()}
+	if len(u.Events) == 0 {
+		return
+	}
+	n.log.Warn("stopping with unsent notifications; they are sent if the node starts again soon", "notifiers", len(u.Events))
+	finishes(journalTimeout, func() {
+		text, err := json.Marshal(u)
+		if err == nil {
+			err = os.WriteFile(n.unsentFile(), text, 0o600)
+		}
+		if err != nil {
+			n.log.Warn("cannot save the unsent notifications", "error", err)
+		}
+	})
 }
 
 func (n *Node) checkNotifiers() (diagnose.Condition, bool) {

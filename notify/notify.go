@@ -180,10 +180,29 @@ func (s *Service) drain(ctx context.Context, id string) {
 		}
 		s.pause(ctx, n, s.settle(id, events[sent:], err, sent > 0))
 	}
+}
+
+// Unsent returns the events that are queued or withheld as flapping, by notifier ID. Call it after Run has returned.
+func (s *Service) Unsent() map[string][]api.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if q := s.queues[id]; len(q.events) > 0 {
-		s.cfg.Log.Warn("stopping with unsent notifications", "notifier", id, "events", len(q.events))
+	summaries, _ := s.flaps.expire(time.Now().Add(flapWindow))
+	s.enqueue(summaries)
+	unsent := map[string][]api.Event{}
+	for id, q := range s.queues {
+		if len(q.events) > 0 {
+			unsent[id] = q.events
+		}
+	}
+	return unsent
+}
+
+// Resume queues the events that a previous process has left unsent. Call it before Run.
+func (s *Service) Resume(unsent map[string][]api.Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, events := range unsent {
+		s.queues[id] = &queue{events: events}
 	}
 }
 
