@@ -13,6 +13,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/past"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -52,10 +53,14 @@ func (a *app) blockCmd() *cobra.Command {
 		Long: `Requests from the address get status 403, and its WebSockets, TCP connections and UDP sessions are closed. A block is not part of
 the configuration, so "lbctl apply" keeps it. Blocking an address again can only extend its block. "lbctl show blocks" lists the blocks with their --note.`,
 	}
-	lasts := cmd.Flags().Duration("for", time.Hour, "how long the block lasts")
+	lasts := cmd.Flags().String("for", "1h", "how long the block lasts: a `DURATION` of up to 365d")
 	force := cmd.Flags().BoolP("force", "f", false, "block even your own address, or a range larger than a /8")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		body, err := json.Marshal(api.BlockInput{Address: args[0], For: lasts.String(), Reason: a.note})
+		d, ok := past.Age(*lasts)
+		if !ok || d < time.Second || d > 365*24*time.Hour {
+			return usagef("--for must be between 1s and 365d, such as 30m or 1d, got %q", *lasts)
+		}
+		body, err := json.Marshal(api.BlockInput{Address: args[0], For: d.String(), Reason: a.note})
 		if err != nil {
 			return err
 		}

@@ -106,7 +106,7 @@ export const kinds = {
   },
   notifier: {
     title: 'Notifiers', first: ['id', 'url', 'to', 'level'], none: 'A notifier sends a chat message or an email when a problem starts or ends.',
-    columns: [name('notifier', 'Notifier'), text('text', 'Sends to', null, ''), text('detail', 'Lowest level', '25%')],
+    columns: [name('notifier', 'Notifier'), text('text', 'Sends to', null, 'wide'), text('detail', 'Lowest level', '25%')],
   },
   token: {
     title: 'Tokens', first: ['id', 'role', 'description', 'expires_at', 'pools'], none: 'The first token must have the admin role. After that, every API request needs a token.',
