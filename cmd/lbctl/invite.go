@@ -51,6 +51,8 @@ settings file and reloads the node, without refusing connections.`,
 		resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/cluster/invitations"})
 		if p, _ := problemOf(err); p.Status == http.StatusNotFound {
 			return errors.New("this node's version has no invitations; upgrade it, or run the command on a newer node")
+		} else if err != nil && ctx.Err() != nil { // an invitation that nobody has seen is harmless, so the outcome does not matter
+			return errors.New("no invitation arrived in time; run `lbctl status` to check that the cluster has a leader, and try again")
 		} else if err != nil {
 			return err
 		}

@@ -98,6 +98,9 @@ func (w *Watcher) Observe(s Survey) []api.Event {
 				return
 			}
 		}
+		if f.Fix == "" && f.Requests != "" {
+			f.Fix = "run `lbctl show requests` to see why they fail"
+		}
 		if f.Code == "no_leader" { // the other nodes may have one
 			f.Text = "as seen from " + w.Node + ", " + f.Text
 		}
