@@ -18,7 +18,7 @@ import (
 // periodFlags adds --since and --until. The function that it returns yields their times, or zero for a missing flag.
 func (a *app) periodFlags(cmd *cobra.Command) func() (from, to time.Time, err error) {
 	const forms = "such as 90m, 1d, 03:00, yesterday or 2026-01-31"
-	since := cmd.Flags().String("since", "", "start at this `TIME`, "+forms)
+	since := cmd.Flags().String("since", "", "start this `DURATION` ago, or at a time or date, "+forms)
 	until := cmd.Flags().String("until", "", "end at this `TIME`; a date stands for the start of that day")
 	return func() (from, to time.Time, err error) {
 		now := a.now()
