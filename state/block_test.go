@@ -95,7 +95,7 @@ func TestBlock_sparesTheHistory(t *testing.T) {
 	l := newLog(t)
 	l.must(parse(t, `put pool p {}`))
 	first := l.view.Index
-	for i := range maxHistory + 1 {
+	for i := range 2 * maxBlockChanges {
 		l.must(blockOp(t, "192.0.2.1", fmt.Sprint(i+1, "s")))
 	}
 	if _, kept := l.view.Change(first); !kept || l.view.HistoryBase() != 0 || l.view.history.Len() != maxBlockChanges+1 {
