@@ -1,7 +1,5 @@
 # The list is deliberately short: these linters find bugs, not style issues.
 version: "2"
-run:
-  timeout: 10m
 linters:
   default: none
   enable:
