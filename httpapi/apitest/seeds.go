@@ -34,12 +34,13 @@ func seeds() map[state.Kind][]string {
 			`{"certificate":"$certificate","private_key":"$key","hosts":["app.example.org"]}`,
 			`{"issuers":["issuer-1","issuer-0"],"names":["issued.example.org"]}`,
 		},
+		// A node that runs as root opens these ports. Other tests rely on their being closed at 127.0.0.1.
 		state.KindListener: {
-			`{"address":"127.0.0.1","port":1,"protocol":"https","hosts":["app.example.org"],"certificates":["certificate-0"],"proxy_protocol":["192.0.2.0/24"]}`,
+			`{"address":"127.0.77.1","port":1,"protocol":"https","hosts":["app.example.org"],"certificates":["certificate-0"],"proxy_protocol":["192.0.2.0/24"]}`,
 		},
 		state.KindStream: {
-			`{"address":"127.0.0.1","port":2,"last_port":3,"backend_pool":"pool-0","sni":["db.example.org"],"alpn":["postgresql"],"access":{"allow":["@network-0"]},"proxy_protocol":["192.0.2.0/24"]}`,
-			`{"address":"127.0.0.1","port":2,"protocol":"udp","split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"client_ip"}`,
+			`{"address":"127.0.77.1","port":2,"last_port":3,"backend_pool":"pool-0","sni":["db.example.org"],"alpn":["postgresql"],"access":{"allow":["@network-0"]},"proxy_protocol":["192.0.2.0/24"]}`,
+			`{"address":"127.0.77.1","port":2,"protocol":"udp","split":[{"pool":"pool-0","weight":3},{"pool":"pool-1","weight":0}],"split_by":"client_ip"}`,
 		},
 		state.KindPool: {
 			`{"tls":{"ca":"$ca","client_certificate":"certificate-0"},"health":{"type":"http"},"algorithm":"consistent_hash","hash":{"source":"header","name":"X-User"}}`,
