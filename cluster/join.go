@@ -347,6 +347,9 @@ func (n *Node) serveJoin(ctx context.Context, p transport.Peer, req joinRequest)
 		return resp, nil
 	}
 	if other := memberAt(n.servers(), req.Addr); other != "" {
+		if n.mayBeMoving(ctx, other, req.Addr) {
+			return joinResponse{}, fmt.Errorf("%w: member %s has just left the address %s", errNotAccepted, other, req.Addr)
+		}
 		return refuse("address %s belongs to member %s: if that member is gone, remove it first (lbctl node remove %s)", req.Addr, other, other)
 	}
 	if req.Step == stepAsk {

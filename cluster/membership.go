@@ -90,6 +90,20 @@ func (n *Node) moved(s raft.Server) (addr string, moved bool) {
 	return addr, string(s.ID) == n.ID() || p.up && p.Claim.Addr == addr
 }
 
+// mayBeMoving reports whether a member whose configured address is addr has announced another one, or has stopped
+// responding so recently that it still may.
+func (n *Node) mayBeMoving(ctx context.Context, id, addr string) bool {
+	if id == n.ID() {
+		return addr != n.Advertise()
+	}
+	n.pollPeer(ctx, id)
+	p := n.peers.get(id)
+	if p.reachable {
+		return p.Claim.Addr != addr
+	}
+	return n.recentlySeen(p)
+}
+
 // readyToVote reports whether a non-voter should be promoted: it is configured to vote, has been reachable for long
 // enough, and has nearly caught up with the log.
 func (n *Node) readyToVote(s raft.Server) bool {

@@ -120,14 +120,27 @@ func (n *Node) ownStatus(id disk.Identity) nodeStatus {
 // mergeClaims adds the member addresses received from another node of this cluster to the address book. Relayed
 // addresses of non-members are ignored; otherwise two nodes would pass a removed node's address back and forth forever.
 func (n *Node) mergeClaims(id string, c addressClaim, known map[string]addressClaim) {
-	if servers := n.servers(); len(servers) > 0 {
-		known = maps.Clone(known)
-		maps.DeleteFunc(known, func(id string, _ addressClaim) bool { return !isMember(servers, id) })
-	}
+	servers := n.servers()
+	known = maps.Clone(known)
+	maps.DeleteFunc(known, func(id string, c addressClaim) bool {
+		return len(servers) > 0 && !isMember(servers, id) || n.respondsElsewhere(id, c.Addr)
+	})
 	updates := n.book.merge(known)
-	if n.book.merge(map[string]addressClaim{id: c}) || updates {
+	if !n.respondsElsewhere(id, c.Addr) && n.book.merge(map[string]addressClaim{id: c}) || updates {
 		n.lead.triggerReconcile()
 	}
+}
+
+// respondsElsewhere reports whether a member responds to polls with an address other than addr. It has then not moved:
+// addr comes from a copy of its data directory, and following it would let two processes act as one voter in turns.
+func (n *Node) respondsElsewhere(id, addr string) bool {
+	p := n.peers.get(id)
+	return p.reachable && p.Claim.Addr != addr && n.recentlySeen(p)
+}
+
+// recentlySeen reports whether a member's last response is so recent that the next poll may not have finished.
+func (n *Node) recentlySeen(p peer) bool {
+	return time.Since(p.lastSeen) < 2*n.timing.Poll+n.timing.RPC
 }
 
 // fetchStatus requests the status of the node at addr.
