@@ -93,7 +93,7 @@ bin/debian.tar:
 	mv $@.new $@
 
 test-install: build packages bin/debian.tar ## follow the installation guide on hosts with systemd; needs root and systemd-nspawn
-	$(GOTEST) $(TESTFLAGS) -timeout 30m -run '^Test(Install|FirstWeek)$$' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.debian '$(CURDIR)/bin/debian.tar'
+	$(GOTEST) $(TESTFLAGS) -timeout 30m -run '^Test(Install|FirstWeek)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.debian '$(CURDIR)/bin/debian.tar'
 
 ENGINE ?= dockerd
 test-containers: build packages ## test labels with private instances of ENGINE, and the Compose example on the engine at DOCKER_HOST; needs root

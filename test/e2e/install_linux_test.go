@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -98,8 +100,8 @@ type site struct {
 	deb   string
 }
 
-// install runs the manual's commands on three machines and waits until the cluster has formed.
-func install(t *testing.T) *site {
+// newSite boots three machines and installs the package on them.
+func newSite(t *testing.T) *site {
 	t.Helper()
 	if *debianFlag == "" {
 		t.Skip("needs -e2e.debian, a Debian with systemd")
@@ -111,6 +113,16 @@ func install(t *testing.T) *site {
 		m := boot(t, fmt.Sprintf("host%d", i+1), s.lan.host(i))
 		m.put(s.deb, filepath.Base(s.deb))
 		m.run(manualBlock(t, "guides/install.md", "apt install"))
+		s.hosts = append(s.hosts, m)
+	}
+	return s
+}
+
+// install runs the manual's commands on three machines and waits until the cluster has formed.
+func install(t *testing.T) *site {
+	t.Helper()
+	s := newSite(t)
+	for i, m := range s.hosts {
 		config := strings.ReplaceAll(manualBlock(t, "guides/install.md", "bootstrap-expect"), "10.77.0.", "10.199.1.")
 		own := strings.Replace(config, "cluster-addr: 10.199.1.1", "cluster-addr: 10.199.1."+strconv.Itoa(i+1), 1)
 		m.run("cat >/etc/lbnode/config.yaml <<'END'\n" + own + "END")
@@ -118,7 +130,6 @@ func install(t *testing.T) *site {
 			m.run("cat >/etc/lbnode/cluster.key <<'END'\n" + s.hosts[0].run("cat /etc/lbnode/cluster.key") + "END")
 		}
 		m.run("systemctl enable --now lbnode")
-		s.hosts = append(s.hosts, m)
 	}
 	for _, m := range s.hosts {
 		s.says(m, "lbctl cluster status", "Healthy: all 3 voters alive")
@@ -169,4 +180,43 @@ func TestInstall(t *testing.T) {
 			t.Errorf("purged, and there is still\n%s", out)
 		}
 	}
+}
+
+// Five commands turn one node into three with a virtual address, which then survives the loss of its holder.
+func TestInstall_invitations(t *testing.T) {
+	s := newSite(t) // not parallel, because a process can have only one test network
+	first := s.hosts[0]
+	s.backend("10.199.2.254:8081")
+	first.run("systemctl enable --now lbnode")
+	first.run("lbctl add backend 10.199.2.254:8081 --pool web; lbctl add route --path / --pool web")
+
+	for _, m := range s.hosts[1:] {
+		out := first.run("lbctl node invite --address 10.199.1.1") // the host has two networks
+		line := regexp.MustCompile(`(?m)^lbnode join .*$`).FindString(out)
+		if line == "" {
+			t.Fatalf("the invitation has no command:\n%s", out)
+		}
+		t.Log(m.run(line))
+	}
+	t.Log(first.run("lbctl add vip 10.199.2.100 --id web"))
+
+	client := &http.Client{Transport: &http.Transport{DialContext: dialFrom(s.lan.sw()), DisableKeepAlives: true}, Timeout: time.Second}
+	serves := func() error {
+		a, err := exchange(client, http.MethodGet, "http://10.199.2.100/", nil)
+		if err == nil && string(a.body) != "app1" {
+			err = fmt.Errorf("got %s", a)
+		}
+		return err
+	}
+	for _, m := range s.hosts {
+		s.says(m, "systemctl is-enabled lbnode && lbctl cluster status", "Healthy: all 3 voters alive")
+	}
+	eventually(t, formTime, "the virtual address leads to the backend", serves)
+
+	holder := regexp.MustCompile(`Holder: +host(\d)`).FindStringSubmatch(first.run("lbctl show vip web"))
+	if holder == nil {
+		t.Fatal("lbctl show vip names no holder")
+	}
+	s.hosts[holder[1][0]-'1'].run("systemctl mask --runtime lbnode; systemctl kill -s KILL lbnode; systemctl stop lbnode")
+	eventually(t, formTime, "another host serves the virtual address", serves)
 }
