@@ -1,7 +1,7 @@
 // Package recent retains a node's recent failed and slow requests in memory, and buffers live requests for tails.
 //
 // A [Log] implements proxy.RequestLog. It groups requests by route, pool and class. When the log is full, the largest
-// group loses its oldest request, so a noisy route cannot push out the other routes, and a flood of 404 responses cannot
+// group loses an older request, so a noisy route cannot push out the other routes, and a flood of 404 responses cannot
 // push out the 502 responses of the same route. During a flood, the log retains only a sample and declines the other
 // requests before their entries are built.
 //

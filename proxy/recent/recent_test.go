@@ -82,6 +82,31 @@ func TestLog_floodIsSampled(t *testing.T) {
 	})
 }
 
+func TestLog_floodKeepsEarlierIncidents(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		l, incidents := New("n1"), []string{"/monday", "/last-night", "/now"}
+		for _, path := range incidents {
+			time.Sleep(10 * time.Hour)
+			for i := range 10 * maxGroupEntries {
+				time.Sleep(time.Second)
+				offer(l, proxy.Entry{Route: "r", Status: 502, Path: path, RequestID: strconv.Itoa(i)})
+			}
+		}
+		kept := map[string]int{}
+		for i, r := range query(t, l, Query{}).Requests {
+			if kept[r.Path]++; i < maxGroupEntries/2 && r.RequestID != strconv.Itoa(10*maxGroupEntries-1-i) {
+				t.Fatalf("request %d is %+v, want the newest requests without a gap", i, r)
+			}
+		}
+		for _, path := range incidents {
+			if kept[path] < maxGroupEntries/8 {
+				t.Errorf("kept %v, want at least %d requests of %s", kept, maxGroupEntries/8, path)
+			}
+		}
+	})
+}
+
 func TestLog_clientText(t *testing.T) {
 	t.Parallel()
 	l := New("n1")

@@ -72,20 +72,36 @@ func (s *store) insert(e *proxy.Entry) {
 		heap.Fix(&s.largest, g.index)
 	}
 	if s.size > maxEntries || len(g.entries) > maxGroupEntries {
-		s.evictOldest(s.largest[0])
+		s.evict(s.largest[0], s.largest[0].victim())
 	}
 }
 
-// evictOldest removes the oldest request of g, and removes g if it becomes empty.
-func (s *store) evictOldest(g *group) {
+// victim returns the index of the request to evict: in the older half of the group, the first request of the hour that
+// has the most. The newest requests thus stay complete, and a new incident only thins out an earlier one.
+func (g *group) victim() (index int) {
+	newest := endOf(g.entries[len(g.entries)-1])
+	first, most, hour := 0, 0, time.Duration(-1)
+	for i, e := range g.entries[:len(g.entries)/2] {
+		if h := newest.Sub(endOf(e)) / time.Hour; h != hour {
+			first, hour = i, h
+		}
+		if i-first > most {
+			index, most = first, i-first
+		}
+	}
+	return index
+}
+
+// evict removes the request at index i of g, and removes g if it becomes empty.
+func (s *store) evict(g *group, i int) {
 	s.size--
-	delete(s.unsaved, g.entries[0])
+	delete(s.unsaved, g.entries[i])
 	if len(g.entries) == 1 {
 		heap.Remove(&s.largest, g.index)
 		delete(s.groups, g.key)
 		return
 	}
-	g.entries[0], g.entries = nil, g.entries[1:]
+	g.entries = slices.Delete(g.entries, i, i+1)
 	heap.Fix(&s.largest, g.index)
 }
 
@@ -97,7 +113,7 @@ func (s *store) expire(now time.Time) {
 	s.expired = now
 	for key, g := range s.groups {
 		for s.groups[key] != nil && now.Sub(endOf(g.entries[0])) > maxAge {
-			s.evictOldest(g)
+			s.evict(g, 0)
 		}
 	}
 }
