@@ -191,7 +191,8 @@ func stateEvents(v *state.View, observer string, after time.Time) (out []api.Eve
 			if m.Planned {
 				e.Level = api.LevelNote
 			}
-			e.Text = strings.Replace(fmt.Sprintf("the virtual address %s moved from %s to %s: %s", vip.Address, m.From, m.To, m.Why), " from  to", " to", 1)
+			why := strings.Replace(m.Why, m.From+": it ", m.From+" ", 1)
+			e.Text = strings.Replace(fmt.Sprintf("the virtual address %s moved from %s to %s: %s", vip.Address, m.From, m.To, why), " from  to", " to", 1)
 			out = append(out, e)
 		}
 	}

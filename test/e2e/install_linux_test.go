@@ -217,6 +217,8 @@ func TestInstall_invitations(t *testing.T) {
 	if holder == nil {
 		t.Fatal("lbctl show vip names no holder")
 	}
-	s.hosts[holder[1][0]-'1'].run("systemctl mask --runtime lbnode; systemctl kill -s KILL lbnode; systemctl stop lbnode")
+	lost := holder[1][0] - '1'
+	s.hosts[lost].run("systemctl mask --runtime lbnode; systemctl kill -s KILL lbnode; systemctl stop lbnode")
 	eventually(t, formTime, "another host serves the virtual address", serves)
+	s.says(s.hosts[(lost+1)%3], "lbctl events", "10.199.2.100 moved from host"+holder[1])
 }
