@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/state"
 )
@@ -174,6 +175,7 @@ type adviser struct {
 	probeTime      time.Duration   // the time spent in probe
 	lost           map[string]bool // the pools that lose their last working backend
 	members        func() []Member
+	served         map[string]*api.Served // caches Change.Served for proxyAt, by node ID
 	listeners      func() []netip.AddrPort
 	lookupDeadline time.Time                       // the deadline for all DNS lookups
 	authPairs      map[string]*authPair            // cache for authPairOf, by pool ID

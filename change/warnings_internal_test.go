@@ -1,8 +1,12 @@
 package change
 
 import (
+	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
 )
 
 // All DNS lookups of one change share a single timeout, because a document may name thousands of backends while DNS is
@@ -16,5 +20,25 @@ func TestAdviser_sharesLookupTimeout(t *testing.T) {
 	a.lookupDeadline = time.Now()
 	if got := a.addressesOf("localhost"); got != nil {
 		t.Errorf("with no time left localhost is %v", got)
+	}
+}
+
+// A node's addresses are fetched once per change, because that takes time in proportion to the number of nodes.
+func TestAdviser_fetchesAddressesOnce(t *testing.T) {
+	t.Parallel()
+	calls := 0
+	served := func(node string) *api.Served { calls++; return &api.Served{HTTPS: []string{node + ":443"}} }
+	a := adviser{
+		change:    &Change{Cluster: Cluster{Served: served}},
+		members:   func() []Member { return []Member{{ID: "n1"}, {ID: "n2"}} },
+		listeners: func() []netip.AddrPort { return nil },
+	}
+	for host, want := range map[string]string{"n1": "n1", "n2": "n2", "app": ""} {
+		if got := a.proxyAt(state.Address{Host: host, Port: 443}); got != want {
+			t.Errorf("the proxy at %s:443 is %q, want %q", host, got, want)
+		}
+	}
+	if calls != 2 {
+		t.Errorf("%d calls for 2 nodes", calls)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -18,11 +19,17 @@ const lookupTimeout = 300 * time.Millisecond
 func (a *adviser) proxyAt(addr state.Address) string {
 	self, members := "", a.members()
 	hostPort, wanted := addr.HostPort(), portOf(addr)
+	if a.served == nil {
+		a.served = map[string]*api.Served{}
+		for _, m := range members {
+			a.served[m.ID] = a.change.Served(m.ID)
+		}
+	}
 	for _, m := range members {
 		if m.Proxy == hostPort {
 			return m.ID
 		}
-		if s := a.change.Served(m.ID); s != nil && (slices.Contains(s.HTTP, hostPort) || slices.Contains(s.HTTPS, hostPort)) {
+		if s := a.served[m.ID]; s != nil && (slices.Contains(s.HTTP, hostPort) || slices.Contains(s.HTTPS, hostPort)) {
 			return m.ID
 		}
 		if m.Self {
