@@ -33,6 +33,8 @@ const (
 	settleTime = 10 * time.Second
 	// maxEventDelay is the age up to which a new leader reports a move or a rollout that no node has reported.
 	maxEventDelay = 10 * time.Minute
+	// maxWitnesses keeps the number of calls proportional to the number of nodes; see witnesses.
+	maxWitnesses = 7
 )
 
 // eventsOffer passes events to another node. That node responds with all its events if its checksum then differs.
@@ -101,25 +103,42 @@ func (n *Node) watchEvents(ctx context.Context) {
 		}
 		w := &n.events
 		// Catch up first, so that a new leader knows the open findings.
-		if members := memberSigns(n.cluster.Members()); members != w.members || !w.shared {
-			w.members, w.shared = members, n.shareEvents(ctx, nil)
+		members := n.cluster.Members()
+		witness, leads := witnesses(members), n.cluster.IsLeader()
+		if signs := memberSigns(members); signs != w.members || !w.shared {
+			w.members = signs
+			w.shared = n.shareEvents(ctx, nil, func(m cluster.Member) bool { return cluster.Others(m) && (leads || witness[m.ID]) })
 		}
-		if found := slices.Concat(n.crashEvents(), n.observe(ctx)); len(found) > 0 {
+		if found := slices.Concat(n.crashEvents(), n.observe(ctx, witness[n.ID()])); len(found) > 0 {
 			n.announce(found)
 			wake(n.journals.flush)
-			w.shared = n.shareEvents(ctx, found)
+			w.shared = n.shareEvents(ctx, found, cluster.Others)
 		}
 	}
 }
 
-// observe returns the new events if this node is the leader or has none. A survey involves all nodes and all objects, so
-// it is skipped until a node sees a sign of change.
-func (n *Node) observe(ctx context.Context) []api.Event {
+// witnesses returns the IDs of a few live members: the leader, then voters, then others. They look for events while there
+// is no leader, and the other nodes compare their logs with theirs.
+func witnesses(members []cluster.Member) map[string]bool {
+	chosen := map[string]bool{}
+	for rank := range 3 {
+		for _, m := range members {
+			if m.Status == "alive" && len(chosen) < maxWitnesses && (m.Leader || rank == 1 && m.Voter || rank == 2) {
+				chosen[m.ID] = true
+			}
+		}
+	}
+	return chosen
+}
+
+// observe returns the new events if this node is the leader, or is a witness and has no leader. A survey involves all
+// nodes and all objects, so it is skipped until a node sees a sign of change.
+func (n *Node) observe(ctx context.Context, witness bool) []api.Event {
 	w := &n.events
 	signs := w.members + n.healthSigns()
 	changed := signs != w.signs
 	w.signs = signs
-	if leader := (apiCluster{n.cluster}).Status().LeaderID; leader != "" && leader != n.ID() {
+	if leader := (apiCluster{n.cluster}).Status().LeaderID; leader != n.ID() && (leader != "" || !witness) {
 		w.watcher.Reset()
 		if changed {
 			if _, missing := nudgeMethod.All(ctx, n.cluster, peer.None{}, func(m cluster.Member) bool { return m.ID == leader }, queryTimeout); !delivered(missing) {
@@ -151,10 +170,10 @@ func (n *Node) observe(ctx context.Context) []api.Event {
 	return append(w.watcher.Observe(s), w.log.Add(stateEvents(n.fsm.View(), n.ID(), s.Now.Add(-maxEventDelay))...)...)
 }
 
-// shareEvents sends new events to the live nodes, and merges the logs that differ. It reports whether all nodes responded.
-func (n *Node) shareEvents(ctx context.Context, list []api.Event) bool {
+// shareEvents sends new events to the selected nodes, and merges the logs that differ. It reports whether all responded.
+func (n *Node) shareEvents(ctx context.Context, list []api.Event, to func(cluster.Member) bool) bool {
 	log := &n.events.log
-	theirs, missing := eventsMethod.All(ctx, n.cluster, eventsOffer{list, log.Sum()}, cluster.Others, queryTimeout)
+	theirs, missing := eventsMethod.All(ctx, n.cluster, eventsOffer{list, log.Sum()}, to, queryTimeout)
 	for _, all := range theirs {
 		n.addEvents(all)
 	}

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -47,5 +50,28 @@ func TestStateEvents_moves(t *testing.T) {
 	}
 	if late := stateEvents(v, "n1", now.Add(time.Minute)); len(late) > 0 {
 		t.Errorf("old moves are reported: %v", late)
+	}
+}
+
+func TestWitnesses(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ name, all, voters, leader, down, want string }{
+		{name: "small cluster", all: "abcd", voters: "abc", leader: "b", down: "c", want: "abd"},
+		{name: "voters come first", all: "abcdefghijkl", voters: "jkl", want: "abcdjkl"},
+		{name: "many voters", all: "abcdefghijkl", voters: "abcdefghijkl", leader: "l", want: "abcdefl"},
+		{name: "all voters are down", all: "abcdefghijkl", voters: "abc", down: "abc", want: "defghij"},
+		{name: "cut off", all: "abcdefghijkl", voters: "abc", down: "abcdefghijk", want: "l"},
+	} {
+		var members []cluster.Member
+		for _, id := range strings.Split(tc.all, "") {
+			m := cluster.Member{ID: id, Voter: strings.Contains(tc.voters, id), Leader: id == tc.leader, Status: "alive"}
+			if strings.Contains(tc.down, id) {
+				m.Status = "dead"
+			}
+			members = append(members, m)
+		}
+		if got := strings.Join(slices.Sorted(maps.Keys(witnesses(members))), ""); got != tc.want {
+			t.Errorf("%s: witnesses = %s, want %s", tc.name, got, tc.want)
+		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 const (
 	// portsMethod is the cluster method with which two nodes exchange their port reports.
 	portsMethod peer.Method[nodePorts, nodePorts] = "ports"
-	// portsInterval is how often nodes exchange port reports when nothing has changed, to recover from lost messages.
+	// portsInterval is how often a node retries the exchanges that have failed.
 	portsInterval = 10 * time.Second
 )
 
@@ -53,15 +53,23 @@ func (p *portReports) receive(r nodePorts) nodePorts {
 	return p.own()
 }
 
-// run exchanges reports with the other nodes whenever the ports or the members change, until ctx is done.
+// run exchanges reports with each node that lacks this node's, or whose own is unknown, until ctx is done. Calling all
+// nodes whenever one changes its status would keep an overloaded cluster from recovering.
 func (p *portReports) run(ctx context.Context) {
 	members := p.cluster.Changes()
 	tick := time.NewTicker(portsInterval)
 	defer tick.Stop()
+	sent := map[string]uint64{} // the Seq of the last report that each node has received
 	for {
-		reports, _ := portsMethod.All(ctx, p.cluster, p.own(), cluster.Others, queryTimeout) // nodes that did not respond are asked again in the next round
-		for _, r := range reports {
+		own := p.own()
+		outdated := func(m cluster.Member) bool {
+			_, known := p.of(m)
+			return cluster.Others(m) && (!known || sent[m.ID] != own.Seq)
+		}
+		reports, _ := portsMethod.All(ctx, p.cluster, own, outdated, queryTimeout) // nodes that did not respond are asked again in the next round
+		for id, r := range reports {
 			p.receive(r)
+			sent[id] = own.Seq
 		}
 		select {
 		case <-p.keeper.Changes():
