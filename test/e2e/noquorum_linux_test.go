@@ -22,6 +22,7 @@ func TestSoak_noQuorum(t *testing.T) {
 	length, _ := soakLength(t)
 	l := newLAN(t, 3)
 	c, backends := l.form(3)
+	c.nodes[0].must(200, http.MethodPatch, "/pools/web", `{"retry":{"on":["reset"]}}`) // backends go down with requests in flight
 	put(t, c.nodes[0], "before", formTime)
 	c.everywhere("/frontends/before")
 	term := c.leader().raftTerm()
