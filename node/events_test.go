@@ -38,7 +38,7 @@ func TestStateEvents_moves(t *testing.T) {
 
 	var got []string
 	for _, e := range stateEvents(v, "n1", now.Add(-time.Minute)) {
-		got = append(got, string(e.Level)+": "+e.Text)
+		got = append(got, e.Level+": "+e.Text)
 	}
 	want := []string{
 		"warning: the virtual address 192.0.2.10 moved from n1 to n2: n1 is silent",
