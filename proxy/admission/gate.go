@@ -108,7 +108,8 @@ func (g *Gate) learn() {
 	slow := recent.responseTime() > max(minSlow/2, 2*g.normal.responseTime())
 	behind := g.history[0].Held > max(2, minBacklog*g.history.last(second).answerRate())
 	backlogged := behind && (slow || g.troubled.Load())
-	// Reports must go on until refusals are too old to be a sign, or other nodes would keep counting them as new.
+	// The node stays troubled, and so keeps sending reports, while its refusals are within the period that staysAtCeiling
+	// examines. If it stopped earlier, the other nodes would take the refusals in its last report for current ones.
 	refuses := g.history.last(second).exceedsCeiling() || g.history.last(ceilingTicks).exceedsCeiling()
 	g.troubled.Store(backlogged || refuses)
 	g.sluggish.Store(!g.Calm() && g.history.sample(2*second).responseTime() > 2.5)

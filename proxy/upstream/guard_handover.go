@@ -54,8 +54,8 @@ func (g *Guard) resume() {
 	}
 }
 
-// finishLimits advances the remaining limits until they end by themselves. A process that is being replaced still gets
-// requests for a moment, and admitting them all would bring back the backlog.
+// finishLimits keeps ticking the guards that have a limit, and returns when no limit is left. It does not remove the
+// limits, because a process that is being replaced still receives requests, which would overload the backends again.
 func (s *Set) finishLimits() {
 	ticker := time.NewTicker(admission.Tick)
 	defer ticker.Stop()
