@@ -4,7 +4,9 @@
 package oidctest
 
 import (
+	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -77,6 +79,31 @@ type Provider struct {
 // New starts a provider on loopback, which stops when the test ends.
 func New(t testing.TB) *Provider {
 	t.Helper()
+	p := newProvider(t)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(p.serve))
+	p.Issuer = "http://" + server.Listener.Addr().String()
+	server.Start()
+	t.Cleanup(server.Close)
+	return p
+}
+
+// NewTLS is like New, but serves HTTPS on ln. The certificate must be valid for the listener's IP address.
+func NewTLS(t testing.TB, ln net.Listener, cert tls.Certificate) *Provider {
+	t.Helper()
+	p := newProvider(t)
+	p.Issuer = "https://" + ln.Addr().String()
+	server := &httptest.Server{
+		Listener: ln,
+		Config:   &http.Server{Handler: http.HandlerFunc(p.serve)},
+		TLS:      &tls.Config{Certificates: []tls.Certificate{cert}},
+	}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return p
+}
+
+func newProvider(t testing.TB) *Provider {
+	t.Helper()
 	p := &Provider{
 		t:      t,
 		routes: http.NewServeMux(),
@@ -105,11 +132,6 @@ func New(t testing.TB) *Provider {
 	p.routes.HandleFunc("POST "+TokenPath, p.serveToken)
 	p.routes.HandleFunc(UserInfoPath, p.serveUserInfo)
 	p.routes.HandleFunc(EndSessionPath, serveEndSession)
-
-	server := httptest.NewUnstartedServer(http.HandlerFunc(p.serve))
-	p.Issuer = "http://" + server.Listener.Addr().String()
-	server.Start()
-	t.Cleanup(server.Close)
 	return p
 }
 

@@ -113,19 +113,30 @@ END`)
 // backend serves HTTP on the hosts' network until stop is called.
 func (s *site) backend(addr string) (stop func()) {
 	s.t.Helper()
-	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "app1") })}
-	err := inNetns(s.lan.sw(), func() error {
-		ln, err := net.Listen("tcp", addr)
-		if err == nil {
-			go func() { _ = srv.Serve(ln) }()
-		}
+	return s.serve(addr, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "app1") })
+}
+
+// serve is like backend, with the given handler.
+func (s *site) serve(addr string, handler http.HandlerFunc) (stop func()) {
+	s.t.Helper()
+	srv := &http.Server{Handler: handler}
+	ln := s.listen(addr)
+	go func() { _ = srv.Serve(ln) }()
+	s.t.Cleanup(func() { srv.Close() })
+	return func() { srv.Close() }
+}
+
+// listen opens a TCP port on the switch.
+func (s *site) listen(addr string) (ln net.Listener) {
+	s.t.Helper()
+	err := inNetns(s.lan.sw(), func() (err error) {
+		ln, err = net.Listen("tcp", addr)
 		return err
 	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(func() { srv.Close() })
-	return func() { srv.Close() }
+	return ln
 }
 
 // alerts runs Prometheus on the first host with the packaged alerting rules.

@@ -92,6 +92,12 @@ func (m *machine) run(commands string) string {
 	return out
 }
 
+// killNode ends the node with SIGKILL, and keeps systemd from restarting it.
+func (m *machine) killNode() {
+	m.t.Helper()
+	m.run("systemctl mask --runtime lbnode; systemctl kill -s KILL lbnode; systemctl stop lbnode")
+}
+
 // site is three hosts freshly installed according to docs/guides/install.md.
 type site struct {
 	t     *testing.T
@@ -218,7 +224,7 @@ func TestInstall_invitations(t *testing.T) {
 		t.Fatal("lbctl show vip names no holder")
 	}
 	lost := holder[1][0] - '1'
-	s.hosts[lost].run("systemctl mask --runtime lbnode; systemctl kill -s KILL lbnode; systemctl stop lbnode")
+	s.hosts[lost].killNode()
 	eventually(t, formTime, "another host serves the virtual address", serves)
 	s.says(s.hosts[(lost+1)%3], "lbctl events", "10.199.2.100 moved from host"+holder[1])
 }
