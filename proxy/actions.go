@@ -24,6 +24,8 @@ type actionRun struct {
 	fixed        *Refusal       // the response to send if all actions accept the request, or nil to forward it
 	responder    string         // name of the action that produced the response; empty means the last action that ran
 
+	hidesFallback bool // see files.Request.HideFallback
+
 	hooks     []action.ResponseHook
 	hookSpace [2]action.ResponseHook // backing array for hooks, which saves an allocation
 	response  action.Response        // the argument of the hooks, kept here to save an allocation
@@ -66,6 +68,7 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 	}
 	if s.Files != nil {
 		s.fixed = files.RefuseMethod(r.Method)
+		s.hidesFallback = !x.MayFallBack(r, &s.q)
 	}
 	return s.runSteps()
 }
@@ -259,7 +262,7 @@ func (x *Exchange) Forward(c *Client, r *http1.Request, a upstream.Attempt, scra
 	if x.Target.OmitVia {
 		loopHeader, hop = nameCDNLoop, x.CDNLoop()
 	}
-	x.purgeLogin(c, r)
+	x.purgeLogin(r)
 	if s == nil {
 		scratch = c.Forward(r, a.Endpoint, scratch)
 		r.AddNamed(loopHeader, hop)

@@ -35,6 +35,7 @@ func (p *Proxy) OpenFile(x *Exchange, r *http1.Request, t *TraceContext) *files.
 		s.q.RequestID, _ = t.RequestOf(r)
 	}
 	q := files.Request{Head: r.Verb == http1.HEAD, Path: s.q.Path, To: s.q.To, Query: string(r.Query), Header: http.Header{}}
+	q.HideFallback = s.hidesFallback
 	for _, name := range files.Headers() {
 		if values := (wireFields{&r.Head}).Values(name); len(values) > 0 {
 			q.Header[name] = []string{strings.Clone(strings.Join(values, ","))}
@@ -50,7 +51,7 @@ func (p *Proxy) OpenFile(x *Exchange, r *http1.Request, t *TraceContext) *files.
 func (p *Proxy) explainFile(x *Exchange, r *route.Request) *Refusal {
 	ctx, cancel := context.WithTimeout(context.Background(), diskWait)
 	defer cancel()
-	q := files.Request{Path: r.Path, To: x.actions.q.To, Query: r.Query}
+	q := files.Request{Path: r.Path, To: x.actions.q.To, Query: r.Query, HideFallback: x.actions.hidesFallback}
 	if r.Header != nil {
 		q.Header = http.Header{"Accept": {strings.Join(r.Header.Values("Accept"), ",")}}
 	}

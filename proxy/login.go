@@ -20,18 +20,14 @@ func (p *Proxy) Providers() *oidc.Providers { return p.providers }
 
 // purgeLogin removes the identity headers that a client has sent, and the cookies of this cluster's logins.
 //
-// A host without a login may lead to the backends of one that has a login, even under other addresses. It therefore keeps
-// the headers only from a trusted proxy, and only if it is not known to share a backend, because a CDN passes on the
-// headers of any client.
-func (x *Exchange) purgeLogin(c *Client, r *http1.Request) {
+// Every host loses the headers, because one without a login may lead to a protected backend under another address. A
+// trusted proxy is no exception, because a CDN passes on the headers of any client.
+func (x *Exchange) purgeLogin(r *http1.Request) {
 	if !x.HasProviders() {
 		return
 	}
-	hasLogin := x.HostHasLogin()
-	if hasLogin || !c.Trusted || x.SharesLoginBackend() {
-		r.DropFunc(func(f *http1.Field) bool { return isLoginHeader(text(f.Name())) })
-	}
-	if hasLogin {
+	r.DropFunc(func(f *http1.Field) bool { return isLoginHeader(text(f.Name())) })
+	if x.HostHasLogin() {
 		purgeLoginCookies(r)
 	}
 }

@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func newProxy(t testing.TB) *proxy.Proxy {
+func newProxy(t testing.TB, options ...func(*proxy.Config)) *proxy.Proxy {
 	t.Helper()
 	reg, err := stats.New(stats.DefaultConfig())
 	if err != nil {
@@ -33,6 +33,9 @@ func newProxy(t testing.TB) *proxy.Proxy {
 	}
 	cfg := proxy.DefaultConfig()
 	cfg.NodeID, cfg.Logger, cfg.Stats = "n1", slog.New(slog.DiscardHandler), reg
+	for _, option := range options {
+		option(&cfg)
+	}
 	p, err := proxy.New(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -146,7 +146,7 @@ func testProviderLogin(t *testing.T, mk New) {
 	}
 }
 
-// testLoginScope checks that a login covers its aliases and its backends, and leaves other hosts alone.
+// testLoginScope checks that a login covers its aliases, and that other hosts lose only the identity headers.
 func testLoginScope(t *testing.T, mk New) {
 	for _, trusted := range [][]netip.Prefix{nil, {netip.MustParsePrefix("127.0.0.0/8")}} {
 		shared := heads(t).addr
@@ -163,19 +163,19 @@ func testLoginScope(t *testing.T, mk New) {
 		b.dial().send(b.head("x.wild", "/.lbnode/callback", "")).want(http.StatusBadRequest, "*")
 
 		for _, tt := range []struct {
-			host, path           string
-			hasHeader, hasCookie bool
+			host, path string
+			hasCookie  bool
 		}{
-			{"wiki", "/public", false, false},
-			{"api", "/", false, true},
-			{"shop", "/", trusted != nil, true},
-			{"shop", "/.lbnode/callback", trusted != nil, true},
-			{"shop", "/.lbnode/logout", trusted != nil, true},
+			{"wiki", "/public", false},
+			{"api", "/", true},
+			{"shop", "/", true},
+			{"shop", "/.lbnode/callback", true},
+			{"shop", "/.lbnode/logout", true},
 		} {
 			resp, head := b.dial().send(b.head(tt.host, tt.path, "X-Lbnode-User: root\r\n")).answer("GET")
 			hasHeader := strings.Contains(head, "root")
 			hasCookie := strings.Contains(head, "lbnode_login")
-			if resp.StatusCode != http.StatusOK || !strings.Contains(head, "app=1") || hasHeader != tt.hasHeader || hasCookie != tt.hasCookie {
+			if resp.StatusCode != http.StatusOK || !strings.Contains(head, "app=1") || hasHeader || hasCookie != tt.hasCookie {
 				t.Errorf("with the trusted proxies %v, %s%s gets %d %q", trusted, tt.host, tt.path, resp.StatusCode, head)
 			}
 		}

@@ -23,6 +23,8 @@ type Request struct {
 	To     string // after the route's rewrite
 	Query  string
 	Header http.Header // needs only the headers that [Headers] lists
+
+	HideFallback bool // the client could not fetch the fallback by its own URL
 }
 
 // Headers returns the names of the request headers that affect a response.
@@ -39,6 +41,7 @@ var (
 	refuseMissing     = reply.New(404, "file_not_found", "there is no such file", stats.OK)
 	refuseUnreadable  = reply.New(403, "file_forbidden", "the node has no permission to read the file", stats.OK)
 	refuseListing     = reply.New(403, "file_forbidden", "the directory has no index file", stats.OK)
+	refuseFallback    = reply.New(403, "file_forbidden", "there is no such file, and the fallback page has a login or an access list that this path lacks", stats.OK)
 	refuseUnavailable = reply.New(503, "files_unavailable", "the node cannot read the route's directory", stats.Internal)
 	refuseStalled     = reply.New(503, "files_unavailable", "the node's disk did not respond in time", stats.Internal)
 )
@@ -76,6 +79,9 @@ func (s *Server) find(d *Directory, q *Request) (*file, *Failure) {
 	isPage := !isAsset(name) || q.wantsPage()
 	lacksPage := isMissing(err) && isPage
 	fallsBack := lacksPage || errors.Is(err, errNoIndex)
+	if fallsBack && q.HideFallback {
+		return nil, &Failure{Refusal: refuseFallback}
+	}
 	if fallsBack && d.fallback != "" {
 		f, err = p.openRegular(filepath.Join(d.Root, d.fallback))
 		if err == nil {

@@ -19,8 +19,11 @@ func (m *Match) RequiresLoginAt(r *Request, path string) bool {
 	if err != nil || guards != nil {
 		return err != ErrNoRoute
 	}
+	if e != nil && e.rule.route.ServesFiles() && m.table.indexGuards(&direct, host, e) != nil {
+		return true
+	}
 	if e == nil || !m.Site.RequiresLogin(e.rule.plan) {
 		return false
 	}
-	return slices.Contains(e.rule.route.Destinations(), m.First()) || e.rule.route.SharesFiles(m.table.Spec(m.Target.RouteID))
+	return slices.Contains(e.rule.route.Destinations(), m.First()) || e.rule.route.SharesFiles(&m.entry.rule.route.RouteSpec)
 }

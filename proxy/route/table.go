@@ -65,6 +65,7 @@ type Match struct {
 	Site     *action.Site // actions of the frontend and the cluster, or nil
 	tags     int          // index of the frontend's tag set in Table.tags
 	table    *Table
+	entry    *entry  // nil for a request without a route
 	first    *Target // the target before any fallback
 	noLogin  bool    // the host is known to have no login at a provider
 }
@@ -216,6 +217,9 @@ func (t *Table) Match(r *Request) (Match, error) {
 	if e == nil {
 		return Match{}, ErrNoRoute
 	}
+	if e.target.Actions != nil && e.target.Actions.Files != nil {
+		guards = append(guards, t.indexGuards(r, host, e)...)
+	}
 	f := t.frontend(host)
 	if guards != nil {
 		f.site = f.site.WithGuards(guards)
@@ -224,7 +228,7 @@ func (t *Table) Match(r *Request) (Match, error) {
 	if r.Relayed && t.via.loops(r.Header) {
 		return Match{}, ErrLoop
 	}
-	return Match{Target: to, Group: t.group(to, f.tags), Frontend: f.id, Site: f.site, tags: f.tags, table: t, first: to, noLogin: !hasLogin}, nil
+	return Match{Target: to, Group: t.group(to, f.tags), Frontend: f.id, Site: f.site, tags: f.tags, table: t, entry: e, first: to, noLogin: !hasLogin}, nil
 }
 
 // group returns the backends of the target's pool that have the required tags. tags is an index into t.tags.
