@@ -81,9 +81,9 @@ func checkProvider(c *call) (response, error) {
 	return response{body: api.ProviderCheck{Issuer: spec.Issuer, CA: spec.CA}}, nil
 }
 
-// withSessionKey puts a generated session key into the JSON of a provider that needs one. Whoever knows the key can forge
-// sessions, so the caller's own value only labels it: the same label keeps the stored key, and another label replaces it.
-// A retry thus produces the same command as its first attempt.
+// withSessionKey puts a generated session key into the JSON of a provider that needs one. The caller must not choose the key,
+// because it allows forging sessions. The caller's value is stored only as a label. A request with the same label keeps the
+// stored key, so a retry produces the same command. A request with a new label generates a new key.
 func (c *call) withSessionKey(v *state.View, id string, value json.RawMessage) json.RawMessage {
 	var given state.ProviderSpec
 	if json.Unmarshal(value, &given) != nil || objectMembers(value) == nil { // validation reports the error later

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// maxSlots limits the logins that wait for one provider, and maxClientSlots those of one client. A provider that hangs
-	// thus holds only a part of the node's workers.
+	// maxSlots limits the logins that wait for one provider, so that a hung provider cannot occupy all of the node's workers.
+	// maxClientSlots is the same limit for one client.
 	maxSlots       = 256
 	maxClientSlots = 64
 	// maxUsed limits the completed logins that a node remembers.

@@ -37,7 +37,7 @@ func (p *Provider) SealSession(audience string, u *User) (string, error) {
 	return p.Seal(sessionPurpose(audience), plain)
 }
 
-// groupsToKeep returns as many groups as fit into a session. It prefers those that a rule names.
+// groupsToKeep returns as many groups as fit into a session. Groups that appear in a rule come first.
 func (p *Provider) groupsToKeep(groups []string) []string {
 	if len(groups) <= maxGroups {
 		return groups
