@@ -369,6 +369,10 @@ func (e *exchange) abortAttempt(k upstream.Kind, err error) {
 
 // closeBackend closes the exchange's backend connection, if it has one.
 func (e *exchange) closeBackend() {
+	if e.resp.socketLent { // a read from a stalled disk would otherwise keep the client's connection open
+		e.reclaimSocket()
+		e.client.closeWrite()
+	}
 	if bc := e.backend; bc != nil {
 		e.backend, bc.ex = nil, nil
 		bc.close()

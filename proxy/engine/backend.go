@@ -300,6 +300,9 @@ func (bc *backendConn) readLoop() {
 		if e.resp.filter != nil { // a body filter may shrink the data, so read even beyond the client's flow-control window
 			limit = min(max(limit, headReadSize), maxFilterInput+len(bc.in))
 		}
+		if e.file != nil {
+			e.lendSocket()
+		}
 		batched := bc.readIndex > 0
 		b, r := bc.readInput(l.buf[headroom : headroom+min(limit, readSize)])
 		if !batched {
@@ -318,6 +321,9 @@ func (bc *backendConn) readLoop() {
 			}
 			bc.handleLoss(syscall.ECONNRESET)
 			return
+		}
+		if e.resp.socketLent {
+			e.reclaimSocket()
 		}
 		bc.gotByte = true
 		e.resetIdleTimer()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/lbnode/lbnode/proxy"
+	"github.com/lbnode/lbnode/proxy/files"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/proxy/upstream"
 )
@@ -36,6 +37,26 @@ func (e *exchange) sendFile(rest []byte, parsed bool) []byte {
 		return e.rejectEarly(proxy.RefusalOf(upstream.BadRequest), left)
 	}
 	return left
+}
+
+// lendSocket lets the file's next read write to the client's socket, if the body passes through unchanged. The loop does not
+// call sendfile itself, because that waits for the disk.
+func (e *exchange) lendSocket() {
+	c := e.client
+	isPlain := c.fd != noFD && c.tls == nil && e.resp.filter == nil
+	isLarge := e.resp.started && e.resp.left >= files.MinSent
+	isFlushed := c.writeIndex == 0 && len(c.unsent) == 0 && len(e.backend.in) == 0
+	if isPlain && isLarge && isFlushed && e.backend.conn.WouldRead() {
+		e.resp.socketLent = e.file.SendNextTo(int(c.fd))
+	}
+}
+
+// reclaimSocket accounts for the bytes that the file has written to the client's socket.
+func (e *exchange) reclaimSocket() {
+	sent := e.file.TakeSent()
+	e.resp.left -= sent
+	e.resp.bytes += uint64(sent)
+	e.resp.socketLent = false
 }
 
 // failFile ends an exchange that gets no file, or whose file cannot be read to its end.

@@ -38,6 +38,7 @@ type response struct {
 
 	reusable    bool // the backend connection can carry another request
 	closeClient bool // the client connection closes after this response
+	socketLent  bool // see exchange.lendSocket
 }
 
 // parseHead parses and handles the response head at the start of b. For a 1xx response, it returns the length of the

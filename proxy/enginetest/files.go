@@ -51,6 +51,13 @@ func testFiles(t *testing.T, mk New) {
 		t.Errorf("the large file arrived with %d bytes, want its %d", len(body), len(large))
 	}
 	request("GET", "/plain/large.txt", "Range: bytes=1000000-1000009\r\n").want(206, large[1000000:1000010])
+	if _, body := request("GET", "/plain/large.txt", "Range: bytes=12345-1234566\r\n").answer("GET"); body != large[12345:1234567] {
+		t.Errorf("a large range arrived with %d bytes or from the wrong offset", len(body))
+	}
+	_, parts := request("GET", "/plain/large.txt", "Range: bytes=1-299999,700000-999999\r\n").answer("GET")
+	if !strings.Contains(parts, large[1:300000]+"\r\n--") || !strings.Contains(parts, "\r\n"+large[700000:1000000]+"\r\n--") {
+		t.Errorf("two large ranges arrived damaged, with %d bytes", len(parts))
+	}
 	if resp, _ := request("HEAD", "/plain/large.txt", "").answer("HEAD"); resp.ContentLength != int64(len(large)) {
 		t.Errorf("HEAD has Content-Length %d, want %d", resp.ContentLength, len(large))
 	}
@@ -87,6 +94,18 @@ func testFiles(t *testing.T, mk New) {
 			c.want(200, "home")
 		}
 		w.dial().send("GET /plain/ HTTP/1.0\r\n\r\n").want(200, "home")
+	}
+
+	// The file exceeds the sockets' buffers, so the node has to wait for the client.
+	huge := strings.Repeat(large, 8)
+	if err := os.WriteFile(filepath.Join(root, "huge.txt"), []byte(huge), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	waiting := w.dial().send("GET /plain/huge.txt HTTP/1.1\r\nHost: a\r\n\r\n")
+	for _, download := range []*conn{request("GET", "/plain/huge.txt", ""), waiting} {
+		if _, body := download.answer("GET"); body != huge {
+			t.Errorf("the huge file arrived with %d bytes, want its %d", len(body), len(huge))
+		}
 	}
 
 	leaver := w.dial().send("GET /plain/large.txt HTTP/1.1\r\nHost: a\r\n\r\n")

@@ -21,6 +21,8 @@ type content struct {
 	header http.Header
 	body   io.Reader
 	length int64
+
+	section *io.SectionReader // the file, at the start of body; nil if body has several ranges
 }
 
 func (c *content) Header() http.Header    { return c.header }
@@ -77,6 +79,7 @@ func serveHead(f *file, tag string, conditions http.Header) *content {
 	http.ServeContent(c, &http.Request{Method: http.MethodHead, Header: conditions}, "", f.info.ModTime(), section)
 	c.length, _ = strconv.ParseInt(c.header.Get("Content-Length"), 10, 64) // 0 for a response without a body
 	c.body = io.LimitReader(section, c.length)
+	c.section = section
 	return c
 }
 
@@ -100,6 +103,7 @@ func (c *content) joinRanges(f *file, ranges string) {
 	}
 	addText("\r\n--" + boundary + "--\r\n")
 	c.body = io.MultiReader(parts...)
+	c.section = nil
 	c.header.Set("Content-Type", "multipart/byteranges; boundary="+boundary)
 	c.header.Set("Content-Length", strconv.FormatInt(c.length, 10))
 }

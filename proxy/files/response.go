@@ -21,12 +21,15 @@ type Response struct {
 	ctx       context.Context // ends with Close
 	cancel    context.CancelFunc
 	failure   atomic.Pointer[Failure]
-	ended     atomic.Bool // the file is closed, or will be
+	ended     atomic.Bool            // the file is closed, or will be
+	socket    atomic.Pointer[socket] // for the next Read; see SendNextTo
+	sent      atomic.Int64
 
 	mu      sync.Mutex // guards the fields below, and is held while the disk is in use
 	file    *file
-	message io.Reader // nil before the first Read
-	left    int64     // the unread bytes of message
+	message io.Reader         // nil before the first Read
+	section *io.SectionReader // see content
+	left    int64             // the unread bytes of message
 }
 
 // Respond returns the response to a GET or HEAD request. It does not block. The caller must close the response.
@@ -40,9 +43,11 @@ func (s *Server) Respond(d *Directory, q Request) *Response {
 func (r *Response) Read(p []byte) (n int, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	to := r.socket.Swap(nil)
+	defer to.close()
 	canceled := r.server.useDisk(r.ctx, r.directory.Root, func() {
 		err = contain.Err(r.server.cfg.Logger, "serve a file", func() (err error) {
-			n, err = r.read(p)
+			n, err = r.read(p, to)
 			return err
 		})
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -59,7 +64,8 @@ func (r *Response) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-func (r *Response) read(p []byte) (int, error) {
+// read implements Read. to may be nil.
+func (r *Response) read(p []byte, to *socket) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -68,6 +74,14 @@ func (r *Response) read(p []byte) (int, error) {
 			r.failure.Store(failure)
 			return 0, errRefused
 		}
+		if r.left > smallRead+MinSent { // the caller may want the rest to be sent
+			p = p[:min(len(p), smallRead)]
+		}
+	} else if to != nil && r.section != nil && r.left > smallRead {
+		if err := r.sendTo(to); err != nil {
+			return 0, err
+		}
+		p = p[:min(len(p), smallRead)]
 	}
 	n, err := io.ReadFull(r.message, p[:min(int64(len(p)), r.left)])
 	r.left -= int64(n)
@@ -103,6 +117,7 @@ func (r *Response) start() (failure *Failure) {
 	}
 	head := c.head()
 	r.message = io.MultiReader(bytes.NewReader(head), c.body)
+	r.section = c.section
 	r.left = int64(len(head))
 	if !r.request.Head {
 		r.left += c.length
@@ -121,6 +136,7 @@ func (r *Response) Failure() *Failure {
 // Close ends the response. It does not block, and may be called during Read.
 func (r *Response) Close() error {
 	r.cancel()
+	r.socket.Swap(nil).close()
 	if r.ended.Swap(true) {
 		return nil
 	}

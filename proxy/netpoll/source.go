@@ -36,6 +36,14 @@ func (p *Poller) AddSource(r io.ReadCloser, token uint64, timeout time.Duration)
 	return c
 }
 
+// WouldRead reports whether c is a source whose next Recv starts a Read.
+func (c *Conn) WouldRead() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.source
+	return s != nil && !s.reading && len(s.unread) == 0 && c.readErr == nil
+}
+
 // recvSource implements Recv for a source that has unread input or has not ended. The caller holds c.mu.
 func (c *Conn) recvSource(b []byte) int {
 	s := c.source
