@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/internal/contain"
@@ -99,15 +100,16 @@ func (s *Server) check(f state.Files) *Problem {
 	return nil
 }
 
+const theDirectory = "the directory"
+
 // checkRoot returns nil if the node can serve files from root.
 func (s *Server) checkRoot(p *policy, root string) *Problem {
-	const subject = "the directory"
 	if !s.mayServe(p, root) {
-		return s.problemOf(root, subject, errOutside)
+		return s.problemOf(root, theDirectory, errOutside)
 	}
 	dir, err := p.open(root)
 	if err != nil {
-		return s.problemOf(root, subject, err)
+		return s.problemOf(root, theDirectory, err)
 	}
 	dir.Close()
 	if !dir.info.IsDir() {
@@ -116,7 +118,20 @@ func (s *Server) checkRoot(p *policy, root string) *Problem {
 	return nil
 }
 
+// sandboxed lists the directories that the packaged systemd unit hides, with ProtectHome and PrivateTmp.
+var sandboxed = []string{"/home", "/root", "/run/user", "/tmp", "/var/tmp"}
+
+// problemOf explains why the subject, which is root or a file in it, cannot be opened.
 func (s *Server) problemOf(root, subject string, err error) *Problem {
+	problem := s.causeOf(root, subject, err)
+	at := slices.IndexFunc(sandboxed, func(dir string) bool { return within(dir, root) })
+	if at >= 0 && subject == theDirectory {
+		problem.Fix += "; the packaged service cannot see " + sandboxed[at] + ", so there the files must move to a directory such as /srv"
+	}
+	return problem
+}
+
+func (s *Server) causeOf(root, subject string, err error) *Problem {
 	switch {
 	case isMissing(err):
 		return &Problem{root, subject + " does not exist", "copy the files to that node, or correct the path"}

@@ -347,4 +347,10 @@ func TestServer_Check(t *testing.T) {
 			t.Errorf("Check(%+v) = %q, want %q", f, got, want)
 		}
 	}
+	for root, isHidden := range map[string]bool{"/home/u/site": true, "/homepage": false} {
+		fix := h.Check(t.Context(), []state.Files{{Root: root}})[0].Fix
+		if strings.Contains(fix, "packaged service") != isHidden {
+			t.Errorf("the fix for %s is %q", root, fix)
+		}
+	}
 }
