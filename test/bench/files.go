@@ -5,7 +5,21 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 )
+
+const filesPart = "files"
+
+var filesMarks = marks{"<!-- files: begin, written by make bench -->", "<!-- files: end -->"}
+
+// forFiles returns the configuration that selects only the workloads with files.
+func (c Config) forFiles() Config {
+	c.Part = filesPart
+	if c.Only.String() == "" {
+		c.Only = regexp.MustCompile("^file-")
+	}
+	return c
+}
 
 // filesWorkloads returns the workloads in which the proxy serves files from its disk.
 func filesWorkloads() []workload {

@@ -18,7 +18,7 @@ import (
 
 // Config holds the settings of a benchmark run. See parseFlags for the flags and [Config.Validate] for the limits.
 type Config struct {
-	Part      string // balance, flood, proxy, control or far; empty means all
+	Part      string // balance, flood, proxy, files, control or far; empty means all
 	Peers     []string
 	Only      *regexp.Regexp // selects workloads by id
 	Short     bool           // use fewer workloads, sizes and rounds
@@ -44,8 +44,8 @@ type Config struct {
 // Validate returns an error for the first invalid setting.
 func (c Config) Validate() error {
 	switch {
-	case !slices.Contains([]string{"", "balance", "flood", "proxy", "control", "far", farInside}, c.Part):
-		return fmt.Errorf("-part %q must be balance, flood, proxy, control or far", c.Part)
+	case !slices.Contains([]string{"", "balance", "flood", "proxy", filesPart, "control", "far", farInside}, c.Part):
+		return fmt.Errorf("-part %q must be balance, flood, proxy, files, control or far", c.Part)
 	case len(c.Peers) == 0:
 		return errors.New("-peers must name at least one peer")
 	case c.Rounds < 1 || c.Rounds > 100:
@@ -97,7 +97,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	list := fs.Bool("list", false, "print the workloads and stop")
 	proxyCPUs := fs.String("proxy-cpus", "0", "cores for the proxies, which get one thread per core")
 	loadCPUs := fs.String("load-cpus", "1", "cores for the origin and the load generator")
-	fs.StringVar(&cfg.Part, "part", "", "part to run: balance (ids balance-500, -503, -slow, -pause, -equal and -overload), flood (crowds and crawlers), proxy, control (ids writes, in-force, size and growth) or far (high latency) (default all)")
+	fs.StringVar(&cfg.Part, "part", "", "part to run: balance (ids balance-500, -503, -slow, -pause, -equal and -overload), flood (crowds and crawlers), proxy, files, control (ids writes, in-force, size and growth) or far (high latency) (default all)")
 	fs.BoolVar(&cfg.Short, "short", false, "quick run with fewer workloads and sizes, and 2 rounds of 0.7 s")
 	fs.IntVar(&cfg.Rounds, "rounds", 0, "number of rounds (default 3, or 2 with -short)")
 	fs.IntVar(&cfg.Together, "together", 4, "number of proxies that the part balance measures at the same time; use 1 on a busy machine")
@@ -221,12 +221,24 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 			return err
 		}
 	}
-	if cfg.Part != "proxy" { // measure the control plane before the proxy benchmark pins this process
+	if cfg.Part == "" || cfg.Part == "control" { // measure the control plane before the proxy benchmark pins this process
 		report, err := measureControl(ctx, cfg, host, stderr)
 		if err = errors.Join(err, publish(controlMarks, report)); err != nil || cfg.Part == "control" {
 			return err
 		}
 	}
+	if cfg.Part != filesPart {
+		err := measureProxies(ctx, cfg, host, proxyMarks, stdout, stderr)
+		runsEverything := cfg.Part == "" && cfg.Only.String() == ""
+		if err != nil || !runsEverything {
+			return err
+		}
+	}
+	return measureProxies(ctx, cfg.forFiles(), host, filesMarks, stdout, stderr)
+}
+
+// measureProxies runs the selected workloads on each proxy, and writes the tables between the marks.
+func measureProxies(ctx context.Context, cfg Config, host machine, m marks, stdout, stderr io.Writer) error {
 	began := time.Now()
 	l, err := newLab(ctx, cfg, stderr)
 	if err != nil {
@@ -247,5 +259,5 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return nil
 	}
 	current := slices.DeleteFunc(slices.Clone(l.peers), func(p installedPeer) bool { return p.name == before })
-	return proxyMarks.replaceReport(cfg.Doc, makeReport(cfg, host, current, res, began))
+	return m.replaceReport(cfg.Doc, makeReport(cfg, host, current, res, began))
 }

@@ -72,7 +72,10 @@ func (c Config) workloads() []workload {
 		{ID: "rate4k", Name: "4,000/s", Path: smallPath, Conns: 64, Expect: small, Rate: 4000},
 		{ID: "rate20k", Name: "20,000/s", Path: smallPath, Conns: 64, Expect: small, Rate: steady},
 	}
-	all = slices.Concat(all, productionWorkloads(), h3Workloads(), filesWorkloads(), streamWorkloads())
+	all = slices.Concat(all, productionWorkloads(), h3Workloads(), streamWorkloads())
+	if c.Part == filesPart {
+		all = filesWorkloads()
+	}
 	routes, servers := []int{fewRoutes, 50000}, []int{fewServers, 10000}
 	if c.Short {
 		routes, servers = []int{fewRoutes, 1000}, []int{fewServers, 1000}

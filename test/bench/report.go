@@ -38,12 +38,14 @@ type reporter struct {
 // makeReport returns the tables, preceded by the machine, command and versions.
 func makeReport(cfg Config, host machine, peers []installedPeer, res *results, began time.Time) string {
 	r := &reporter{cfg: cfg, peers: peers, res: res, work: map[string]workload{}}
-	var closed, open, scaled, production, streams []workload
+	var closed, open, scaled, production, streams, files []workload
 	for _, w := range cfg.workloads() {
 		r.work[w.ID] = w
 		switch {
 		case w.Feature == withTCP, w.Feature == withUDP:
 			streams = append(streams, w)
+		case w.Feature == withFiles:
+			files = append(files, w)
 		case w.ID == unbatchedID:
 			closed = append(closed, w)
 		case w.Feature != "", w.Mode != "", w.client != nil:
@@ -74,9 +76,10 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 		r.bestTable(closed, cpuOf))
 	r.section(&b, "Production work", "Median CPU µs per operation.",
 		r.bestTable(production, cpuOf)+r.gzipSizes())
+	r.section(&b, "CPU time per file", "Median µs. The files are in the page cache.", r.bestTable(files, cpuOf))
 	r.section(&b, "Streams", "Median CPU µs per operation.", r.bestTable(streams, cpuOf))
 	r.section(&b, "Stream throughput", "Operations per second. Higher is better.", r.bestTable(streams, rateOf))
-	r.section(&b, "Compared with the older build", "lbnode's CPU time per request relative to `-before`: the median ratio of adjacent turns and its confidence interval.", r.beforeTable(slices.Concat(closed, open, production)))
+	r.section(&b, "Compared with the older build", "lbnode's CPU time per request relative to `-before`: the median ratio of adjacent turns and its confidence interval.", r.beforeTable(slices.Concat(closed, open, production, files)))
 	r.section(&b, "Latency at a fixed rate", "Median µs with 64 connections in an open loop, ratio to the first column in parentheses, and range.", r.latency(open))
 	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on keep-alive connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
 		stormRate, stormClients), r.stormTable())
