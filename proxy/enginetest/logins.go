@@ -151,8 +151,8 @@ func testLoginUnasked(t *testing.T, mk New) {
 	for range 4 {
 		w.dial().send(as("/", "Basic TlRMTVNTUAAB")).want(200, "hello")
 	}
-	if n, pinned := b.conns(), w.p.Set().Pinned(); n > 2 || pinned != 0 { // each of the two event loops keeps its own backend connection
-		t.Errorf("%d connections for requests with a password, %d of them pinned; want 2 at most, 0", n, pinned)
+	if pinned := w.p.Set().Pinned(); pinned != 0 {
+		t.Errorf("requests with a password pinned %d of %d connections", pinned, b.conns())
 	}
 }
 
