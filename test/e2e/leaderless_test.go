@@ -71,6 +71,10 @@ func TestLeaderless_followsOwnChecksAndLookups(t *testing.T) {
 	disabled.set(modeOK)
 	before.down()
 	moved := list(after)
+	// Responses alone do not show a verdict: a node also passes over a backend that fails requests, and tests it now and then.
+	for _, n := range []*node{voter, nonVoter} {
+		n.logged(formTime, "backend verdict", `scope="this node"`, "backend="+failing.id+" ", "to=down")
+	}
 	onlyServedBy("/", recovering)
 	onlyServedBy("/app", after)
 	t.Logf("both nodes followed after %s", time.Since(began).Round(time.Millisecond))
