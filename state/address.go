@@ -39,6 +39,12 @@ func LooksLikeUnixSocket(address string) bool {
 	return strings.HasPrefix(s, "unix@") || strings.HasPrefix(s, "unix//") || strings.HasPrefix(s, "http+unix:") || strings.HasPrefix(s, "/") && strings.HasSuffix(s, ".sock")
 }
 
+// looksLikePath reports whether s is written like a path in a file system.
+func looksLikePath(s string) bool {
+	first, _, found := strings.Cut(s, "/")
+	return found && (first == "" || first == "." || first == ".." || first == "~")
+}
+
 func parseAddress(s string) (Address, error) {
 	if s == "" {
 		return Address{}, fmt.Errorf("must not be empty; write host:port or http(s)://host[:port]")
@@ -52,6 +58,9 @@ func parseAddress(s string) (Address, error) {
 	scheme, rest, isURL := strings.Cut(s, "://")
 	if !isURL {
 		scheme, rest = "http", s
+		if looksLikePath(s) {
+			return Address{}, fmt.Errorf("is a path; write host:port, or serve a directory with --files or the field files")
+		}
 		if strings.ContainsAny(rest, "/?#") {
 			return Address{}, fmt.Errorf("has a path but no scheme; write http://%s", rest)
 		}

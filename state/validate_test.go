@@ -157,3 +157,17 @@ func TestParseAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestParseAddress_directory(t *testing.T) {
+	t.Parallel()
+	for in, want := range map[string]string{
+		"/srv/app": "--files",
+		"./dist":   "--files",
+		"~/site":   "--files",
+		"h:1/app":  "write http://h:1/app",
+	} {
+		if _, err := ParseAddress(in); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("ParseAddress(%q) = %v, want an error with %q", in, err, want)
+		}
+	}
+}
