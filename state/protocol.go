@@ -13,10 +13,10 @@ import (
 // format that it requires, called its protocol. The leader accepts a command only if every member supports its
 // protocol, and a member that encounters an unsupported command stops.
 //
-// Protocols 3 to 6 (releases 0.1.0 to 0.4.0) are frozen. testdata/v3 to testdata/v6 list their fields
+// Protocols 3 to 7 (releases 0.1.0 to 0.5.0) are frozen. testdata/v3 to testdata/v7 list their fields
 // and values, and tests compare Apply with the results of those releases. To change Apply's input or behavior:
 //
-//  - To add a field, tag it with the next protocol, as in since:"7". Its values and nested fields inherit the tag, and Encode
+//  - To add a field, tag it with the next protocol, as in since:"8". Its values and nested fields inherit the tag, and Encode
 //    detects them in a command. An object in which the field is omitted or [blank] must be stored as before ("omitzero").
 //  - To add a kind, put the protocol in its row of [kinds]. To add a value to an existing field, list it in [newerValues].
 //  - To change a default, leave Normalize alone. Make package httpapi write the new default into documents that omit the

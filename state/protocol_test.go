@@ -144,7 +144,7 @@ func frozen(t *testing.T) map[string]uint8 {
 }
 
 // releasedProtocol is the command protocol of the latest release.
-const releasedProtocol = 6
+const releasedProtocol = 7
 
 func frozenLists(t *testing.T, dir string) map[string]uint8 {
 	t.Helper()
