@@ -43,13 +43,15 @@ func run(m *testing.M) int {
 			return 1
 		}
 	}
-	if binDir = *binFlag; binDir == "" {
-		dir, err := os.MkdirTemp("", "lbnode-e2e-")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "e2e:", err)
-			return 1
-		}
-		defer os.RemoveAll(dir)
+	dir, err := os.MkdirTemp("", "lbnode-e2e-")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "e2e:", err)
+		return 1
+	}
+	defer os.RemoveAll(dir)
+	builtReleases.dir = filepath.Join(dir, "releases")
+	binDir = *binFlag
+	if binDir == "" {
 		binDir = dir
 		if err := build(dir); err != nil {
 			fmt.Fprintln(os.Stderr, "e2e:", err)

@@ -50,7 +50,7 @@ var (
 		"/api/v1/recordings?frontend_id=uni-a", "/api/v1/recordings?frontend_id=uni-b",
 		"/networks", "/vips", "/zones", "/issuers",
 		"/listeners", "/streams", "/rollouts", "/sources", "/sources/apps-c/groups",
-		"/notifiers",
+		"/notifiers", "/providers",
 	}
 	forms = []string{"/apply/pending", "/cluster", "/cluster/keys", "/nodes", "/snapshot/schedule", "/stats", "/backends/health", "/blocks", "/sites"}
 )
@@ -447,7 +447,7 @@ func restores(t *testing.T, dir string, h issued) {
 	var was map[string]any
 	readJSON(t, filepath.Join(dir, "answers.json"), &was)
 	indexes := []string{"create_index", "modify_index", "admin_index", "gen", "issued_by"} // log indexes, which differ in the new cluster
-	for _, path := range []string{"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens", "/networks", "/vips", "/zones", "/issuers", "/listeners", "/streams", "/sources", "/notifiers"} {
+	for _, path := range []string{"/backends", "/pools", "/routes", "/frontends", "/certificates", "/tokens", "/networks", "/vips", "/zones", "/issuers", "/listeners", "/streams", "/sources", "/notifiers", "/providers"} {
 		if was[path] == nil {
 			continue // the older release did not have this endpoint
 		}
