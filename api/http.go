@@ -82,5 +82,6 @@ func NextCursor(h http.Header) string {
 	return ""
 }
 
-// Protocol is the version of the fields in this package: 3 for release 0.1.0, 4 for 0.2.0, 5 for 0.3.0, 6 for 0.4.0 and 7 for 0.5.0.
-const Protocol = 7
+// Protocol is the version of the fields in this package: 3 for release 0.1.0, 4 for 0.2.0, 5 for 0.3.0, 6 for 0.4.0, 7 for 0.5.0
+// and 8 for 0.6.0.
+const Protocol = 8

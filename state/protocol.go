@@ -29,7 +29,7 @@ import (
 
 // CommandProtocol is the highest command protocol that this program supports. It is incremented by the first change
 // after a release that older versions would not understand.
-const CommandProtocol = 7
+const CommandProtocol = 8
 
 // FirstProtocol is the command protocol of the first release. Apply uses the same rules for all protocols up to this
 // one.
