@@ -68,10 +68,11 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 	case c.Type == TypeTxn:
 		res.Refusal = cmp.Or(a.checkOpen(c), a.enterSite(c.SiteToken))
 		if res.Refusal == nil {
-			a.adopt(c.Adopt)
+			a.adopt(c.Adopt, c.KeepGuards)
 			res.Ops, res.Refusal = a.ops(c.Ops)
 		}
 		if res.Refusal == nil {
+			a.claim(c.Claims, res.Ops)
 			res.Refusal = a.checkSiteResult()
 		}
 		if res.Refusal == nil && c.Confirm != nil {

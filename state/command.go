@@ -39,6 +39,10 @@ type Command struct {
 
 	// Adopt lists the sites that a TypeTxn command adopts before its operations.
 	Adopt []Adoption `json:"adopt,omitempty" since:"7"`
+	// KeepGuards makes each adopted path override its guards, also those that equal its parent's.
+	KeepGuards bool `json:"keep_guards,omitempty" since:"8"`
+	// Claims take effect after the operations of a TypeTxn command.
+	Claims []GuardClaim `json:"claims,omitempty" since:"8"`
 
 	// SiteToken is the id of the token that sent a TypeTxn command, if that token is bound to a site. Apply restricts the
 	// command to the site that the token has then.

@@ -94,6 +94,9 @@ type Route struct {
 	RouteSpec
 	Stamp
 	Parent string `json:"-"` // the id of the route that this one inherits from; see [Parents]
+	// Settled lists the guards for which the operator has decided whether the path inherits them. Older versions did not
+	// record that. It has no effect on requests, and is not part of the configuration.
+	Settled []string `json:"settled,omitempty"`
 }
 
 // Kind implements [Spec] and [Object].
@@ -249,6 +252,7 @@ func (s *RouteSpec) stored(a *applier, stamp Stamp, old Object) Object {
 	out := &Route{RouteSpec: *s, Stamp: stamp}
 	if r, ok := old.(*Route); ok && r.Site == s.Site {
 		out.Parent = r.Parent
+		out.Settled = r.stillSettled(s, a.unresolved.exact)
 	}
 	out.Maintenance = s.Maintenance.resolved(a.at)
 	return out

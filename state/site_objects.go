@@ -26,6 +26,17 @@ func PathID(site, path string) string {
 	return FitID(site+"_"+ShortHash(path), site+path, most)
 }
 
+// PathsOf returns the ids of the routes that have the [PathID] of a site's path, whether or not the site is adopted.
+func (v *View) PathsOf(site string) (ids []string) {
+	prefix := (site + "_")[:min(len(site)+1, MaxSiteID-10)] // FitID keeps at least this much
+	for r := range v.RoutesWithPrefix(prefix) {
+		if r.ID != site && r.Owner == nil && r.ID == PathID(site, r.Match.Path) {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
+}
+
 // FitID shortens id to at most limit bytes. A hash of key keeps shortened ids distinct.
 func FitID(id, key string, limit int) string {
 	if len(id) <= limit {

@@ -231,7 +231,7 @@ func (a *applier) resolveRoute(r *Route, hosts []string, parent *RouteSpec) *Ref
 			next = own.Resolve(hosts, parent)
 		}
 	}
-	out := &Route{RouteSpec: next, Stamp: r.Stamp}
+	out := &Route{RouteSpec: next, Stamp: r.Stamp, Settled: r.Settled}
 	if parent != nil {
 		out.Parent = parent.ID
 	}

@@ -199,7 +199,7 @@ func (s *snapshotWriter) body(v *View) error {
 		for o := range v.All(k) {
 			s.buf.WriteString(`{"kind":"` + string(k) + `","object":`)
 			if r, ok := o.(*Route); ok && r.Site != "" {
-				o = &Route{RouteSpec: r.short(), Stamp: r.Stamp}
+				o = &Route{RouteSpec: r.short(), Stamp: r.Stamp, Settled: r.Settled}
 			}
 			s.value(o)
 			if err := s.end("}"); err != nil {

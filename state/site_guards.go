@@ -1,0 +1,89 @@
+package state
+
+import (
+	"slices"
+	"strings"
+)
+
+// The names in RouteSpec.Overrides of the settings that decide who may use a route.
+const (
+	SettingAccess = "access"
+	SettingAuth   = "auth"
+)
+
+// Guards returns the settings whose owner is never inferred from equal values. The list is part of the log format.
+func Guards() []string {
+	return []string{SettingAccess, SettingAuth, "error_pages", "listeners", "maintenance", "rate_limit"}
+}
+
+// ActiveGuards returns the guards for which the route has other values than the defaults.
+func (s *RouteSpec) ActiveGuards() (names []string) {
+	guards := Guards()
+	for _, f := range fixedSettings() {
+		if contains(guards, f.name) && !f.equal(s, defaultRoute()) {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+// GuardClaim records what a command means for the guards of a path, where the values do not show it.
+type GuardClaim struct {
+	Route   string   `json:"route"`
+	Own     []string `json:"own,omitempty"`     // the guards that the path overrides, although they equal its parent's
+	Settled []string `json:"settled,omitempty"` // the guards to add to [Route.Settled]
+}
+
+// claim applies the claims to resolved routes. No effective value changes. It skips the routes that are no longer paths.
+func (a *applier) claim(claims []GuardClaim, results []OpResult) {
+	owners := map[string]bool{}
+	for _, c := range claims {
+		r, ok := a.t.get(KindRoute, c.Route).(*Route)
+		if !ok || r.Site == "" || r.isRoot() {
+			continue
+		}
+		next := *r
+		next.Settled = setOrNil(slices.Concat(r.Settled, onlyGuards(c.Settled)))
+		next.override(onlyGuards(c.Own)...)
+		if len(next.Overrides) > len(r.Overrides) {
+			a.journal.touch(a.t, KindRoute, r.ID)
+			next.ModifyIndex = a.index
+			owners[r.ID] = true
+		}
+		a.config = true
+		a.t.put(&next)
+	}
+	for i, res := range results {
+		if res.Kind == KindRoute && res.Effect == EffectUnchanged && owners[res.ID] {
+			results[i].Effect = EffectUpdated
+			results[i].ModifyIndex = a.index
+		}
+	}
+}
+
+func onlyGuards(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !contains(Guards(), name) })
+}
+
+// stillSettled returns the entries of r.Settled that remain true when s replaces r. A backup may be older than the
+// decision, so a restore unsettles each guard that it changes.
+func (r *Route) stillSettled(s *RouteSpec, restores bool) []string {
+	if !restores || len(r.Settled) == 0 {
+		return r.Settled
+	}
+	own := r.short()
+	changed := differences(&own, s)
+	return setOrNil(slices.DeleteFunc(slices.Clone(r.Settled), func(name string) bool {
+		return contains(changed, name) || r.Overridden(name) != s.Overridden(name)
+	}))
+}
+
+// CreatedInSite reports whether the history shows that r was related to a site from the start, and so was never adopted.
+func (v *View) CreatedInSite(r *Route) bool {
+	ch, ok := v.Change(r.CreateIndex)
+	if !ok || strings.HasPrefix(ch.Note, RestoreNote) {
+		return false
+	}
+	i, found := slices.BinarySearchFunc(ch.Objects, refOf(r), func(o ObjectChange, at ref) int { return ref{o.Kind, o.ID}.compare(at) })
+	return found && relationOf(ch.Objects[i].After).Site != ""
+}
