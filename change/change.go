@@ -93,6 +93,15 @@ func (c *Change) Trial() (*state.View, state.Result) {
 	if c.from = c.Base; c.from == nil {
 		c.from = c.Latest()
 	}
+	if c.writesPaths() {
+		c.tryWithGuards()
+	} else {
+		c.try()
+	}
+	return c.next, c.result
+}
+
+func (c *Change) try() {
 	cmd := c.Command
 	cmd.RequestID, cmd.Undelete = "", cmd.Source == nil
 	if cmd.Type == state.TypeRestore {
@@ -100,7 +109,6 @@ func (c *Change) Trial() (*state.View, state.Result) {
 	} else {
 		c.next, c.result = Try(c.from, cmd)
 	}
-	return c.next, c.result
 }
 
 // Check returns the error of the first rule that rejects the change. If Base is set, it also returns the refusal of the
@@ -138,7 +146,7 @@ func (c *Change) Commit(ctx context.Context) (state.Result, error) {
 		}
 	}
 	before := c.Store.View()
-	res, err := c.Store.Do(ctx, c.Command)
+	res, err := c.do(ctx)
 	if err == nil && res.Refusal != nil {
 		err = res.Refusal
 	}
@@ -146,4 +154,14 @@ func (c *Change) Commit(ctx context.Context) (state.Result, error) {
 		c.advise(ctx, before, c.Store.View())
 	}
 	return res, err
+}
+
+func (c *Change) do(ctx context.Context) (state.Result, error) {
+	if c.writesPaths() {
+		c.Trial()
+	}
+	if (c.Command.KeepGuards || len(c.Command.Claims) > 0) && !c.Supports(GuardsProtocol) {
+		return c.commitWithOldMember(ctx)
+	}
+	return c.Store.Do(ctx, c.Command)
 }

@@ -46,6 +46,7 @@ func rules() []rule {
 		{warns: operators, warn: (*adviser).adviseExposure},
 		{warns: operators, warn: (*adviser).adviseHiddenPaths},
 		{warns: edits | Rollback, warn: (*adviser).advisePaths},
+		{warns: operators | Unattended, warn: (*adviser).adviseInheritedGuards},
 		{warns: edits | Rollback, warn: (*adviser).adviseAliases},
 		{warns: operators, warn: (*adviser).adviseMoves},
 		{warns: Restore, warn: (*adviser).adviseRestoredVIPs},

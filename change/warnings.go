@@ -211,6 +211,7 @@ type adviser struct {
 	usable         map[string]bool // cache for isUsable, by pool ID
 	webDAV         map[string]bool // caches servesWebDAV
 	lost           map[string]bool // the pools that lose their last working backend
+	namedPaths     map[namedPath]bool
 	members        func() []Member
 	served         map[string]*api.Served // caches Change.Served for proxyAt, by node ID
 	listeners      func() []netip.AddrPort

@@ -160,7 +160,20 @@ func (a *adviser) checkOverrides(r, parent *state.Route) {
 	}
 	for _, text := range found {
 		if !slices.Contains(known, text) {
-			a.addFirst(pathLabel(r) + " " + text)
+			a.warnPath(r, pathLabel(r), text)
+		}
+	}
+}
+
+// warnPath adds a warning about a route's own setting. text starts with "has its own" and the setting's name.
+func (a *adviser) warnPath(r *state.Route, label, text string) {
+	a.addFirst(label + " " + text)
+	if a.namedPaths == nil {
+		a.namedPaths = map[namedPath]bool{}
+	}
+	for _, guard := range clientGuards() {
+		if strings.HasPrefix(text, "has its own "+guard) {
+			a.namedPaths[namedPath{r.ID, guard}] = true
 		}
 	}
 }
@@ -183,7 +196,7 @@ func (a *adviser) checkSiteAccounts(id string) {
 	all := state.Match{Host: f.Hosts[0], Hosts: f.Hosts, Path: "/", PathType: state.PathPrefix}
 	for r := range a.after.GuardedRoutesOverlapping(all) {
 		for _, text := range keptAccounts(r, &was.Auth, &f.Auth, "the site") {
-			a.addFirst(fmt.Sprintf("%s%s (route %q) %s", r.Match.Host, r.Match.Path, r.ID, text))
+			a.warnPath(r, fmt.Sprintf("%s%s (route %q)", r.Match.Host, r.Match.Path, r.ID), text)
 		}
 	}
 }

@@ -27,6 +27,7 @@ type Cluster struct {
 	Probe       func(context.Context, *state.Backend, *state.Pool) (int, error) // passes by default
 	Listeners   []netip.AddrPort                                                // see change.Cluster
 	OldMember   bool                                                            // a member supports only protocol 5
+	Protocol    uint8                                                           // the newest protocol that all members support, unless OldMember is set
 	BehindProxy bool                                                            // see change.Cluster
 	Force       bool                                                            // see site.Options
 	Prune       bool                                                            // see document.Caller
@@ -39,7 +40,7 @@ type Cluster struct {
 
 // New returns a cluster without objects.
 func New(t testing.TB) *Cluster {
-	c := &Cluster{t: t}
+	c := &Cluster{t: t, Protocol: state.CommandProtocol}
 	c.Probe = func(context.Context, *state.Backend, *state.Pool) (int, error) { return http.StatusOK, nil }
 	c.view, _ = change.Try(state.NewView(), state.Command{Type: state.TypeInit, ClusterID: "test"})
 	return c
@@ -50,6 +51,9 @@ func (c *Cluster) View() *state.View { return c.view }
 
 // Do implements change.Store.
 func (c *Cluster) Do(_ context.Context, cmd state.Command) (state.Result, error) {
+	if (cmd.KeepGuards || len(cmd.Claims) > 0) && !c.supports(change.GuardsProtocol) {
+		return state.Result{}, state.ErrOldMember
+	}
 	next, res := change.Try(c.view, cmd)
 	c.view = next
 	if res.Refusal != nil {
@@ -75,7 +79,9 @@ func (c *Cluster) served(string) *api.Served {
 	return &api.Served{HTTP: []string{"192.0.2.1:80"}, HTTPS: []string{"192.0.2.1:443"}, WildcardPorts: []int{443}}
 }
 
-func (c *Cluster) supports(protocol uint8) bool { return !c.OldMember || protocol <= 5 }
+func (c *Cluster) supports(protocol uint8) bool {
+	return protocol <= 5 || !c.OldMember && protocol <= c.Protocol
+}
 
 func (c *Cluster) siteOptions(force bool) (site.Options, error) {
 	return site.Options{Own: *c.served("n1"), Now: time.Now(), Force: force, HealthSite: c.supports(6), Related: c.supports(site.RelationProtocol)}, nil

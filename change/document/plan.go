@@ -265,6 +265,10 @@ func (d *Planner) addChange(res Resource, id string, o Checked, at string) {
 			d.hold(op, o, at)
 			return
 		}
+		if r, ok := spec.(*state.RouteSpec); ok && d.sites != nil && d.sites.OnlyAdopts(r) && !d.c.ProbesSecret(op, old) {
+			d.held = append(d.held, heldRoute{op, r.Site, at, o.Lists})
+			return
+		}
 	}
 	d.Push(op, at, at, o.Lists)
 }

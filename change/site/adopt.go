@@ -3,6 +3,7 @@ package site
 import (
 	"bytes"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -49,6 +50,17 @@ func Adoptions(v *state.View, ops []state.Op) []state.Adoption {
 // Adopted returns a view in which the sites with the given IDs are adopted. It ignores all other IDs.
 func Adopted(v *state.View, ids ...string) *state.View { return v.Adopted(adoptionsOf(v, ids)) }
 
+// GuardedAdopted returns a view in which all sites are adopted that have a route with an access list or a login.
+func GuardedAdopted(v *state.View) *state.View {
+	sites := map[string]bool{}
+	for r := range v.Routes() {
+		if r.Site == "" && r.Guarded() {
+			sites[Of(v, r)] = true
+		}
+	}
+	return Adopted(v, slices.Sorted(maps.Keys(sites))...)
+}
+
 func adoptionsOf(v *state.View, ids []string) (out []state.Adoption) {
 	for _, id := range ids {
 		if f, ok := v.Frontend(id); ok && f.Owner == nil && isUnadopted(v, f) {
@@ -94,4 +106,31 @@ func Of(v *state.View, r *state.Route) string {
 		return ""
 	}
 	return f.ID
+}
+
+// OnlyAdopts reports whether a route of the file differs from the stored one only in the guards that it inherits, while
+// the site is not yet adopted. Its paths then hold copies either way, so the route need not be written unless the site is.
+func (f *File) OnlyAdopts(spec *state.RouteSpec) bool {
+	stored, ok := f.v.Route(spec.ID)
+	if !ok || !f.unadopted[spec.Site] || stored.Parent == "" {
+		return false
+	}
+	parent, _ := f.v.Route(stored.Parent)
+	own := spec.Resolve(stored.Match.AllHosts(), &parent.RouteSpec)
+	guards := state.Guards()
+	sameOthers := slices.Equal(without(own.Overrides, guards), without(stored.Overrides, guards))
+	own.Overrides = stored.Overrides
+	return sameOthers && reflect.DeepEqual(own, stored.RouteSpec)
+}
+
+// noteUnadopted records a site that v holds without the relation, if the file lists all of its paths.
+func (f *File) noteUnadopted(v *state.View, e *entry) {
+	if old, ok := v.Frontend(e.ID); !ok || !isUnadopted(v, old) {
+		return
+	}
+	listed := map[string]bool{}
+	for _, p := range e.paths {
+		listed[pathID(e.ID, p.prefix)] = true
+	}
+	f.unadopted[e.ID] = !slices.ContainsFunc(pathsOf(v, e.ID), func(id string) bool { return !listed[id] })
 }

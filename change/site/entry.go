@@ -38,7 +38,6 @@ type listedPath struct {
 	parent  *listedPath // nil for /
 	size    int         // an upper limit on the bytes that an enclosed path inherits
 
-	guards    members          // the path's own and inherited guards
 	effective *state.RouteSpec // set only if the routes are copies; see Options.Related
 }
 

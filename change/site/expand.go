@@ -1,7 +1,6 @@
 package site
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -45,7 +44,6 @@ func (e *entry) add(k state.Kind, id string, value []byte, pointer string) {
 // addRoute adds the route of a path, and its pool and backends if it has any.
 func (e *entry) addRoute(p *listedPath) {
 	id := pathID(e.ID, p.prefix)
-	p.dropRepeatedGuards()
 	route := routeObject{Site: e.ID, Match: matchObject{Path: p.prefix}, Target: p.Target, Guards: p.Guards}
 	if p.parent != nil {
 		route.Overrides = p.overrides()
@@ -81,22 +79,6 @@ func (e *entry) addRoute(p *listedPath) {
 	} else {
 		e.add(state.KindRoute, id, e.copyOf(p, route), p.pointer)
 	}
-}
-
-// dropRepeatedGuards lets a path inherit the guards that it only repeats. Exports of sites without the relation repeat
-// them, and the copies would go stale.
-func (p *listedPath) dropRepeatedGuards() {
-	if p.parent == nil {
-		return
-	}
-	own := membersOf(encode(p.Guards))
-	p.guards = members{}
-	maps.Copy(p.guards, p.parent.guards)
-	maps.Copy(p.guards, own)
-	maps.DeleteFunc(own, func(name string, value json.RawMessage) bool {
-		return !isNull(value) && bytes.Equal(value, p.parent.guards[name])
-	})
-	p.Guards, _ = decode[Guards](encode(own))
 }
 
 // mergedInto returns a path's value for a setting that a route overrides as a whole, but a file merges.

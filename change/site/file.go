@@ -25,6 +25,7 @@ type File struct {
 	moves     map[string][]string // the hosts that go to another site, by the ID of their present site
 	filled    map[string]bool     // the pools whose backends the sites list
 	needed    map[string]bool     // the certificates, issuers and listeners that the sites use, as kind/id
+	unadopted map[string]bool     // see noteUnadopted, by the ID of the site
 
 	derivedPools map[string]bool // caches the pools that the sites stand for
 }
@@ -35,7 +36,7 @@ type File struct {
 func Read(v *state.View, sites map[string]json.RawMessage, opt Options) (_ *File, errs strictjson.Errors, err error) {
 	f := &File{
 		v: v, opt: opt, byHost: map[string]*entry{}, redirects: map[*entry][]*entry{},
-		moves: map[string][]string{}, filled: map[string]bool{}, needed: map[string]bool{},
+		moves: map[string][]string{}, filled: map[string]bool{}, needed: map[string]bool{}, unadopted: map[string]bool{},
 	}
 	var stored []string
 	inherited := 0
@@ -75,6 +76,7 @@ func Read(v *state.View, sites map[string]json.RawMessage, opt Options) (_ *File
 		e.rejectIneffective(f.v)
 		e.expand()
 		f.noteNeeds(e)
+		f.noteUnadopted(v, e)
 		f.Objects = append(f.Objects, e.objects...)
 		errs = append(errs, e.errs...)
 	}

@@ -10,15 +10,7 @@ import (
 func pathID(site, path string) string { return state.PathID(site, path) }
 
 // pathsOf returns the IDs of the routes that were created for the paths of a site in a file.
-func pathsOf(v *state.View, site string) (ids []string) {
-	prefix := (site + "_")[:min(len(site)+1, maxSiteID-10)] // state.FitID keeps at least this much
-	for r := range v.RoutesWithPrefix(prefix) {
-		if r.ID != site && r.Owner == nil && r.ID == pathID(site, r.Match.Path) {
-			ids = append(ids, r.ID)
-		}
-	}
-	return ids
-}
+func pathsOf(v *state.View, site string) []string { return v.PathsOf(site) }
 
 // followHosts gives the site's new hosts to the routes outside the site that match exactly its old hosts. It skips a route if
 // another route already has its path on a new host.

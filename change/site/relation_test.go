@@ -130,7 +130,7 @@ func TestWarnings_ownSettingOpensPath(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", tc.own, out.Warnings, tc.warning)
 		}
 		out := c.Patch(state.KindRoute, "site-a.test_admin", `{"auth":{"remove":{"users":["bob"]}}}`).OK()
-		if out.Warns("has its own") != (tc.own == onlyBob) {
+		if out.Warns("has its own") != (tc.own == onlyBob || tc.own == login) {
 			t.Errorf("%s: removing a user warns %q", tc.own, out.Warnings)
 		}
 	}

@@ -1,0 +1,204 @@
+package change
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+// A guard that a path states is its own, even if it equals its parent's. state.Apply tells a route's own settings from
+// inherited ones by their values, so a command must say where that would be wrong.
+
+// GuardsProtocol is the first command protocol with state.Command.KeepGuards and state.Command.Claims.
+const GuardsProtocol = 8
+
+// writesPaths reports whether the command may change the routes of a site.
+func (c *Change) writesPaths() bool {
+	if c.Writer&(edits|Rollback) == 0 {
+		return false
+	}
+	v := c.Store.View()
+	return len(c.Command.Adopt) > 0 || slices.ContainsFunc(c.Command.Ops, func(op state.Op) bool {
+		if op.Kind != state.KindRoute {
+			return false
+		}
+		r, exists := v.Route(op.ID)
+		return exists && r.Site != "" || bytes.Contains(op.Value, []byte(`"site"`))
+	})
+}
+
+// routeOp is the value of an operation on a route, by field.
+type routeOp map[string]json.RawMessage
+
+func readRouteOp(op state.Op) (fields routeOp) {
+	_ = json.Unmarshal(op.Value, &fields) // a deletion has no value, and Apply rejects an invalid one
+	return fields
+}
+
+// hasHosts reports whether the value is in the effective form, as a response or an export has it. Its guards may then be
+// inherited ones.
+func (o routeOp) hasHosts() bool {
+	var m state.Match
+	_ = json.Unmarshal(o["match"], &m) // the field may be absent
+	return len(m.AllHosts()) > 0
+}
+
+// states reports whether a patch gives the route a guard. Removing accounts does not, because the command may have left
+// none to remove from this route.
+func (o routeOp) states(guard string) bool {
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(o[guard], &members) // not every guard is an object
+	onlyRemoves := len(members) == 1 && members["remove"] != nil
+	return o[guard] != nil && !onlyRemoves && !o.hasHosts()
+}
+
+// tryWithGuards makes the trial run of a command that writes paths, and completes the command with what it shows.
+func (c *Change) tryWithGuards() {
+	c.Command.KeepGuards = len(c.from.GuardsKeptBy(c.Command.Adopt)) > 0
+	c.try()
+	if c.result.Refusal == nil && c.claimGuards() {
+		c.try()
+	}
+}
+
+// claimGuards sets the command's claims from the result of a trial run, and reports whether they change that result.
+func (c *Change) claimGuards() (changes bool) {
+	before := c.from.Adopted(c.Command.Adopt)
+	written := map[string][]state.Op{}
+	for _, op := range c.Command.Ops {
+		if op.Kind == state.KindRoute && c.Writer&edits != 0 {
+			written[op.ID] = append(written[op.ID], op)
+		}
+	}
+	ids := slices.AppendSeq(c.next.Changed(before, state.KindRoute), maps.Keys(written))
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		r, ok := c.next.Route(id)
+		if !ok || r.Parent == "" {
+			continue
+		}
+		claim := state.GuardClaim{Route: id, Own: statedGuards(r, written[id])}
+		for _, guard := range clientGuards() {
+			if !slices.Contains(r.Settled, guard) && settles(before, c.next, r, guard, written[id]) {
+				claim.Settled = append(claim.Settled, guard)
+			}
+		}
+		if len(claim.Own)+len(claim.Settled) > 0 {
+			c.Command.Claims = append(c.Command.Claims, claim)
+		}
+		changes = changes || len(claim.Own) > 0
+	}
+	return changes
+}
+
+// statedGuards returns the guards that r inherits, although one of the patches states them.
+func statedGuards(r *state.Route, ops []state.Op) (names []string) {
+	for _, op := range ops {
+		if op.Verb != state.VerbPatch {
+			continue
+		}
+		patch := readRouteOp(op)
+		for _, guard := range r.ActiveGuards() {
+			if !r.Overridden(guard) && patch.states(guard) {
+				names = append(names, guard)
+			}
+		}
+	}
+	return names
+}
+
+// settles reports whether a change shows who owns a guard of the path r. ops holds its operations on r.
+func settles(before, after *state.View, r *state.Route, guard string, ops []state.Op) bool {
+	doubt := doubtOf(after, r, guard)
+	if doubt == 0 && !slices.Contains(r.ActiveGuards(), guard) {
+		return false // there is nothing to record, and the command may not need the newer protocol
+	}
+	was, existed := before.Route(r.ID)
+	if !existed || was.Overridden(guard) && !r.Overridden(guard) {
+		return true
+	}
+	if doubt == MayHaveLost && doubtOf(before, was, guard) != MayHaveLost { // the parent's guard is new
+		return true
+	}
+	return slices.ContainsFunc(ops, func(op state.Op) bool {
+		value := readRouteOp(op)
+		if op.Verb != state.VerbPatch {
+			return !value.hasHosts()
+		}
+		onlyOverrides := len(value) == 1 && value["overrides"] != nil
+		confirms := onlyOverrides && slices.Equal(was.Overrides, r.Overrides) && slices.Contains(doubtsOf(before, was).Guards, guard)
+		return confirms || value.states(guard) || onlyOverrides && was.Overridden(guard) != r.Overridden(guard)
+	})
+}
+
+// commitWithOldMember commits a command whose KeepGuards or Claims a member does not support. The paths get their own
+// guards through separate commands, which change no effective value. Nothing is recorded as settled.
+func (c *Change) commitWithOldMember(ctx context.Context) (state.Result, error) {
+	cmd := c.Command
+	cmd.KeepGuards = false
+	cmd.Claims = nil
+	if c.Command.KeepGuards {
+		if c.result.Refusal != nil {
+			return c.result, nil
+		}
+		first, err := c.override(ctx, c.from.Adopted(cmd.Adopt), c.from.GuardsKeptBy(cmd.Adopt), cmd.Adopt)
+		if err != nil {
+			return state.Result{}, err
+		}
+		cmd.Ops = withIndexes(cmd.Ops, c.from, first.Ops)
+	}
+	res, err := c.Store.Do(ctx, cmd)
+	if err != nil || res.Refusal != nil {
+		return res, err
+	}
+	if _, err := c.override(ctx, c.Store.View(), c.Command.Claims, nil); err != nil {
+		return res, fmt.Errorf("the change was made, but a path still inherits a guard that it states; repeat the change: %w", err)
+	}
+	return res, nil
+}
+
+// override commits a command that adopts sites, and makes the routes in v override the guards that they claim.
+func (c *Change) override(ctx context.Context, v *state.View, claims []state.GuardClaim, adopt []state.Adoption) (state.Result, error) {
+	cmd := state.Command{Type: state.TypeTxn, Actor: c.Command.Actor, At: c.Command.At, Open: c.Command.Open, Note: "paths keep their own guards", Adopt: adopt}
+	for _, claim := range claims {
+		r, ok := v.Route(claim.Route)
+		if !ok || len(claim.Own) == 0 {
+			continue
+		}
+		patch, err := json.Marshal(map[string][]string{"overrides": slices.Concat(r.Overrides, claim.Own)})
+		if err != nil {
+			return state.Result{}, err
+		}
+		cmd.Ops = append(cmd.Ops, state.Op{Verb: state.VerbPatch, Kind: state.KindRoute, ID: r.ID, IfMatch: r.ModifyIndex, Value: patch})
+	}
+	if len(cmd.Ops) == 0 {
+		return state.Result{}, nil
+	}
+	res, err := c.Store.Do(ctx, cmd)
+	if err == nil && res.Refusal != nil {
+		res.Refusal.Op = -1 // it is no operation of the writer
+		err = res.Refusal
+	}
+	return res, err
+}
+
+// withIndexes returns ops with the preconditions that held in v moved to the indexes in results.
+func withIndexes(ops []state.Op, v *state.View, results []state.OpResult) []state.Op {
+	indexes := map[string]uint64{}
+	for _, res := range results {
+		indexes[res.ID] = res.ModifyIndex
+	}
+	ops = slices.Clone(ops)
+	for i, op := range ops {
+		r, ok := v.Route(op.ID)
+		if ok && op.Kind == state.KindRoute && indexes[op.ID] != 0 && op.IfMatch == r.ModifyIndex {
+			ops[i].IfMatch = indexes[op.ID]
+		}
+	}
+	return ops
+}
