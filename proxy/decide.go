@@ -20,11 +20,9 @@ import (
 
 const (
 	// maxUndecided is the maximum number of requests that may wait for a worker.
-	maxUndecided = 1024
+	maxUndecided = 4096
 	// maxWaitingTasks is the maximum number of concurrent tasks that wait for another service.
 	maxWaitingTasks = 1024
-	// maxDecisionWait is the longest time that a request waits for a worker.
-	maxDecisionWait = 10 * time.Second
 	// lowPriority is added to the queue position of tasks from a client that recently failed to authenticate, so that
 	// password guessing does not delay other clients.
 	lowPriority = 1 << 62
@@ -48,6 +46,7 @@ type Decision struct {
 	client  string // identifies the client for fair queuing; see action.ClientKey
 	turn    uint64 // position in the queue; at least lowPriority after a failed login
 	since   time.Time
+	delayed bool // all workers were busy when the task was queued
 	result  action.Result
 }
 
@@ -123,13 +122,13 @@ func (x *Exchange) CancelDecision() {
 type workers struct {
 	limit int                            // maximum number of goroutines
 	fail  func(reason any, stack []byte) // called when a task panics
-	gate  overload.Gate                  // shortens the queue while tasks keep arriving faster than they finish
 
 	mu      sync.Mutex // guards the fields below
 	running int
 	queue   []*Decision    // pending decisions in the order in which they will run (by Decision.turn)
 	waiting map[string]int // number of queued decisions per client
 	turns   [2]uint64      // queue position of the last task started, for normal and for low priority
+	order   overload.Order
 	closed  bool
 	wg      sync.WaitGroup
 }
@@ -152,20 +151,20 @@ func (s *workers) add(d *Decision) bool {
 		return false
 	}
 	d.turn = s.turns[d.turn/lowPriority] + uint64(s.waiting[d.client]) + 1
-	if n := len(s.queue); n >= maxUndecided || s.gate.Full(d.since, n) {
+	if n := len(s.queue); n >= maxUndecided {
+		s.order.Lost(d.since)
 		last := s.queue[n-1]
 		if last.turn <= d.turn {
 			return false
 		}
 		s.remove(n - 1)
 		last.end(refuseBusy)
-	} else {
-		s.gate.Join(d.since)
 	}
 	i, _ := slices.BinarySearchFunc(s.queue, d.turn+1, func(d *Decision, turn uint64) int { return cmp.Compare(d.turn, turn) })
 	s.queue = slices.Insert(s.queue, i, d)
 	s.waiting[d.client]++
-	if s.running < s.limit {
+	d.delayed = s.running == s.limit
+	if !d.delayed {
 		s.running++
 		s.wg.Go(s.run)
 	}
@@ -179,6 +178,9 @@ func (s *workers) drop(d *Decision) {
 	defer s.mu.Unlock()
 	if i := slices.Index(s.queue, d); i >= 0 {
 		s.remove(i)
+	}
+	if d.delayed {
+		s.order.Lost(time.Now())
 	}
 }
 
@@ -196,9 +198,15 @@ func (s *workers) remove(i int) *Decision {
 func (s *workers) next() *Decision {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := time.Now()
+	s.expire(now)
 	if len(s.queue) == 0 {
 		s.running--
 		return nil
+	}
+	s.order.Started(now)
+	if s.order.NewestFirst(now) {
+		return s.remove(s.newest())
 	}
 	d := s.remove(0)
 	last := &s.turns[d.turn/lowPriority]
@@ -206,13 +214,36 @@ func (s *workers) next() *Decision {
 	return d
 }
 
+// expire rejects the decisions that have waited for too long. The caller must hold mu.
+func (s *workers) expire(now time.Time) {
+	for i, d := range slices.Backward(s.queue) {
+		if now.Sub(d.since) > overload.MaxWait {
+			s.order.Lost(now)
+			s.remove(i).end(refuseBusy)
+		}
+	}
+}
+
+// newest returns the index of the newest decision among the clients that have the fewest queued. Low-priority decisions
+// still go last. The queue must not be empty, and the caller must hold mu.
+func (s *workers) newest() int {
+	best := 0
+	fewest := s.waiting[s.queue[0].client]
+	for i, d := range s.queue {
+		if d.turn/lowPriority > s.queue[0].turn/lowPriority {
+			break
+		}
+		queued := s.waiting[d.client]
+		if queued < fewest || queued == fewest && d.since.After(s.queue[best].since) {
+			best = i
+			fewest = queued
+		}
+	}
+	return best
+}
+
 func (s *workers) run() {
 	for d := s.next(); d != nil; d = s.next() {
-		now := time.Now()
-		if now.Sub(d.since) > maxDecisionWait || !s.gate.Start(now, d.since) {
-			d.end(refuseBusy)
-			continue
-		}
 		d.result = s.do(d)
 		d.cancel()
 		d.done(d)

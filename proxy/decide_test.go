@@ -4,10 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/overload"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/test/bubble"
@@ -122,10 +126,84 @@ func TestWorkers_tooLate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newBusyPool(t)
 		c.ask("a")
-		time.Sleep(maxDecisionWait + time.Second)
+		time.Sleep(overload.MaxWait + time.Second)
 		c.ask("b")
 		close(c.release)
 		if got, want := fmt.Sprint(c.heard(1), c.heard(1)), "a:actions_busyb:b"; got != want {
+			t.Errorf("decided %s, want %s", got, want)
+		}
+		c.close()
+	})
+}
+
+// checkPasswords sends a number of requests per second, for some seconds, to a worker that runs 20 tasks per second. It
+// returns the number of tasks that ended before their client gave up. client names the sender of each request.
+func checkPasswords(rate, seconds int, patience time.Duration, client func(int) string) int {
+	s := newWorkers(1, func(any, []byte) {})
+	defer s.close()
+	var served atomic.Int64
+	var wg sync.WaitGroup
+	for i := range rate * seconds {
+		wg.Go(func() {
+			done := make(chan *Decision, 1)
+			task := func(context.Context) action.Result {
+				time.Sleep(50 * time.Millisecond)
+				return action.Respond(nil)
+			}
+			d := &Decision{client: client(i), task: task, done: func(d *Decision) { done <- d }}
+			if !s.add(d) {
+				return
+			}
+			select {
+			case <-done:
+				if d.result(nil) == nil {
+					served.Add(1)
+				}
+			case <-time.After(patience):
+				s.drop(d)
+			}
+		})
+		time.Sleep(time.Second / time.Duration(rate))
+	}
+	wg.Wait()
+	return int(served.Load())
+}
+
+func TestWorkers_rushAndLastingOverload(t *testing.T) {
+	t.Parallel()
+	for name, client := range map[string]func(int) string{"many clients": strconv.Itoa, "one client": func(int) string { return "a" }} {
+		bubble.Test(t, func(t *testing.T) {
+			for _, rate := range []int{40, 80} {
+				if got := checkPasswords(rate, 8, 30*time.Second, client); got != rate*8 {
+					t.Errorf("%s: %d of %d requests of a rush were served", name, got, rate*8)
+				}
+			}
+			for _, rate := range []int{24, 40, 100} {
+				if got, want := checkPasswords(rate, 60, 3*time.Second, client), 20*60*8/10; got < want {
+					t.Errorf("%s: %d requests were served at %d per second, want at least %d", name, got, rate, want)
+				}
+			}
+		})
+	}
+}
+
+// While the newest request goes first, clients with many requests or a failed login still go after the others.
+func TestWorkers_newestFirstStaysFair(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := newBusyPool(t)
+		for range 30 {
+			d, _ := c.ask("impatient")
+			time.Sleep(100 * time.Millisecond)
+			c.drop(d)
+		}
+		for _, client := range []string{"old", "new", "many", "many"} {
+			c.ask(client)
+			time.Sleep(time.Millisecond)
+		}
+		c.add(&Decision{client: "guess", turn: lowPriority, task: func(context.Context) action.Result { return nil }, done: func(*Decision) { c.results <- "guess" }})
+		close(c.release)
+		if got, want := c.heard(5), "new:new old:old many:many many:many guess"; got != want {
 			t.Errorf("decided %s, want %s", got, want)
 		}
 		c.close()

@@ -97,7 +97,7 @@ func TestStore_awaitReturnsHandshakeToken(t *testing.T) {
 			client, server := net.Pipe()
 			defer client.Close()
 			c := limiter.Wrap(server)
-			go func() { _ = c.Handshake(t.Context(), tls.Server(c, s.Server())) }() // any failure is reported to the client
+			go func() { _ = c.Handshake(t.Context(), tls.Server(c, s.Server()), time.Hour) }() // any failure is reported to the client
 			return tls.Client(client, &tls.Config{ServerName: name, InsecureSkipVerify: true}).HandshakeContext(ctx)
 		}
 		for range runtime.GOMAXPROCS(0) {

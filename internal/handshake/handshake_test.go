@@ -14,6 +14,9 @@ import (
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
+// timeout is the time limit of the handshakes in these tests.
+const timeout = 10 * time.Second
+
 // server runs limited handshakes over pipes, on which a write blocks until the peer reads.
 type server struct {
 	t       *testing.T
@@ -33,7 +36,7 @@ func (s *server) accept(ctx context.Context) (net.Conn, <-chan error) {
 	client, raw := net.Pipe()
 	s.t.Cleanup(func() { client.Close() })
 	c, result := s.limiter.Wrap(raw), make(chan error, 1)
-	go func() { result <- c.Handshake(ctx, tls.Server(c, s.cfg)) }()
+	go func() { result <- c.Handshake(ctx, tls.Server(c, s.cfg), timeout) }()
 	return client, result
 }
 

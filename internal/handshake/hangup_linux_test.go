@@ -48,7 +48,7 @@ func TestLimiter_skipsClientThatHasGone(t *testing.T) {
 			defer client.Close()
 			c, result := s.limiter.Wrap(pipe), make(chan error, 1)
 			c.Socket = ends[0]
-			go func() { result <- c.Handshake(t.Context(), tls.Server(c, s.cfg)) }()
+			go func() { result <- c.Handshake(t.Context(), tls.Server(c, s.cfg), timeout) }()
 			connect(client, &tls.Config{ServerName: "queued"})
 			if _, err := ends[1].Write([]byte("unread input")); err != nil {
 				t.Fatal(err)

@@ -1,112 +1,64 @@
-// Package overload keeps a queue short while work arrives faster than it is done.
+// Package overload decides in which order a queue serves its clients while they arrive faster than it can serve them.
 //
-// An overloaded first-in, first-out queue collapses: each item starts just before its client gives up, so all of the
-// work is wasted. A fixed limit on the wait prevents that, but also rejects most of a burst that the queue could serve,
-// such as the clients that reconnect after a failover. A [Gate] therefore rejects nothing until the queue has fallen
-// behind for several seconds in a row.
+// Serving the oldest client first is fair, and gets a rush through with the shortest waits. Under lasting overload it
+// collapses: each client's turn comes just before it gives up, so all of the work is wasted. Rejecting clients early
+// prevents that, but a queue cannot know in advance whether an overload will last, or how long its clients will wait.
+//
+// A queue therefore rejects no client before [MaxWait]. While many of its clients give up, it serves the newest first,
+// because they have time left to use the result. The others keep their places, and get their turn when the rush ends.
 package overload
 
-import (
-	"sync"
-	"time"
-)
+import "time"
+
+// MaxWait is the time for which a queue keeps a client. Browsers wait for about as long.
+const MaxWait = 30 * time.Second
 
 const (
-	// period is the time over which arrivals and starts are compared.
+	// period is the shortest time over which losses are compared with starts.
 	period = time.Second
-	// sustained is the number of consecutive periods for which a queue must fall behind to be overloaded.
-	sustained = 3
-	// targetWait is the wait that an overloaded queue is limited to.
-	targetWait = period / 2
-	// maxWait is the longest wait after which an overloaded queue still starts an item.
-	maxWait = 2 * targetWait
-	// minQueue is the number of items that may always wait.
-	minQueue = 4
+	// A queue is failing if it loses more than one client for every startsPerLoss that it starts to serve. Fewer losses
+	// may be health probes and scanners.
+	startsPerLoss = 4
+	// A period lasts until it has minLost losses or minStarted starts, so that a slow queue is not judged by chance.
+	minLost    = 10
+	minStarted = minLost * startsPerLoss
+	// hold is the time for which the newest client goes first after a failing period. Clients that vanish silently are
+	// noticed only by serving them, which wastes about one period each time.
+	hold = 15 * time.Second
 )
 
-// Gate decides which items of one queue are rejected. The zero value is ready to use, and is safe for concurrent use.
-type Gate struct {
-	mu         sync.Mutex
-	since      time.Time // start of the current period
-	current    counts
-	capacity   int // items started in the last period
-	behind     int // consecutive periods in which the queue fell behind
-	rejected   uint64
-	rejectedAt time.Time
+// Order tracks whether a queue should serve its newest client first. The zero value is ready to use. It is not safe for
+// concurrent use.
+type Order struct {
+	since         time.Time // start of the current period
+	started, lost int       // clients in the current period
+	until         time.Time // when the oldest client goes first again
 }
 
-// counts describes one period.
-type counts struct {
-	arrived, started int
-	late             bool // an item was rejected, or has waited for longer than targetWait
+// NewestFirst reports whether the queue should serve its newest client instead of its oldest.
+func (o *Order) NewestFirst(now time.Time) bool { return now.Before(o.until) }
+
+// Started counts a client whose work begins.
+func (o *Order) Started(now time.Time) {
+	o.started++
+	o.judge(now)
 }
 
-// Full reports whether a new item must be rejected, given the number of items that are waiting. If so, it counts the
-// item as arrived and rejected. Otherwise it counts nothing, so it can be called more than once for an item.
-func (g *Gate) Full(now time.Time, waiting int) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.advance(now)
-	limit := max(g.capacity/int(period/targetWait), minQueue)
-	if g.behind < sustained || waiting < limit {
-		return false
-	}
-	g.current.arrived++
-	g.reject(now)
-	return true
+// Lost counts a client that had to wait and got no result, because it gave up or the queue rejected it. The client may
+// also have been counted by Started.
+func (o *Order) Lost(now time.Time) {
+	o.lost++
+	o.judge(now)
 }
 
-// Join counts an item that enters the queue.
-func (g *Gate) Join(now time.Time) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.advance(now)
-	g.current.arrived++
-}
-
-// Start reports whether an item that leaves the queue is still worth starting.
-func (g *Gate) Start(now, joined time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.advance(now)
-	waited := now.Sub(joined)
-	if g.behind >= sustained && waited > maxWait {
-		g.reject(now)
-		return false
-	}
-	g.current.started++
-	if waited > targetWait {
-		g.current.late = true
-	}
-	return true
-}
-
-// Rejected returns the number of rejected items, and the time of the last rejection.
-func (g *Gate) Rejected() (count uint64, last time.Time) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.rejected, g.rejectedAt
-}
-
-func (g *Gate) reject(now time.Time) {
-	g.current.late = true
-	g.rejected++
-	g.rejectedAt = now
-}
-
-// advance ends the current period if it is over. The caller holds g.mu.
-func (g *Gate) advance(now time.Time) {
-	length := now.Sub(g.since)
-	if length < period {
+// judge ends the current period if it is long enough and has enough clients.
+func (o *Order) judge(now time.Time) {
+	enough := o.lost >= minLost || o.started >= minStarted
+	if !enough || now.Sub(o.since) < period {
 		return
 	}
-	fellBehind := g.current.late && g.current.arrived > g.current.started
-	if fellBehind && length < 2*period {
-		g.behind++
-	} else {
-		g.behind = 0
+	if o.lost*startsPerLoss > o.started {
+		o.until = now.Add(hold)
 	}
-	g.capacity = g.current.started
-	g.current = counts{}
-	g.since = now
+	*o = Order{since: now, until: o.until}
 }

@@ -5,78 +5,46 @@ import (
 	"time"
 )
 
-// capacity is the number of items that the simulated worker finishes per second.
-const capacity = 100
+// feed counts evenly spaced clients for the given time, of which the first lost in each hundred give up. It returns the
+// time of the last one.
+func feed(o *Order, now time.Time, length time.Duration, lost int) time.Time {
+	const gap = 10 * time.Millisecond
+	for i := range int(length / gap) {
+		now = now.Add(gap)
+		if i%100 < lost {
+			o.Lost(now)
+		} else {
+			o.Started(now)
+		}
+	}
+	return now
+}
 
-// simulate runs a queue with one worker for a minute. arrivals returns the number of items that arrive in each step of
-// 10 ms. An item succeeds if it starts within its client's patience.
-func simulate(patience time.Duration, arrivals func(step int) int) (succeeded, rejected int) {
-	var g Gate
-	var queue []time.Time
+func TestOrder_newestFirstWhileManyAreLost(t *testing.T) {
+	t.Parallel()
+	for lost, want := range map[int]bool{0: false, 5: false, 15: false, 25: true, 100: true} {
+		var o Order
+		now := feed(&o, time.Unix(1e9, 0), 2*time.Second, 0)
+		now = feed(&o, now, 10*time.Second, lost)
+		if got := o.NewestFirst(now); got != want {
+			t.Errorf("with %d %% lost, NewestFirst = %t, want %t", lost, got, want)
+		}
+		now = feed(&o, now, hold+2*period, 0)
+		if o.NewestFirst(now) {
+			t.Errorf("with %d %% lost, the newest client still goes first after the losses have ended", lost)
+		}
+	}
+}
+
+func TestOrder_fewClientsAreNoEvidence(t *testing.T) {
+	t.Parallel()
+	var o Order
 	now := time.Unix(1e9, 0)
-	for step := range 60 * capacity {
-		now = now.Add(time.Second / capacity)
-		for range arrivals(step) {
-			if !g.Full(now, len(queue)) {
-				g.Join(now)
-				queue = append(queue, now)
-			}
-		}
-		for len(queue) > 0 {
-			joined := queue[0]
-			queue = queue[1:]
-			if !g.Start(now, joined) {
-				continue
-			}
-			if now.Sub(joined) < patience {
-				succeeded++
-			}
-			break
-		}
+	for range minLost - 1 {
+		now = now.Add(period)
+		o.Lost(now)
 	}
-	count, _ := g.Rejected()
-	return succeeded, int(count)
-}
-
-func TestGate_keepsTheCapacity(t *testing.T) {
-	t.Parallel()
-	for _, load := range []int{2, 5, 20} {
-		succeeded, _ := simulate(3*time.Second, func(int) int { return load })
-		if want := 60 * capacity * 95 / 100; succeeded < want {
-			t.Errorf("at %d times the capacity, %d items succeeded, want at least %d", load, succeeded, want)
-		}
-	}
-}
-
-func TestGate_servesABurst(t *testing.T) {
-	t.Parallel()
-	_, rejected := simulate(10*time.Second, func(step int) int {
-		if step < 100 {
-			return 8
-		}
-		return step % 2
-	})
-	if rejected != 0 {
-		t.Errorf("%d items of a burst on top of half the capacity were rejected, want none", rejected)
-	}
-}
-
-func TestGate_recovers(t *testing.T) {
-	t.Parallel()
-	overloaded := func(step int) int {
-		if step < 1000 {
-			return 3
-		}
-		return 0
-	}
-	_, want := simulate(10*time.Second, overloaded)
-	_, got := simulate(10*time.Second, func(step int) int {
-		if step == 1500 {
-			return 5 * capacity
-		}
-		return overloaded(step)
-	})
-	if want == 0 || got != want {
-		t.Errorf("%d items were rejected with a later burst, and %d without; want the same number, and not 0", got, want)
+	if o.NewestFirst(now) {
+		t.Error("the newest client goes first")
 	}
 }

@@ -46,7 +46,7 @@ func (e *Engine) newH3Server() *quic.Server {
 	return quic.New(quic.Config{
 		Handler: h3Acceptor{e}, Listen: listen.Config{Virtual: e.cfg.Virtual, Given: e.cfg.Given}, Secret: e.cfg.HTTP3Secret, NodeID: e.cfg.NodeID, Logger: e.cfg.Logger,
 		InboxDir:    e.cfg.HTTP3InboxDir,
-		TLS:         e.handshakes.ForQUIC(e.cfg.TLS, lim.HandshakeTimeout),
+		TLS:         e.handshakes.ForQUIC(e.cfg.TLS, lim.HandshakeTimeout, quic.HandshakeCompleted),
 		HeaderBytes: lim.Head.Head, Streams: lim.Streams, HandshakeTimeout: lim.HandshakeTimeout, HeadTimeout: lim.HeadTimeout,
 		IdleTimeout: lim.IdleTimeout, PingAfter: lim.PingAfter, PingWait: lim.PingWait, LingerTime: lim.LingerTime,
 	})

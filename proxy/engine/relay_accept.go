@@ -215,13 +215,11 @@ func (e *Engine) streamTLS(spec *state.Stream) *tls.Config {
 
 // terminate runs the server's side of a TLS handshake with s over c.
 func (e *Engine) terminate(s *streamClient, c net.Conn, cfg *tls.Config) (*tlsConn, error) {
-	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
-	defer cancel()
 	limited := e.handshakes.Wrap(keepOpen{c})
 	limited.Socket = s.raw
 	mem := &memConn{Conn: limited}
 	conn := tls.Server(mem, cfg)
-	if err := limited.Handshake(ctx, conn); err != nil {
+	if err := limited.Handshake(e.ctx, conn, e.cfg.Limits.HandshakeTimeout); err != nil {
 		return nil, err
 	}
 	mem.Conn, mem.inMemory = nil, true

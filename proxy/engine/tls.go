@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"crypto/tls"
 	"io"
 	"net"
@@ -156,18 +155,6 @@ func (s *sock) closeNotify() {
 	s.sendTLSOutput()
 }
 
-// refusesHandshake reports whether a new connection to an HTTPS port must be closed unread. On a port that also has
-// streams, only the ClientHello shows whether the node has to compute the handshake.
-func (e *Engine) refusesHandshake(raw net.Conn) bool {
-	if !e.handshakes.Queuing() {
-		return false
-	}
-	if p := e.cfg.Proxy.StreamPort(addrPortOf(raw.LocalAddr())); p != nil && p.Inspects {
-		return false
-	}
-	return e.handshakes.Refuses()
-}
-
 // HandshakeRefusals returns the number of TLS handshakes that were refused for lack of CPU time, and the time of the
 // last one.
 func (e *Engine) HandshakeRefusals() (count uint64, last time.Time) { return e.handshakes.Refused() }
@@ -197,14 +184,12 @@ func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, e.cfg.Limits.HandshakeTimeout)
-	defer cancel()
 	first, start := &sniffConn{Conn: behind}, time.Now()
 	limited := e.handshakes.Wrap(first)
 	limited.Socket = raw
 	mem := &memConn{Conn: limited}
 	conn := tls.Server(mem, e.cfg.TLS)
-	if err := limited.Handshake(ctx, conn); err != nil {
+	if err := limited.Handshake(e.ctx, conn, e.cfg.Limits.HandshakeTimeout); err != nil {
 		e.handshakeFailed(first, &proxy.Entry{Start: start, Client: a.peer, Host: proxy.Clip(conn.ConnectionState().ServerName)}, err)
 		e.releaseConn(client)
 		mem.Close()

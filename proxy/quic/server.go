@@ -203,14 +203,21 @@ func (s *Server) transportConfig() *quicgo.Config {
 
 // handshake describes how a connection began.
 type handshake struct {
-	peer netip.AddrPort // recorded here, because the client can migrate before the connection is accepted
-	done func()         // removes the connection from Server.handshakes
+	peer      netip.AddrPort // recorded here, because the client can migrate before the connection is accepted
+	done      func()         // removes the connection from Server.handshakes
+	completed *atomic.Bool
 }
 
 // handshakeKey is the context key of a connection's handshake.
 type handshakeKey struct{}
 
 func handshakeOf(qc *quicgo.Conn) handshake { return qc.Context().Value(handshakeKey{}).(handshake) }
+
+// HandshakeCompleted reports whether a handshake has succeeded, given the context of its [tls.ClientHelloInfo].
+func HandshakeCompleted(ctx context.Context) bool {
+	h, ok := ctx.Value(handshakeKey{}).(handshake)
+	return ok && h.completed.Load()
+}
 
 // beginHandshake counts a handshake until the connection is accepted or ctx is done.
 func (s *Server) beginHandshake(ctx context.Context, client *quicgo.ClientInfo) (context.Context, error) {
@@ -220,7 +227,7 @@ func (s *Server) beginHandshake(ctx context.Context, client *quicgo.ClientInfo) 
 	}
 	done := sync.OnceFunc(func() { s.handshakes.Add(-1) })
 	context.AfterFunc(ctx, done)
-	return context.WithValue(ctx, handshakeKey{}, handshake{addrPortOf(client.RemoteAddr), done}), nil
+	return context.WithValue(ctx, handshakeKey{}, handshake{addrPortOf(client.RemoteAddr), done, new(atomic.Bool)}), nil
 }
 
 // tlsConfig returns the configuration that a TCP listener would use for hello, with HTTP/3 as the only protocol.
@@ -264,7 +271,9 @@ func (s *Server) acceptLoop(ln *quicgo.Listener, p *port) {
 			}
 			return
 		}
-		handshakeOf(qc).done()
+		h := handshakeOf(qc)
+		h.completed.Store(true)
+		h.done()
 		s.wg.Go(func() { s.serve(newConn(s, qc), p) })
 	}
 }
