@@ -170,6 +170,9 @@ func (d *Decision) startTrial(t *traffic) {
 	normalTime := min(t.normal.responseTime(), recent.responseTime()/slowFactor)
 	normalHeld := min(t.normal.meanHeld(), held/slowFactor)
 	length := max(firstTrial, ticksOf(2*slowFactor*normalTime))
+	if t.reluctant { // the trial begins late, and the backends must first finish their backlog
+		length += ticksOf(min(t.backlog(), 2*hopeless))
+	}
 	if d.Rest.Ticks > 0 { // the rest has paid for a longer trial
 		length += d.Age / 10
 	}

@@ -18,11 +18,12 @@ const (
 // Gate admits the requests of one pool on one node. It is safe for concurrent use, and takes no lock while there is no
 // limit. All times are readings of one monotonic clock.
 type Gate struct {
-	phase    atomic.Uint32 // a copy of decision.Phase
-	troubled atomic.Bool   // this node sees a backlog, or many refusals by max_connections
-	sluggish atomic.Bool   // that backlog makes the average request wait for seconds
-	waiting  atomic.Int32  // the length of queue
-	slots    slots
+	phase     atomic.Uint32 // a copy of decision.Phase
+	troubled  atomic.Bool   // this node sees a backlog, or many refusals by max_connections
+	sluggish  atomic.Bool   // that backlog makes the average request wait for seconds
+	reluctant atomic.Bool   // see SetReluctant
+	waiting   atomic.Int32  // the length of queue
+	slots     slots
 
 	mu       sync.Mutex // guards the fields below; Waiter.Ready is never called while it is held
 	queue    queue
@@ -46,6 +47,10 @@ type Gate struct {
 func NewGate(node string) *Gate {
 	return &Gate{node: node, peers: map[string]*peer{}, decision: Decision{Age: announceEnd}}
 }
+
+// SetReluctant sets whether the gate starts a limit only when requests are being lost. That suits a pool whose owner has
+// not asked for the protection: a limit costs some capacity, and so loses requests of a rush that the pool could serve.
+func (g *Gate) SetReluctant(reluctant bool) { g.reluctant.Store(reluctant) }
 
 // Phase returns the current phase.
 func (g *Gate) Phase() Phase { return Phase(g.phase.Load()) }

@@ -70,7 +70,7 @@ func (g *Gate) decide(now time.Duration) {
 	if g.follow(now) {
 		return
 	}
-	t := traffic{history: g.history, normal: g.knownNormal(), nodes: float64(1 + len(g.peers))}
+	t := traffic{history: g.history, normal: g.knownNormal(), nodes: float64(1 + len(g.peers)), reluctant: g.reluctant.Load()}
 	for _, p := range g.peers {
 		t.normal.add(p.Normal, 1)
 		for i, c := range p.History {

@@ -21,6 +21,9 @@ const (
 	// surgeFactor is the rise in requests that makes load the likely cause of congestion.
 	surgeFactor = 1.5
 
+	// hopeless is the number of seconds of work behind which a request to an auth service times out by default.
+	hopeless = 10
+
 	// ceilingTicks is the time for which max_connections must refuse requests in every second. A burst can touch two seconds.
 	ceilingTicks = 3 * second
 )
@@ -28,8 +31,9 @@ const (
 // traffic holds the sum of all nodes' counts for a pool.
 type traffic struct {
 	history
-	normal Counts // the average tick in normal times; zero if unknown
-	nodes  float64
+	normal    Counts // the average tick in normal times; zero if unknown
+	nodes     float64
+	reluctant bool // see Gate.SetReluctant
 }
 
 // backlog returns the seconds of work that the backends and the queues hold.
@@ -117,12 +121,21 @@ func (t *traffic) staysAtCeiling() bool {
 	return t.risen()
 }
 
+// losesRequests reports whether more than a fifth of the requests get no response, or the next ones will time out. Fewer
+// lost requests may be probes with a short timeout.
+func (t *traffic) losesRequests() bool {
+	recent := t.last(second)
+	many := t.last(historyLength).Lost >= minSamples && recent.Lost > recent.Answered/4
+	rate := max(t.last(2*second).answerRate(), t.last(historyLength).answerRate())
+	return many || t.history[0].Held > hopeless*rate
+}
+
 // mayBeOverloaded reports whether clients suffer in a way that load could explain.
 func (t *traffic) mayBeOverloaded() bool {
 	recent := t.last(2 * second)
 	collapsed := recent.Lost >= minHeld && recent.lostShare() > (9+t.normal.lostShare())/10
 	switch {
-	case t.catchesUp():
+	case t.catchesUp(), t.reluctant && !t.losesRequests():
 		return false
 	case collapsed:
 		return recent.responseTime() > minSlow
@@ -130,6 +143,8 @@ func (t *traffic) mayBeOverloaded() bool {
 		return false
 	case !t.risen(): // the backends have slowed down, and a trial would probably cost responses for nothing
 		return false
+	case t.reluctant: // the backlog has grown for so long that its growth is hard to see
+		return true
 	}
 	// The backlog must grow for longer than a response takes, or the responses may just not have arrived yet.
 	window := min(2*ticksOf(t.last(second).responseTime()/2), historyLength)

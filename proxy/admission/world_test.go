@@ -36,6 +36,7 @@ type scenario struct {
 	pollers   int           // clients that always have a long poll open
 	stalls    float64       // pauses of the whole machine per second, of up to 400 ms
 	selfCall  bool          // the backend sends a request through the proxy for each one that it gets
+	auth      bool          // the backend is an auth service
 	ceiling   int           // max_connections, without a queue
 
 	flood   flood
@@ -457,6 +458,7 @@ func newWorld(s scenario, entrances int, seed uint64) *world {
 	w := &world{scenario: s, rand: rand.New(rand.NewPCG(seed, 0)), network: rand.New(rand.NewPCG(seed, 1)), slowdown: 1, protected: true}
 	for i := range 3 {
 		w.nodes = append(w.nodes, &simNode{gate: NewGate("n" + strconv.Itoa(i)), senders: NewSenders()})
+		w.nodes[i].gate.SetReluctant(s.auth)
 	}
 	w.entrances = w.nodes[3-entrances:]
 	return w

@@ -152,7 +152,9 @@ func (s *Set) RunGuards(ctx context.Context, broadcast func(context.Context, []b
 func (s *Set) tickGuards(busy []*Guard) []byte {
 	m := guardMessage{Node: s.cfg.NodeID, Pools: map[string]*admission.Report{}}
 	for _, g := range busy {
-		if g.pool.conf.Load().OverloadProtection == state.OverloadProtectionOff && g.Phase() != admission.Off {
+		setting := g.pool.conf.Load().OverloadProtection
+		g.SetReluctant(setting == "") // only the requests to an auth service are protected by default
+		if setting == state.OverloadProtectionOff && g.Phase() != admission.Off {
 			g.Open(s.clock())
 		}
 		if r := g.Tick(s.clock()); r != nil {
