@@ -19,6 +19,7 @@ type History struct {
 	peers   Peers
 	view    func() *state.View
 	start   time.Time
+	now     func() time.Time // the host's clock
 
 	troubled atomic.Int64 // the last step with a failed, retried, doubtful or slow request
 
@@ -34,7 +35,7 @@ type Outages struct {
 
 // NewHistory returns a history that starts now. queued returns the number of waiting requests by pool.
 func NewHistory(requests *stats.Registry, view func() *state.View, queued func() map[string]uint64) *History {
-	h := &History{view: view, start: time.Now(), outages: map[string]Outages{}}
+	h := &History{view: view, start: time.Now(), now: time.Now, outages: map[string]Outages{}}
 	h.Recorder = New(Source{Stats: requests, PoolOf: h.poolOf, Queued: queued}, int64(h.clock()/Step))
 	return h
 }
@@ -42,6 +43,12 @@ func NewHistory(requests *stats.Registry, view func() *state.View, queued func()
 // clock returns the time since the Unix epoch, ignoring any changes to the system clock since the history started.
 func (h *History) clock() time.Duration {
 	return time.Duration(h.start.UnixNano()) + time.Since(h.start)
+}
+
+// jump returns the number of steps by which the system clock has been set forward since the history started. Step numbers
+// ignore that, but the traces that processes leave for each other must follow it.
+func (h *History) jump() int64 {
+	return int64((time.Duration(h.now().UnixNano()) - h.clock()).Round(Step) / Step)
 }
 
 // Run records a sample at the end of every step until ctx is done. After each step with traffic, it calls share, which
@@ -78,14 +85,19 @@ func (h *History) Flush() {
 	h.Record(max(h.newest(), int64(h.clock()/Step)) + 1)
 	h.Week.record(h.Recorder, time.Now())
 	h.Week.flush()
-	h.Earlier.leave(h.traces(h.start.UnixNano()))
+	traces := h.traces(h.start.UnixNano())
+	jump := h.jump()
+	for i := range traces {
+		traces[i].Step += jump
+	}
+	h.Earlier.leave(traces)
 }
 
 // Report is like [Recorder.Report], but adds the traffic of the node's earlier processes to a chart.
 func (h *History) Report(q Query) Report {
 	out := h.Recorder.Report(q)
 	if q.Chart {
-		out.Earlier = h.Earlier.chart(q, h.newest())
+		out.Earlier = h.Earlier.chart(q, h.newest()+h.jump())
 	}
 	return out
 }
