@@ -8,11 +8,16 @@ import (
 	"github.com/lbnode/lbnode/proxy/netpoll"
 )
 
+// clockSync is how often a loop reads the host's wall clock. Between those reads, it reads only the monotonic clock,
+// which costs half as much.
+const clockSync = 100 * time.Millisecond
+
 // poller is the socket layer of an event loop: readiness events, timers, buffers and batched system calls. It is
 // protocol-independent, and calls the HTTP code only through timers and posted functions. Only post is safe for
 // concurrent use.
 type poller struct {
-	start    time.Time
+	start    time.Time // when the loop began; its wall clock reading follows changes of the host's clock
+	syncAt   int64     // loop time at which start is next compared with the host's clock
 	now      int64     // loop time (nanoseconds since start) as of the last poll
 	lastRead int64     // loop time as of the last call to readClock
 	wallTime time.Time // lastRead as a time.Time
@@ -82,6 +87,11 @@ func (p *poller) poll(mayBlock bool) (evs []event) {
 // once per batch and once per unbatched read from a backend.
 func (p *poller) readClock() {
 	since := time.Since(p.start)
+	if int64(since) >= p.syncAt {
+		now := time.Now()
+		p.start = now.Add(-now.Sub(p.start)) // has the same monotonic reading as before
+		p.syncAt = int64(since + clockSync)
+	}
 	p.lastRead, p.wallTime = int64(since), p.start.Add(since)
 }
 

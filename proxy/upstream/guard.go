@@ -233,7 +233,7 @@ func (s *Set) Overloads() map[string]Overload {
 	for id, p := range s.pools {
 		if g := p.guard.Load(); g != nil {
 			status := g.Status()
-			out[id] = Overload{Status: status, Began: s.start.Add(status.Since)}
+			out[id] = Overload{Status: status, Began: s.wallTime(status.Since)}
 		}
 	}
 	return out

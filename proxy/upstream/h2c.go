@@ -15,7 +15,9 @@ const (
 
 // MayTryH2C reports whether to offer cleartext HTTP/2 for a gRPC call, although the pool does not require it.
 func (e *Endpoint) MayTryH2C(now time.Time) bool {
-	return e.Protocol == state.ProtocolAuto && e.Scheme == "http" && e.Proxy == "" && now.Unix() >= e.h2c.Load()
+	left := e.h2c.Load() - now.Unix()
+	rejected := left > 0 && left <= int64(2*h2cRetry/time.Second) // more is left only if the clock was set back
+	return e.Protocol == state.ProtocolAuto && e.Scheme == "http" && e.Proxy == "" && !rejected
 }
 
 // SupportsH2C reports whether the backend has accepted cleartext HTTP/2, and has not rejected it since.

@@ -31,9 +31,9 @@ type KeepAlive struct {
 	initial  time.Duration
 	wait     atomic.Int64 // how long an idle connection may be reused, as learned so far; 0 if unknown
 	watching atomic.Bool
-	pause    atomic.Int64 // Watch returns false until this time, in Unix nanoseconds
-	short    atomic.Int64 // idle time of the last connection that a backend closed unexpectedly early
-	shortAt  atomic.Int64 // when a backend last closed an idle connection prematurely, in Unix nanoseconds
+	pause    atomic.Pointer[time.Time] // Watch returns false until this time
+	short    atomic.Int64              // idle time of the last connection that a backend closed unexpectedly early
+	shortAt  atomic.Pointer[time.Time] // when a backend last closed an idle connection prematurely
 }
 
 // ReuseTime returns how long a connection that becomes idle now may be reused.
@@ -47,7 +47,9 @@ func (p *KeepAlive) ReuseTime() time.Duration {
 // Watch reports whether an idle connection that is too old to reuse should be kept open to measure the backend's idle
 // timeout. If it returns true, the caller must call Unwatch later.
 func (p *KeepAlive) Watch(now time.Time) bool {
-	return p.ReuseTime() < maxWaitFactor*p.initial && now.UnixNano() >= p.pause.Load() && p.watching.CompareAndSwap(false, true)
+	until := p.pause.Load()
+	paused := until != nil && now.Before(*until)
+	return p.ReuseTime() < maxWaitFactor*p.initial && !paused && p.watching.CompareAndSwap(false, true)
 }
 
 // Unwatch records that the connection kept open after a call to Watch has been closed.
@@ -79,7 +81,7 @@ func (p *KeepAlive) RecordClosed(age time.Duration, now time.Time) {
 		wait = max(wait, p.initial)
 	}
 	p.wait.Store(int64(wait))
-	p.pause.Store(now.Add(pause).UnixNano())
+	p.pause.Store(new(now.Add(pause)))
 }
 
 // confirmed reports whether the backend previously closed another connection after about the same idle time, but not at
@@ -88,7 +90,7 @@ func (p *KeepAlive) confirmed(age time.Duration, now time.Time) bool {
 	if age < minTimeoutAge {
 		return false
 	}
-	at := now.UnixNano()
-	before, since := time.Duration(p.short.Swap(int64(age))), time.Duration(at-p.shortAt.Swap(at))
-	return (age-before).Abs() <= age/8 && since > minTimeoutAge
+	before := time.Duration(p.short.Swap(int64(age)))
+	last := p.shortAt.Swap(new(now))
+	return last != nil && (age-before).Abs() <= age/8 && now.Sub(*last) > minTimeoutAge
 }

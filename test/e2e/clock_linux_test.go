@@ -1,13 +1,16 @@
 package e2e
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -200,6 +203,42 @@ func TestSoak_clockJumps(t *testing.T) {
 	}
 	c.same()
 	t.Logf("ten jumps of a clock in %s: no election, no request failed, writes took %s at most", time.Since(begun).Round(time.Second), worst)
+}
+
+// The access log, the retained requests and the Date header follow the host's clock when it is set.
+func TestSoak_logsFollowTheClock(t *testing.T) {
+	soakOnly(t)
+	log := filepath.Join(t.TempDir(), "access.log")
+	n := newNode(t, "n1", "--access-log", log)
+	n.binary = buildWithClock(t)
+	n.env = []string{clockVar + "=" + n.dir + ".clock"}
+	n.setClock(0)
+	n.start()
+	c := &cluster{t: t, nodes: []*node{n}}
+	c.formed(n)
+	for i, off := range []time.Duration{time.Hour, -2 * time.Hour} {
+		n.setClock(off)
+		path := fmt.Sprintf("/missing-%d", i)
+		current := func(r api.Request) bool { return r.Path == path && (time.Until(r.Time)-off).Abs() < time.Minute }
+		eventually(t, formTime, "the times are off by "+off.String(), func() error {
+			if a, err := n.get(path); err != nil || !showsClock(a, off) {
+				return fmt.Errorf("the Date header is %q (error %v)", a.header.Get("Date"), err)
+			}
+			var recent api.Requests
+			n.read("/requests", &recent)
+			if !slices.ContainsFunc(recent.Requests, current) {
+				return errors.New("no retained request has that time")
+			}
+			text, err := os.ReadFile(log)
+			for line := range bytes.Lines(text) {
+				var r api.Request
+				if json.Unmarshal(line, &r) == nil && current(r) {
+					return nil
+				}
+			}
+			return errors.Join(errors.New("no line of the access log has that time"), err)
+		})
+	}
 }
 
 // The three clocks drift for a minute: one runs at double speed, one at half speed, and one backward.
