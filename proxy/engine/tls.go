@@ -155,7 +155,7 @@ func (s *sock) closeNotify() {
 	s.sendTLSOutput()
 }
 
-// HandshakeRefusals returns the number of TLS handshakes that were refused for lack of CPU time, and the time of the
+// HandshakeRefusals returns the number of TLS handshakes that never got their turn for lack of CPU time, and the time of the
 // last one.
 func (e *Engine) HandshakeRefusals() (count uint64, last time.Time) { return e.handshakes.Refused() }
 

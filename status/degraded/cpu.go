@@ -30,7 +30,7 @@ func (c *CPU) SetSaturated(loops int) { c.saturated.Store(int64(loops)) }
 func (c *CPU) checkHandshakes() (status.Condition, bool) {
 	count, last := c.engine.HandshakeRefusals()
 	return status.Condition{
-		Text: "has refused new TLS clients in the last minute, because they arrive faster than it can compute handshakes",
+		Text: "has left new TLS clients unserved in the last minute, because they keep arriving faster than it can compute handshakes",
 		Fix:  "Use ECDSA certificates instead of RSA, give the node more CPU time, or spread the clients over several virtual IPs.",
 	}, count > 0 && time.Since(last) <= ShortageMemory
 }
@@ -45,7 +45,7 @@ func (c *CPU) checkLoops() (status.Condition, bool) {
 
 // WriteMetrics implements [telemetry.Source].
 func (c *CPU) WriteMetrics(w *telemetry.Writer) {
-	if w.Single("lb_tls_handshakes_refused_total", "TLS handshakes that were refused, because new clients arrived faster than the CPU could serve them.", telemetry.Counter) {
+	if w.Single("lb_tls_handshakes_refused_total", "TLS handshakes that never got their turn, because new clients arrived faster than the CPU could serve them.", telemetry.Counter) {
 		count, _ := c.engine.HandshakeRefusals()
 		w.Count(count)
 	}
