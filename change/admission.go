@@ -5,16 +5,19 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lbnode/lbnode/change/exposure"
 	"github.com/lbnode/lbnode/state"
 )
 
 // clientGuards returns the guards that decide which clients may use a path.
 func clientGuards() []string { return []string{state.SettingAccess, state.SettingAuth} }
 
-// admission describes the clients that one guard lets in. The zero value admits all.
+// admission describes the clients that one guard lets in.
 type admission struct {
-	access state.Access // with the addresses of its networks
-	grants []grant      // nil if no login is needed
+	// addresses holds the clients that need no login. For an access list, those are all that it admits.
+	addresses exposure.List
+	login     bool    // the guard is a login
+	grants    []grant // the ways to pass the login
 }
 
 // grant is one way to pass a login.
@@ -58,33 +61,22 @@ func hasGuard(r *state.Route, guard string) bool {
 
 func admissionOf(v *state.View, guard string, access state.Access, auth *state.Auth) admission {
 	if guard == state.SettingAccess {
-		return admission{access: state.Access{Allow: withAddresses(v, access.Allow), Deny: withAddresses(v, access.Deny)}}
+		return admission{addresses: exposure.List{Access: access, View: v}}
 	}
-	return admission{grants: grantsOf(v, auth)}
-}
-
-// withAddresses replaces the networks in an access list with their addresses. An empty network keeps its name, so that
-// an allow list stays a restriction.
-func withAddresses(v *state.View, entries []string) (out []string) {
-	for _, entry := range entries {
-		id, named := state.NetworkOf(entry)
-		if n, ok := v.Network(id); named && ok && len(n.Addresses) > 0 {
-			out = append(out, n.Addresses...)
-		} else {
-			out = append(out, entry)
-		}
-	}
-	return out
-}
-
-func grantsOf(v *state.View, auth *state.Auth) (grants []grant) {
 	if !auth.Asks() {
-		return nil
+		return admission{}
 	}
-	grants = []grant{}
-	add := func(method string, names ...string) {
+	trusted := state.Access{Allow: auth.TrustedClients}
+	if len(trusted.Allow) == 0 {
+		trusted.Deny = []string{"0.0.0.0/0", "::/0"}
+	}
+	return admission{addresses: exposure.List{Access: trusted, View: v}, login: true, grants: grantsOf(auth)}
+}
+
+func grantsOf(auth *state.Auth) (grants []grant) {
+	add := func(method, kind string, names ...string) {
 		for _, name := range names {
-			grants = append(grants, grant{method: method, name: name})
+			grants = append(grants, grant{method: method, name: kind + name})
 		}
 	}
 	if auth.Basic != nil {
@@ -112,52 +104,56 @@ func grantsOf(v *state.View, auth *state.Auth) (grants []grant) {
 		}
 	}
 	if l := auth.Login; l != nil {
-		for kind, names := range map[string][]string{"group ": l.Groups, "email ": l.Emails, "domain ": l.Domains} {
-			for _, name := range names {
-				add("login "+l.Provider, kind+name)
-			}
-		}
+		method := "login " + l.Provider
+		add(method, "group ", l.Groups...)
+		add(method, "email ", l.Emails...)
+		add(method, "domain ", l.Domains...)
 		if l.Everyone {
-			add("login "+l.Provider, "")
+			grants = append(grants, grant{method: method})
 		}
 	}
 	if auth.Forward != nil {
-		add("forward", auth.Forward.Pool+" "+auth.Forward.Path)
+		grants = append(grants, grant{method: "forward " + auth.Forward.Pool + " " + auth.Forward.Path})
 	}
 	if auth.Preflight {
-		add("preflight", "")
+		grants = append(grants, grant{method: "preflight"})
 	}
-	add("trusted client", withAddresses(v, auth.TrustedClients)...)
 	return grants
 }
 
-// admitsAll reports whether the guard rejects no client.
-func (a admission) admitsAll() bool { return a.grants == nil && !a.access.Restricts() }
+// admitsAll reports whether there is no guard.
+func (a admission) admitsAll() bool { return !a.addresses.Restricts() }
 
 func (a admission) covers(g grant) bool {
-	return a.grants == nil || slices.ContainsFunc(a.grants, func(own grant) bool { return own.covers(g) })
+	return !a.login || slices.ContainsFunc(a.grants, func(own grant) bool { return own.covers(g) })
 }
 
+// accepts is like covers, but also compares the password or key.
+func (a admission) accepts(g grant) bool {
+	return !a.login || slices.ContainsFunc(a.grants, func(own grant) bool { return own.secret == g.secret && own.covers(g) })
+}
+
+// comparer compares the admissions of guards of the same type. The zero value is ready for use.
+type comparer struct{ lists exposure.Lists }
+
 // exceeds reports whether a admits a client that other rejects.
-func (a admission) exceeds(other admission) bool {
-	switch {
-	case reflect.DeepEqual(a, other):
-		return false
-	case other.grants == nil:
-		return !atLeastAsStrict(a.access, other.access)
+func (c *comparer) exceeds(a, other admission) bool {
+	if c.lists.AdmitsMore(a.addresses, other.addresses) {
+		return true
 	}
-	return a.grants == nil || slices.ContainsFunc(a.grants, func(g grant) bool { return !other.covers(g) })
+	return !reflect.DeepEqual(a.grants, other.grants) && slices.ContainsFunc(a.grants, func(g grant) bool { return !other.covers(g) })
 }
 
 // escapes reports whether a admits a client that another guard has begun to reject by changing from was to is. That
 // includes a client with a replaced password or key.
-func (a admission) escapes(was, is admission) bool {
-	if was.grants == nil || is.grants == nil || a.grants == nil {
-		return was.exceeds(is) && a.exceeds(is)
+func (c *comparer) escapes(a, was, is admission) bool {
+	if c.lists.AdmitsMore(was.addresses, is.addresses) && c.exceeds(a, is) {
+		return true
+	}
+	if reflect.DeepEqual(was.grants, is.grants) || reflect.DeepEqual(a.grants, is.grants) {
+		return false
 	}
 	return slices.ContainsFunc(was.grants, func(g grant) bool {
-		sameSecret := func(other grant) bool { return other.secret == g.secret && other.covers(g) }
-		replaced := !slices.ContainsFunc(is.grants, sameSecret) && slices.ContainsFunc(a.grants, sameSecret)
-		return !is.covers(g) && a.covers(g) || g.secret != "" && replaced
+		return !is.covers(g) && a.covers(g) || !is.accepts(g) && a.accepts(g)
 	})
 }

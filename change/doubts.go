@@ -28,19 +28,20 @@ type DoubtfulPath struct {
 
 // DoubtfulPaths returns the paths whose guards have not been settled. The sites in v must be adopted.
 func DoubtfulPaths(v *state.View) (out []DoubtfulPath) {
+	var c comparer
 	for r := range v.Routes() {
-		if path := doubtsOf(v, r); path.Doubt != 0 && !v.CreatedInSite(r) {
+		if path := c.doubtsOf(v, r); path.Doubt != 0 && !v.CreatedInSite(r) {
 			out = append(out, path)
 		}
 	}
 	return out
 }
 
-func doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
+func (c *comparer) doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
 	path := DoubtfulPath{Route: r}
 	path.Parent, _ = v.Route(r.Parent)
 	for _, guard := range clientGuards() {
-		doubt := doubtOf(v, r, guard)
+		doubt := c.doubtOf(v, r, guard)
 		switch {
 		case doubt == 0 || slices.Contains(r.Settled, guard):
 		case doubt > path.Doubt:
@@ -54,7 +55,7 @@ func doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
 }
 
 // doubtOf returns the doubt that the values of a route raise about one of its guards.
-func doubtOf(v *state.View, r *state.Route, guard string) Doubt {
+func (c *comparer) doubtOf(v *state.View, r *state.Route, guard string) Doubt {
 	parent, ok := v.Route(r.Parent)
 	if !ok || !hasGuard(parent, guard) || guard == state.SettingAuth && r.Auth.None {
 		return 0
@@ -64,7 +65,7 @@ func doubtOf(v *state.View, r *state.Route, guard string) Doubt {
 	}
 	own := pathAdmission(v, r, guard)
 	switch {
-	case !own.exceeds(pathAdmission(v, parent, guard)):
+	case !c.exceeds(own, pathAdmission(v, parent, guard)):
 		return 0
 	case own.admitsAll():
 		return LacksGuard

@@ -77,6 +77,7 @@ func (c *Change) claimGuards() (changes bool) {
 	}
 	ids := slices.AppendSeq(c.next.Changed(before, state.KindRoute), maps.Keys(written))
 	slices.Sort(ids)
+	var compare comparer
 	for _, id := range slices.Compact(ids) {
 		r, ok := c.next.Route(id)
 		if !ok || r.Parent == "" {
@@ -84,7 +85,7 @@ func (c *Change) claimGuards() (changes bool) {
 		}
 		claim := state.GuardClaim{Route: id, Own: statedGuards(r, written[id])}
 		for _, guard := range clientGuards() {
-			if !slices.Contains(r.Settled, guard) && settles(before, c.next, r, guard, written[id]) {
+			if !slices.Contains(r.Settled, guard) && compare.settles(before, c.next, r, guard, written[id]) {
 				claim.Settled = append(claim.Settled, guard)
 			}
 		}
@@ -113,8 +114,8 @@ func statedGuards(r *state.Route, ops []state.Op) (names []string) {
 }
 
 // settles reports whether a change shows who owns a guard of the path r. ops holds its operations on r.
-func settles(before, after *state.View, r *state.Route, guard string, ops []state.Op) bool {
-	doubt := doubtOf(after, r, guard)
+func (c *comparer) settles(before, after *state.View, r *state.Route, guard string, ops []state.Op) bool {
+	doubt := c.doubtOf(after, r, guard)
 	if doubt == 0 && !slices.Contains(r.ActiveGuards(), guard) {
 		return false // there is nothing to record, and the command may not need the newer protocol
 	}
@@ -122,7 +123,7 @@ func settles(before, after *state.View, r *state.Route, guard string, ops []stat
 	if !existed || was.Overridden(guard) && !r.Overridden(guard) {
 		return true
 	}
-	if doubt == MayHaveLost && doubtOf(before, was, guard) != MayHaveLost { // the parent's guard is new
+	if doubt == MayHaveLost && c.doubtOf(before, was, guard) != MayHaveLost { // the parent's guard is new
 		return true
 	}
 	return slices.ContainsFunc(ops, func(op state.Op) bool {
@@ -131,7 +132,7 @@ func settles(before, after *state.View, r *state.Route, guard string, ops []stat
 			return !value.hasHosts()
 		}
 		onlyOverrides := len(value) == 1 && value["overrides"] != nil
-		confirms := onlyOverrides && slices.Equal(was.Overrides, r.Overrides) && slices.Contains(doubtsOf(before, was).Guards, guard)
+		confirms := onlyOverrides && slices.Equal(was.Overrides, r.Overrides) && slices.Contains(c.doubtsOf(before, was).Guards, guard)
 		return confirms || value.states(guard) || onlyOverrides && was.Overridden(guard) != r.Overridden(guard)
 	})
 }

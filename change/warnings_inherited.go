@@ -18,9 +18,10 @@ func (a *adviser) adviseInheritedGuards() {
 	sites := a.sitesWithChangedGuards()
 	before := withRelation(a.before, sites)
 	after := withRelation(a.after, sites)
+	var compare comparer
 	for _, id := range sites {
 		for _, guard := range clientGuards() {
-			g := guardChange{before, after, guard}
+			g := guardChange{&compare, before, after, guard}
 			var opened, missed []*state.Route
 			for r := range after.SiteRoutes(id) {
 				if g.opens(r) {
@@ -109,6 +110,7 @@ func withRelation(v *state.View, sites []string) *state.View {
 
 // guardChange compares one guard in two views.
 type guardChange struct {
+	*comparer
 	before, after *state.View
 	guard         string
 }
@@ -119,7 +121,7 @@ func (g guardChange) opens(r *state.Route) bool {
 	if !existed || r.Match.Path == "/" && r.Parent == "" || g.owns(was) || g.owns(r) {
 		return false
 	}
-	return pathAdmission(g.after, r, g.guard).exceeds(pathAdmission(g.before, was, g.guard))
+	return g.exceeds(pathAdmission(g.after, r, g.guard), pathAdmission(g.before, was, g.guard))
 }
 
 // owns reports whether r has the guard neither from its parent nor from its site.
@@ -134,7 +136,7 @@ func (g guardChange) misses(r *state.Route) bool {
 	own := pathAdmission(g.after, r, g.guard)
 	// A public path is an exception from a login, whoever its users are.
 	public := g.guard == state.SettingAuth && r.Auth.None
-	escapes := func(was, is admission) bool { return (!public || was.admitsAll()) && own.escapes(was, is) }
+	escapes := func(was, is admission) bool { return (!public || was.admitsAll()) && g.escapes(own, was, is) }
 	for above, ok := g.after.Route(r.Parent); ok; above, ok = g.after.Route(above.Parent) {
 		was, existed := g.before.Route(above.ID)
 		if !existed { // it takes the place of the former parent

@@ -11,22 +11,6 @@ import (
 // hasOwn reports whether a route stores a setting instead of inheriting it.
 func hasOwn(r *state.Route, setting string) bool { return r.Parent == "" || r.Overridden(setting) }
 
-// noteOwnGuards warns about the paths whose own guards take precedence over the ones that in gives the site. f and routes
-// are the result of the change.
-func (p *Plan) noteOwnGuards(f *state.Frontend, routes []*state.Route, in api.SiteInput) {
-	given, _ := decode[Guards](in.Frontend)
-	addsLogin := f.Auth.Asks() && p.Frontend != nil && !p.Frontend.Auth.Asks()
-	for _, r := range routes {
-		name := Ref{PrimaryHost(f), r.Match.Path}
-		if given.Access.given() && f.Access.Restricts() && r.Access.Restricts() && hasOwn(r, "access") {
-			p.note("the site's access list does not apply to %s, whose route has its own; change that list too, with `lbctl set route %s`", name, r.ID)
-		}
-		if addsLogin && (r.Auth.Asks() || r.Auth.None) && hasOwn(r, "auth") {
-			p.note("the site's login does not apply to %s, whose route has its own auth setting; see `lbctl show route %s`", name, r.ID)
-		}
-	}
-}
-
 // removeAccounts extends the removal of users and keys in a patch to the routes below the patched object that have their
 // own logins. auth is the object's login. It returns the patch without the accounts that only those routes have, and the
 // operations for the routes.

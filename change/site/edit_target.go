@@ -170,9 +170,6 @@ func (p *Plan) examine(path string, in api.SiteInput) error {
 	if err != nil {
 		return err
 	}
-	if path == "/" {
-		p.noteOwnGuards(f, Routes(next, f), in)
-	}
 	if !redirects(in) {
 		return nil
 	}

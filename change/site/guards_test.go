@@ -228,6 +228,7 @@ func TestWarnings_widerGuardNamesPaths(t *testing.T) {
 		{`"access":{"deny":["10.0.0.8","10.0.0.9"]}`, `"access":{"deny":["10.0.0.9"]}`},
 		{users("olga"), users("bob", "olga")},
 		{users("olga"), `"auth":null`},
+		{strings.Replace(users("olga"), "{", `{"trusted_clients":null,`, 1), `"auth":{"trusted_clients":["10.0.0.2"]}`},
 		{jwt(`"audience":["a"]`), jwt(`"audience":["a","b"]`)},
 		{jwt(`"claims":{"role":"admin"}`), jwt(`"claims":{"role":"*"}`)},
 	} {

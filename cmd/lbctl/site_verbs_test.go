@@ -121,7 +121,7 @@ func TestSite_removedUserLosesEveryPath(t *testing.T) {
 		{"add site shop.test/admin" + key("ann"), 0, nil},
 		{"set site shop.test/admin" + key("bob"), 0, nil},
 		{"set site shop.test/admin" + key("cy"), 0, nil},
-		{"set site shop.test" + key("bob"), 0, texts("login does not apply to shop.test/admin")},
+		{"set site shop.test" + key("bob"), 0, texts("login does not reach the paths that replace it: shop.test/admin")},
 		{"set site shop.test" + key("dee"), 0, nil},
 		{"set site shop.test --remove-key bob", 0, texts("updated frontend shop.test", "updated route shop.test/admin")},
 		{"set site shop.test --remove-key cy", 0, texts("!updated frontend")},
