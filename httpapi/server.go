@@ -28,6 +28,7 @@ type Server struct {
 
 	largeBody chan struct{}                    // a semaphore that admits one large request body at a time
 	conflicts atomic.Pointer[cachedViolations] // caches the result of violations
+	doubts    atomic.Pointer[cachedDoubts]     // caches the paths for doubtfulPaths
 
 	certificates atomic.Pointer[parsedCertificates] // caches the result of certificateFacts
 }

@@ -187,6 +187,14 @@ var (
 		Name: "maintenance", Level: api.LevelNote,
 		Summary: "A route, a frontend or everything is in maintenance",
 	})
+	PathUnguarded = declare(Code{
+		Name: "path_unguarded", Level: api.LevelWarning, NoEvents: true,
+		Summary: "A [path from an older version](../runbooks/upgrade.md#settle-the-guards-of-paths) lacks the access list or login of the enclosing path. A note until all nodes are upgraded",
+	})
+	PathGuardUnclear = declare(Code{
+		Name: "path_guard_unclear", Level: api.LevelNote, NoEvents: true,
+		Summary: "A [path from an older version](../runbooks/upgrade.md#settle-the-guards-of-paths) may have lost its own access list or login, or may have an outdated copy",
+	})
 	RolloutPaused = declare(Code{
 		Name: "rollout_paused", Level: api.LevelWarning,
 		Summary: "A rollout waits for an operator",
