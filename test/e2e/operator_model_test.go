@@ -96,8 +96,14 @@ func (s *wantedSite) inherited(path string) (r rules) {
 // effective returns the rules of a path, without those of the whole site.
 func (s *wantedSite) effective(path string) rules { return s.paths[path].over(s.inherited(path)) }
 
-// set changes the guards of a path. A path that only repeats an inherited guard goes on inheriting it.
+// set gives a path its own guards, also if they equal the inherited ones.
 func (s *wantedSite) set(path string, r rules) {
+	r.added = s.paths[path].added
+	s.paths[path] = r.over(s.paths[path])
+}
+
+// keep writes the guards of a path as an export lists them. The path goes on inheriting those that equal its parent's.
+func (s *wantedSite) keep(path string, r rules) {
 	own := s.paths[path]
 	outer := s.inherited(path)
 	if r.users != "" && (own.users != "" || r.users != outer.users) {
@@ -109,21 +115,8 @@ func (s *wantedSite) set(path string, r rules) {
 	s.paths[path] = own
 }
 
-// list makes the site what its entry in a file means. An entry has no guards for / alone, and a path that repeats the guard
-// of a listed path inherits it.
-func (s *wantedSite) list() {
-	s.paths["/"] = rules{backend: s.paths["/"].backend}
-	listed := wantedSite{paths: map[string]rules{}}
-	for _, path := range s.prefixes() {
-		r := s.paths[path]
-		if r.added {
-			continue
-		}
-		listed.paths[path] = rules{backend: r.backend}
-		listed.set(path, r)
-		s.paths[path] = listed.paths[path]
-	}
-}
+// list makes the site what its entry in a file means. An entry has no guards for / alone.
+func (s *wantedSite) list() { s.paths["/"] = rules{backend: s.paths["/"].backend} }
 
 // wantedSites holds all sites.
 type wantedSites []*wantedSite

@@ -241,6 +241,9 @@ func (o *siteOperator) checkWarnings(was wantedSites, before, after map[visit]st
 		if v.clientKind == stranger && isServed(is) && opens && !names(v.host, openWords) {
 			problems[v.host+v.path+" has opened without a warning"] = true
 		}
+		if before[v] == denied && isServed(is) && onlyFollows(was.of(v.host), o.sites.of(v.host), v.path) && !o.namesInheritor(v.path) {
+			problems[v.host+v.path+" has followed a wider guard without a warning"] = true
+		}
 		if isServed(before[v]) && is == unserved && !names(v.host, stopWords) {
 			problems[v.host+" has stopped without a warning"] = true
 		}
@@ -253,6 +256,21 @@ func (o *siteOperator) checkWarnings(was wantedSites, before, after map[visit]st
 	for _, text := range slices.Sorted(maps.Keys(problems)) {
 		o.t.Error(text)
 	}
+}
+
+// onlyFollows reports whether a site has a path before and after a step, and the step has not changed that path itself.
+func onlyFollows(was, is *wantedSite, path string) bool {
+	if was == nil || is == nil || path == "/" || was.paths["/"].backend != is.paths["/"].backend {
+		return false
+	}
+	old, existed := was.paths[path]
+	own, exists := is.paths[path]
+	return existed && exists && old == own
+}
+
+// namesInheritor reports whether a warning lists a path among those that inherit a wider guard.
+func (o *siteOperator) namesInheritor(path string) bool {
+	return slices.ContainsFunc(o.warnings, regexp.MustCompile(`paths that inherit.*\.(test|example)`+path+`[ ,;]`).MatchString)
 }
 
 // protectedContent returns the paths of backends that some clients could reach, but no stranger on any host.

@@ -23,6 +23,7 @@ func (o *siteOperator) step() {
 		o.setPath, o.setPath, o.deletePath, o.removeUserEverywhere, o.setHosts, o.setHosts,
 		o.changeHostOnPage, o.changePathOnPage, o.changePathOnPage,
 		o.editFile, o.editFile, o.editFile, o.renameInFile, o.redirectInFile, o.moveInFile,
+		o.repeatGuard, o.repeatGuard, o.widenGuard, o.widenGuard, o.writeBack,
 		o.export, o.applyOldExport, o.editExport, o.rollBack, o.rollBack, o.backUp, o.restore,
 	}
 	for {
@@ -107,7 +108,7 @@ func (o *siteOperator) routeID(s *wantedSite, path string) string {
 func (o *siteOperator) startWithCopies() {
 	backend := o.newServer()
 	login := rules{users: "bob,eve,olga"}
-	s := &wantedSite{hosts: siteHosts[:2:2], paths: map[string]rules{"/": {backend: backend}, "/admin": login, "/admin/up": {}}}
+	s := &wantedSite{hosts: siteHosts[:2:2], paths: map[string]rules{"/": {backend: backend}, "/admin": login, "/admin/up": login}}
 	var routes []string
 	for _, path := range s.prefixes() {
 		id := strings.TrimSuffix("site-a.test_"+strings.ReplaceAll(path[1:], "/", "."), "_")
@@ -224,6 +225,56 @@ func (o *siteOperator) guardRoute(s *wantedSite) bool {
 		o.lbctl("set route %s %s", o.pick(s.hosts...), o.guardFlags(guard))
 	default:
 		o.lbctl("set route %s %s", o.routeID(s, path), o.guardFlags(guard))
+	}
+	return true
+}
+
+// repeatGuard gives a path the guard that it inherits.
+func (o *siteOperator) repeatGuard(s *wantedSite) bool {
+	path := o.pick(s.prefixes()...)
+	guard := rules{users: s.inherited(path).users}
+	if guard.users == "" {
+		guard.allow = s.inherited(path).allow
+	}
+	if guard == (rules{}) {
+		return false
+	}
+	s.set(path, guard)
+	switch o.rng.IntN(3) {
+	case 0:
+		o.lbctl("set route %s %s", o.routeID(s, path), o.guardFlags(guard))
+	case 1:
+		o.lbctl("set site %s%s %s --wait=false", s.hosts[0], path, o.guardFlags(guard))
+	case 2:
+		o.send(http.MethodPatch, "/routes/"+o.routeID(s, path), jsonObject(o.guardFields(guard)...))
+	}
+	return true
+}
+
+// widenGuard lets other clients into a path that encloses another one.
+func (o *siteOperator) widenGuard(s *wantedSite) bool {
+	path := o.pick(s.prefixes()...)
+	own := s.paths[path]
+	guard := rules{users: "bob,eve,olga"}
+	if own.allow != "" {
+		guard = rules{allow: map[string]string{officeNet: labNet, labNet: officeNet}[own.allow]}
+	}
+	isParent := slices.ContainsFunc(s.prefixes(), func(inner string) bool { return inner != path && encloses(path, inner) })
+	if !isParent || own.allow == "" && (own.users == "" || own.users == guard.users) {
+		return false
+	}
+	s.set(path, guard)
+	o.lbctl("set route %s %s", o.routeID(s, path), o.guardFlags(guard))
+	return true
+}
+
+// writeBack reads each route of a site and writes it back, which must not change who owns its guards.
+func (o *siteOperator) writeBack(s *wantedSite) bool {
+	for _, path := range s.prefixes() {
+		var route json.RawMessage
+		url := "/routes/" + o.routeID(s, path)
+		o.n.read(url, &route)
+		o.send(http.MethodPut, url, string(route))
 	}
 	return true
 }
@@ -384,7 +435,11 @@ func (o *siteOperator) export(*wantedSite) bool {
 		file = o.write(text)
 		o.run(64, "apply", "--prune", "-f", file)
 	}
-	o.exports = append(o.exports, savedSites{file, o.sites.clone()})
+	var routes []api.Route
+	o.n.read("/routes", &routes)
+	if !slices.ContainsFunc(routes, func(r api.Route) bool { return r.Site == "" }) { // copies do not say who owns a guard
+		o.exports = append(o.exports, savedSites{file, o.sites.clone()})
+	}
 	return true
 }
 
@@ -422,7 +477,7 @@ func (o *siteOperator) editExport(s *wantedSite) bool {
 	s.set(prefix, login)
 	for _, path := range s.prefixes() {
 		if path != prefix {
-			s.set(path, rules{users: was.effective(path).users})
+			s.keep(path, rules{users: was.effective(path).users})
 		}
 	}
 	o.expectKeptUser(s, prefix, user)
