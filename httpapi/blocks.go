@@ -14,6 +14,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -87,6 +88,9 @@ func addBlock(c *call) (response, error) {
 		return response{}, &failure{status: http.StatusConflict, code: api.CodeInUse, detail: harm + "; use force if you intend that"}
 	}
 	c.warnOfTrustedProxies(spec)
+	if clientid.CoversTranslator(spec.Prefix()) {
+		c.warnings.add("%s covers a NAT64 prefix, so the block stops all IPv4 clients that arrive through that translator; to stop one, block its whole address, as `lbctl top` shows it", spec.Address)
+	}
 	resp, err := res.commit(c, state.Op{Verb: state.VerbPut, ID: spec.ID}, doc)
 	if err == nil {
 		c.warnOfOldProcesses()

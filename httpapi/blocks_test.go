@@ -86,3 +86,14 @@ func TestBlocks_warnings(t *testing.T) {
 		t.Errorf("warnings = %q, want one about the trusted proxy and one about n2", got)
 	}
 }
+
+func TestBlocks_warnOfATranslator(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	for address, want := range map[string]bool{"64:ff9b::/64": true, "64:ff9b:1::/48": true, "64:ff9b::192.0.2.1": false} {
+		got := api.Warnings(h.do(http.MethodPost, "/blocks", `{"address":"`+address+`","for":"1h"}`).want(http.StatusCreated).header)
+		if strings.Contains(strings.Join(got, " "), "all IPv4 clients") != want {
+			t.Errorf("%s: warnings = %q", address, got)
+		}
+	}
+}

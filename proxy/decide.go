@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/internal/overload"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/reply"
@@ -43,7 +44,7 @@ type Decision struct {
 	done    func(*Decision)
 	ctx     context.Context // canceled when the request stops waiting
 	cancel  context.CancelFunc
-	client  string // identifies the client for fair queuing; see action.ClientKey
+	client  string // identifies the client for fair queuing
 	turn    uint64 // position in the queue; at least lowPriority after a failed login
 	since   time.Time
 	delayed bool // all workers were busy when the task was queued
@@ -59,7 +60,7 @@ func (p *Proxy) Decide(x *Exchange, done func(*Decision)) *Refusal {
 	if s.q.Waits {
 		workers = p.ioWorkers
 	}
-	d := &Decision{workers: workers, task: s.q.Task, done: done, client: action.ClientKey(s.q.Client)}
+	d := &Decision{workers: workers, task: s.q.Task, done: done, client: clientid.Of(s.q.Client).Key()}
 	if s.q.LowPriority {
 		d.turn = lowPriority
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/internal/prefetch"
 )
 
@@ -183,10 +184,10 @@ func (h *Handle) Add(o Outcome) (excused bool) {
 		h.countStatus(o.Status)
 	}
 	if nth == 1 && class == 2 {
-		h.first.CompareAndSwap(0, ClientKey(o.Client))
+		h.first.CompareAndSwap(0, clientid.Of(o.Client).Hash())
 	}
 	if nth%regularEvery == 0 && class < 4 {
-		h.noteRegular(ClientKey(o.Client))
+		h.noteRegular(clientid.Of(o.Client).Hash())
 	}
 	return h.addClass(&o, sec)
 }

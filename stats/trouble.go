@@ -1,10 +1,11 @@
 package stats
 
 import (
-	"encoding/binary"
 	"net/http"
 	"net/netip"
 	"sync/atomic"
+
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // vouchTime is the number of seconds for which the success of another client excuses a client's failures.
@@ -81,15 +82,6 @@ func (s *sessionDoubts) shared(client, sec uint64) bool {
 	return sec < s.sharedUntil.Load()
 }
 
-// ClientKey returns a hash of a client's address. It is 0 only for the zero Addr.
-func ClientKey(a netip.Addr) uint64 {
-	if !a.IsValid() {
-		return 0
-	}
-	b := a.As16()
-	return (binary.BigEndian.Uint64(b[:8])*0x9E3779B97F4A7C15^binary.BigEndian.Uint64(b[8:]))<<1 | 1
-}
-
 // regularEvery is the number of served requests per call of noteRegular.
 const regularEvery = 8
 
@@ -107,7 +99,7 @@ func (h *Handle) noteRegular(client uint64) {
 
 // suspect returns the key under which a client's bad outcome may be excused, or 0 if it may not.
 func (h *Handle) suspect(t *trouble, a netip.Addr) uint64 {
-	client := ClientKey(a)
+	client := clientid.Of(a).Hash()
 	if client == 0 || client != h.regular.Load() {
 		return client
 	}
@@ -120,7 +112,7 @@ func (h *Handle) addClass(o *Outcome, sec uint64) (excused bool) {
 	switch class := o.Class.Or(o.Status, o.Kind); class {
 	case Served:
 		if t := h.trouble.Load(); t != nil {
-			client := ClientKey(o.Client)
+			client := clientid.Of(o.Client).Hash()
 			t.failed.served(client, sec)
 			t.unanswered.served(client, sec)
 			t.doubtful.served(client, sec)
@@ -134,7 +126,7 @@ func (h *Handle) addClass(o *Outcome, sec uint64) (excused bool) {
 		}
 	case Doubtful:
 		t := loadOrNew(&h.trouble)
-		client := ClientKey(o.Client)
+		client := clientid.Of(o.Client).Hash()
 		if o.Sticky && !t.sessions.shared(client, sec) {
 			return false
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // clientTop is the form of the top command that lists who sends the requests.
@@ -170,12 +172,20 @@ const (
 	minBlockRequests = 30
 )
 
+// blockable reports whether a block of a client or network may be suggested. A node of version 0.5.0 lists all clients
+// of a NAT64 translator as one.
+func blockable(e api.TopEntry) bool {
+	p, err := netip.ParsePrefix(e.Name)
+	isTranslator := err == nil && clientid.CoversTranslator(p)
+	return e.BlockedUntil.IsZero() && !isTranslator
+}
+
 // blockAdvice returns the commands that block the busiest client and network, each with its warnings.
 func (t *clientTop) blockAdvice(top api.Top) []string {
 	out := []string{""}
 	suggested := 0.0
 	for _, list := range []topList{{"client", top.Clients}, {"network", top.Networks}} {
-		i := slices.IndexFunc(list.entries, func(e api.TopEntry) bool { return e.BlockedUntil.IsZero() })
+		i := slices.IndexFunc(list.entries, blockable)
 		if i < 0 {
 			continue
 		}

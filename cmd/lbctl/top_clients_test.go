@@ -73,3 +73,16 @@ func TestTop_suggestsNoBlockOnAQuietSite(t *testing.T) {
 		t.Errorf("the advice is %q, want the command without an address", advice)
 	}
 }
+
+// A node of version 0.5.0 lists all clients of a NAT64 translator as one.
+func TestTop_neverSuggestsBlockingATranslator(t *testing.T) {
+	t.Parallel()
+	top := api.Top{
+		Clients:  []api.TopEntry{{Name: "64:ff9b::/64", Share: 0.8, Requests: 800}, {Name: "2001:db8::/64", Share: 0.2, Requests: 200}},
+		Networks: []api.TopEntry{{Name: "64:ff9b::/48", Share: 0.8, Requests: 800}},
+	}
+	got := strings.Join(new(clientTop).blockAdvice(top), "\n")
+	if strings.Contains(got, "64:ff9b") || !strings.Contains(got, "lbctl block 2001:db8::/64") {
+		t.Errorf("the advice is %q, want only a block of 2001:db8::/64", got)
+	}
+}

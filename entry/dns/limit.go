@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // maxRate is the number of UDP responses per second that one client network gets. The limit prevents reflection attacks
@@ -53,6 +55,9 @@ func (l *limiter) take(client netip.Addr, now time.Time) verdict {
 
 func networkOf(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
+	if clientid.Translated(a) {
+		return clientid.Network(a)
+	}
 	bits := 24
 	if a.Is6() {
 		bits = 56

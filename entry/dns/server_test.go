@@ -144,9 +144,10 @@ func TestLimiter(t *testing.T) {
 	got := []int{
 		count("192.0.2.1", maxRate, now), count("192.0.2.2", 10, now), count("::ffff:192.0.2.3", 10, now), count("198.51.100.1", 10, now),
 		count("2001:db8::1", maxRate, now), count("2001:db8:0:ff::1", 10, now), count("2001:db8:0:100::1", 10, now),
+		count("64:ff9b::203.0.113.1", maxRate, now), count("64:ff9b::203.0.113.2", 10, now), count("64:ff9b::203.0.114.1", 10, now),
 		count("192.0.2.1", 10, now.Add(time.Second)),
 	}
-	if want := []int{maxRate, 0, 0, 10, maxRate, 0, 10, 10}; !slices.Equal(got, want) {
+	if want := []int{maxRate, 0, 0, 10, maxRate, 0, 10, maxRate, 0, 10, 10}; !slices.Equal(got, want) {
 		t.Errorf("answers sent: %v, want %v", got, want)
 	}
 }

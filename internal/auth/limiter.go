@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // LimiterConfig sets the allowed rate of failures, per client and in total. Each limit allows an initial burst and then
@@ -28,22 +30,19 @@ type Limiter struct {
 	cfg LimiterConfig
 
 	mu      sync.Mutex
-	total   time.Time                // the GCRA theoretical arrival time for all clients together
-	clients map[netip.Addr]time.Time // the GCRA theoretical arrival time of each client
+	total   time.Time                 // the GCRA theoretical arrival time for all clients together
+	clients map[clientid.ID]time.Time // the GCRA theoretical arrival time of each client
 }
 
 // NewLimiter returns a new Limiter.
 func NewLimiter(cfg LimiterConfig) *Limiter {
-	return &Limiter{cfg: cfg, clients: map[netip.Addr]time.Time{}}
+	return &Limiter{cfg: cfg, clients: map[clientid.ID]time.Time{}}
 }
 
 // Fail records a failure by a client and returns 0. If the client is over its limit, Fail instead returns how long the
-// client must wait. IPv6 clients are grouped by /64, because a single customer usually has the whole prefix.
-func (l *Limiter) Fail(client netip.Addr) time.Duration {
-	client = client.Unmap().WithZone("")
-	if client.Is6() {
-		client = netip.PrefixFrom(client, 64).Masked().Addr()
-	}
+// client must wait.
+func (l *Limiter) Fail(from netip.Addr) time.Duration {
+	client := clientid.Of(from)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.cfg.Now()

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/internal/password"
 	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/proxy/reply"
@@ -210,7 +211,7 @@ func (a *auth) byPassword(q *Request, name, secret string) *reply.Refusal {
 		return result(right)(q)
 	}
 	secret = strings.Clone(secret)
-	client := a.logins.key("client", ClientKey(q.Client)) // cache key for this client's failed logins; no password hash equals "client"
+	client := a.logins.key("client", clientid.Of(q.Client).Key()) // cache key for this client's failed logins; no password hash equals "client"
 	_, wrong := a.logins.recall(client)
 	f := q.Later(func(context.Context) Result {
 		right, ok := a.logins.recall(mark) // another request may have checked the same password in the meantime

@@ -4,13 +4,13 @@ import (
 	"crypto/sha256"
 	"hash/maphash"
 	"math"
-	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
@@ -105,7 +105,7 @@ func (l *Limit) Do(q *Request) *reply.Refusal {
 	case q.User != "":
 		key = q.User
 	default:
-		key = ClientKey(q.Client)
+		key = clientid.Of(q.Client).Key()
 	}
 	if l.shared != nil && len(key) > longKey {
 		sum := sha256.Sum256([]byte(key))
@@ -185,30 +185,6 @@ func (l *Limit) Peek(key string, now time.Duration) time.Duration {
 	_, wait := l.take(tat, int64(now))
 	return wait
 }
-
-// ClientKey returns the key that identifies a client: its IPv4 address, or its IPv6 /64 prefix, since one subscriber
-// has at least a /64 (RFC 6177). Clients behind a NAT64 translator share a prefix, so each of their addresses is a key.
-func ClientKey(a netip.Addr) string {
-	a = a.Unmap()
-	if !a.Is6() {
-		b := a.AsSlice()
-		return string(b)
-	}
-	b := a.As16()
-	switch {
-	case string(b[:12]) == nat64WellKnown:
-		return string(b[12:])
-	case string(b[:6]) == nat64Local: // use the whole address, since the embedded IPv4 address has no fixed position
-		return string(b[:])
-	}
-	return string(b[:8])
-}
-
-// The IPv6 prefixes that NAT64 translators use for IPv4 clients, as raw bytes.
-const (
-	nat64WellKnown = "\x00\x64\xff\x9b\x00\x00\x00\x00\x00\x00\x00\x00" // 64:ff9b::/96 (RFC 6052)
-	nat64Local     = "\x00\x64\xff\x9b\x00\x01"                         // 64:ff9b:1::/48 (RFC 8215)
-)
 
 const (
 	clientShards = 256

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/proxy/oidc"
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/stats"
@@ -56,7 +57,7 @@ func (e loginEndpoints) finishLogin(q *Request) *reply.Refusal {
 		}
 		return loginFailure(q, err, retry)
 	}
-	client := ClientKey(q.Client)
+	client := clientid.Of(q.Client).Key()
 	audience := audienceOf(q)
 	return q.Await(func(ctx context.Context) Result {
 		var session string

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/proxy/http1"
 	"github.com/lbnode/lbnode/state"
 )
@@ -150,16 +151,16 @@ func TestLimit_clientsApart(t *testing.T) {
 	other := limit(t, 1, 1, "client_ip", c)
 	other.id = "s"
 	for _, addr := range []string{"10.0.0.1", "10.0.0.2", "2001:db8::1", "2001:db8:0:1::1", "64:ff9b::10.0.0.3", "64:ff9b::10.0.0.4", "64:ff9b:1::1", "64:ff9b:1::2"} {
-		if l.Allow(ClientKey(netip.MustParseAddr(addr)), 0) != 0 {
+		if l.Allow(clientid.Of(netip.MustParseAddr(addr)).Key(), 0) != 0 {
 			t.Errorf("the first request of %s was refused", addr)
 		}
 	}
 	for _, addr := range []string{"10.0.0.1", "::ffff:10.0.0.1", "64:ff9b::10.0.0.2", "2001:db8::ffff:1"} { // the last address is in the same /64 as an earlier client
-		if l.Allow(ClientKey(netip.MustParseAddr(addr)), 0) == 0 {
+		if l.Allow(clientid.Of(netip.MustParseAddr(addr)).Key(), 0) == 0 {
 			t.Errorf("the second request of %s passed", addr)
 		}
 	}
-	if other.Allow(ClientKey(netip.MustParseAddr("10.0.0.1")), 0) != 0 {
+	if other.Allow(clientid.Of(netip.MustParseAddr("10.0.0.1")).Key(), 0) != 0 {
 		t.Error("routes share a client's bucket")
 	}
 }

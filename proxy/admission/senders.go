@@ -1,12 +1,13 @@
 package admission
 
 import (
-	"encoding/binary"
 	"hash/maphash"
 	"math"
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // Rank is a request's place in the queue. Lower ranks are served first.
@@ -39,8 +40,8 @@ const (
 	forgetAfter = 3600
 
 	maxCount = 1<<14 - 1
-	// everyone is the key that counts all requests to a pool with a limit. It is no client's address.
-	everyone = math.MaxUint64
+	// everyone is the key that counts all requests to a pool with a limit. It is even, unlike the hash of a client.
+	everyone = math.MaxUint64 - 1
 )
 
 // usage describes the requests of one address or pass. It fits one word of the table.
@@ -109,15 +110,6 @@ type Sender struct {
 	Backend bool // a backend of the pool has the address
 }
 
-// addressKey returns the key of the sender's address. An IPv6 client can choose the last 64 bits, so they do not count.
-func (from *Sender) addressKey() uint64 {
-	b := from.Addr.As16()
-	if from.Addr.Unmap().Is4() {
-		return binary.BigEndian.Uint64(b[8:])
-	}
-	return binary.BigEndian.Uint64(b[:8])
-}
-
 // count adds a request to the usage of a sender, and returns the result.
 func (s *Senders) count(pool, key uint64, calm bool, at time.Duration) usage {
 	hash := maphash.Comparable(s.seed, [2]uint64{pool, key})
@@ -153,12 +145,12 @@ func (s *Senders) find(hash uint64, now uint16) (*atomic.Uint64, usage) {
 
 // Note counts a request to a pool without a limit. calm is the result of [Gate.Calm].
 func (s *Senders) Note(from *Sender, calm bool, now time.Duration) {
-	s.count(from.Pool, from.addressKey(), calm, now)
+	s.count(from.Pool, clientid.Of(from.Addr).Hash(), calm, now)
 }
 
 // Rank counts a request to a pool with a limit, and returns its rank.
 func (s *Senders) Rank(from *Sender, now time.Duration) Rank {
-	address := s.count(from.Pool, from.addressKey(), false, now)
+	address := s.count(from.Pool, clientid.Of(from.Addr).Hash(), false, now)
 	total := s.count(from.Pool, everyone, false, now)
 	dominates := address.recent > max(addressAllowance, total.recent/3)
 	rank := Stranger

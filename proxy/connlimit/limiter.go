@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // Verdict is a Limiter's decision about a new connection.
@@ -36,7 +38,7 @@ type Limiter struct {
 
 type clients struct {
 	mu sync.Mutex // guards n; held only for a map access, so event loops may lock it
-	n  map[netip.Addr]int
+	n  map[clientid.ID]int
 	_  [64]byte
 }
 
@@ -46,7 +48,7 @@ func New(total, each int) *Limiter {
 	d := &Limiter{total: int64(total), each: each, seed: maphash.MakeSeed()}
 	if each > 0 {
 		for i := range d.clients {
-			d.clients[i].n = map[netip.Addr]int{}
+			d.clients[i].n = map[clientid.ID]int{}
 		}
 	}
 	return d
@@ -79,7 +81,7 @@ func (d *Limiter) Release(client netip.Addr) {
 	if d.each == 0 || !client.IsValid() {
 		return
 	}
-	key := clientOf(client)
+	key := clientid.Of(client)
 	s := d.shard(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +96,7 @@ func (d *Limiter) count(client netip.Addr) bool {
 	if d.each == 0 || !client.IsValid() {
 		return true
 	}
-	key := clientOf(client)
+	key := clientid.Of(client)
 	s := d.shard(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,17 +107,6 @@ func (d *Limiter) count(client netip.Addr) bool {
 	return true
 }
 
-func (d *Limiter) shard(key netip.Addr) *clients {
+func (d *Limiter) shard(key clientid.ID) *clients {
 	return &d.clients[maphash.Comparable(d.seed, key)%shards]
-}
-
-// clientOf returns the address that identifies a client: its IPv4 address, or its IPv6 /64 prefix, since one subscriber
-// has at least a /64 (RFC 6177).
-func clientOf(a netip.Addr) netip.Addr {
-	a = a.Unmap().WithZone("")
-	if a.Is6() {
-		p, _ := a.Prefix(64) // cannot fail for an IPv6 address
-		return p.Addr()
-	}
-	return a
 }

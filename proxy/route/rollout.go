@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/balance"
 	"github.com/lbnode/lbnode/proxy/upstream"
@@ -92,7 +93,7 @@ func (s *Sticky) sessionOf(r *Request) upstream.Client {
 func (m *Match) ChooseVersion(r *Request, home *upstream.Upstream) (upstream.Client, Session) {
 	c := m.Group.canary
 	key := m.Target.Key(r)
-	address := r.Client.As16()
+	address := clientid.Of(r.Client).As16()
 	sender := upstream.NewClient(xxhash.Sum64(address[:]), false)
 	id := action.RandomNumber()
 	number := action.RandomNumber()

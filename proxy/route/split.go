@@ -3,6 +3,7 @@ package route
 import (
 	"net/http"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/state"
 )
@@ -57,7 +58,7 @@ func (r *Request) Part(by state.HashKey) string {
 	if v, ok := t.part(r); ok {
 		return v
 	}
-	return action.ClientKey(r.Client)
+	return clientid.Of(r.Client).Key()
 }
 
 // Values implements action.Parts.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/lbnode/lbnode/proxy/action"
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // StreamLoad counts the open connections of a stream on this node, in total, per client and per local address. It is
@@ -12,7 +12,7 @@ import (
 type StreamLoad struct {
 	mu      sync.Mutex // guards the fields below; held only briefly, so event loops may lock it
 	total   int
-	clients map[string]int // keyed by action.ClientKey
+	clients map[clientid.ID]int
 	locals  map[netip.Addr]int
 }
 
@@ -29,7 +29,7 @@ const (
 // Acquire counts a new connection, unless it would exceed a limit. A limit of 0 means no limit. If the result is
 // Admitted, the caller must call Release exactly once.
 func (l *StreamLoad) Acquire(client, local netip.Addr, limit, clientLimit int) Admission {
-	key := action.ClientKey(client)
+	key := clientid.Of(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -38,7 +38,7 @@ func (l *StreamLoad) Acquire(client, local netip.Addr, limit, clientLimit int) A
 	case limit > 0 && l.total >= limit:
 		return StreamFull
 	case l.clients == nil:
-		l.clients, l.locals = map[string]int{}, map[netip.Addr]int{}
+		l.clients, l.locals = map[clientid.ID]int{}, map[netip.Addr]int{}
 	}
 	l.total++
 	l.locals[local]++
@@ -48,7 +48,7 @@ func (l *StreamLoad) Acquire(client, local netip.Addr, limit, clientLimit int) A
 
 // Release records that a connection has closed.
 func (l *StreamLoad) Release(client, local netip.Addr) {
-	key := action.ClientKey(client)
+	key := clientid.Of(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--

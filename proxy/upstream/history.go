@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/stats"
 )
 
@@ -72,7 +73,7 @@ func (a Attempt) remember(o *Outcome, excused bool, now time.Duration) {
 		u.slow.Store(old<<1 | bit(slow))
 	}
 	if failed {
-		u.failedFor.Store(stats.ClientKey(o.From))
+		u.failedFor.Store(clientid.Of(o.From).Hash())
 	}
 	if (failed || doubtful) && doubts&1 == 0 {
 		u.badSince.Store(int64(now))

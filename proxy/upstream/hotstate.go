@@ -27,7 +27,7 @@ type HotState struct {
 	errors   atomic.Int32  // consecutive failures, if the pool ejects outliers
 	lasting  atomic.Int32  // the part of inflight that stays open for long; see Load
 
-	failedFor atomic.Uint64 // stats.ClientKey of the last failed attempt
+	failedFor atomic.Uint64 // the hash of the client of the last failed attempt
 	badSince  atomic.Int64  // start of the current run of failures and doubts, from Set.clock
 	_         [cacheLine - 7*8]byte
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -53,7 +54,7 @@ func (u *Upstream) detectOutlier(o *Outcome, excused bool) {
 	case excused && !o.Kind.NothingSent():
 	case conf.ConsecutiveErrors > 0 && int(u.errors.Add(1)) >= conf.ConsecutiveErrors:
 		u.errors.Store(0)
-		if o.Kind.NothingSent() || !p.failsEverywhere(stats.ClientKey(o.From)) {
+		if o.Kind.NothingSent() || !p.failsEverywhere(clientid.Of(o.From).Hash()) {
 			p.eject(u)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unsafe"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/internal/hostname"
 )
 
@@ -27,13 +28,6 @@ type Env struct {
 	Frontend func(host string) string // returns the ID of the host's frontend, or ""
 	Redact   func(path string) string // removes credentials from a path, which it must not retain
 }
-
-// The lengths of the prefixes by which addresses are grouped. One IPv6 client can use any address of its /64.
-const (
-	clientBits6  = 64
-	networkBits4 = 24
-	networkBits6 = 48
-)
 
 // record is a sample that matches a query. It has hashes instead of names, so that a report needs little memory.
 type record struct {
@@ -235,20 +229,9 @@ func (r *reader) name(list List, s *sample) string {
 	return printable(path)
 }
 
-func (s *sample) clientPrefix() netip.Prefix { return s.prefix(32, clientBits6) }
+func (s *sample) clientPrefix() netip.Prefix { return clientid.Range(netip.AddrFrom16(s.client)) }
 
-func (s *sample) network() netip.Prefix { return s.prefix(networkBits4, networkBits6) }
-
-func (s *sample) prefix(bits4, bits6 int) netip.Prefix {
-	addr := netip.AddrFrom16(s.client).Unmap()
-	switch {
-	case addr.Is4():
-		return netip.PrefixFrom(addr, bits4).Masked()
-	case addr.IsLoopback():
-		return netip.PrefixFrom(addr, addr.BitLen())
-	}
-	return netip.PrefixFrom(addr, bits6).Masked()
-}
+func (s *sample) network() netip.Prefix { return clientid.Network(netip.AddrFrom16(s.client)) }
 
 // printable replaces invalid UTF-8, and the characters that could control a terminal or reorder the text around them.
 func printable(s string) string {

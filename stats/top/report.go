@@ -3,8 +3,11 @@ package top
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/clientid"
 )
 
 // List identifies one of the lists of a report. Nodes exchange the lists by position, so add new ones at the end.
@@ -102,10 +105,20 @@ func Merge(reports []Report, limit int) Summary {
 			}
 		}
 		maps.DeleteFunc(byName, func(_ string, e Entry) bool { return e.Samples < min(e.Requests, minSamples) })
+		if list == Clients || list == Networks {
+			maps.DeleteFunc(byName, func(name string, _ Entry) bool { return isTranslator(name) })
+		}
 		entries := slices.SortedFunc(maps.Values(byName), func(a, b Entry) int {
 			return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Name, b.Name))
 		})
 		out.Lists[list] = entries[:min(len(entries), limit)]
 	}
 	return out
+}
+
+// isTranslator reports whether a name stands for all clients of a NAT64 translator. Version 0.5.0 reports them as one
+// client, which nobody should be invited to block.
+func isTranslator(name string) bool {
+	p, err := netip.ParsePrefix(name)
+	return err == nil && clientid.CoversTranslator(p)
 }

@@ -61,3 +61,15 @@ func TestMerge_mostVisitors(t *testing.T) {
 		}
 	}
 }
+
+// Version 0.5.0 reports all clients of a NAT64 translator as one.
+func TestMerge_omitsTranslators(t *testing.T) {
+	t.Parallel()
+	r := Report{Window: time.Minute}
+	r.Lists[Clients] = []Count{{Name: "64:ff9b::/64", Requests: 9, Samples: 9}, {Name: "64:ff9b::c000:201", Requests: 1, Samples: 1}}
+	r.Lists[Networks] = []Count{{Name: "64:ff9b::/48", Requests: 9, Samples: 9}}
+	sum := Merge([]Report{r}, 10)
+	if got := text(sum.Lists[Clients]) + text(sum.Lists[Networks]); got != "64:ff9b::c000:201=1/0/0" {
+		t.Errorf("the clients and networks are %s, want only the single client", got)
+	}
+}

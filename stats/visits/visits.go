@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/stats"
 )
@@ -161,14 +162,9 @@ func (t *tick) reset(number, config uint64) {
 	t.number.Store(number)
 }
 
-// Group returns the group of a client. It is the same on every node, and for all IPv6 addresses of a /64 network.
+// Group returns the group of a client. It is the same on every node.
 func Group(client netip.Addr) int {
-	if client.Is6() && !client.Is4In6() {
-		b := client.As16()
-		clear(b[8:])
-		client = netip.AddrFrom16(b)
-	}
-	return int(stats.ClientKey(client) * 0x9E3779B97F4A7C15 >> 58)
+	return int(clientid.Of(client).Hash() * 0x9E3779B97F4A7C15 >> 58)
 }
 
 // End records the outcome of the request. It ignores outcomes that say nothing about the configuration, such as a client
