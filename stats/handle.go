@@ -76,8 +76,12 @@ func newHandle(r *Registry) *Handle {
 
 // newSmallHandle returns a handle with a single histogram, which saves memory when there are many routes and backends.
 func newSmallHandle(r *Registry) *Handle {
+	shards := r.shards
+	if r.large.Load() {
+		shards = 1
+	}
 	var h *Handle
-	switch r.shards {
+	switch shards {
 	case 1:
 		h = newBlock(func(s *[1]shard) []shard { return s[:] })
 	case 2:
@@ -85,7 +89,7 @@ func newSmallHandle(r *Registry) *Handle {
 	case 4:
 		h = newBlock(func(s *[4]shard) []shard { return s[:] })
 	default:
-		h = &Handle{shards: make([]shard, r.shards), hists: make([]Hist, 1)}
+		h = &Handle{shards: make([]shard, shards), hists: make([]Hist, 1)}
 	}
 	h.reg = r
 	return h

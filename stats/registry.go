@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,6 +31,10 @@ type Key struct {
 
 // maxShards is the upper limit of Config.Shards. More shards would only waste memory.
 const maxShards = 64
+
+// manyHandles is the number of routes and backends above which new counters have only one shard. Shards would take a third
+// of their memory or more.
+const manyHandles = 10_000
 
 // Config configures a [Registry].
 type Config struct {
@@ -67,7 +72,8 @@ type Registry struct {
 	start  time.Time
 	shards int
 	total  Slot
-	zeros  *Handle // all-zero, read-only handle that stands in for objects without traffic
+	zeros  *Handle     // all-zero, read-only handle that stands in for objects without traffic
+	large  atomic.Bool // there are more than manyHandles
 
 	mu      sync.Mutex // guards the fields below
 	handles map[Key]*Slot
@@ -116,6 +122,7 @@ func (r *Registry) Slot(s Scope, id string) *Slot {
 // changed invalidates the sorted list of handles. r.mu must be held.
 func (r *Registry) changed() {
 	r.list = nil
+	r.large.Store(len(r.handles) > manyHandles)
 	r.changes++
 }
 

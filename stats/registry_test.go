@@ -2,6 +2,7 @@ package stats
 
 import (
 	"encoding/json"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -423,5 +424,19 @@ func BenchmarkRegistry_Snapshot(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		r.Snapshot("n")
+	}
+}
+
+func TestRegistry_largeConfigurationGetsOneShard(t *testing.T) {
+	t.Parallel()
+	r, _ := newTest(t, 8)
+	first := r.Route("first")
+	for i := range manyHandles {
+		r.Slot(Route, strconv.Itoa(i))
+	}
+	last := r.Route("last")
+	last.Add(Outcome{Status: 200, Shard: 8})
+	if len(first.shards) != 8 || len(last.shards) != 1 || last.Responses()[2] != 1 {
+		t.Errorf("the handles have %d and %d shards, and the last has counted %v", len(first.shards), len(last.shards), last.Responses())
 	}
 }
