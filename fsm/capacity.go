@@ -11,9 +11,6 @@ import (
 const (
 	// defaultMaxObjects and minMaxObjects bound the object limit that is derived from the memory limit.
 	defaultMaxObjects, minMaxObjects = 500_000, 5000
-	// bytesPerObject is the memory that a route or backend needs, including its counters and the second copy that exists
-	// while a snapshot is restored.
-	bytesPerObject = 6 << 10
 	// bytesPerByte is how many bytes of memory are needed to validate, plan and apply each byte of a configuration
 	// document.
 	bytesPerByte = 40
@@ -35,7 +32,7 @@ func (c Capacity) limit() (int, string) {
 	if c.MaxObjects > 0 {
 		return c.MaxObjects, raise
 	}
-	if fit := memory.Usable(c.Memory) / bytesPerObject; c.Memory > 0 && fit < defaultMaxObjects {
+	if fit := memory.MaxObjects(c.Memory); c.Memory > 0 && fit < defaultMaxObjects {
 		return max(int(fit)/1000*1000, minMaxObjects), fmt.Sprintf("give every node more than %d MiB of memory, or %s", c.Memory>>20, raise)
 	}
 	return defaultMaxObjects, raise

@@ -68,3 +68,19 @@ func TestCapacity_checkSize(t *testing.T) {
 		t.Errorf("8 MiB on a node of 128: %v, want an error that includes the memory limit", err)
 	}
 }
+
+func TestViewFile_count(t *testing.T) {
+	t.Parallel()
+	v, _ := state.Apply(state.NewView(), 1, 1, state.Command{Type: state.TypeTxn, Ops: []state.Op{
+		{Verb: state.VerbPut, Kind: state.KindPool, ID: "a", Value: []byte(`{}`)},
+		{Verb: state.VerbPut, Kind: state.KindPool, ID: "b", Value: []byte(`{}`)},
+		{Verb: state.VerbPut, Kind: state.KindRoute, ID: "r", Value: []byte(`{"match":{"path":"/"},"backend_pool":"a"}`)},
+	}})
+	f := ViewFile{Path: t.TempDir() + "/view"}
+	if err := f.Save(v); err != nil {
+		t.Fatal(err)
+	}
+	if routes, others := f.Count(); routes != 1 || others != 2 {
+		t.Errorf("Count() = %d, %d; want 1 route and 2 pools", routes, others)
+	}
+}

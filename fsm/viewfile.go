@@ -37,6 +37,21 @@ func (f ViewFile) Load() (*state.View, error) {
 	return v, nil
 }
 
+// Count returns the number of routes and of other objects in the file, without loading them. A file that cannot be read
+// has none; Load reports why.
+func (f ViewFile) Count() (routes, others int) {
+	r, err := os.Open(f.Path)
+	if err != nil {
+		return 0, 0
+	}
+	defer r.Close()
+	counts, _ := state.CountSnapshot(r)
+	for _, n := range counts {
+		others += n
+	}
+	return counts[state.KindRoute], others - counts[state.KindRoute]
+}
+
 // Save replaces the file atomically, so a crash leaves either the old or the new file intact.
 func (f ViewFile) Save(v *state.View) error {
 	return atomicfile.Write(f.Path, atomicfile.Options{}, func(w *os.File) error { return writeSnapshot(w, v) })

@@ -32,6 +32,8 @@ type briefing struct {
 	Keys map[string]string `json:"keys"`
 	// Limits describes the limits of the overloaded pools.
 	Limits json.RawMessage `json:"limits,omitempty"`
+	// OtherMemory is what the running process's sockets and old processes hold. Version 0.5.0 and earlier omit it.
+	OtherMemory *int64 `json:"other_memory,omitempty"`
 
 	// Failure and Files are set only for a process that restores the running version and settings. Failure is why the
 	// successor could not take over, and Files has the contents of the settings file and the files that it refers to.
@@ -68,6 +70,8 @@ func (n *Node) brief() briefing {
 	b := briefingFrom(v)
 	b.NodeID, b.DataDir, b.Keys = n.ID(), n.cfg.DataDir, map[string]string{}
 	b.Limits = n.proxy.Set().Limits()
+	load := n.memory.last().Load
+	b.OtherMemory = new(load.Sockets + load.Old)
 	b.Released = append([]string{n.cluster.Addr().String()}, n.cfg.DNSAddrs...)
 	own, _, _ := net.SplitHostPort(n.cluster.Advertise()) // the address has been validated
 	for _, m := range n.cluster.Members() {

@@ -54,7 +54,7 @@ func (n *Node) buildCluster() error {
 }
 
 func (n *Node) capacity() fsm.Capacity {
-	return fsm.Capacity{MaxObjects: n.cfg.MaxObjects, Memory: memory.Limit()}
+	return fsm.Capacity{MaxObjects: n.cfg.MaxObjects, Memory: memory.ReadLimits().Max}
 }
 
 // readKeys reads the cluster key file. It returns nil if path is empty, and the cluster then uses the public default

@@ -52,9 +52,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	start("event loop monitor", n.watchEventLoops)
 	start("watchdog", n.feedWatchdog)
 	if n.opts.Command != nil { // set only in the real lbnode process; in-process tests must not tune the GC
-		start("memory", func(ctx context.Context) {
-			n.memory.run(ctx, func() uint64 { return n.fsm.View().Index })
-		})
+		start("memory", n.memory.run)
 	}
 	n.loops.Go(func() { n.followLeadership(ctx) }) // it cannot be restarted
 }

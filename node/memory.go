@@ -2,17 +2,14 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"sync/atomic"
-	"time"
 
+	"github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/proxy/engine"
 	"github.com/lbnode/lbnode/stats/telemetry"
-	"github.com/lbnode/lbnode/status"
-	"github.com/lbnode/lbnode/status/degraded"
 )
 
 // fewSockets is the engine's socket memory below which the socket buffers are not worth reading from the kernel.
@@ -20,66 +17,49 @@ const fewSockets = 256 << 10
 
 // memoryGuard measures the node's memory and passes the result to the engine.
 type memoryGuard struct {
-	engine *engine.Engine
-	before *handover.Predecessor
-	limit  int64
-	used   atomic.Int64
+	engine   *engine.Engine
+	fsm      *fsm.FSM
+	before   *handover.Predecessor
+	limits   memory.Limits
+	measured atomic.Pointer[memory.Measurement]
 }
 
 // run measures the memory and tunes the garbage collector until ctx is done.
-func (g *memoryGuard) run(ctx context.Context, changes func() uint64) {
-	memory.Watch(ctx, memory.Config{Limit: g.limit, Changes: changes, Outside: g.outside, Report: g.report})
-	g.engine.LimitMemory(memory.Usage{Budget: memory.Usable(g.limit)}) // the engine may outlast the measurements
+func (g *memoryGuard) run(ctx context.Context) {
+	changes := func() uint64 { return g.fsm.View().Index }
+	memory.Watch(ctx, memory.Config{Limits: g.limits, Changes: changes, Load: g.load, Report: g.report})
+	g.engine.LimitMemory(memory.Usage{Budget: g.last().Budget()}) // the engine may outlast the measurements
 }
 
-// outside returns the memory of the node's sockets and old processes.
-func (g *memoryGuard) outside() int64 {
-	root := os.DirFS("/")
+func (g *memoryGuard) load() memory.Load {
 	n := g.engine.SocketMemory()
 	if n > fewSockets {
-		n += memory.SocketBuffers(root)
+		n += memory.SocketBuffers(os.DirFS("/"))
 	}
-	for _, p := range g.before.Processes() {
-		n += memory.OfProcess(root, p.PID)
-	}
-	return n
+	return memory.Load{Objects: g.fsm.View().Objects(), Sockets: n, Old: g.before.Memory()}
 }
 
-func (g *memoryGuard) report(u memory.Usage) {
-	g.used.Store(u.Used)
-	g.engine.LimitMemory(u)
+func (g *memoryGuard) report(m memory.Measurement) {
+	g.measured.Store(&m)
+	g.engine.LimitMemory(m.Clients())
 }
 
-// check reports whether the node is rejecting traffic for lack of memory.
-func (g *memoryGuard) check() (status.Condition, bool) {
-	count, last := g.engine.MemoryRefusals()
-	if count == 0 || time.Since(last) > degraded.ShortageMemory {
-		return status.Condition{}, false
+// last returns the newest measurement.
+func (g *memoryGuard) last() memory.Measurement {
+	if m := g.measured.Load(); m != nil {
+		return *m
 	}
-	return status.Condition{
-		Text: fmt.Sprintf("has refused new clients in the last minute, because its memory limit of %d MiB is nearly used up", g.limit>>20),
-		Fix:  "Raise the memory limit (MemoryMax, or the container's) or add memory, and restart the node. Or spread the clients over several virtual IPs.",
-	}, true
-}
-
-// checkSuccessor returns an error if the node has no memory for one more process.
-func (g *memoryGuard) checkSuccessor() error {
-	return memory.CheckSuccessor(memory.Predecessor{
-		Used:         g.used.Load(),
-		Limit:        memory.Limit(), // it may have been raised since the start
-		OldProcesses: len(g.before.Processes()),
-		Crowded:      g.engine.Crowded(),
-	})
+	return memory.Measurement{Limits: g.limits}
 }
 
 // WriteMetrics implements [telemetry.Source].
 func (g *memoryGuard) WriteMetrics(w *telemetry.Writer) {
 	refusals, _ := g.engine.MemoryRefusals()
 	if w.Single("lb_memory_used_bytes", "Memory that counts against the budget: live data, sockets and old processes.", telemetry.Gauge) {
-		w.Set(float64(g.used.Load()))
+		w.Set(float64(g.last().Used()))
 	}
-	if w.Single("lb_memory_budget_bytes", "The memory budget. New clients are refused above four fifths of it.", telemetry.Gauge) {
-		w.Set(float64(memory.Usable(g.limit)))
+	if w.Single("lb_memory_budget_bytes", "The memory budget. Clients may use four fifths of what the configuration and old processes leave of it.", telemetry.Gauge) {
+		w.Set(float64(g.last().Budget()))
 	}
 	if w.Single("lb_memory_refusals_total", "Connections and requests that were refused or aborted for lack of memory.", telemetry.Counter) {
 		w.Count(refusals)

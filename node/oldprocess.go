@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/handover"
+	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -37,6 +38,7 @@ func (n *Node) finishRequests(stop <-chan struct{}, next *handover.Successor) er
 	defer cancel(nil)
 	quiet, becomeQuiet := context.WithCancel(done)
 	defer becomeQuiet()
+	background.Go(func() { memory.Release(done) })
 	background.Go(func() { next.Finish(done, quiet, n.inFlightByBackend) })
 	background.Go(func() {
 		if reason := n.awaitLimit(done, stop, next); reason != nil {

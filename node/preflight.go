@@ -14,8 +14,10 @@ import (
 
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/node/config"
 	"github.com/lbnode/lbnode/state"
 )
@@ -35,7 +37,7 @@ func Preflight(cfg config.Config, before *handover.Predecessor) error {
 	if err == nil {
 		err = checkAccessLogWritable(cfg.AccessLog)
 	}
-	return errors.Join(err, b.checkIdentity(cfg), b.checkMember(cfg), b.checkKeys(cfg), n.loadAccess(b.Tokens, b.ClusterID), b.checkPorts(cfg, before.Sockets))
+	return errors.Join(err, b.checkMemory(cfg, before), b.checkIdentity(cfg), b.checkMember(cfg), b.checkKeys(cfg), n.loadAccess(b.Tokens, b.ClusterID), b.checkPorts(cfg, before.Sockets))
 }
 
 func checkAccessLogWritable(path string) error {
@@ -47,6 +49,15 @@ func checkAccessLogWritable(path string) error {
 		return fmt.Errorf("--access-log: %w", err)
 	}
 	return f.Close()
+}
+
+// checkMemory rejects an upgrade for which the memory is too small, unless the running process has checked that.
+func (b briefing) checkMemory(cfg config.Config, before *handover.Predecessor) error {
+	if b.OtherMemory != nil {
+		return nil
+	}
+	routes, others := fsm.ViewFile{Path: cfg.ViewFile()}.Count()
+	return memory.CheckStart(memory.ReadLimits().Max, before.Memory(), routes, others)
 }
 
 // checkIdentity rejects settings that would start a different node.

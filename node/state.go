@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/lbnode/lbnode/fsm"
+	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/status/degraded"
 )
@@ -18,6 +20,10 @@ func (n *Node) viewFile() fsm.ViewFile { return fsm.ViewFile{Path: n.cfg.ViewFil
 
 func (n *Node) buildState() error {
 	n.watchBugs()
+	if n.opts.Command != nil { // in-process tests must not tune the GC
+		b, _ := briefingOf(n.opts.Before)
+		memory.LimitStart(n.opts.Before.Memory() + *cmp.Or(b.OtherMemory, new(int64)))
+	}
 	view, err := n.loadView()
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/listen"
+	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/internal/systemd"
 	"github.com/lbnode/lbnode/status"
 	"github.com/lbnode/lbnode/status/degraded"
@@ -85,7 +86,7 @@ func (n *Node) prepareUpgrade(ctx context.Context) (version string, err error) {
 	if diskStalls(n.cfg.DataDir) {
 		return "", fmt.Errorf("the disk of %s did not respond within %s, so a new process could not load the data; try again when the disk has recovered", n.cfg.DataDir, diskProbeTimeout)
 	}
-	if err := n.memory.checkSuccessor(); err != nil {
+	if err := memory.CheckSuccessor(n.memory.last(), n.engine.Crowded()); err != nil {
 		return "", err
 	}
 	b := n.brief()

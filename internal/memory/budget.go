@@ -5,11 +5,11 @@ import (
 	"runtime/metrics"
 )
 
-// Usage is a measurement of the memory that counts against a process's budget. It is measured instead of accounted,
-// so it includes the buffers of libraries and cannot drift. The zero value means that there is no budget.
+// Usage is the memory of a node's clients; see [Measurement.Clients]. It is measured instead of accounted, so it includes
+// the buffers of libraries and cannot drift. The zero value means that there is no budget.
 type Usage struct {
-	Used   int64 // live heap, stacks, the runtime's overhead, and Config.Outside
-	Budget int64 // see Usable
+	Used   int64
+	Budget int64
 }
 
 // Spare returns the number of bytes that new clients may still use. It is negative above four fifths of the budget.

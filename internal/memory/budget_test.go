@@ -61,12 +61,13 @@ func TestWatch_noticesFreedMemory(t *testing.T) {
 	t.Setenv("GOGC", "100") // keeps Watch from changing the settings of the test's process
 	t.Setenv("GOMEMLIMIT", "1TiB")
 	const limit = 256 * mib
-	held := make([]byte, Usable(limit)/10*8)
+	held := make([]byte, limit/10*8)
 	runtime.GC()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var wasScarce, recovered bool
-	Watch(ctx, Config{Limit: limit, Changes: func() uint64 { return 0 }, Outside: func() int64 { return mib }, Report: func(u Usage) {
+	Watch(ctx, Config{Limits: Limits{Max: limit}, Changes: func() uint64 { return 0 }, Load: func() Load { return Load{} }, Report: func(m Measurement) {
+		u := m.Clients()
 		if held != nil {
 			wasScarce = u.Scarce()
 			held = nil

@@ -6,11 +6,8 @@
 package memory
 
 import (
-	"math"
 	"runtime/metrics"
 	"time"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 const (
@@ -27,7 +24,7 @@ const (
 	churnRoom = 16 << 20
 	// minHeap is the runtime's minimum heap size, which it scales by the GC percentage.
 	minHeap = 4 << 20
-	// nonHeapReserve is the memory set aside for code, the mapped Raft log and garbage.
+	// nonHeapReserve is the memory that the configuration must leave for code, the mapped Raft log, garbage and clients.
 	nonHeapReserve = 48 << 20
 
 	interval    = 250 * time.Millisecond
@@ -35,17 +32,7 @@ const (
 	quietAfter  = 12 // idle intervals after which memory is returned to the OS
 )
 
-// Limit returns the memory limit of the process's cgroup, or else the machine's memory, in bytes. It returns 0 if
-// neither is known.
-func Limit() int64 {
-	limit, _ := memlimit.FromSystem()
-	if own, err := memlimit.FromCgroup(); err == nil && (own < limit || limit == 0) {
-		limit = own
-	}
-	return int64(min(limit, math.MaxInt64))
-}
-
-// Usable returns the budget for a memory limit: the part that the Go runtime, sockets and old processes may use.
+// Usable returns the part of a memory limit that the configuration and changes to it may use.
 func Usable(limit int64) int64 { return max(limit-limit/10-nonHeapReserve, limit/2) }
 
 // Live returns the size in bytes of the live heap after the last collection.

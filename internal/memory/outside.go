@@ -18,16 +18,27 @@ func OfProcess(root fs.FS, pid int) int64 {
 // SocketBuffers returns the bytes in the socket buffers of the process's cgroup. Only cgroup v2 charges them to the
 // memory limit.
 func SocketBuffers(root fs.FS) int64 {
+	dir := cgroupDir(root)
+	if dir == "" {
+		return 0
+	}
+	return field(root, path.Join(dir, "memory.stat"), "sock")
+}
+
+const cgroupRoot = "sys/fs/cgroup"
+
+// cgroupDir returns the directory of the process's cgroup in version 2 of the hierarchy, or "".
+func cgroupDir(root fs.FS) string {
 	groups, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
-		return 0
+		return ""
 	}
 	for line := range strings.Lines(string(groups)) {
 		if group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			return field(root, path.Join("sys/fs/cgroup", group, "memory.stat"), "sock")
+			return path.Join(cgroupRoot, group)
 		}
 	}
-	return 0
+	return ""
 }
 
 // field returns the number that follows name at the start of a line of a file, or 0.

@@ -1,29 +1,107 @@
 package memory
 
-import "fmt"
+import (
+	"context"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"time"
+)
 
-// processCost estimates the memory of a node's process that has no clients.
-const processCost = 16 << 20
+// This file covers a reload or upgrade, during which two processes each hold the configuration.
 
-// Predecessor describes a process that is to be replaced by a new one, and to keep its active connections.
-type Predecessor struct {
-	Used         int64 // see Usage
-	Limit        int64 // 0 if unknown
-	OldProcesses int   // its own predecessors that are still running
-	Crowded      bool  // it has more clients than a process admits while memory is scarce
+const (
+	// The least memory of a route and of another object, before their first request.
+	idleRouteCost  = 4 << 10
+	idleObjectCost = 2 << 10
+	// maxReleasePause is the longest time for which a replaced process keeps memory that it no longer needs.
+	maxReleasePause = time.Minute
+)
+
+// predecessor describes a process that is to be replaced by a new one, and to keep its active connections.
+type predecessor struct {
+	Measurement
+	Resident int64 // its anonymous resident memory, or 0 if unknown
+	Crowded  bool
 }
 
-// CheckSuccessor returns an error if a new process would exceed the limit, or would refuse established clients.
-func CheckSuccessor(p Predecessor) error {
-	now := Usage{Used: p.Used, Budget: Usable(p.Limit)}
-	// Each process admits some connections however little memory is left, so a series of them would exceed the limit.
-	if p.OldProcesses > 0 && now.Scarce() {
-		return fmt.Errorf("the memory limit of %d MiB has no room for another process; raise the limit, or wait for the old processes that `lbctl status` lists, or send them SIGTERM", p.Limit>>20)
+// CheckSuccessor returns an error if a new process would exceed the limit, or would have no room for clients. last is the
+// newest measurement of this process, and crowded reports whether it has more clients than a process admits while memory
+// is scarce.
+func CheckSuccessor(last Measurement, crowded bool) error {
+	last.Limits = ReadLimits() // they may have been raised since the start
+	check := func() error {
+		last.Runtime = runtimeUse()
+		return predecessor{Measurement: last, Resident: OfProcess(os.DirFS("/"), os.Getpid()), Crowded: crowded}.check()
 	}
-	// Keep-alive clients must connect again, and the new process cannot tell them from new clients.
-	then := Usage{Used: p.Used + processCost, Budget: now.Budget}
-	if p.Crowded && then.Scarce() {
-		return fmt.Errorf("the memory limit of %d MiB has no room for another process, which would refuse the node's clients; raise the limit, or try again when there are fewer clients", p.Limit>>20)
+	if check() == nil {
+		return nil
 	}
-	return nil
+	releaseNow()
+	return check()
+}
+
+func (p predecessor) check() error {
+	if p.Max == 0 {
+		return nil
+	}
+	held := max(p.Resident, p.Runtime) + p.Sockets
+	next := Measurement{Limits: p.Limits, Runtime: p.Config(), Load: Load{Objects: p.Objects, Old: p.Old + held}}
+	wanted := int64(minRoom / 2)
+	if p.Crowded { // keep-alive clients must connect again, and the new process cannot tell them from new clients
+		wanted = max(wanted, p.Clients().Used/4)
+	}
+	if next.Clients().Spare() > wanted {
+		return nil
+	}
+	fix := "restart the node instead"
+	switch max(p.Old, p.Config(), held-p.Config()) {
+	case p.Old:
+		fix = "wait for the old processes that `lbctl status` lists, or send them SIGTERM"
+	case held - p.Config():
+		fix = "try again when there are fewer clients"
+	}
+	return noRoom(p.Max, next.Old, next.Runtime+wanted, fix)
+}
+
+// CheckStart is for a new process whose predecessor has not called [CheckSuccessor], because it runs version 0.5.0 or
+// earlier. It returns an error if the configuration cannot even be loaded next to the memory that is held already.
+func CheckStart(limit, held int64, routes, others int) error {
+	needed := processCost + int64(routes)*idleRouteCost + int64(others)*idleObjectCost
+	if limit == 0 || held+needed <= limit {
+		return nil
+	}
+	return noRoom(limit, held, needed, "restart the node instead")
+}
+
+func noRoom(limit, held, needed int64, fix string) error {
+	enough := (held + needed + codeReserve + ampleRoom) >> 20
+	return fmt.Errorf("the memory limit of %d MiB has no room for another process: %d MiB are in use, and a new process needs %d MiB or more; "+
+		"raise the limit to %d MiB, which needs no restart, or %s", limit>>20, held>>20, needed>>20, enough, fix)
+}
+
+// LimitStart keeps the garbage of a starting process within the limit, of which others hold a part, until [Watch] runs.
+func LimitStart(held int64) {
+	if limit := ReadLimits().Max; limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(max(limit-codeReserve-held, 2*processCost))
+	}
+}
+
+// Release returns the memory of a replaced process to the OS as its connections end, until ctx is done. Such a process
+// allocates too little to cause collections.
+func Release(ctx context.Context) {
+	for pause := time.Second; ; pause = min(2*pause, maxReleasePause) {
+		select {
+		case <-time.After(pause):
+			releaseNow()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// releaseNow returns all garbage to the OS.
+func releaseNow() {
+	debug.FreeOSMemory()
+	debug.FreeOSMemory() // called twice, because sync.Pool buffers survive the first collection
 }

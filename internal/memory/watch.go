@@ -13,18 +13,19 @@ const forcedShare = 20
 
 // Config configures Watch. Its functions must not block.
 type Config struct {
-	Limit   int64         // the memory limit in bytes, or 0 if unknown
+	Limits  Limits
 	Changes func() uint64 // returns a running count of configuration changes
-	Outside func() int64  // returns the bytes outside the Go runtime that count against Limit
-	Report  func(Usage)   // receives each measurement
+	Load    func() Load
+	Report  func(Measurement) // receives each measurement
 }
 
 // Watch measures the process's memory and adjusts its garbage collector until ctx is done. It measures four times per
 // second and after each collection. GOMEMLIMIT and GOGC take precedence over its adjustments if they are set.
+// Afterward, the collector tolerates little garbage, because a successor may need the memory.
 func Watch(ctx context.Context, cfg Config) {
 	w := watcher{cfg: cfg, ownLimit: os.Getenv("GOMEMLIMIT") == "", ownPercent: os.Getenv("GOGC") == "", percent: 100, tuned: 100}
 	w.tuner.last.changes = cfg.Changes()
-	w.usage.Budget = Usable(cfg.Limit)
+	w.load = cfg.Load()
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	collected := make(chan struct{}, 1)
@@ -38,6 +39,8 @@ func Watch(ctx context.Context, cfg Config) {
 		case <-tick.C:
 			w.tick()
 		case <-ctx.Done():
+			live := max(Live(), minHeap)
+			w.setPercent(int(100 * max(minRoom, live/garbageShare) / live))
 			return
 		}
 	}
@@ -52,18 +55,17 @@ type watcher struct {
 	tuned      int       // the GC percentage that the tuner has chosen
 	percent    int       // the GC percentage in effect
 	limit      int64     // the runtime's memory limit in effect
-	outside    int64     // the last result of Config.Outside
-	usage      Usage     // the last measurement
+	load       Load      // the last result of Config.Load
+	usage      Usage     // the clients in the last measurement
 	nextForced time.Time // earliest time for the next forced collection
 }
 
 func (w *watcher) tick() {
-	w.outside = w.cfg.Outside()
+	w.load = w.cfg.Load()
 	var release bool
 	w.tuned, release = w.tuner.next(reading{Live(), read("/gc/heap/allocs:bytes"), w.cfg.Changes()})
 	if release && w.ownPercent {
-		debug.FreeOSMemory()
-		debug.FreeOSMemory() // called twice, because sync.Pool buffers survive the first collection
+		releaseNow()
 	}
 	// A process that refuses work allocates little, so only a forced collection shows that memory has been freed.
 	if start := time.Now(); w.usage.Scarce() && start.After(w.nextForced) {
@@ -77,14 +79,17 @@ func (w *watcher) tick() {
 
 // measure reports the current usage, and adjusts the garbage collector to it.
 func (w *watcher) measure() {
-	w.usage.Used = runtimeUse() + w.outside
-	w.cfg.Report(w.usage)
-	limit := max(w.usage.Budget-w.outside>>20<<20, w.usage.Budget/2)
-	if w.ownLimit && limit != w.limit {
+	m := Measurement{Limits: w.cfg.Limits, Load: w.load, Runtime: runtimeUse()}
+	w.usage = m.Clients()
+	w.cfg.Report(m)
+	if limit := m.runtimeLimit(); w.ownLimit && m.Max > 0 && limit != w.limit {
 		w.limit = limit
 		debug.SetMemoryLimit(limit)
 	}
-	percent := w.usage.limitPercent(w.tuned, Live())
+	w.setPercent(w.usage.limitPercent(w.tuned, Live()))
+}
+
+func (w *watcher) setPercent(percent int) {
 	if w.ownPercent && percent != w.percent {
 		w.percent = percent
 		debug.SetGCPercent(percent)
