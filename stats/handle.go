@@ -57,10 +57,10 @@ type Handle struct {
 	shards   []shard // length is a power of two
 	hists    []Hist  // one histogram, or one per shard
 	reg      *Registry
-	active   atomic.Pointer[atomic.Int64] // external in-flight counter set by CountedBy, or nil
-	errs     [kindCount]atomic.Uint64
-	trouble  atomic.Pointer[trouble]      // nil until a request is not served
-	statuses atomic.Pointer[statusCounts] // nil until the first 4xx or 5xx response
+	active   atomic.Pointer[atomic.Int64]             // external in-flight counter set by CountedBy, or nil
+	errs     atomic.Pointer[[kindCount]atomic.Uint64] // nil until the first error or event
+	trouble  atomic.Pointer[trouble]                  // nil until a request is not served
+	statuses atomic.Pointer[statusCounts]             // nil until the first 4xx or 5xx response
 	_        [cacheLine]byte
 	conns    atomic.Int64
 	opened   atomic.Uint64
@@ -76,23 +76,34 @@ func newHandle(r *Registry) *Handle {
 
 // newSmallHandle returns a handle with a single histogram, which saves memory when there are many routes and backends.
 func newSmallHandle(r *Registry) *Handle {
-	shards := r.shards
-	if r.large.Load() {
-		shards = 1
-	}
 	var h *Handle
-	switch shards {
-	case 1:
+	switch shards := r.shards; {
+	case r.large.Load():
+		h = newCompactHandle()
+	case shards == 1:
 		h = newBlock(func(s *[1]shard) []shard { return s[:] })
-	case 2:
+	case shards == 2:
 		h = newBlock(func(s *[2]shard) []shard { return s[:] })
-	case 4:
+	case shards == 4:
 		h = newBlock(func(s *[4]shard) []shard { return s[:] })
 	default:
 		h = &Handle{shards: make([]shard, shards), hists: make([]Hist, 1)}
 	}
 	h.reg = r
 	return h
+}
+
+// newCompactHandle returns the smallest handle, which has one shard and is not aligned to cache lines.
+func newCompactHandle() *Handle {
+	b := &struct {
+		handle Handle
+		hists  [1]Hist
+		shards [1]shard
+		group  group
+	}{}
+	b.handle.shards, b.handle.hists = b.shards[:], b.hists[:]
+	b.hists[0].spare.Store(&b.group)
+	return &b.handle
 }
 
 // block holds a handle and the data that it points to in one allocation. With thousands of handles, keeping each on a
@@ -218,7 +229,7 @@ func loadOrNew[T any](p *atomic.Pointer[T]) *T {
 // Count counts an event that does not end a request, such as a retry.
 func (h *Handle) Count(k Kind) {
 	if k < kindCount {
-		h.errs[k].Add(1)
+		loadOrNew(&h.errs)[k].Add(1)
 	}
 }
 
@@ -266,7 +277,12 @@ func (h *Handle) Bytes() (in, out uint64) {
 }
 
 // Errors returns the number of errors or events of kind k.
-func (h *Handle) Errors(k Kind) uint64 { return h.errs[k].Load() }
+func (h *Handle) Errors(k Kind) uint64 {
+	if errs := h.errs.Load(); errs != nil {
+		return errs[k].Load()
+	}
+	return 0
+}
 
 // Latency returns a copy of the latency histogram. It overwrites the memory of reuse, which must not be used afterward.
 func (h *Handle) Latency(reuse HistSnapshot) HistSnapshot {

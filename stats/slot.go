@@ -2,7 +2,7 @@ package stats
 
 import "sync/atomic"
 
-// Slot holds the counters of one route or backend, and allocates them on first use. The counters need 2 to 3 KiB, and in a
+// Slot holds the counters of one route or backend, and allocates them on first use. The counters need 1.4 KiB or more, and in a
 // large configuration most objects never get a request on a given node. The methods of Slot take no lock.
 type Slot struct {
 	reg    *Registry
