@@ -25,3 +25,13 @@ func TestMemoryCondition_namesWhatHoldsTheMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestTightCondition(t *testing.T) {
+	t.Parallel()
+	for objects, want := range map[int]bool{10: false, 24_000: false, 31_000: true} {
+		m := memory.Measurement{Limits: memory.Limits{Max: 256 << 20}, Load: memory.Load{Objects: objects}, Runtime: 200 << 20}
+		if _, got := tightCondition(m); got != want {
+			t.Errorf("with %d objects, the memory is tight: %t", objects, got)
+		}
+	}
+}

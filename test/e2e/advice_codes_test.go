@@ -30,6 +30,7 @@ var followedBy = map[string]string{
 	"link_slow":                "TestSoak_fullLink",
 	"log_blocked":              "TestAdvice_logBlocked",
 	"memory_scarce":            "TestSoak_memoryAdvice",
+	"memory_tight":             "TestSoak_memoryTight",
 	"node_impaired":            "TestVIP_impairedHolder",
 	"old_process_ended":        "TestOldProcesses_limit",
 	"panic":                    "TestBugs_inApply",
