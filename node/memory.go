@@ -9,6 +9,7 @@ import (
 	"github.com/lbnode/lbnode/internal/handover"
 	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/proxy/engine"
+	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/stats/telemetry"
 )
 
@@ -19,6 +20,7 @@ const fewSockets = 256 << 10
 type memoryGuard struct {
 	engine   *engine.Engine
 	fsm      *fsm.FSM
+	total    *stats.Handle
 	before   *handover.Predecessor
 	limits   memory.Limits
 	measured atomic.Pointer[memory.Measurement]
@@ -36,7 +38,7 @@ func (g *memoryGuard) load() memory.Load {
 	if n > fewSockets {
 		n += memory.SocketBuffers(os.DirFS("/"))
 	}
-	return memory.Load{Objects: g.fsm.View().Objects(), Sockets: n, Old: g.before.Memory()}
+	return memory.Load{Objects: g.fsm.View().Objects(), Conns: g.total.Conns(), Sockets: n, Old: g.before.Memory()}
 }
 
 func (g *memoryGuard) report(m memory.Measurement) {

@@ -11,7 +11,7 @@ import (
 
 // watchResources registers the conditions for a node that has run out of descriptors, memory or CPU time.
 func (n *Node) watchResources() {
-	n.memory = &memoryGuard{engine: n.engine, fsm: n.fsm, before: n.opts.Before, limits: memory.ReadLimits()}
+	n.memory = &memoryGuard{engine: n.engine, fsm: n.fsm, total: n.requests.Total(), before: n.opts.Before, limits: memory.ReadLimits()}
 	n.cpu = degraded.WatchCPU(&n.conditions, n.engine)
 	degraded.WatchDescriptors(&n.conditions, n.engine)
 	degraded.WatchMemory(&n.conditions, n.engine, n.opts.Before, n.memory.last)

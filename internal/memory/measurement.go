@@ -9,6 +9,11 @@ const (
 	codeReserve = 16 << 20
 	// garbageShare is the inverse of the share of the clients' room that is kept for garbage.
 	garbageShare = 16
+	// idleClientCost is the most that a client holds in the Go runtime while it has no data in flight.
+	idleClientCost = 10 << 10
+	// bufferShare is the inverse of the share that is added to the clients' buffers. They grow between two measurements,
+	// and stay in memory for a while after they have been freed.
+	bufferShare = 3
 	// minRoom is the least memory that is meant for clients. Whatever else takes it counts as theirs, so that they are
 	// refused before the process is killed.
 	minRoom = 8 << 20
@@ -26,6 +31,7 @@ type Measurement struct {
 // Load is the part of a [Measurement] that the Go runtime does not know.
 type Load struct {
 	Objects int   // the size of the configuration
+	Conns   int64 // the number of client connections
 	Sockets int64 // the kernel's memory for the connections
 	Old     int64 // the memory of old processes
 }
@@ -58,17 +64,19 @@ func (m Measurement) Clients() Usage {
 		return Usage{}
 	}
 	room := max(m.Limit()-codeReserve-m.fixed(), minRoom)
-	return Usage{Used: m.Used() - m.fixed(), Budget: room - room/garbageShare}
+	buffers := max(m.Runtime-m.Config()-m.Conns*idleClientCost, 0)
+	return Usage{Used: m.Used() - m.fixed() + buffers/bufferShare, Budget: room - room/garbageShare}
 }
 
-// Budget returns the value of Used at which the clients have used up their budget, or 0 if there is no limit.
+// Budget returns the value of Used at which idle clients have used up their budget, or 0 if there is no limit.
 func (m Measurement) Budget() int64 { return m.fixed() + m.Clients().Budget }
 
-// runtimeLimit returns the soft limit for the Go runtime. Sockets take at most half of the clients' budget from it, because
-// the runtime collects without pause near that limit.
+// runtimeLimit returns the soft limit for the Go runtime. The runtime exceeds it when it is short of CPU time, so it stays
+// well below the limit, unless the live data needs more.
 func (m Measurement) runtimeLimit() int64 {
-	limit := m.Budget() - m.Old - min(m.Sockets, m.Clients().Budget/2)
-	return max(limit, m.Config()+minRoom) >> 20 << 20
+	ample := Usable(m.Limit()) - m.Old - m.Sockets
+	needed := min(m.Runtime+m.Runtime/8, m.Budget()-m.Old-minRoom) + minRoom
+	return max(ample, needed) >> 20 << 20
 }
 
 // MaxObjects returns the number of objects that fit in a memory limit, with room for clients.

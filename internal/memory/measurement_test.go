@@ -5,11 +5,11 @@ import (
 	"testing/fstest"
 )
 
-// Each case is a measurement of a real node.
+// The figures are rounded measurements of real nodes.
 func TestMeasurement_refusesOnlyNearTheLimit(t *testing.T) {
 	t.Parallel()
 	measured := func(limit int64, objects int, runtime, sockets, old int64) Measurement {
-		return Measurement{Limits: Limits{Max: limit * mib}, Load: Load{Objects: objects, Sockets: sockets * mib, Old: old * mib}, Runtime: runtime * mib}
+		return Measurement{Limits: Limits{Max: limit * mib}, Load: Load{Objects: objects, Conns: sockets * 128, Sockets: sockets * mib, Old: old * mib}, Runtime: runtime * mib}
 	}
 	for name, m := range map[string]Measurement{
 		"24,000 routes":                    measured(256, 24_000, 197, 5, 0),
@@ -31,6 +31,14 @@ func TestMeasurement_refusesBeforeTheLimit(t *testing.T) {
 				t.Errorf("%+v is within the budget: %+v", m, u)
 			}
 		}
+	}
+}
+
+func TestMeasurement_buffersKeepADistance(t *testing.T) {
+	t.Parallel()
+	m := Measurement{Limits: Limits{Max: 256 * mib}, Load: Load{Conns: 1500, Sockets: 12 * mib}, Runtime: 180 * mib}
+	if m.Clients().Excess() == 0 || m.runtimeLimit() > 216*mib {
+		t.Errorf("the clients' usage is %+v, and the runtime's limit %d MiB", m.Clients(), m.runtimeLimit()/mib)
 	}
 }
 
