@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"os"
 	"sync/atomic"
 
 	"github.com/lbnode/lbnode/fsm"
@@ -12,9 +11,6 @@ import (
 	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/stats/telemetry"
 )
-
-// fewSockets is the engine's socket memory below which the socket buffers are not worth reading from the kernel.
-const fewSockets = 256 << 10
 
 // memoryGuard measures the node's memory and passes the result to the engine.
 type memoryGuard struct {
@@ -34,11 +30,7 @@ func (g *memoryGuard) run(ctx context.Context) {
 }
 
 func (g *memoryGuard) load() memory.Load {
-	n := g.engine.SocketMemory()
-	if n > fewSockets {
-		n += memory.SocketBuffers(os.DirFS("/"))
-	}
-	return memory.Load{Objects: g.fsm.View().Objects(), Conns: g.total.Conns(), Sockets: n, Old: g.before.Memory()}
+	return memory.Load{Objects: g.fsm.View().Objects(), Conns: g.total.Conns(), Sockets: g.engine.SocketMemory(), Old: g.before.Memory()}
 }
 
 func (g *memoryGuard) report(m memory.Measurement) {

@@ -23,7 +23,7 @@ func (s *sock) capacity() int {
 	case s.fd == noFD || s.fd < 0:
 		return minRead
 	}
-	return min(max(sendRoom(s.fd), minRead), readSize)
+	return min(max(s.sendRoom(), minRead), readSize)
 }
 
 // capacity is like sock.capacity, but also works for an HTTP/2 stream.

@@ -1,19 +1,15 @@
 package engine
 
 import (
-	"cmp"
-	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/memory"
 	"github.com/lbnode/lbnode/proxy/connlimit"
-	"github.com/lbnode/lbnode/proxy/upstream"
 )
 
 // This file keeps the engine within the node's memory budget. As memory runs out, the engine refuses new connections,
-// then parallel requests for busy pools, and finally aborts the newest requests that hold large buffers.
+// then parallel requests for busy pools, and finally aborts transfers that hold large buffers.
 
 const (
 	// connCost is a high estimate of the memory for a new client and its request. It only limits how many clients are
@@ -27,15 +23,11 @@ const (
 	minConns    = 256
 	minRequests = 64
 
-	// minShed is the size of the buffers from which aborting a request is worthwhile.
-	minShed = 32 << 10
 	// h3Cost estimates the buffers of a blocked HTTP/3 request, most of which belong to the QUIC library.
 	h3Cost = 256 << 10
 	// h3Settle is the time after which a measurement is taken to include the buffers of an HTTP/3 request.
 	h3Settle = time.Second
 )
-
-var errNoMemory = errors.New("the node ran out of memory")
 
 // memoryBudget holds the limits that follow from the last measurement of the node's memory.
 type memoryBudget struct {
@@ -48,6 +40,8 @@ type memoryBudget struct {
 	outdated  bool         // the next measurement may have begun before requests were aborted
 	refusals  atomic.Uint64
 	refusedAt atomic.Int64 // Unix time of the last refusal
+
+	queues queueBudget
 
 	h3Samples [2]int64 // h3Open at the last two samples, the older first
 	h3Sampled time.Time
@@ -75,9 +69,10 @@ func (e *Engine) LimitMemory(u memory.Usage) {
 		return
 	}
 	b := &e.memory
-	b.conns.Store(max(int64(e.connLimit.Conns())+u.Spare()/connCost, minConns))
-	b.h3Limit.Store(max(b.h3Measured(time.Now())+(u.Spare()+u.Budget/10)/h3Cost, minRequests))
-	b.critical.Store(u.Critical())
+	u, admission := b.queues.split(u)
+	b.conns.Store(max(int64(e.connLimit.Conns())+admission.Spare()/connCost, minConns))
+	b.h3Limit.Store(max(b.h3Measured(time.Now())+(admission.Spare()+u.Budget/10)/h3Cost, minRequests))
+	b.critical.Store(admission.Critical())
 	e.growth.SetSpare(u.Spare() / 4)
 	wasScarce := b.scarce.Swap(u.Scarce())
 	if !wasScarce && !u.Scarce() {
@@ -95,22 +90,6 @@ func (e *Engine) LimitMemory(u memory.Usage) {
 		b.outdated = true
 		e.shed(u.Excess())
 	}
-}
-
-// shed asks the loops to free n bytes, each in proportion to its clients.
-func (e *Engine) shed(n int64) {
-	clients := int64(max(e.connLimit.Conns(), 1))
-	e.memory.shedding.Add(int64(len(e.allLoops())))
-	e.eachLoop(func(l *loop) {
-		defer e.memory.shedding.Add(-1)
-		l.shed(n * min(int64(len(l.clients)), clients) / clients)
-		l.dropReserves()
-	})
-}
-
-// SocketMemory estimates the kernel's memory for the engine's sockets, without their buffers.
-func (e *Engine) SocketMemory() int64 {
-	return (int64(e.connLimit.Conns()) + e.fds.backends.Load()) * socketCost
 }
 
 // Crowded reports whether the engine has more clients than a new engine admits while memory is scarce.
@@ -187,68 +166,4 @@ func (l *loop) dropReserves() {
 	l.freeStreams = nil
 	l.backends.freeConns = nil
 	l.backends.freeStreams = nil
-}
-
-// shed aborts requests that hold large buffers, the newest first, until about n bytes are freed.
-func (l *loop) shed(n int64) {
-	var holders []*exchange
-	add := func(c *client) {
-		if c.ex != nil && c.ex.bufferSize() >= minShed {
-			holders = append(holders, c.ex)
-		}
-	}
-	for c := range l.clients {
-		add(c)
-		if c.h2 != nil {
-			for s := range c.h2.streams.all {
-				add(s.front.client)
-			}
-		}
-	}
-	slices.SortFunc(holders, func(a, b *exchange) int { return cmp.Compare(b.start, a.start) })
-	for _, e := range holders {
-		if n <= 0 {
-			return
-		}
-		if e.client == nil { // it has ended together with another one
-			continue
-		}
-		n -= int64(e.bufferSize())
-		l.engine.memory.noteRefusal()
-		e.abortForMemory()
-	}
-}
-
-// bufferSize returns the size of the buffers that aborting the exchange would free.
-func (e *exchange) bufferSize() int {
-	c := e.client
-	n := cap(c.in) + cap(c.unsentBuf) + cap(e.req.saved)
-	if st := c.stream; st != nil {
-		n += st.overflowLen
-	}
-	blocked := c.stalled()
-	if bc := e.backend; bc != nil {
-		n += cap(bc.in) + cap(bc.unsentBuf)
-		blocked = blocked || len(bc.unsent) > 0
-		if bs := bc.stream; bs != nil {
-			n += cap(bs.in)
-		}
-	}
-	if c.h3 != nil && blocked {
-		n += h3Cost
-	}
-	return n
-}
-
-// abortForMemory ends the exchange without blaming its backend.
-func (e *exchange) abortForMemory() {
-	defer e.loop.contain(e.client, nil)
-	begun := e.resp.started || e.tunnel.active
-	if begun && !e.client.multiplexed() {
-		e.client.resetOnClose() // otherwise the kernel would keep its buffers, and a stream would look complete
-	}
-	if e.tunnel.active && e.relay != nil {
-		e.backend.resetOnClose()
-	}
-	e.fail(upstream.NoMemory, errNoMemory)
 }

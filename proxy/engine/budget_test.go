@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -273,7 +274,8 @@ func TestLimitMemory_shedsTheNewest(t *testing.T) {
 	l := e.loops[0]
 	runOnLoop(l, func() {
 		for c := range l.clients {
-			c.ex.req.saved = make([]byte, 0, minShed) // the size of the unsent output depends on the kernel
+			c.ex.activeAt = l.now + int64(time.Minute) // neither counts as slow
+			c.ex.req.saved = make([]byte, 0, minShed)  // the size of the unsent output depends on the kernel
 		}
 	})
 	e.LimitMemory(memory.Usage{Used: 1001, Budget: 1000})
@@ -323,5 +325,68 @@ func TestMonitor_saturated(t *testing.T) {
 	l.idle.Add(int64(200 * time.Millisecond))
 	if check() != 0 {
 		t.Error("a loop that has paused is still saturated")
+	}
+}
+
+// chargeQueues replaces the measurement of the socket queues, which needs cgroup v2.
+func chargeQueues(e *Engine, measure func() int64) {
+	runOnLoop(e.loops[0], func() { e.memory.queues.measure = measure })
+}
+
+// limitWithQueues reports a measurement of which the given percentage is not the engine's sockets.
+func limitWithQueues(e *Engine, percent int64) {
+	u := usage(percent)
+	u.Used += e.SocketMemory()
+	e.LimitMemory(u)
+}
+
+func TestLimitMemory_admitsBesideQueues(t *testing.T) {
+	t.Parallel()
+	e := startBudgeted(t)
+	var queued atomic.Int64
+	chargeQueues(e, queued.Load)
+	for range minConns {
+		dialAndSend(t, e, "/hang")
+	}
+	awaitOnLoop(t, e, "the requests hang", backendConns(minConns))
+	queued.Store(75 << 20)
+	limitWithQueues(e, 20)
+	if got := dialAndSend(t, e, "/").status(); got != http.StatusOK {
+		t.Errorf("while queues fill the budget, a new client gets status %d, want 200", got)
+	}
+	queued.Store(100 << 20)
+	limitWithQueues(e, 20)
+	limitWithQueues(e, 20)
+	if got := dialAndSend(t, e, "/").status(); got != 0 {
+		t.Errorf("while queues that cannot be freed exceed the budget, a new client gets status %d, want a closed connection", got)
+	}
+}
+
+// A crowd fills the queues faster than the node measures its memory.
+func TestLimitMemory_watchesQueues(t *testing.T) {
+	t.Parallel()
+	e := startBudgeted(t)
+	var queued atomic.Int64
+	chargeQueues(e, func() int64 { return queued.Swap(0) })
+	idle := dialAndSend(t, e, "/")
+	idle.status()
+	slow := dialAndSend(t, e, "/large")
+	awaitOnLoop(t, e, "the client is stalled", stalledClients(1))
+	awaitOnLoop(t, e, "the client is slow", func(l *loop) bool {
+		e.memory.queues.charged.Store(true)
+		holders := l.holders()
+		return len(holders) == 1 && holders[0].slow
+	})
+	e.LimitMemory(memory.Usage{Used: 1, Budget: 1000})
+	queued.Store(1000)
+	if got := dialAndSend(t, e, "/large").status(); got != http.StatusOK {
+		t.Errorf("the newer, fast client gets status %d, want a complete response", got)
+	}
+	if got := slow.status(); got != 0 {
+		t.Errorf("the slow client gets status %d, want a broken response", got)
+	}
+	idle.send("/")
+	if got := idle.status(); got != http.StatusOK {
+		t.Errorf("the idle client gets status %d, want 200", got)
 	}
 }

@@ -110,6 +110,7 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.PlainCalls {
 		e.newRing = func() (*ring, error) { return nil, errPlainCalls }
 	}
+	e.memory.queues.measure = cgroupQueues
 	e.h3 = e.newH3Server()
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil

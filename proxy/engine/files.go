@@ -47,6 +47,7 @@ func (e *exchange) lendSocket() {
 	isLarge := e.resp.started && e.resp.left >= files.MinSent
 	isFlushed := c.writeIndex == 0 && len(c.unsent) == 0 && len(e.backend.in) == 0
 	if isPlain && isLarge && isFlushed && e.backend.conn.WouldRead() {
+		c.beforeSend(files.MinSent)
 		e.resp.socketLent = e.file.SendNextTo(int(c.fd))
 	}
 }

@@ -40,6 +40,8 @@ type loop struct {
 	h2        h2Scheduler
 	tmp       scratch
 
+	queuesCheckAt int64 // earliest loop time at which watchQueues measures again
+
 	drainingAddrs map[netip.Addr]*timer // local addresses passed to DrainAddr, with the timers that close their idle connections
 
 	freeClients   freeList[client]
@@ -77,6 +79,7 @@ func (l *loop) run() {
 		}
 		l.continueReads()
 		l.sendWriteBatch()
+		l.watchQueues()
 		l.fireTimers()
 		l.flushDirty()
 		l.sendWriteBatch() // send the writes queued by timers and HTTP/2 flushes
@@ -185,6 +188,7 @@ func (l *loop) handleBatch(evs []event) {
 	}
 	l.keepBatchedReads()
 	l.sendWriteBatch()
+	l.watchQueues()
 }
 
 // readBatch reads from the connections on which a request or response is expected, and prefetches the routes for the

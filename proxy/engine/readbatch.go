@@ -20,6 +20,8 @@ type readBatch struct {
 	list []batchedRead
 	buf  []byte                // backing storage for the data in list
 	kept map[*sock]batchedRead // data from earlier batches that has not been consumed
+
+	large int // number of reads beyond maxBatchedRead since the last call to watchQueues
 }
 
 // queueRead adds s to the read batch, unless its input is likely to be large or cannot be consumed yet.
@@ -67,10 +69,18 @@ func (p *poller) keepBatchedReads() {
 }
 
 // recv reads from the socket, starting with any batched data, and updates s.readable.
-func (s *sock) recv(b []byte) (int, syscall.Errno) {
+func (s *sock) recv(b []byte) (n int, e syscall.Errno) {
+	b = s.firstReads(b)
 	if s.readIndex != 0 {
-		return s.recvBatched(b)
+		n, e = s.recvBatched(b)
+	} else {
+		n, e = s.recvDirect(b)
 	}
+	s.afterRecv(n)
+	return n, e
+}
+
+func (s *sock) recvDirect(b []byte) (int, syscall.Errno) {
 	n, e := s.recvRaw(b)
 	if e == 0 {
 		s.readable = n == len(b) || s.hup // a short read drains the socket, unless an EOF is still to be read

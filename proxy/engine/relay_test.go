@@ -467,7 +467,7 @@ func TestRelay_fenced(t *testing.T) {
 // TestRelay_idleMemory is not parallel, because it measures the whole process. Both peers use bare descriptors, which
 // take no heap.
 func TestRelay_idleMemory(t *testing.T) {
-	const conns, most = 500, 2400
+	const conns, most = 500, 2500
 	w := newStreamLab(t)
 	socket := func() int {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)

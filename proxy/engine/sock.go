@@ -23,6 +23,7 @@ type sock struct {
 	large      bool  // the last message was too large for a batched read
 	queued     bool  // the socket is in poller.rereads
 	ending     bool  // FIN follows the current output, so the kernel may hold its tail to send both in one packet
+	queues     queues
 	timer      timer
 }
 
@@ -153,6 +154,7 @@ func (s *sock) writeRaw(b []byte) bool {
 			}
 			b = b[n:]
 		}
+		s.afterShortSend()
 	}
 	s.savePending(b)
 	return true
@@ -175,6 +177,7 @@ func (s *sock) flush() (done, ok bool) {
 	for len(s.unsent) > 0 {
 		n, e := s.send(s.unsent)
 		if e == syscall.EAGAIN {
+			s.afterShortSend()
 			return false, true
 		}
 		if e != 0 {

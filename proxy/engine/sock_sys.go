@@ -71,6 +71,7 @@ func (s *sock) attach(h connHandle, owner slot) error {
 			s.conn = io.net.AddSource(h.file, token, files.Timeout)
 		} else {
 			s.conn = io.net.AddBuffered(h.conn, token, h.buffer)
+			s.limitInput() // its goroutine reads ahead, so the first reads cannot be kept small
 		}
 		return nil
 	}
@@ -97,14 +98,20 @@ func (s *sock) peek(b []byte) (int, syscall.Errno) {
 	return recv(s.fd, b, msgPeek)
 }
 
-func (s *sock) send(b []byte) (int, syscall.Errno) {
-	if s.conn != nil {
-		return s.conn.Send(b)
+func (s *sock) send(b []byte) (n int, e syscall.Errno) {
+	s.beforeSend(len(b))
+	switch {
+	case s.conn != nil:
+		n, e = s.conn.Send(b)
+	case s.ending:
+		n, e = send(s.fd, b, msgMore)
+	default:
+		n, e = send(s.fd, b, 0)
 	}
-	if s.ending {
-		return send(s.fd, b, msgMore)
+	if n > 0 && s.queues.outputLimited() {
+		s.queues.sentAt = s.io.now
 	}
-	return send(s.fd, b, 0)
+	return n, e
 }
 
 func (s *sock) closeWrite() {

@@ -48,18 +48,6 @@ func send(fd int32, b []byte, flags uintptr) (int, syscall.Errno) {
 	}
 }
 
-// sendRoom returns about how many bytes the kernel would accept for sending, or 0 if that is unknown.
-func sendRoom(fd int32) int {
-	var info struct{ rmemAlloc, rcvBuf, wmemAlloc, sndBuf, fwdAlloc, wmemQueued uint32 } // the first values of SO_MEMINFO
-	size := uint32(unsafe.Sizeof(info))
-	_, _, e := syscall.RawSyscall6(syscall.SYS_GETSOCKOPT, uintptr(fd), syscall.SOL_SOCKET, soMemInfo, uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
-	if e != 0 {
-		return 0
-	}
-	room := int(info.sndBuf) - int(info.wmemQueued)
-	return room - room/16 // the kernel also counts its own overhead
-}
-
 func accept(fd int32, sa *syscall.RawSockaddrAny) (int32, syscall.Errno) {
 	n := uint32(unsafe.Sizeof(*sa))
 	r, _, e := syscall.RawSyscall6(syscall.SYS_ACCEPT4, uintptr(fd), uintptr(unsafe.Pointer(sa)), uintptr(unsafe.Pointer(&n)), syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0, 0)

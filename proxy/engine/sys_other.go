@@ -57,7 +57,6 @@ func dup(net.Conn) (int32, error)                      { return -1, errors.ErrUn
 func dialFD(netip.AddrPort) (int32, error)             { return -1, errors.ErrUnsupported }
 func recv(int32, []byte, uintptr) (int, syscall.Errno) { return 0, syscall.EBADF }
 func send(int32, []byte, uintptr) (int, syscall.Errno) { return 0, syscall.EBADF }
-func sendRoom(int32) int                               { return 0 }
 func connectError(int32, uint32) syscall.Errno         { return syscall.EBADF }
 func socketAddrs(int32) (peer, local netip.AddrPort)   { return }
 func closeFD(int32)                                    {}

@@ -38,6 +38,7 @@ func (s *sock) queueWrite(b []byte) bool {
 	if s.conn != nil || s.writeIndex != 0 || len(s.unsent) > 0 || len(b) > maxPendingWrite || at+len(b) > cap(io.writes.buf) {
 		return s.writeRaw(b)
 	}
+	s.beforeSend(len(b))
 	io.writes.buf = append(io.writes.buf, b...)
 	p := extend(&io.writes.list)
 	p.s, p.at, p.n, p.done, p.took, p.errno = s, int32(at), int32(len(b)), false, 0, 0
