@@ -51,12 +51,12 @@ func TestKernels(t *testing.T) {
 // boot runs a virtual machine, which has no network device, until it powers off.
 func boot(t *testing.T, kernel, initrd string) {
 	qemu := exec.CommandContext(t.Context(), testenv.Program(t, "qemu-system-x86_64"),
-		"-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot", "-m", "1024", "-accel", "tcg",
+		"-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot", "-m", "4096", "-accel", "tcg",
 		// The guest's clock advances by 4 ns per instruction and skips idle time, so a busy host causes no timeouts.
 		"-icount", "shift=2,sleep=off",
 		"-kernel", kernel, "-initrd", initrd,
 		// Do not add mitigations=off, which relaxes the eBPF verifier.
-		"-append", "console=ttyS0 loglevel=2 panic=-1 cryptomgr.notests RUN="+*runFlag)
+		"-append", "console=ttyS0 loglevel=2 panic=-1 cryptomgr.notests init_on_alloc=0 spectre_v2=off RUN="+*runFlag)
 	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	console, err := qemu.StdoutPipe()
 	must(t, err)
@@ -88,7 +88,7 @@ func initramfs(t *testing.T, kernel string) string {
 	if *previousFlag != "" {
 		root.addProgram("usr/local/bin/"+previousLbnode, filepath.Join(*previousFlag, "lbnode"))
 	}
-	for _, name := range []string{"ip", "mke2fs"} {
+	for _, name := range []string{"ip", "mke2fs", "haproxy"} {
 		root.addProgram("usr/local/bin/"+name, testenv.Program(t, name, "/sbin/"+name))
 	}
 	root.add("etc/mke2fs.conf", "/etc/mke2fs.conf")

@@ -72,7 +72,8 @@ type node struct {
 	*client.Client
 	t       *testing.T
 	program string
-	netns   string // empty for the test's own network namespace
+	netns   string  // empty for the test's own network namespace
+	cgroup  *cgroup // optional
 	args    []string
 	log     *os.File
 	process *exec.Cmd // nil while the node is stopped
@@ -116,6 +117,9 @@ func (n *node) start() {
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Credential:  &syscall.Credential{Uid: nodeUser, Gid: nodeUser},
 		AmbientCaps: packagedCapabilities(n.t),
+	}
+	if n.cgroup != nil {
+		n.cgroup.enter(cmd.SysProcAttr)
 	}
 	must(n.t, inNetns(n.netns, cmd.Start))
 	n.process = cmd
