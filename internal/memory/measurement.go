@@ -9,6 +9,9 @@ const (
 	codeReserve = 16 << 20
 	// garbageShare is the inverse of the share of the clients' room that is kept for garbage.
 	garbageShare = 16
+	// Below smallLimit, a larger share is kept, because a burst of garbage does not shrink with the limit.
+	smallLimit        = 160 << 20
+	smallGarbageShare = 3
 	// idleClientCost is the most that a client holds in the Go runtime while it has no data in flight.
 	idleClientCost = 10 << 10
 	// bufferShare is the inverse of the share that is added to the clients' buffers. They grow between two measurements,
@@ -64,8 +67,12 @@ func (m Measurement) Clients() Usage {
 		return Usage{}
 	}
 	room := max(m.Limit()-codeReserve-m.fixed(), minRoom)
+	garbage := room / garbageShare
+	if m.Limit() < smallLimit {
+		garbage = room / smallGarbageShare
+	}
 	buffers := max(m.Runtime-m.Config()-m.Conns*idleClientCost, 0)
-	return Usage{Used: m.Used() - m.fixed() + buffers/bufferShare, Budget: room - room/garbageShare}
+	return Usage{Used: m.Used() - m.fixed() + buffers/bufferShare, Budget: room - garbage}
 }
 
 // Budget returns the value of Used at which idle clients have used up their budget, or 0 if there is no limit.
@@ -75,7 +82,8 @@ func (m Measurement) Budget() int64 { return m.fixed() + m.Clients().Budget }
 // well below the limit, unless the live data needs more.
 func (m Measurement) runtimeLimit() int64 {
 	ample := Usable(m.Limit()) - m.Old - m.Sockets
-	needed := min(m.Runtime+m.Runtime/8, m.Budget()-m.Old-minRoom) + minRoom
+	unused := m.Runtime/8 + m.Config()/8 // a configuration leaves more gaps in the heap than buffers do
+	needed := min(m.Runtime+unused, m.Budget()-m.Old-minRoom) + minRoom
 	return max(ample, needed) >> 20 << 20
 }
 

@@ -42,6 +42,14 @@ func TestMeasurement_buffersKeepADistance(t *testing.T) {
 	}
 }
 
+func TestMeasurement_smallLimitKeepsADistance(t *testing.T) {
+	t.Parallel()
+	m := Measurement{Limits: Limits{Max: 96 * mib}, Load: Load{Conns: 2400, Sockets: 19 * mib}, Runtime: 34 * mib}
+	if !m.Clients().Scarce() {
+		t.Errorf("the clients' usage is %+v, want no more clients", m.Clients())
+	}
+}
+
 func TestMaxObjects_leavesRoomForClients(t *testing.T) {
 	t.Parallel()
 	for limit := int64(128 * mib); limit <= 4096*mib; limit += 64 * mib {
