@@ -45,7 +45,11 @@ func newLimiter(n int) *Limiter {
 // Queuing reports whether a new handshake is waiting for the CPU.
 func (l *Limiter) Queuing() bool { return l.entry.taken.Load() > 0 }
 
-// Refused returns the number of handshakes that ended with [ErrOverloaded], and the time of the last one.
+// Refuses reports whether a new connection should be closed before its ClientHello is read, and counts it as refused if
+// so. That is the case only while the queue loses most of its clients, and it saves the CPU time for keeping them.
+func (l *Limiter) Refuses() bool { return l.entry.refuses() }
+
+// Refused returns the number of handshakes that were refused or ended with [ErrOverloaded], and the time of the last one.
 func (l *Limiter) Refused() (count uint64, last time.Time) { return l.entry.refusals() }
 
 // Watch returns a function that reports whether any handshake has used the CPU since the call of Watch.

@@ -142,6 +142,20 @@ func (q *queue) lose(why error) error {
 	return ErrOverloaded
 }
 
+// refuses reports whether a new handshake should be refused at once, and counts it as refused if so.
+func (q *queue) refuses() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now := time.Now()
+	if q.waiting.Len() == 0 || !q.order.Full(now) {
+		return false
+	}
+	q.order.Lost(now)
+	q.refused++
+	q.refusedAt = now
+	return true
+}
+
 // count calls a counting method of the queue's order.
 func (q *queue) count(method func(*overload.Order, time.Time)) {
 	q.mu.Lock()

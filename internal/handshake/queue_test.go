@@ -36,6 +36,7 @@ func (t *tally) lost() int64 { return t.arrived.Load() - t.served.Load() }
 type semaphore interface {
 	enter(context.Context, client) error
 	leave()
+	refuses() bool
 }
 
 // fifo serves the oldest client that is still connected, however long it has waited.
@@ -51,6 +52,8 @@ func (f fifo) enter(_ context.Context, c client) error {
 }
 
 func (f fifo) leave() { <-f }
+
+func (fifo) refuses() bool { return false }
 
 // simulate sends crowds to the queue, and then the same ones to a plain FIFO queue. It must run in fake time.
 func simulate(t *testing.T, q *queue, crowds ...crowd) (got, plain []tally) {
@@ -83,6 +86,9 @@ func send(t *testing.T, s semaphore, crowds []crowd) []tally {
 
 // visit runs one client's handshake, and reports whether it completed in time.
 func (c crowd) visit(ctx context.Context, s semaphore) bool {
+	if s.refuses() {
+		return false
+	}
 	deadline := time.Now().Add(c.patience)
 	var answered atomic.Bool
 	err := s.enter(ctx, client{
@@ -132,7 +138,7 @@ func TestQueue_servesARush(t *testing.T) {
 func TestQueue_keepsTheCapacity(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
-	const seconds = 120
+	const seconds = 90
 	for name, c := range map[string]crowd{
 		"slight":                    {load: 1.2, patience: 3 * s},
 		"twice":                     {load: 2, patience: 5 * s},
@@ -163,6 +169,22 @@ func TestQueue_keepsTheCapacity(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A waiting client costs memory and CPU time, so a flood must not keep the queue long.
+func TestQueue_staysShortInAFlood(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		q := &queue{places: 1}
+		time.AfterFunc(19*time.Second, func() {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			if n := q.waiting.Len(); n > 2*capacity {
+				t.Errorf("%d handshakes wait, want at most %d", n, 2*capacity)
+			}
+		})
+		send(t, q, []crowd{{load: 5, until: 20 * time.Second, patience: 5 * time.Second}})
+	})
 }
 
 // Refusals raise a critical finding, which probes must not cause.

@@ -16,6 +16,9 @@ import (
 // With an RSA key, that is most of the work.
 func (l *Limiter) ForQUIC(cfg *tls.Config, timeout time.Duration, completed func(context.Context) bool) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if l.Refuses() { // before the key exchange is computed
+			return nil, ErrOverloaded
+		}
 		chosen := cfg
 		if cfg.GetConfigForClient != nil {
 			own, err := cfg.GetConfigForClient(hello)

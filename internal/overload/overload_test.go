@@ -48,3 +48,13 @@ func TestOrder_fewClientsAreNoEvidence(t *testing.T) {
 		t.Error("the newest client goes first")
 	}
 }
+
+func TestOrder_oldLossesAreNoEvidence(t *testing.T) {
+	t.Parallel()
+	var o Order
+	now := feed(&o, time.Unix(1e9, 0), 2500*time.Millisecond, 100).Add(time.Minute)
+	o.Started(now)
+	if o.NewestFirst(now) || o.swamped {
+		t.Error("the losses of a minute ago still count")
+	}
+}

@@ -113,6 +113,11 @@ func (e *Engine) serve(raw net.Conn, l *loop, a arrival) {
 	}
 	switch protocol {
 	case ports.HTTPS:
+		if e.refusesHandshake(raw) {
+			e.releaseConn(a.limitKey())
+			raw.Close()
+			return
+		}
 		e.wg.Go(func() { e.handshake(raw, l, a) })
 	case ports.TCP, ports.TLS:
 		e.serveStream(raw, l, a)

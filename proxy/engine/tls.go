@@ -155,6 +155,18 @@ func (s *sock) closeNotify() {
 	s.sendTLSOutput()
 }
 
+// refusesHandshake reports whether a new connection to an HTTPS port must be closed unread. On a port that also has
+// streams, only the ClientHello shows whether the node has to compute the handshake.
+func (e *Engine) refusesHandshake(raw net.Conn) bool {
+	if !e.handshakes.Queuing() {
+		return false
+	}
+	if p := e.cfg.Proxy.StreamPort(addrPortOf(raw.LocalAddr())); p != nil && p.Inspects {
+		return false
+	}
+	return e.handshakes.Refuses()
+}
+
 // HandshakeRefusals returns the number of TLS handshakes that never got their turn for lack of CPU time, and the time of the
 // last one.
 func (e *Engine) HandshakeRefusals() (count uint64, last time.Time) { return e.handshakes.Refused() }
