@@ -293,7 +293,7 @@ func (e *Engine) stop(ctx context.Context) error {
 	for _, ln := range listeners {
 		ln.Close()
 	}
-	for handshaking { // ends within HandshakeTimeout, because no new connections arrive
+	for handshaking { // ends with the queue of handshakes, because no new connections arrive
 		handshaking = e.waitQuietTime(ctx)
 	}
 	e.eachLoop((*loop).beginShutdown)
