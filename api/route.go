@@ -14,7 +14,8 @@ type Route struct {
 	Algorithm string   `json:"algorithm" ref:"RouteAlgorithm"`
 	Hash      HashKey  `json:"hash"`
 	Timeouts  Timeouts `json:"timeouts"`
-	// How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.
+	// How many other backends to try after a failure that is listed in the pool's retry.on. Unless it is 0, a request also waits
+	// for backends that restart, for one second plus one per retry. The default is 2.
 	Retries int `json:"retries" min:"0" max:"10"`
 
 	RequestHeaders  HeaderOps `json:"request_headers"`

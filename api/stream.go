@@ -33,7 +33,8 @@ type Stream struct {
 	SplitBy string `json:"split_by" enum:",random,client_ip"`
 	// The load-balancing algorithm. The default is the pool's. With consistent_hash, the client's IP address is hashed.
 	Algorithm string `json:"algorithm" ref:"RouteAlgorithm"`
-	// The number of other backends to try if a backend cannot be reached. The default is 2.
+	// The number of other backends to try if a backend cannot be reached. Unless it is 0, a TCP connection also waits for
+	// backends that restart, for one second plus one per retry. The default is 2.
 	Retries int `json:"retries" min:"0" max:"10"`
 
 	Access Access `json:"access"`

@@ -67,6 +67,23 @@ func TestPassive_deadBackendGoesDownFast(t *testing.T) {
 	})
 }
 
+// Requests may be waiting for a backend that has just refused a connection.
+func TestPassive_restartedBackendReturnsFast(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, w *world) {
+		defer w.lead(w.nodes[0])()
+		w.ops(backendOp(t, "a"))
+		after(1100 * time.Millisecond)
+		w.set(refused)
+		w.nodes[0].Passive("a", true, "connection refused")
+		after(1500 * time.Millisecond)
+		w.set(func(_, _ string) outcome { return outcome{ok: true} })
+		after(1200 * time.Millisecond)
+		if verdict, veto := w.verdict("a"), w.nodes[0].veto("a"); verdict != state.VerdictUp || veto != "" {
+			t.Errorf("verdict is %s and veto is %q, want up and none", verdict, veto)
+		}
+	})
+}
+
 func TestPassive_vetoesInARowHoldLonger(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, w *world) {
 		n := w.nodes[0]

@@ -166,6 +166,8 @@ func (s *shard) record(t *target, o outcome, lifts bool) {
 		s.schedule(t, t.holdUntil)
 	case t.passive && o.ok: // the probe predates the failed request, so probe again now
 		s.schedule(t, time.Time{})
+	case t.mayBeRestarting(now):
+		s.schedule(t, now.Add(t.plan.fast()))
 	case first && !t.counters.inDoubt():
 		// Add a random delay, or backends that were added at the same time would always be probed at the same time.
 		s.schedule(t, now.Add(scale(pause, 0.1+0.9*s.h.cfg.Jitter())))

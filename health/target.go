@@ -52,6 +52,15 @@ func (t *target) verdict(lastError string) (down bool, why string) {
 	return false, ""
 }
 
+// restartTime is how long a backend is probed at short intervals after a request could not connect to it. Requests may be
+// waiting for it to restart, and with on_empty: fail they need a passed check.
+const restartTime = 5 * time.Second
+
+// mayBeRestarting reports whether the backend has been excluded since a request failed less than restartTime ago.
+func (t *target) mayBeRestarting(now time.Time) bool {
+	return t.passive && now.Sub(t.vetoAt) < restartTime
+}
+
 // maxGroup is the maximum number of probes that start together. A larger group would delay proxied requests by
 // milliseconds.
 const maxGroup = 16

@@ -12,7 +12,9 @@
 // timeout.
 //
 // If connecting fails, a request of any method is retried on another backend, as long as the body read so far can be
-// replayed. A pool may also enable retries after a reset, a timeout or the statuses 502 to 504. Those retries apply
+// replayed. If none is left, it waits for a restart; see [Exchange.Pause].
+//
+// A pool may also enable retries after a reset, a timeout or the statuses 502 to 504. Those retries apply
 // only to idempotent requests unless the pool allows all, are limited by a retry budget, and need a body of at most
 // [MaxReplay] bytes. Independently, the engine resends a request once to the same backend if an HTTP/2 backend refuses
 // the stream, or if an idle connection turns out to be closed and the request is safe to repeat.

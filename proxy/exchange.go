@@ -25,6 +25,7 @@ type Exchange struct {
 	actions     *actionRun // nil if neither the route nor its frontend has actions
 	pickState
 	guardState
+	restartState
 }
 
 // Route matches a request and counts it as in flight on its route. Unless Route returns a Refusal, the caller must call
@@ -99,8 +100,8 @@ func (p *Proxy) match(x *Exchange, t *route.Table, r *route.Request) *Refusal {
 // ErrNoEndpoint reports that a backend's address cannot be dialed.
 var ErrNoEndpoint = errors.New("the backend's address is invalid")
 
-// Attempts returns the number of backends that the request has tried.
-func (x *Exchange) Attempts() int { return x.tried.Len() }
+// Attempts returns the number of attempts that the request has begun.
+func (x *Exchange) Attempts() int { return x.earlier + x.tried.Len() }
 
 // SetLasting tells the balancer whether the request is likely to stay open for long. See upstream.Tried.
 func (x *Exchange) SetLasting(lasting bool) { x.tried.Lasting = lasting }
@@ -111,6 +112,9 @@ func (x *Exchange) Lasting() bool { return x.tried.Lasting }
 // Finish releases the request's resources and records its outcome in the route's counters.
 func (x *Exchange) Finish(o stats.Outcome) {
 	x.Leave()
+	if x.Paused() {
+		x.pausedIn.Unpause()
+	}
 	x.FreeSlot(resultOf(o.Kind), o.End)
 	x.CancelDecision()
 	if x.next.Upstream != nil {

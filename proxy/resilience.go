@@ -75,6 +75,7 @@ func (x *Exchange) KeepsBody() bool { return x.retryable && x.retriesLeft > 0 }
 // Retry reports whether to try another backend after an attempt failed with k before any response arrived. If so, it
 // uses up one retry. replayable means that the part of the body consumed so far can be sent again.
 func (x *Exchange) Retry(k upstream.Kind, replayable bool) bool {
+	x.delivered = x.delivered || !k.NothingSent()
 	switch {
 	case x.retriesLeft <= 0 || !replayable:
 		return false
@@ -106,6 +107,7 @@ func (x *Exchange) RetryStatus(status int, replayable bool) bool {
 	}
 	x.markTried(a.Upstream)
 	x.next = a
+	x.delivered = true
 	x.retriesLeft--
 	return true
 }
@@ -139,7 +141,7 @@ func (x *Exchange) waitsForBetter(u *upstream.Upstream) bool {
 
 // markTried records an attempt on u, and counts a retry if it is not the first attempt.
 func (x *Exchange) markTried(u *upstream.Upstream) {
-	if x.tried.Len() > 0 {
+	if x.Attempts() > 0 {
 		x.Target.Count(stats.Retry)
 	}
 	x.tried.Add(u)

@@ -30,7 +30,7 @@ func routeResource() *resource {
 			{flag: "hash-source", path: "hash.source", usage: "hash input for consistent_hash; overrides the pool's setting"},
 			{flag: "hash-name", path: "hash.name", usage: "header, cookie or query parameter to hash; overrides the pool's setting"},
 			{flag: "priority", path: "priority", typ: numberField, usage: "route priority; if several routes match, the highest priority wins, then the most specific match"},
-			{flag: "retries", path: "retries", typ: numberField, usage: "number of other backends to try after a failure listed in the pool's --retry-on (default 2)"},
+			{flag: "retries", path: "retries", typ: numberField, usage: "number of other backends to try after a failure listed in the pool's --retry-on; each also gives a restarting backend 1s more (default 2)"},
 			{flag: "timeout-connect", path: "timeouts.connect", usage: "timeout for connecting to a backend (default 2s)"},
 			{flag: "timeout-first-byte", path: "timeouts.first_byte", usage: "timeout for the first byte of the response; 0s means none"},
 			{flag: "timeout-total", path: "timeouts.total", usage: "timeout for the whole request and response; 0s means none"},

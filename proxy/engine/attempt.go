@@ -30,6 +30,9 @@ func (e *exchange) tryBackends(rest []byte, parsed bool) []byte {
 			return rest
 		}
 		if f != nil {
+			if e.awaitRestart(f) {
+				return rest
+			}
 			if e.core.Attempts() > 0 {
 				f = proxy.RefusalOf(e.lastFailure)
 			}
@@ -47,7 +50,11 @@ func (e *exchange) tryBackends(rest []byte, parsed bool) []byte {
 			}
 		}
 		if !e.core.Retry(e.lastFailure, true) {
-			return e.rejectEarly(proxy.RefusalOf(e.lastFailure), rest)
+			f := proxy.RefusalOf(e.lastFailure)
+			if e.awaitRestart(f) {
+				return rest
+			}
+			return e.rejectEarly(f, rest)
 		}
 		parsed = false
 	}
@@ -102,6 +109,7 @@ func (e *exchange) sendAttempt(rest []byte, parsed bool) ([]byte, bool) {
 // handleConnected sends the request on a newly established backend connection. It reports whether the exchange is still
 // using that connection.
 func (e *exchange) handleConnected() bool {
+	e.attempt.Reached()
 	if e.relay != nil {
 		return e.relay.start()
 	}

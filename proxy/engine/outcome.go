@@ -207,8 +207,13 @@ func (e *exchange) stopLasting() {
 	}
 }
 
-// handleWatch counts an open attempt as late if its response has not begun, and judges it when it fires again.
+// handleWatch counts an open attempt as late if its response has not begun, and judges it when it fires again. Between
+// attempts, it ends the pause of awaitRestart.
 func (e *exchange) handleWatch() {
+	if e.core.Paused() {
+		e.endPause()
+		return
+	}
 	if !e.inAttempt {
 		return
 	}

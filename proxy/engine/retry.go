@@ -64,11 +64,38 @@ func (e *exchange) handleConnectError(k upstream.Kind, err error) {
 		k = upstream.DialKind(err)
 	}
 	e.abortAttempt(k, err)
-	if !e.core.Retry(k, e.req.replayable()) {
-		e.reject(proxy.RefusalOf(k))
+	e.lastFailure = k
+	if e.core.Retry(k, e.req.replayable()) {
+		e.retryNextBackend()
 		return
 	}
-	e.lastFailure = k
+	if f := proxy.RefusalOf(k); !e.awaitRestart(f) {
+		e.reject(f)
+	}
+}
+
+// awaitRestart pauses a request that would fail with f, if its backends may be restarting. It reports whether it did.
+func (e *exchange) awaitRestart(f *proxy.Refusal) bool {
+	if !e.req.replayable() {
+		return false
+	}
+	pause, ok := e.core.Pause(f, e.loop.wallTime)
+	if !ok {
+		return false
+	}
+	e.queued = true
+	e.req.headSent = false
+	e.loop.arm(&e.watchTimer, pause) // no attempt needs this timer now
+	if e.relay == nil {
+		e.armClientTimer() // stops the body timeout
+	}
+	return true
+}
+
+// endPause tries the backends again after awaitRestart.
+func (e *exchange) endPause() {
+	e.queued = false
+	e.core.Unpause()
 	e.retryNextBackend()
 }
 

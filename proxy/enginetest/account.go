@@ -171,6 +171,7 @@ func testAccounting(t *testing.T, mk New) {
 	send(2, "live", "/204", "", 204)
 	send(3, "live", "/404", "", 404)
 	send(4, "live", "/503", "x", 503)
+	w.forbidPauses("dead")
 	send(5, "dead", "/200", "", 502)
 	send(6, "half", "/200", "", 200)
 	send(2, "closing", "/200", "", 502)

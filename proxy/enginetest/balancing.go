@@ -84,12 +84,9 @@ func testRequiredTags(t *testing.T, mk New) {
 func testRetryLimit(t *testing.T, mk New) {
 	for retries, want := range map[int]uint64{0: 1, 2: 3, 10: 4} {
 		w := newWorld(t, mk, fmt.Sprintf(`,"retries":%d`, retries), deadHost+":1", deadHost+":2", deadHost+":3", deadHost+":4")
+		w.forbidPauses("web")
 		wantCode(t, w.dial().send(get), 502, "connect_failed")
-		var attempts uint64
-		for _, b := range w.p.Stats().Snapshot("n").Backends {
-			attempts += b.Requests()
-		}
-		if attempts != want {
+		if attempts := w.attempts(); attempts != want {
 			t.Errorf("%d attempts with retries = %d, want %d", attempts, retries, want)
 		}
 	}

@@ -45,6 +45,7 @@ func RunBehind(t *testing.T, mk New, secure bool, deviations map[string]string) 
 		"websocket_client":        "is about Upgrade",
 		"forward_auth_socket":     "is about Upgrade",
 		"switch_unasked":          "is about Upgrade",
+		"restart_upgrade":         "is about Upgrade",
 		"upgrade":                 "is about Upgrade",
 		"limit_after_client_left": "an HTTP/2 backend is told to stop, so its slot is free at once",
 		"limit_upgraded":          "is about Upgrade",

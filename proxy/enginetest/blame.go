@@ -33,7 +33,7 @@ func testBlame(t *testing.T, mk New) {
 		want                          []upstream.Kind
 		direct                        bool // skip this case when a test protocol translator would hide the fault from the engine
 	}{
-		{code: "connect_failed", backend: deadHost + ":1", request: get, status: 502, want: []upstream.Kind{upstream.ConnectFailed}},
+		{code: "connect_failed", route: `,"retries":0`, backend: deadHost + ":1", request: get, status: 502, want: []upstream.Kind{upstream.ConnectFailed}},
 		{code: "first_byte_timeout", route: `,"timeouts":{"first_byte":"20ms"}`, backend: silent, request: get, status: 504, want: []upstream.Kind{upstream.FirstByteTimeout}},
 		{code: "total_timeout", route: `,"timeouts":{"total":"20ms"}`, backend: silent, request: get, status: 504},
 		{code: "bad_response", backend: rawBackend(t, fixed("hello\r\n\r\n")).addr, request: get, status: 502, want: []upstream.Kind{upstream.BadResponse}, direct: true},

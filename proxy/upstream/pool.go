@@ -18,6 +18,7 @@ type Pool struct {
 
 	size      atomic.Int32 // number of backends in the current view
 	ejected   atomic.Int32
+	paused    atomic.Int32 // see Pause
 	budget    budget
 	keepAlive KeepAlive
 	sampler   atomic.Pointer[sampler]     // nil unless the pool has a rollout

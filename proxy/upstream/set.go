@@ -137,6 +137,9 @@ func (s *Set) applyFlags(u *Upstream, slowly bool) {
 	if slowly && u.pool != nil && !u.Allowed(New) && allowed(w|u.flags.Load()&ownBits, New) {
 		u.slowStart(time.Duration(u.pool.SlowStart)) // begin slow start first, so that no picker sees the backend at full weight
 	}
+	if w&bitFailing != 0 {
+		u.beginOutage(s.clock())
+	}
 	if u.configure(w) {
 		u.forget() // the failures may be why the backend was out of service
 	}
@@ -161,6 +164,7 @@ func (s *Set) updateEndpoint(u *Upstream, b *state.Backend, pool *state.Pool) {
 	if old != nil && old.Address != addr {
 		u.latency.reset() // the address changed, so the measurements belong to a different server
 		u.forget()
+		u.outage.since.Store(0)
 	}
 	ip, _ := netip.ParseAddr(addr.Host)
 	t := s.transport(key)

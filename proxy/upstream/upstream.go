@@ -36,6 +36,7 @@ type Upstream struct {
 	set   *Set
 	*HotState
 	servedAt atomic.Int64 // when the last served response began, from Set.clock and to within a second; 0 if none
+	outage   outage
 
 	endpoint    atomic.Pointer[Endpoint]
 	currentPool atomic.Pointer[Pool] // nil until Update has seen the backend
@@ -265,6 +266,7 @@ func (a Attempt) End(o Outcome) {
 	if !o.Judged || o.Class != stats.Doubtful {
 		a.remember(&o, excused, now)
 	}
+	a.trackOutage(&o, now)
 	if observe := u.set.cfg.Observe; observe != nil && o.transportFailed() {
 		observe(u.id, o)
 	}

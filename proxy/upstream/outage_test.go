@@ -1,0 +1,65 @@
+package upstream
+
+import (
+	"crypto/tls"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lbnode/lbnode/test/bubble"
+)
+
+func TestUpstream_DownFor(t *testing.T) {
+	t.Parallel()
+	const notDown = -1
+	end := func(o Outcome) func(*Set) {
+		return func(s *Set) {
+			a, _ := s.Get("a").Begin(Panic)
+			a.End(o)
+		}
+	}
+	wait := func(d time.Duration) func(*Set) { return func(*Set) { time.Sleep(d) } }
+	refuse := end(Outcome{Kind: ConnectFailed, Err: syscall.ECONNREFUSED})
+	badCertificate := end(Outcome{Kind: ConnectFailed, Err: &tls.CertificateVerificationError{}})
+	serve := end(Outcome{Status: 200})
+	failCheck := func(s *Set) { s.SetLocal("a", true, "down") }
+	passCheck := func(s *Set) { s.SetLocal("a", false, "") }
+	refuseDuringRequest := func(s *Set) {
+		a, _ := s.Get("a").Begin(New)
+		time.Sleep(time.Second)
+		refuse(s)
+		time.Sleep(time.Second)
+		a.End(Outcome{Status: 200})
+	}
+	type steps []func(*Set)
+	for name, tc := range map[string]struct {
+		steps steps
+		want  time.Duration
+	}{
+		"from the first failure":       {steps{refuse, wait(time.Second), refuse}, time.Second},
+		"from the first failed check":  {steps{failCheck, wait(time.Hour), refuse}, time.Hour},
+		"a failed check alone":         {steps{failCheck}, notDown},
+		"an invalid certificate":       {steps{badCertificate}, notDown},
+		"a second restart":             {steps{refuse, wait(time.Second), serve, wait(time.Second), refuse}, 0},
+		"a second restart, no traffic": {steps{failCheck, wait(time.Second), passCheck, wait(time.Second), refuse}, 0},
+		"a wrong check":                {steps{failCheck, wait(time.Hour), serve, refuse}, 0},
+		"an expired veto":              {steps{refuse, failCheck, wait(2 * time.Second), passCheck, refuse}, 2 * time.Second},
+		"an old failure":               {steps{refuse, wait(time.Hour), refuse}, 0},
+		"a graceful shutdown":          {steps{refuseDuringRequest, refuse}, time.Second},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			s := twoBackends(t, `"on_empty":"panic"`)
+			time.Sleep(time.Second)
+			for _, step := range tc.steps {
+				step(s)
+			}
+			got, down := s.Get("a").DownFor()
+			if !down {
+				got = notDown
+			}
+			if got != tc.want {
+				t.Errorf("%s: down for %s, want %s", name, got, tc.want)
+			}
+		})
+	}
+}
