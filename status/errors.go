@@ -175,6 +175,9 @@ func (f Facts) errors() (out []Finding) {
 		if len(affected) > 0 && !slices.ContainsFunc(affected, func(s symptom) bool { return !s.oneClient }) {
 			whole.Level = api.LevelWarning
 		}
+		if poolFails && whole.Code == Errors.Name {
+			whole = f.withClientsSpared(p, whole)
+		}
 		switch shared := len(causes) == len(p.BackendTraffic); {
 		case unusable, shared && len(affected) == 1:
 			causes = nil
@@ -213,6 +216,29 @@ func (f Facts) errors() (out []Finding) {
 	slices.SortFunc(rest, func(a, b Finding) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
 	return append(rest, out...)
 }
+
+// withClientsSpared lowers a pool's errors to a warning if most failed attempts did not reach a client, as when requests have
+// waited for a restart.
+func (f Facts) withClientsSpared(p Pool, s symptom) symptom {
+	var failed uint64
+	for _, id := range p.Routes {
+		failed += f.Routes[id].mostFailed()
+	}
+	for _, id := range p.Streams {
+		failed += f.StreamTraffic[id].mostFailed()
+	}
+	if len(p.entrances()) == 0 || 2*failed >= s.requests {
+		return s
+	}
+	s.Level = api.LevelWarning
+	if failed == 0 {
+		s.Text += ", but no client got an error"
+	}
+	return s
+}
+
+// mostFailed returns the number of failures in the longest period.
+func (t Traffic) mostFailed() uint64 { return max(t.Minute.Failed, t.FiveMinutes.Failed) }
 
 // backendSymptoms returns the symptoms of a pool's usable backends. A backend that is far slower than another, or has far
 // more doubtful outcomes, has one too.

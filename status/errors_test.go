@@ -58,6 +58,11 @@ func TestOf_errors(t *testing.T) {
 			map[string]Traffic{"w1": traffic(9950, 0), "w2": traffic(50, 50)},
 			[]string{"warning: 100 % of the requests to backend w2 failed in the last minute (50 of 50)"},
 		},
+		"requests have waited for a restart": {
+			traffic(100, 0), traffic(220, 120),
+			map[string]Traffic{"w1": traffic(220, 120)},
+			[]string{"warning: 55 % of the requests to pool web failed in the last minute (120 of 220), but no client got an error"},
+		},
 		"a whole site": {
 			traffic(14, 14), traffic(14, 14),
 			map[string]Traffic{"w1": traffic(14, 14)},
