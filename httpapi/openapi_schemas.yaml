@@ -2175,7 +2175,7 @@ Route:
     request_headers: {$ref: '#/components/schemas/HeaderOps'}
     respond: {$ref: '#/components/schemas/Respond'}
     response_headers: {$ref: '#/components/schemas/HeaderOps'}
-    retries: {type: integer, minimum: 0, maximum: 10, description: How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.}
+    retries: {type: integer, minimum: 0, maximum: 10, description: 'How many other backends to try after a failure that is listed in the pool''s retry.on. Unless it is 0, a request also waits for backends that restart, for one second plus one per retry. The default is 2.'}
     rewrite: {$ref: '#/components/schemas/Rewrite'}
     site: {type: string, description: 'The ID of the site''s frontend, if the route belongs to a site. The route then serves all hosts of the site, and inherits the settings that it omits from its parent. Omit match.host and match.hosts; other hosts remove the route from the site. Responses show the effective values.'}
     split: {allOf: [{$ref: '#/components/schemas/Split'}], description: Pools that share the requests by weight. Use it instead of backend_pool.}
@@ -2216,7 +2216,7 @@ RouteInput:
     request_headers: {$ref: '#/components/schemas/HeaderOpsInput'}
     respond: {$ref: '#/components/schemas/RespondInput'}
     response_headers: {$ref: '#/components/schemas/HeaderOpsInput'}
-    retries: {type: integer, minimum: 0, maximum: 10, description: How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.}
+    retries: {type: integer, minimum: 0, maximum: 10, description: 'How many other backends to try after a failure that is listed in the pool''s retry.on. Unless it is 0, a request also waits for backends that restart, for one second plus one per retry. The default is 2.'}
     rewrite: {$ref: '#/components/schemas/RewriteInput'}
     site: {type: string, description: 'The ID of the site''s frontend, if the route belongs to a site. The route then serves all hosts of the site, and inherits the settings that it omits from its parent. Omit match.host and match.hosts; other hosts remove the route from the site. Responses show the effective values.'}
     split: {allOf: [{$ref: '#/components/schemas/Split'}], description: Pools that share the requests by weight. Use it instead of backend_pool.}
@@ -2249,7 +2249,7 @@ RoutePatch:
     request_headers: {allOf: [{$ref: '#/components/schemas/HeaderOpsInput'}], nullable: true}
     respond: {allOf: [{$ref: '#/components/schemas/RespondInput'}], nullable: true}
     response_headers: {allOf: [{$ref: '#/components/schemas/HeaderOpsInput'}], nullable: true}
-    retries: {type: integer, minimum: 0, maximum: 10, nullable: true, description: How many other backends to try after a failure that is listed in the pool's retry.on. The default is 2.}
+    retries: {type: integer, minimum: 0, maximum: 10, nullable: true, description: 'How many other backends to try after a failure that is listed in the pool''s retry.on. Unless it is 0, a request also waits for backends that restart, for one second plus one per retry. The default is 2.'}
     rewrite: {allOf: [{$ref: '#/components/schemas/RewriteInput'}], nullable: true}
     site: {type: string, nullable: true, description: 'The ID of the site''s frontend, if the route belongs to a site. The route then serves all hosts of the site, and inherits the settings that it omits from its parent. Omit match.host and match.hosts; other hosts remove the route from the site. Responses show the effective values.'}
     split: {allOf: [{$ref: '#/components/schemas/Split'}], nullable: true, description: Pools that share the requests by weight. Use it instead of backend_pool.}
@@ -2560,7 +2560,7 @@ Stream:
     protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
     responses: {type: integer, minimum: -1, maximum: 1000, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
-    retries: {type: integer, minimum: 0, maximum: 10, description: The number of other backends to try if a backend cannot be reached. The default is 2.}
+    retries: {type: integer, minimum: 0, maximum: 10, description: 'The number of other backends to try if a backend cannot be reached. Unless it is 0, a TCP connection also waits for backends that restart, for one second plus one per retry. The default is 2.'}
     same_port: {type: boolean, description: 'Whether to connect to backends on the port that the client used, instead of the port in the backend''s address.'}
     sni: {type: array, items: {type: string}, maxItems: 1000, example: [db.example.com], description: 'The TLS server names to match, each an exact name or *.suffix. A stream without sni and alpn gets the connections that no other stream on the port matches.'}
     split: {type: array, items: {$ref: '#/components/schemas/Share'}, description: Several pools that share the connections by weight. Use it instead of backend_pool.}
@@ -2585,7 +2585,7 @@ StreamInput:
     protocol: {type: string, enum: [tcp, udp], description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
     responses: {type: integer, minimum: -1, maximum: 1000, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
-    retries: {type: integer, minimum: 0, maximum: 10, description: The number of other backends to try if a backend cannot be reached. The default is 2.}
+    retries: {type: integer, minimum: 0, maximum: 10, description: 'The number of other backends to try if a backend cannot be reached. Unless it is 0, a TCP connection also waits for backends that restart, for one second plus one per retry. The default is 2.'}
     same_port: {type: boolean, description: 'Whether to connect to backends on the port that the client used, instead of the port in the backend''s address.'}
     sni: {type: array, items: {type: string}, maxItems: 1000, example: [db.example.com], description: 'The TLS server names to match, each an exact name or *.suffix. A stream without sni and alpn gets the connections that no other stream on the port matches.'}
     split: {type: array, items: {$ref: '#/components/schemas/Share'}, description: Several pools that share the connections by weight. Use it instead of backend_pool.}
@@ -2610,7 +2610,7 @@ StreamPatch:
     protocol: {type: string, enum: [tcp, udp], nullable: true, description: The transport protocol. The default is tcp.}
     proxy_protocol: {type: array, items: {type: string}, maxItems: 1000, nullable: true, description: The IP addresses and CIDR ranges of proxies whose TCP connections begin with a PROXY protocol header.}
     responses: {type: integer, minimum: -1, maximum: 1000, nullable: true, description: 'For UDP, the number of responses to each datagram, such as 1 for DNS. A session ends when all responses have arrived. With 0, each datagram is balanced separately. With the default, -1, a session lasts until the idle timeout.'}
-    retries: {type: integer, minimum: 0, maximum: 10, nullable: true, description: The number of other backends to try if a backend cannot be reached. The default is 2.}
+    retries: {type: integer, minimum: 0, maximum: 10, nullable: true, description: 'The number of other backends to try if a backend cannot be reached. Unless it is 0, a TCP connection also waits for backends that restart, for one second plus one per retry. The default is 2.'}
     same_port: {type: boolean, nullable: true, description: 'Whether to connect to backends on the port that the client used, instead of the port in the backend''s address.'}
     sni: {type: array, items: {type: string}, maxItems: 1000, example: [db.example.com], nullable: true, description: 'The TLS server names to match, each an exact name or *.suffix. A stream without sni and alpn gets the connections that no other stream on the port matches.'}
     split: {type: array, items: {$ref: '#/components/schemas/Share'}, nullable: true, description: Several pools that share the connections by weight. Use it instead of backend_pool.}
