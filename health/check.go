@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/state"
 )
@@ -41,6 +42,7 @@ type outcome struct {
 	latency time.Duration // time until the response headers arrived or, for TCP checks, until connected
 	// inconclusive is set if the probe says nothing about the backend, for example because this node ran out of descriptors.
 	inconclusive bool
+	downgraded   bool // the backend has demanded HTTP/1.1, and has responded over it
 }
 
 // fail records err as the reason why the probe failed.
@@ -181,6 +183,7 @@ type httpCheck struct {
 	tls           *tls.Config // nil for plain HTTP
 	http2         bool        // HTTP/2 is allowed, through ALPN or, without TLS, by prior knowledge
 	http1         bool
+	downgraded    bool // the backend has demanded HTTP/1.1
 	timeout       time.Duration
 	proxy         string // PROXY protocol header to send first, if any
 	header        http.Header
@@ -347,9 +350,15 @@ func (c *httpCheck) probe(ctx context.Context) outcome {
 		got probeResponse
 		err error
 	)
-	if c.http2 {
+	downgraded := c.downgraded
+	if c.http2 && !downgraded {
 		got, err = c.roundTripTransport(ctx)
-	} else {
+		downgraded = downgrade.Demanded(err)
+	}
+	switch {
+	case downgraded && !c.http1:
+		err = errHTTP1Required
+	case downgraded || !c.http2:
 		got, err = c.roundTripHTTP1(ctx)
 	}
 	if err != nil {
@@ -357,8 +366,12 @@ func (c *httpCheck) probe(ctx context.Context) outcome {
 		o.fail(err, c.timeout)
 		return o
 	}
-	return c.evaluate(got, time.Since(begin))
+	o := c.evaluate(got, time.Since(begin))
+	o.downgraded = downgraded
+	return o
 }
+
+var errHTTP1Required = errors.New("the backend demands HTTP/1.1; set the pool's protocol to http1 or auto")
 
 // evaluate returns the outcome of a probe that received the response got.
 func (c *httpCheck) evaluate(got probeResponse, latency time.Duration) outcome {

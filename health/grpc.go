@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -57,6 +58,8 @@ func (c *grpcCheck) probe(ctx context.Context) outcome {
 	switch {
 	case errors.As(err, &said):
 		o.reason = sanitizeReason(string(said))
+	case downgrade.Demanded(err):
+		o.reason = "the backend demands HTTP/1.1, but gRPC needs HTTP/2; enable that, or use an http check"
 	case err != nil:
 		o.fail(err, c.timeout)
 	}

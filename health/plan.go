@@ -51,6 +51,9 @@ func (h *Health) buildCheck(t *target) check {
 	if config := tlsOf(c); config != nil {
 		config.RootCAs = t.plan.roots
 	}
+	if c, ok := c.(*httpCheck); ok {
+		c.downgraded = t.downgraded
+	}
 	return c
 }
 

@@ -154,6 +154,7 @@ func (s *shard) record(t *target, o outcome, lifts bool) {
 	now := time.Now()
 	was := t.counters.status
 	t.counters, t.httpStatus = t.counters.after(o, t.plan.policy), int16(o.status)
+	t.downgraded = o.downgraded
 	first := was == "" || was == StatusUnknown
 	if o.ok && lifts {
 		t.passive = false
@@ -266,6 +267,7 @@ func (s *shard) ensure(b *state.Backend, p *plan) {
 		s.clear(t)
 	}
 	t.backend, t.plan, t.httpStatus = b, p, 0
+	t.downgraded = false
 	s.unschedule(t)
 	if !p.probes {
 		t.counters = counters{}

@@ -23,6 +23,7 @@ type target struct {
 	due        time.Time
 	index      int32 // position in the queue, or -1
 	httpStatus int16 // of the last probe with the current check, or 0
+	downgraded bool  // see outcome.downgraded
 	probing    bool
 	gone       bool // the backend has been deleted
 	// passive is true while the backend is excluded because proxied requests failed (a passive veto). The exclusion

@@ -105,7 +105,10 @@ func mirrorRequest(r *http1.Request, ep *upstream.Endpoint, body []byte) *http.R
 	}
 	out := &http.Request{Method: string(r.Method), URL: u, Host: string(r.Host), Header: h, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
 	if len(body) > 0 {
-		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(bytes.Clone(body))), int64(len(body))
+		body := bytes.Clone(body)
+		out.ContentLength = int64(len(body))
+		out.Body = io.NopCloser(bytes.NewReader(body))
+		out.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 	}
 	return out
 }

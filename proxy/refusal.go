@@ -51,6 +51,7 @@ var (
 		upstream.IdleTimeout:      refusal(504, "idle_timeout", "no data was transferred within the route's idle timeout", stats.Timeout, false),
 		upstream.Reset:            refusal(502, "backend_reset", "the backend closed the connection before responding", stats.BackendReset, false),
 		upstream.Raced:            refusal(502, "keepalive_race", "the backend closed a keep-alive connection just as the request was sent, and the request is not safe to retry", stats.KeepAliveRace, false),
+		upstream.HTTP1Required:    refusal(502, "http1_required", upstream.ErrHTTP1Required.Error(), stats.BackendReset, false),
 		upstream.BadResponse:      refusal(502, "bad_response", "the backend's response is not valid HTTP", stats.BadResponse, false),
 		upstream.BadRequest:       refuseBody,
 		upstream.NoSocket:         refusal(503, "no_socket", "this node has no free file descriptor or port for a backend connection", stats.Internal, false),

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -30,7 +31,7 @@ var errForbidden = errors.New("the callback address is not public; add its netwo
 
 // NewTransport returns a transport that connects only to public addresses and the allowed networks. It checks the
 // resolved address of every connection.
-func NewTransport(allowed []netip.Prefix) *http.Transport {
+func NewTransport(allowed []netip.Prefix) *downgrade.Transport {
 	d := net.Dialer{Timeout: 5 * time.Second, Control: func(_, address string, _ syscall.RawConn) error {
 		ap, err := netip.ParseAddrPort(address)
 		if err != nil || !reachable(ap.Addr(), allowed) {
@@ -38,10 +39,10 @@ func NewTransport(allowed []netip.Prefix) *http.Transport {
 		}
 		return nil
 	}}
-	return &http.Transport{
+	return downgrade.New(&http.Transport{
 		DialContext: d.DialContext, TLSHandshakeTimeout: 5 * time.Second, ForceAttemptHTTP2: true, ResponseHeaderTimeout: sendTimeout,
 		MaxIdleConnsPerHost: 2, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: 32 << 10,
-	}
+	})
 }
 
 // reachable reports whether callbacks may be sent to an address.

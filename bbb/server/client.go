@@ -17,6 +17,7 @@ import (
 
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/bbb/xml"
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -136,7 +137,7 @@ func (c *Client) client(t state.BackendTLS) *http.Client {
 		if t != (state.BackendTLS{}) {
 			tr.TLSClientConfig = t.Config(c.cfg.ClientCertificate)
 		}
-		h = &http.Client{Transport: tr, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		h = &http.Client{Transport: downgrade.New(tr), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 		c.byTLS[t] = h
 	}
 	return h

@@ -22,6 +22,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/server"
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/internal/contain"
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -59,7 +60,7 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	client    *server.Client
-	transport *http.Transport // used for delivering callbacks
+	transport *downgrade.Transport // used for delivering callbacks
 	former    former.Secrets
 
 	Loads      *load.Table

@@ -15,6 +15,7 @@ import (
 	ca "github.com/mholt/acmez/v3/acme"
 
 	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
 )
@@ -39,7 +40,7 @@ func (l *Leader) newSession(issuer *state.Issuer) (*session, error) {
 		}
 		t.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}
-	lim := &rateLimitTransport{next: t}
+	lim := &rateLimitTransport{next: downgrade.New(t)}
 	return &session{
 		Client: &ca.Client{Directory: issuer.DirectoryURL(), HTTPClient: &http.Client{Transport: lim, Timeout: requestTimeout}, UserAgent: "lbnode"},
 		issuer: issuer, limits: lim,

@@ -70,7 +70,7 @@ func (e *exchange) sendAttempt(rest []byte, parsed bool) ([]byte, bool) {
 	if (e.login.step != http1.NoLogin || e.client.connection().pins != nil) && !e.login.acquirePin() {
 		return rest, true
 	}
-	if ep := e.attempt.Endpoint; ep.Multiplexed() || e.triesH2C() || ep.Scheme == "https" && !e.req.upgrade && e.login.pin == nil && l.backends.usesHTTP2(e) {
+	if e.attempt.Endpoint.Multiplexed() || e.triesH2C() || e.prefersHTTP2() {
 		return e.sendAttemptH2(rest, parsed)
 	}
 	for {

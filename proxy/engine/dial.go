@@ -44,7 +44,7 @@ func groupKeyOf(e *exchange) groupKey {
 		k.purpose = upstream.GRPC
 	case e.login.pin != nil:
 		k.purpose = upstream.Login
-	case e.req.upgrade && k.ep.Scheme == "https":
+	case e.req.upgrade && k.ep.Scheme == "https", e.downgraded():
 		k.purpose = upstream.Socket
 	}
 	return k

@@ -40,10 +40,11 @@ type backendH2 struct {
 	group   *connGroup
 	growth  int // total bytes by which the streams' receive windows exceed their initial size
 
-	silent    bool // nothing has arrived since the last request started
-	idle      bool // the connection has no streams and is counted as idle
-	onlyPings bool // no headers or data have arrived since our last PING
-	goingAway bool // the connection takes no new streams
+	silent     bool // nothing has arrived since the last request started
+	idle       bool // the connection has no streams and is counted as idle
+	onlyPings  bool // no headers or data have arrived since our last PING
+	goingAway  bool // the connection takes no new streams
+	wantsHTTP1 bool // the backend has sent a GOAWAY with HTTP_1_1_REQUIRED
 }
 
 func (h *backendH2) hasCapacity() bool {
@@ -129,6 +130,9 @@ func (h *backendH2) flush() {
 	if bc.connecting {
 		h.dirty = false
 		return
+	}
+	if h.wantsHTTP1 && h.lastID == 0 {
+		h.group.downgradeWaiting()
 	}
 	for turn := 0; ; turn++ {
 		h.group.serveWaiting()
@@ -247,6 +251,9 @@ func (h *backendH2) fail(code http2.ErrCode) {
 // waiting exchanges fail too; otherwise a replacement is dialed for them.
 func (h *backendH2) close(k upstream.Kind, err error) {
 	p := h.group
+	if h.wantsHTTP1 {
+		k, err = upstream.HTTP1Required, upstream.ErrHTTP1Required
+	}
 	for s := range h.streams.all {
 		bs := s.back
 		bs.detach()
@@ -256,6 +263,8 @@ func (h *backendH2) close(k upstream.Kind, err error) {
 	unanswered := h.awaitsSettings()
 	h.backend.close()
 	switch {
+	case h.wantsHTTP1 && h.lastID == 0:
+		p.downgradeWaiting()
 	case unanswered && p.fallBackToHTTP1(err):
 	case !h.gotSettings:
 		if !k.NothingSent() {

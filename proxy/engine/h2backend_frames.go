@@ -205,6 +205,8 @@ func (h *backendH2) handleReset(f *inFrame) http2.ErrCode {
 		bs.backend.timer.deadline = 0
 	case code == http2.RefusedStream && !bs.gotHead && bs.interim == 0:
 		bs.markBroken(upstream.ConnectFailed, errRefused)
+	case code == http2.HTTP11Required && !bs.gotHead:
+		bs.markBroken(upstream.HTTP1Required, upstream.ErrHTTP1Required)
 	default:
 		bs.canceled = code == http2.Cancel
 		bs.markBroken(upstream.Reset, errLostStream)
@@ -215,10 +217,16 @@ func (h *backendH2) handleReset(f *inFrame) http2.ErrCode {
 func (h *backendH2) handleGoAway(f *inFrame) http2.ErrCode {
 	h.goingAway = true
 	last := http2.Uint31(f.payload)
+	kind, err := upstream.ConnectFailed, errRefused
+	if http2.ErrCode(binary.BigEndian.Uint32(f.payload[4:])) == http2.HTTP11Required {
+		h.wantsHTTP1 = true
+		h.backend.endpoint.Downgrade()
+		kind, err = upstream.HTTP1Required, upstream.ErrHTTP1Required
+	}
 	for s := range h.streams.all {
 		if s.id > last { // the backend has not processed this stream (RFC 9113 §6.8)
 			s.back.detach()
-			s.back.markBroken(upstream.ConnectFailed, errRefused)
+			s.back.markBroken(kind, err)
 		}
 	}
 	h.markDirty() // schedule a flush, which closes the connection if no streams remain

@@ -158,6 +158,12 @@ func (bc *backendConn) handleBrokenStream() {
 		bc.ex.fail(bs.kind, bs.err)
 	case upstream.ConnectFailed:
 		bc.ex.retryUnprocessed(bs.err)
+	case upstream.HTTP1Required:
+		if bs.lost {
+			bc.ex.downgradeLost()
+			return
+		}
+		bc.ex.downgrade()
 	default:
 		if e := bc.ex; bs.canceled && e.client.multiplexed() && !e.resp.started {
 			e.forwardCancel(bs.err)

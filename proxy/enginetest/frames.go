@@ -41,6 +41,7 @@ func RunFrames(t *testing.T, mk New) {
 		{"many", testH2Many},
 		{"socket", testH2Socket},
 		{"urgency", testH2Urgency},
+		{"downgrade_grpc", testDowngradeGRPC},
 		{"scheme", testSchemePseudoHeader},
 	} {
 		t.Run(c.name, func(t *testing.T) {

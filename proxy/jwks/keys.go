@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/lbnode/lbnode/internal/downgrade"
 )
 
 const (
@@ -72,7 +74,7 @@ func newKeys(src Source, log *slog.Logger) *Keys {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 		t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(src.CA)) // if no certificate parses, no server is trusted
 	}
-	client := &http.Client{Timeout: fetchTimeout, Transport: t}
+	client := &http.Client{Timeout: fetchTimeout, Transport: downgrade.New(t)}
 	if src.NoRedirects {
 		client.CheckRedirect = func(*http.Request, []*http.Request) error {
 			return errors.New("the server redirected the request; set jwks_url to the final URL")

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/state"
 )
@@ -54,7 +55,7 @@ func newClient(ca string) *http.Client {
 		t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca)) // if no certificate parses, no server is trusted
 	}
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{Timeout: requestTimeout, Transport: t, CheckRedirect: noRedirect}
+	return &http.Client{Timeout: requestTimeout, Transport: downgrade.New(t), CheckRedirect: noRedirect}
 }
 
 // statusError is a response with a status other than 200.

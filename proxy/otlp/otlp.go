@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/internal/contain"
+	"github.com/lbnode/lbnode/internal/downgrade"
 	"github.com/lbnode/lbnode/proxy"
 )
 
@@ -71,7 +72,7 @@ var _ proxy.SpanLog = (*Exporter)(nil)
 // New starts an Exporter. It does not contact the collector until there is a span to send.
 func New(cfg Config) *Exporter {
 	if cfg.Transport == nil {
-		cfg.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}
+		cfg.Transport = downgrade.New(&http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute})
 	}
 	ctx, abort := context.WithCancel(context.Background())
 	x := &Exporter{cfg: cfg, queue: make(chan proxy.Entry, queueSize), closing: make(chan struct{}), abort: abort, done: make(chan struct{})}

@@ -29,6 +29,7 @@ const (
 	NoSocket              // this node ran out of file descriptors or ports; nothing was sent, and the backend is not at fault
 	NoMemory              // this node aborted the request for lack of memory
 	NameRejected          // the backend failed the TLS handshake for a client-chosen server name; not a health failure
+	HTTP1Required         // the backend demanded HTTP/1.1, and the request could not be repeated that way
 )
 
 var kinds = [...]struct {
@@ -51,6 +52,7 @@ var kinds = [...]struct {
 	NoSocket:         {"no_socket", stats.Internal, 0},
 	NoMemory:         {"no_memory", stats.Internal, 0},
 	NameRejected:     {"name_rejected", stats.ConnectFailed, stats.NodeFailed},
+	HTTP1Required:    {"http1_required", stats.BackendReset, 0},
 }
 
 // String returns the kind's stable name, or "unknown" for an invalid value.

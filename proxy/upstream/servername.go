@@ -16,8 +16,13 @@ var errServerName = errors.New("server name")
 // backend presents its default certificate or sends an alert.
 func mayDependOnName(err error) bool {
 	var invalid *tls.CertificateVerificationError
+	return errors.As(err, &invalid) || isAlert(err)
+}
+
+// isAlert reports whether err is a TLS alert from the backend.
+func isAlert(err error) bool {
 	var op *net.OpError
-	return errors.As(err, &invalid) || errors.As(err, &op) && op.Op == "remote error" // crypto/tls has no exported type for a received alert
+	return errors.As(err, &op) && op.Op == "remote error" // crypto/tls has no exported type for a received alert
 }
 
 // serverNameKey is the context key for the TLS server name of a connection that [Endpoint.RoundTripNamed] opens.
@@ -30,7 +35,14 @@ func (e *Endpoint) RoundTripNamed(r *http.Request, serverName string) (*http.Res
 	if serverName == "" {
 		return e.RoundTrip(r)
 	}
-	conn, err := e.shared.NewClientConn(context.WithValue(r.Context(), serverNameKey{}, serverName), e.Scheme, e.HostPort)
+	return e.roundTripOrDowngrade(r, func(t *transport, r *http.Request) (*http.Response, error) {
+		return e.roundTripAlone(t, r, serverName)
+	})
+}
+
+// roundTripAlone sends a request on a connection of its own.
+func (e *Endpoint) roundTripAlone(t *transport, r *http.Request, serverName string) (*http.Response, error) {
+	conn, err := t.NewClientConn(context.WithValue(r.Context(), serverNameKey{}, serverName), e.Scheme, e.HostPort)
 	if err != nil {
 		return nil, err
 	}

@@ -138,7 +138,7 @@ type Purpose uint8
 // The uses of a backend connection.
 const (
 	Requests Purpose = iota
-	Socket           // a protocol upgrade, which requires HTTP/1.1
+	Socket           // a protocol upgrade, which requires HTTP/1.1, or any request after Endpoint.Downgrade
 	Login            // NTLM or Negotiate authentication, which requires HTTP/1.1
 	GRPC             // gRPC calls over cleartext HTTP/2, to a backend whose other requests use HTTP/1.1
 )
@@ -155,6 +155,7 @@ func (p Purpose) filterALPN(next []string) []string {
 // whether HTTP/2 was negotiated. A non-empty serverName comes from a request and overrides the pool's server name.
 func (e *Endpoint) Secure(ctx context.Context, raw net.Conn, p Purpose, serverName string) (c *tls.Conn, h2 bool, err error) {
 	c, err = e.secure(ctx, raw, p.filterALPN(alpn(e.key())), serverName)
+	e.forgetDowngrade(err)
 	return c, err == nil && c.ConnectionState().NegotiatedProtocol == alpnH2, err
 }
 

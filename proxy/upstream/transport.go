@@ -39,23 +39,31 @@ type transport struct {
 	*http.Transport
 	nonIdempotent *http.Transport // for requests that cannot be retried; keeps idle connections only briefly
 	secure        *tls.Config
+	http1         *transport // for backends that have demanded HTTP/1.1; nil unless the protocol is auto
 }
 
-// CloseIdleConnections closes the idle connections of both transports.
+// CloseIdleConnections closes the idle connections of all transports.
 func (t *transport) CloseIdleConnections() {
 	t.Transport.CloseIdleConnections()
 	t.nonIdempotent.CloseIdleConnections()
+	if t.http1 != nil {
+		t.http1.CloseIdleConnections()
+	}
 }
 
 // RoundTrip sends a request with net/http. A request that cannot be retried uses only recently active HTTP/1.1
 // connections, to avoid racing with the backend's idle timeout. HTTP/2 does not have this race, because it reports
 // unprocessed requests.
 func (e *Endpoint) RoundTrip(r *http.Request) (*http.Response, error) {
+	return e.roundTripOrDowngrade(r, e.roundTripPooled)
+}
+
+func (e *Endpoint) roundTripPooled(t *transport, r *http.Request) (*http.Response, error) {
 	repeats := r.Body == nil && (safe(r.Method) || len(r.Header["Idempotency-Key"]) > 0) // net/http's rule for which requests are safe to retry
-	if repeats || e.Multiplexed() || e.Scheme == "https" && !e.OnlyHTTP1() {
-		return e.Transport.RoundTrip(r)
+	if repeats || e.Multiplexed() || e.Scheme == "https" && !e.OnlyHTTP1() && !e.Downgraded() {
+		return t.RoundTrip(r)
 	}
-	return e.shared.nonIdempotent.RoundTrip(r)
+	return t.nonIdempotent.RoundTrip(r)
 }
 
 func (s *Set) transport(key transportKey) *transport {
@@ -64,6 +72,10 @@ func (s *Set) transport(key transportKey) *transport {
 	}
 	t := s.newTransport(key)
 	s.transports[key] = t
+	if key.protocol == state.ProtocolAuto {
+		key.protocol = state.ProtocolHTTP1
+		t.http1 = s.newTransport(key)
+	}
 	return t
 }
 
@@ -104,7 +116,7 @@ func (s *Set) newTransport(key transportKey) *transport {
 	own.DynamicRecordSizingDisabled = true
 	once := t.Clone()
 	once.IdleConnTimeout = min(idle, safeIdleAge)
-	return &transport{t, once, own}
+	return &transport{Transport: t, nonIdempotent: once, secure: own}
 }
 
 // safe reports whether net/http retries requests with this method when a reused connection turns out to be closed.

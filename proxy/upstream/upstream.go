@@ -89,10 +89,11 @@ type Endpoint struct {
 	TLS       state.BackendTLS
 	Transport http.RoundTripper // shared by all backends with the same protocol, TLS settings and PROXY protocol
 	transferKey
-	shared *transport   // Transport, as its concrete type
-	http1  atomic.Bool  // the backend chose HTTP/1.1 when it was last offered HTTP/2
-	h2c    atomic.Int64 // h2cSupported, or the Unix time before which gRPC calls use HTTP/1.1
-	reuse  reuse
+	shared     *transport   // Transport, as its concrete type
+	http1      atomic.Bool  // the backend chose HTTP/1.1 when it was last offered HTTP/2
+	downgraded atomic.Bool  // see Downgraded
+	h2c        atomic.Int64 // h2cSupported, or the Unix time before which gRPC calls use HTTP/1.1
+	reuse      reuse
 }
 
 // Multiplexed reports whether the pool requires HTTP/2 for this backend.
