@@ -42,12 +42,17 @@ type outcome struct {
 	latency time.Duration // time until the response headers arrived or, for TCP checks, until connected
 	// inconclusive is set if the probe says nothing about the backend, for example because this node ran out of descriptors.
 	inconclusive bool
+	noPort       bool // this node had no free source port for the probe
 	downgraded   bool // the backend has demanded HTTP/1.1, and has responded over it
 }
 
 // fail records err as the reason why the probe failed.
 func (o *outcome) fail(err error, timeout time.Duration) {
 	o.reason, o.inconclusive = sanitizeReason(reasonOf(err, timeout)), fdlimit.IsShortage(err) || errors.Is(err, errRoleUnknown)
+	o.noPort = fdlimit.OutOfPorts(err)
+	if o.noPort {
+		o.reason = "this node has no free source port for the backend; widen net.ipv4.ip_local_port_range"
+	}
 }
 
 // Dialer returns the dialer for probes. It disables TCP keep-alive, which costs four system calls and is useless on a

@@ -81,6 +81,9 @@ type Config struct {
 	// Dial connects to backends using the proxy's resolver. If it is nil, each probe resolves the host name itself.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
+	// NoPort, if not nil, is called when a probe finds no free source port.
+	NoPort func(backendID, address string)
+
 	// ClientCertificate returns the certificate with the given ID, for backends that require a client certificate. It
 	// may be nil.
 	ClientCertificate func(id string) (*tls.Certificate, error)

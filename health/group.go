@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/netip"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/fdlimit"
 )
 
 // plainProbe is a probe that needs no goroutine of its own: a TCP check, or an HTTP/1.1 check without TLS, to an IP
@@ -134,7 +136,7 @@ func (p *plainProbe) result(err error) outcome {
 	}
 	o := outcome{ok: err == nil, latency: p.latency}
 	if err != nil {
-		o.fail(err, p.timeout)
+		o.fail(fdlimit.NameNoPort(err, p.addr.Addr()), p.timeout)
 	}
 	return o
 }

@@ -140,6 +140,9 @@ func (s *shard) start(ctx context.Context, t *target, now time.Time) (done func(
 			s.begin(t)
 			return
 		}
+		if o.noPort && s.h.cfg.NoPort != nil {
+			s.h.cfg.NoPort(b.ID, b.Address)
+		}
 		if o.inconclusive {
 			s.schedule(t, time.Now().Add(t.plan.fast()))
 			return

@@ -16,6 +16,7 @@ func (n *Node) healthConfig() health.Config {
 	cfg.Voter, cfg.Score = n.isVoter, n.cluster.HealthScore
 	cfg.Committer, cfg.Electorate, cfg.Overlay = n.store, electorate{n.cluster}, n.proxy.Set()
 	cfg.ClientCertificate, cfg.BBB = n.certs.ByID, n.bbb.Check
+	cfg.NoPort = n.proxy.Set().ReportNoPort
 	cfg.Dial = n.names.Dialer(health.Dialer())
 	cfg.InFlight, cfg.Applied = traffic{n}.InFlight, traffic{n}.Applied
 	return cfg

@@ -48,6 +48,7 @@ func (n *Node) buildStatus() {
 			}
 		},
 	})
+	degraded.WatchSourcePorts(&n.conditions, n.proxy.Set().LastPortShortage)
 	degraded.WatchLogins(&n.conditions, n.proxy)
 	degraded.WatchFiles(&n.conditions, n.proxy.Files(), n.fsm.View, n.log)
 	degraded.WatchNotifiers(&n.conditions, n.monitor.Notifiers)

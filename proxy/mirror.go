@@ -125,8 +125,8 @@ func sendMirror(ctx context.Context, a upstream.Attempt, out *http.Request, serv
 		o.Kind, o.Err = upstream.Reset, err
 		if ctx.Err() != nil {
 			o.Kind = upstream.TotalTimeout
-		} else if upstream.DialKind(err) == upstream.NameRejected {
-			o.Kind = upstream.NameRejected
+		} else if k := upstream.DialKind(err); k != upstream.ConnectFailed { // the backend is not at fault
+			o.Kind = k
 		}
 		return
 	}

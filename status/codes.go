@@ -338,6 +338,10 @@ var (
 		Name: "descriptors_scarce", Level: api.LevelCritical,
 		Summary: "A node refuses traffic for lack of file descriptors",
 	})
+	SourcePortsScarce = declare(Code{
+		Name: "source_ports_scarce", Level: api.LevelCritical,
+		Summary: "A node cannot connect to a backend for lack of [source ports](limits.md#source-ports)",
+	})
 	MemoryScarce = declare(Code{
 		Name: "memory_scarce", Level: api.LevelCritical,
 		Summary: "A node refuses clients for lack of memory",

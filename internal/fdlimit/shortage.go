@@ -81,5 +81,5 @@ func IsShortage(err error) bool {
 			return true
 		}
 	}
-	return false
+	return noUDPPort(err)
 }

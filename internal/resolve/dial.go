@@ -6,7 +6,10 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
+
+	"github.com/lbnode/lbnode/internal/fdlimit"
 )
 
 const (
@@ -131,7 +134,7 @@ type race struct {
 	todo    []netip.Addr
 	begun   []netip.Addr
 	running []attempt
-	err     error // error from the first failed attempt
+	err     error // error from the first failed attempt, unless a later one says more
 }
 
 type attempt struct {
@@ -222,7 +225,7 @@ func (c *race) startAttempt() {
 func (c *race) finish(a attempt) bool {
 	c.running = slices.DeleteFunc(c.running, func(x attempt) bool { return x.addr == a.addr })
 	if a.err != nil {
-		if c.err == nil {
+		if saysMore(a.err, c.err) {
 			c.err = a.err
 		}
 		if !errors.Is(a.err, context.Canceled) { // cancellation is not the address's fault
@@ -237,6 +240,13 @@ func (c *race) finish(a attempt) bool {
 		}
 	}
 	return true
+}
+
+// saysMore reports whether err explains a failed dial better than the error of an earlier address, which may be nil. A name
+// often has an IPv6 address that the host cannot reach or on which the backend does not listen.
+func saysMore(err, earlier error) bool {
+	noRoute := errors.Is(earlier, syscall.EADDRNOTAVAIL) || errors.Is(earlier, syscall.ENETUNREACH)
+	return earlier == nil || fdlimit.OutOfPorts(err) || noRoute && !fdlimit.OutOfPorts(earlier)
 }
 
 // markSilent records whether an endpoint is unresponsive.

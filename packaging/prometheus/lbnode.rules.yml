@@ -117,7 +117,7 @@ groups:
           action: "repair the network between the nodes"
 
       - alert: LbnodeSeverelyDegraded
-        expr: lb_node_degraded{reason=~"apply_stopped|compile_failed|crash_loop|descriptors_scarce|disk_failing|event_loop_stalled|handshakes_refused|log_damaged|memory_scarce|node_cloned|vip_conflict|vip_hook_failed"} == 1
+        expr: lb_node_degraded{reason=~"apply_stopped|compile_failed|crash_loop|descriptors_scarce|disk_failing|event_loop_stalled|handshakes_refused|log_damaged|memory_scarce|node_cloned|source_ports_scarce|vip_conflict|vip_hook_failed"} == 1
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -125,7 +125,7 @@ groups:
           action: "lbctl status prints the cause and the fix"
 
       - alert: LbnodeDegraded
-        expr: lb_node_degraded{reason!~"old_processes|apply_stopped|compile_failed|crash_loop|descriptors_scarce|disk_failing|event_loop_stalled|handshakes_refused|log_damaged|memory_scarce|node_cloned|vip_conflict|vip_hook_failed"} == 1
+        expr: lb_node_degraded{reason!~"old_processes|apply_stopped|compile_failed|crash_loop|descriptors_scarce|disk_failing|event_loop_stalled|handshakes_refused|log_damaged|memory_scarce|node_cloned|source_ports_scarce|vip_conflict|vip_hook_failed"} == 1
         for: 30s
         labels: {severity: warning}
         annotations:

@@ -316,6 +316,9 @@ func (e *exchange) endAttempt(k upstream.Kind, err error) {
 	} else if err == nil {
 		err = e.resp.repairError()
 	}
+	if k == upstream.NoSocket && !e.servedLocally() {
+		err = e.attempt.Explain(err)
+	}
 	class, why := e.classify(k)
 	e.class, err = class, cmp.Or(err, why)
 	e.learnHabit(k)

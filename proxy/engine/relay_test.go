@@ -261,6 +261,8 @@ func TestRelay_retriesConnect(t *testing.T) {
 		}
 		w.view.Admin(state.AdminStopped, "s2")
 		w.update()
+		w.expectEnd(w.dial(w.addr), io.EOF) // waits for a restart
+		w.logged("connect_failed")
 		w.expectEnd(w.dial(w.addr), io.EOF)
 		if e := w.logged("connect_failed"); e.Attempts != 2 || e.Error == "" {
 			t.Errorf("access log entry = %+v", e)

@@ -238,7 +238,7 @@ func (s *session) connect() {
 func (s *session) connected(socket *socket, err error) {
 	switch {
 	case err != nil:
-		s.failAttempt(err, upstream.Outcome{})
+		s.failAttempt(s.attempt.Explain(err), upstream.Outcome{})
 	case s.oneWay():
 		s.sendOneWay(s.port.server.shared.add(s.backendAddress(), socket))
 	default:

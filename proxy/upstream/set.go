@@ -82,6 +82,8 @@ type Set struct {
 	guards    guards
 
 	lastNoSocketLog atomic.Int64 // when logNoSocket last logged, in whole seconds; see oncePerSecond
+	lastNoPortLog   atomic.Int64 // the same for ReportNoPort
+	portShortage    atomic.Pointer[portShortage]
 	lastFreed       atomic.Int64 // when freeDescriptors last ran, in whole seconds; see oncePerSecond
 	sticky          atomic.Pointer[stickyKeys]
 	stickyGen       atomic.Uint64
@@ -345,17 +347,19 @@ func (s *Set) closeIdle() {
 
 // logNoSocket logs that this node cannot open connections, at most once per second.
 func (s *Set) logNoSocket(err error) {
-	if !s.oncePerSecond(&s.lastNoSocketLog) {
-		return
+	if s.oncePerSecond(&s.lastNoSocketLog) {
+		s.logError("cannot connect to backends: this node is out of file descriptors, ports or memory", "error", err, "open_files", int(s.cfg.Files))
 	}
+}
+
+// logError logs in a goroutine, because the caller may be an event loop.
+func (s *Set) logError(message string, args ...any) {
 	s.ejectMu.Lock()
 	defer s.ejectMu.Unlock()
 	if s.closed {
 		return
 	}
-	s.logs.Go(func() { // log in a goroutine, because the caller may be an event loop
-		s.cfg.Logger.Error("cannot connect to backends: this node is out of file descriptors, ports or memory", "error", err, "open_files", int(s.cfg.Files))
-	})
+	s.logs.Go(func() { s.cfg.Logger.Error(message, args...) })
 }
 
 // Close closes the idle connections. In-flight requests continue, but the caller must not begin new ones.

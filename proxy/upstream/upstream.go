@@ -279,7 +279,7 @@ func (a Attempt) End(o Outcome) {
 		a.sample(&o)
 	}
 	if o.Kind == NoSocket {
-		u.set.logNoSocket(o.Err)
+		a.reportShortage(o.Err)
 	}
 	if o.Err != nil && (o.Kind == OK || o.Class == stats.BackendFailed || o.Class == stats.Unanswered) {
 		u.recordError(o, now)
