@@ -88,6 +88,8 @@ func requestCause(r api.Request) string {
 		return r.Reason
 	case r.Reason == "overloaded": // the kind, queue_full, would point to max_connections
 		return r.Reason
+	case r.Reason == "no_socket", r.Reason == "http1_required": // the kinds, internal and backend_reset, do not lead to the fix
+		return r.Reason
 	case r.Result != api.RequestOK:
 		return r.Result
 	case r.Status >= http.StatusBadRequest && r.Attempts > 0:
