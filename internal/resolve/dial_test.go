@@ -257,3 +257,17 @@ func BenchmarkDialer(b *testing.B) {
 		})
 	}
 }
+
+func TestSaysMore(t *testing.T) {
+	t.Parallel()
+	noPort := &net.OpError{Op: "dial", Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, Err: syscall.EADDRNOTAVAIL}
+	for _, tc := range []struct{ better, worse error }{
+		{syscall.ECONNREFUSED, syscall.ENETUNREACH},
+		{syscall.ECONNREFUSED, syscall.EADDRNOTAVAIL},
+		{noPort, syscall.ECONNREFUSED},
+	} {
+		if !saysMore(tc.better, tc.worse) || saysMore(tc.worse, tc.better) {
+			t.Errorf("%q is not preferred to %q", tc.better, tc.worse)
+		}
+	}
+}
