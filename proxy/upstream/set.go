@@ -308,7 +308,7 @@ func (s *Set) runtime(u *Upstream) Runtime {
 		Limit: int64(u.flags.Load() >> limitShift), Full: u.Full(), PassedOver: u.PassedOver(), Share: float64(u.Share()) / FullShare,
 	}
 	if e := u.lastError.Load(); e != nil && s.clock()-e.at < time.Hour {
-		r.LastError, r.LastErrorAt = e.String(), s.start.Add(e.at)
+		r.LastError, r.LastErrorAt = e.String(), s.wallTime(e.at)
 	}
 	if ep := u.endpoint.Load(); ep != nil {
 		r.OldAddresses, r.OldAddressesSince = s.cfg.Names.Old(ep.Host)
