@@ -346,6 +346,10 @@ var (
 		Name: "memory_scarce", Level: api.LevelCritical,
 		Summary: "A node refuses clients for lack of memory",
 	})
+	MemoryTight = declare(Code{
+		Name: "memory_tight", Level: api.LevelWarning,
+		Summary: "A node's configuration takes most of its [memory](../internals/scale.md#memory)",
+	})
 	HandshakesRefused = declare(Code{
 		Name: "handshakes_refused", Level: api.LevelCritical,
 		Summary: "A node refuses TLS clients for lack of CPU time",
