@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
@@ -73,6 +74,23 @@ func (c *call) clientProtocol(k state.Kind, body json.RawMessage) (uint8, error)
 		known = max(known, state.FieldProtocol("route."+name))
 	}
 	return known, nil
+}
+
+// lbctlProtocol returns the newest protocol that the calling lbctl knows, or 0 for any other client. It matters for backups
+// and exports, which lbctl also reads without a node.
+func (c *call) lbctlProtocol() (uint8, error) {
+	version, isLbctl := strings.CutPrefix(c.r.UserAgent(), "lbctl/")
+	switch {
+	case !isLbctl:
+		return 0, nil
+	case c.r.Header.Get(api.HeaderProtocol) != "": // since 0.5.0 for a backup, and since 0.6.0 for an export
+		return c.clientProtocol("", nil)
+	case strings.HasPrefix(version, "0.5."):
+		return 7, nil
+	case strings.HasPrefix(version, "0.3."):
+		return 5, nil
+	}
+	return 6, nil
 }
 
 // storedField is a value in a stored object.

@@ -47,7 +47,15 @@ func getSnapshot(c *call) (response, error) {
 	keyring, open := c.s.cfg.Backups.Box()
 	var buf bytes.Buffer
 	h := backup.Header{Lbnode: c.s.cfg.Version, Node: c.s.cfg.NodeID, Time: c.now(), OpenKey: open}
-	if fix := c.whyNotDeployed(); fix != "" && len(v.DeployedPools()) > 0 {
+	reader, err := c.lbctlProtocol()
+	if err != nil {
+		return response{}, err
+	}
+	if backup.Wraps(v, reader) {
+		h.Reader = reader
+		c.warnings.add("the backup is complete, but this lbctl is older than some of its objects and counts them as tokens; restoring it needs nodes of version %s or later", c.s.cfg.Version)
+	}
+	if fix := c.whyNotDeployed(reader, h); fix != "" && len(v.DeployedPools()) > 0 {
 		h.OmitDeployed = true
 		c.warnings.add("the backup omits the addresses that deployments have replaced, so after a restore, applying a file that lists them would undo the deployments; %s", fix)
 	}
@@ -60,10 +68,10 @@ func getSnapshot(c *call) (response, error) {
 	}}, nil
 }
 
-// whyNotDeployed returns what the caller must do before a backup can hold the pools' deployments, or "".
-func (c *call) whyNotDeployed() string {
-	// lbctl reads the backups that it saves. Up to version 0.4.0, it sends no protocol with this request.
-	if strings.HasPrefix(c.r.UserAgent(), "lbctl/") && c.r.Header.Get(api.HeaderProtocol) == "" {
+// whyNotDeployed returns what the caller must do before a backup with the header h can hold the pools' deployments, or "".
+func (c *call) whyNotDeployed(lbctl uint8, h backup.Header) string {
+	// Wrapping only the deployments would keep the nodes of that lbctl's version from restoring the backup.
+	if lbctl != 0 && lbctl < state.DeployedProtocol && h.Reader == 0 {
 		return "upgrade lbctl"
 	}
 	if !c.supportsProtocol(state.DeployedProtocol) {
@@ -151,16 +159,16 @@ func (c *call) readRestoration() (*state.Restoration, *backup.Backup, error) {
 		}
 	}
 	keyring, _ := c.s.cfg.Backups.Box()
-	specs, err := b.Specs(keyring)
+	contents, err := b.Open(keyring)
 	if err != nil {
 		return nil, nil, badBackup(err)
 	}
-	r, err := state.NewRestoration(slices.Values(specs))
+	r, err := state.NewRestoration(slices.Values(contents.Specs))
 	if err != nil {
 		return nil, nil, err
 	}
 	r.Force, r.Keep = force, keep
-	r.Deployed = b.Deployed
+	r.Deployed = contents.Deployed
 	return r, b, nil
 }
 

@@ -83,11 +83,16 @@ func (v *View) specsProtocol(newer additions) uint8 {
 		return needs
 	}
 	for s := range v.Specs() {
-		if raw, err := json.Marshal(s); err == nil { // specs are plain structs, so Marshal cannot fail
-			needs = max(needs, objectNeeds(s.Kind(), raw, newer), userLimitProtocol(s))
-		}
+		needs = max(needs, specProtocol(s, newer))
 	}
 	return needs
+}
+
+// SpecProtocol returns the lowest command protocol that supports a spec, or 0 if all do.
+func SpecProtocol(s Spec) uint8 { return specProtocol(s, newerFields()) }
+
+func specProtocol(s Spec, newer additions) uint8 {
+	return max(objectNeeds(s.Kind(), encodeSpec(s), newer), userLimitProtocol(s))
 }
 
 // objects decompresses the objects and validates each one on its own.

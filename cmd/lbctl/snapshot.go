@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -91,11 +93,14 @@ func size(n int64) string {
 func (a *app) snapshotInspectCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "inspect FILE", Short: "Verify a backup and show its contents, without a cluster", Args: wantArgs(1, 1, "FILE"),
-		Long: "Verify a backup's format, checksum and objects, and show a summary. This needs neither a cluster nor a key.",
+		Long: "Verify a backup's format, checksum and objects, and show a summary. This needs neither a cluster nor a key.\nOf a backup in a newer format, only the checksum is verified.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			b, err := backup.ReadFile(args[0])
 			if err != nil {
 				return badFile(err)
+			}
+			if b.Newer != nil {
+				a.notef("the backup is from a newer lbnode, so only its checksum was verified; `lbctl snapshot restore FILE --dry` lets a node check its objects")
 			}
 			if a.output == formatJSON || a.output == formatYAML {
 				return a.emitValue(infoOf(b))
@@ -106,9 +111,9 @@ func (a *app) snapshotInspectCmd() *cobra.Command {
 	}
 }
 
-// badFile converts errors about a damaged or too-new backup to validation errors (exit code 8).
+// badFile converts errors about a damaged backup to validation errors (exit code 8).
 func badFile(err error) error {
-	if errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrNewer) {
+	if errors.Is(err, backup.ErrDamaged) {
 		return invalidError(err.Error())
 	}
 	return err
@@ -134,9 +139,10 @@ func (a *app) printBackup(b *backup.Backup) {
 		{"Objects", strconv.Itoa(b.Len())},
 	}
 	counts := b.Counts()
-	for _, k := range state.Kinds() {
+	unknown := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(k state.Kind) bool { return slices.Contains(state.Kinds(), k) })
+	for _, k := range slices.Concat(state.Kinds(), unknown) {
 		if counts[k] > 0 {
-			facts = append(facts, fact{"  " + string(k), strconv.Itoa(counts[k])})
+			facts = append(facts, fact{"  " + sanitize(string(k)), strconv.Itoa(counts[k])})
 		}
 	}
 	printFacts(a.stdout, facts)
@@ -171,18 +177,21 @@ set --timeout, the time limit grows with the backup's size and does not apply to
 }
 
 // readBackup reads and verifies a backup before it is uploaded. If keyFile is set, it decrypts the backup's secrets
-// with that key.
+// with that key. The node checks the objects of a backup from a newer version.
 func readBackup(path, keyFile string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	b, err := backup.Read(bytes.NewReader(raw))
+	b, err := backup.Verify(bytes.NewReader(raw))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if keyFile == "" {
 		return raw, nil
+	}
+	if b.Newer != nil {
+		return nil, invalidError(fmt.Sprintf("%s is from lbnode %s, and this lbctl cannot decrypt its secrets; use --key-file with the lbctl of that version", path, sanitize(b.Lbnode)))
 	}
 	text, err := textfile.ReadASCII(keyFile)
 	if err != nil {

@@ -3,12 +3,16 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,6 +71,58 @@ func TestSnapshot_saveInspectRestore(t *testing.T) {
 	}
 	if h := w.must("lbctl history"); !strings.Contains(h.stdout, "restore of the backup of 2026-05-04T10:00:00Z") {
 		t.Errorf("history: %q", h.stdout)
+	}
+}
+
+// The node decides whether it can restore a backup in a format that lbctl does not know.
+func TestSnapshot_futureBackup(t *testing.T) {
+	t.Parallel()
+	for _, version := range []string{`"version":9,"compression":"none"`, `"version":2,"protocol":99`} {
+		lines := `{"format":"lbnode-backup",` + version + `,"lbnode":"9.0.0","cluster_id":"c","index":5}` + "\n" +
+			`{"kind":"pool","spec":{"id":"p","colour":"red"}}` + "\n" + `{"kind":"tunnel","spec":{"id":"t"}}` + "\n" + `{"notes":[]}` + "\n"
+		future := fmt.Sprintf("%s{\"end\":{\"objects\":3,\"sha256\":\"%x\"}}\n", lines, sha256.Sum256([]byte(lines)))
+		var restores atomic.Int32
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if body, _ := io.ReadAll(r.Body); string(body) != future {
+				t.Errorf("%s %s has the body %q, want the file", r.Method, r.URL, body)
+			}
+			restores.Add(1)
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprint(w, `{"applied":true,"index":7,"objects":[{"kind":"tunnel","id":"t","effect":"created"}]}`)
+		}))
+		defer node.Close()
+		w := newWorld(t)
+		run := func(command, text string) outcome {
+			t.Helper()
+			file := filepath.Join(t.TempDir(), "future.lbbackup")
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return w.line("lbctl snapshot " + command + " " + file)
+		}
+		if got := run("inspect", future); got.code != exitDone || !strings.Contains(got.stdout, "tunnel:") || !strings.Contains(got.stderr, "only its checksum") {
+			t.Errorf("inspect = %+v", got)
+		}
+		restore := "restore --yes --api " + node.URL
+		if got := run(restore, future); got.code != exitDone || !strings.Contains(got.stdout, "restored: 1 created") {
+			t.Errorf("restore on a newer node = %+v", got)
+		}
+		if got := run("restore --yes", future); got.code != exitInvalid || !strings.Contains(got.stderr, "upgrade first") {
+			t.Errorf("restore on this version = %+v", got)
+		}
+		if got := run(restore+" --key-file old.key", future); got.code != exitInvalid || !strings.Contains(got.stderr, "the lbctl of that version") {
+			t.Errorf("restore with a key = %+v", got)
+		}
+		for _, damaged := range []string{lines, future[:len(future)-9], strings.Replace(future, "red", "rod", 1)} {
+			for _, command := range []string{"inspect", restore} {
+				if got := run(command, damaged); got.code != exitInvalid || !strings.Contains(got.stderr, "damaged") {
+					t.Errorf("%s of a damaged file = %+v", command, got)
+				}
+			}
+		}
+		if n := restores.Load(); n != 2 {
+			t.Errorf("the newer node got %d requests, want a plan and a restore", n)
+		}
 	}
 }
 

@@ -7,7 +7,7 @@
 // Every secret field (see [state.SecretsOf]) is encrypted with the cluster key by package seal. Some secrets, such
 // as private keys, are already encrypted in the state.
 //
-// [Write] creates a backup from a view, [Read] verifies a backup, [Backup.Specs] decrypts its secrets, and [WriteFile]
+// [Write] creates a backup from a view, [Read] and [Verify] check a backup, [Backup.Open] decrypts its secrets, and [WriteFile]
 // saves it atomically. Package httpapi serves and restores backups, package node writes them on a schedule, and lbctl
 // inspects them offline.
 package backup
@@ -15,6 +15,8 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/seal"
@@ -68,6 +70,8 @@ type Header struct {
 	Protocol uint8 `json:"protocol,omitzero"`
 	// OmitDeployed makes [Write] leave out the pools' deployments, which version 0.4.0 and earlier cannot read.
 	OmitDeployed bool `json:"-"`
+	// Reader is the protocol of the lbctl that must be able to read the file, or 0. [Write] wraps the newer objects.
+	Reader uint8 `json:"-"`
 }
 
 type line struct {
@@ -90,19 +94,28 @@ type Backup struct {
 
 	Deployed []state.Deployed
 
+	// Newer is set if this version cannot decode the objects, and has verified only the checksum. It wraps [ErrNewer].
+	Newer error
+
 	objects int // the lines between the header and the trailer
+	counts  map[state.Kind]int
 	sealed  []state.Spec
 }
 
 // Len returns the number of objects.
-func (b *Backup) Len() int { return b.objects - len(b.Deployed) }
+func (b *Backup) Len() (n int) {
+	for kind, count := range b.counts {
+		if kind != wrappedDeployment {
+			n += count
+		}
+	}
+	return n
+}
 
 // Counts returns the number of objects of each kind.
 func (b *Backup) Counts() map[state.Kind]int {
-	out := map[state.Kind]int{}
-	for _, s := range b.sealed {
-		out[s.Kind()]++
-	}
+	out := maps.Clone(b.counts)
+	delete(out, wrappedDeployment)
 	return out
 }
 
@@ -116,25 +129,61 @@ func (b *Backup) Of(v *state.View) bool {
 	return false
 }
 
-// Specs returns the objects with their secrets decrypted. Secrets that the state stores encrypted are instead encrypted
-// with the keyring's primary key. The error wraps [ErrKey] or [ErrDamaged].
-func (b *Backup) Specs(keyring *seal.Keyring) ([]state.Spec, error) {
-	out := make([]state.Spec, len(b.sealed))
-	for i, s := range b.sealed {
-		plain, err := b.openSpec(s, keyring)
-		if err != nil {
-			return nil, err
+// Contents holds what a backup restores.
+type Contents struct {
+	Specs    []state.Spec
+	Deployed []state.Deployed
+}
+
+// Open returns the backup's contents with their secrets decrypted. Secrets that the state stores encrypted are instead
+// encrypted with the keyring's primary key. The error wraps [ErrKey], [ErrNewer] or [ErrDamaged].
+func (b *Backup) Open(keyring *seal.Keyring) (Contents, error) {
+	if b.Newer != nil {
+		return Contents{}, b.Newer
+	}
+	out := Contents{Deployed: slices.Clone(b.Deployed)}
+	for _, s := range b.sealed {
+		if err := b.addOpened(&out, s, keyring); err != nil {
+			return Contents{}, err
 		}
-		if plain, err = resealSpec(plain, s, keyring); err != nil {
-			return nil, err
-		}
-		plain.Normalize()
-		if err := validate(plain); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
-		}
-		out[i] = plain
 	}
 	return out, nil
+}
+
+// addOpened adds an object of the file to out, or the contents of a wrapper.
+func (b *Backup) addOpened(out *Contents, s state.Spec, keyring *seal.Keyring) error {
+	plain, err := b.openSpec(s, keyring)
+	if err != nil {
+		return err
+	}
+	if text, ok := wrappedText(plain); ok {
+		w, err := b.unwrap(text)
+		if err != nil {
+			return err
+		}
+		if w.Deployed != nil {
+			out.Deployed = append(out.Deployed, *w.Deployed)
+			return nil
+		}
+		if plain, s, err = w.specs(); err != nil {
+			return err
+		}
+	}
+	if plain, err = resealSpec(plain, s, keyring); err != nil {
+		return err
+	}
+	plain.Normalize()
+	if err := validate(plain); err != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	out.Specs = append(out.Specs, plain)
+	return nil
+}
+
+// Specs returns only the objects of [Backup.Open].
+func (b *Backup) Specs(keyring *seal.Keyring) ([]state.Spec, error) {
+	contents, err := b.Open(keyring)
+	return contents.Specs, err
 }
 
 // resealSpec returns a copy of the decrypted spec plain, with the secrets re-encrypted that the replicated state keeps

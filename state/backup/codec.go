@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -37,7 +38,7 @@ func (w *writer) line(v any) error {
 	return err
 }
 
-// Write writes a backup of v to w. The caller sets Lbnode, Time, Node, OpenKey and OmitDeployed in h; Write sets the other fields.
+// Write writes a backup of v to w. The caller sets Lbnode, Time, Node, OpenKey, OmitDeployed and Reader in h; Write sets the other fields.
 func Write(w io.Writer, h Header, v *state.View, keyring *seal.Keyring) error {
 	protocol := max(v.SpecsProtocol(), userinfoProtocol(v))
 	var deployed []state.Deployed
@@ -50,6 +51,13 @@ func Write(w io.Writer, h Header, v *state.View, keyring *seal.Keyring) error {
 	h.setVersion(protocol)
 	h.ClusterID, h.FormerIDs, h.Index, h.Term, h.ConfigGen = v.ClusterID, v.FormerIDs, v.Index, v.Term, v.ConfigGen
 	h.SealedWith, h.Time = keyring.KeyID(), h.Time.UTC()
+	if Wraps(v, h.Reader) {
+		h.setVersion(h.Reader)
+		if h.Reader >= state.DeployedProtocol {
+			return write(w, h, deployed, wrappedSpecs(v, nil, h.Reader, keyring))
+		}
+		return write(w, h, nil, wrappedSpecs(v, deployed, h.Reader, keyring))
+	}
 	return write(w, h, deployed, func(yield func(state.Spec, error) bool) {
 		for s := range v.Specs() {
 			if !yield(sealSpec(s, keyring)) {
@@ -70,6 +78,9 @@ func (h *Header) setVersion(protocol uint8) {
 // WriteOpened writes the backup with its secrets decrypted by keyring, for restoring into a cluster with a different
 // key. The output must only be sent to the admin API, like any other secret that an operator sets.
 func (b *Backup) WriteOpened(w io.Writer, keyring *seal.Keyring) error {
+	if b.Newer != nil {
+		return b.Newer
+	}
 	h := b.Header
 	h.SealedWith, h.OpenKey = "", false
 	return write(w, h, b.Deployed, func(yield func(state.Spec, error) bool) {
@@ -185,7 +196,7 @@ func wholeLines(data []byte, atEOF bool) (advance int, token []byte, err error) 
 
 // Read reads a backup and verifies its structure, its checksum and each object. It does not need the cluster key.
 func Read(in io.Reader) (*Backup, error) {
-	r, b := newReader(in), &Backup{}
+	r, b := newReader(in), &Backup{counts: map[state.Kind]int{}}
 	if err := r.header(&b.Header); err != nil {
 		return nil, err
 	}
@@ -222,21 +233,37 @@ func Read(in io.Reader) (*Backup, error) {
 			return nil, r.damaged("%s appears twice", name)
 		}
 		seen[name] = true
+		b.counts[listedKind(s)]++
 		b.sealed, b.objects = append(b.sealed, s), b.objects+1
 		r.consume(raw)
 	}
 }
 
+// Verify is like [Read], but accepts a backup from a newer version if its checksum is correct. See [Backup.Newer].
+func Verify(file io.ReaderAt) (*Backup, error) {
+	b, newer := Read(io.NewSectionReader(file, 0, MaxSize+1))
+	if !errors.Is(newer, ErrNewer) {
+		return b, newer
+	}
+	b, err := readNewer(io.NewSectionReader(file, 0, MaxSize+1))
+	if err != nil {
+		return nil, err
+	}
+	b.Newer = newer
+	return b, nil
+}
+
 // readNewer verifies the checksum of a backup for which Read has returned ErrNewer. It does not decode the objects.
 func readNewer(in io.Reader) (*Backup, error) {
-	r, b := newReader(in), &Backup{}
+	r, b := newReader(in), &Backup{counts: map[state.Kind]int{}}
 	for {
 		raw, err := r.next()
 		if err != nil {
 			return nil, err
 		}
 		var l struct {
-			End *trailer `json:"end"`
+			Kind state.Kind `json:"kind"`
+			End  *trailer   `json:"end"`
 		}
 		if r.n == 0 {
 			err = json.Unmarshal(raw, &b.Header)
@@ -249,6 +276,9 @@ func readNewer(in io.Reader) (*Backup, error) {
 		if l.End != nil {
 			b.objects = r.n - 1
 			return b, r.end(b, raw, *l.End)
+		}
+		if l.Kind != "" {
+			b.counts[l.Kind]++
 		}
 		r.consume(raw)
 	}
@@ -266,14 +296,18 @@ func (r *reader) header(h *Header) error {
 		return fmt.Errorf("%w: the backup has format %d from lbnode %s, but this version reads up to format %d; upgrade first", ErrNewer, h.Version, h.Lbnode, version)
 	}
 	if h.Protocol > state.CommandProtocol {
-		return fmt.Errorf("%w: the backup from lbnode %s requires command protocol %d, but this version supports up to %d; upgrade first",
-			ErrNewer, h.Lbnode, h.Protocol, state.CommandProtocol)
+		return newerProtocol(h.Lbnode, h.Protocol)
 	}
 	if err := decodeStrict(raw, h); err != nil || h.Version < 1 || h.ClusterID == "" && h.Index > 0 {
 		return r.damaged("invalid header: version %d, cluster id %q, %v", h.Version, h.ClusterID, err)
 	}
 	r.consume(raw)
 	return nil
+}
+
+func newerProtocol(lbnode string, protocol uint8) error {
+	return fmt.Errorf("%w: the backup from lbnode %s requires command protocol %d, but this version supports up to %d; upgrade first",
+		ErrNewer, lbnode, protocol, state.CommandProtocol)
 }
 
 // end verifies the trailer and checks that nothing follows it. The checksum cannot cover the trailer itself, so the
@@ -301,17 +335,14 @@ func (r *reader) end(b *Backup, raw []byte, e trailer) error {
 }
 
 // object decodes one object and validates everything except its encrypted secrets. The result is not normalized,
-// because that could alter a ciphertext. [Backup.Specs] normalizes and validates it after decryption.
+// because that could alter a ciphertext. [Backup.Open] normalizes and validates it after decryption.
 func (b *Backup) object(k state.Kind, raw json.RawMessage) (state.Spec, error) {
-	s := state.NewSavedSpec(k, raw)
-	if s == nil {
-		return nil, fmt.Errorf("unknown kind %q; the backup may be from a newer lbnode", k)
+	s, err := decodeObject(k, raw)
+	if err != nil {
+		return nil, err
 	}
-	if err := strictjson.Check(raw, strictjson.Options{MaxEntries: state.MaxEntries}); err != nil {
-		return nil, fmt.Errorf("%s: %w", k, err)
-	}
-	if err := decodeStrict(raw, s); err != nil {
-		return nil, fmt.Errorf("%s: %w", k, err)
+	if _, isWrapper := wrappedText(s); isWrapper && b.SealedWith == "" {
+		return s, nil
 	}
 	check, secrets := withSecrets(s)
 	for _, secret := range secrets {
@@ -328,6 +359,20 @@ func (b *Backup) object(k state.Kind, raw json.RawMessage) (state.Spec, error) {
 		return nil, err
 	}
 	s.SetID(check.ObjectID())
+	return s, nil
+}
+
+func decodeObject(k state.Kind, raw json.RawMessage) (state.Spec, error) {
+	s := state.NewSavedSpec(k, raw)
+	if s == nil {
+		return nil, fmt.Errorf("unknown kind %q; the backup may be from a newer lbnode", k)
+	}
+	if err := strictjson.Check(raw, strictjson.Options{MaxEntries: state.MaxEntries}); err != nil {
+		return nil, fmt.Errorf("%s: %w", k, err)
+	}
+	if err := decodeStrict(raw, s); err != nil {
+		return nil, fmt.Errorf("%s: %w", k, err)
+	}
 	return s, nil
 }
 

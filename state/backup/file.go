@@ -1,7 +1,7 @@
 package backup
 
 import (
-	"errors"
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -22,9 +22,7 @@ const (
 )
 
 // WriteFile atomically creates a backup file with mode 0600. It calls write on a temporary file in the same directory,
-// verifies the result, syncs it and renames it. If the output is not a valid backup, no file is created.
-//
-// A backup from a newer version is verified by its checksum alone. The result then describes the file, but has no objects.
+// checks the result with [Verify], syncs it and renames it. If the output is not a valid backup, no file is created.
 func WriteFile(path string, replace Overwrite, write func(io.Writer) error) (*Backup, error) {
 	var b *Backup
 	opts := atomicfile.Options{SyncDir: true, NoReplace: replace == KeepFile}
@@ -32,12 +30,7 @@ func WriteFile(path string, replace Overwrite, write func(io.Writer) error) (*Ba
 		if err := write(f); err != nil {
 			return err
 		}
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
-		if b, err = Read(f); errors.Is(err, ErrNewer) {
-			b, err = readNewer(io.NewSectionReader(f, 0, MaxSize+1))
-		}
+		b, err = Verify(f)
 		return err
 	})
 	if err != nil {
@@ -46,14 +39,18 @@ func WriteFile(path string, replace Overwrite, write func(io.Writer) error) (*Ba
 	return b, nil
 }
 
-// ReadFile reads and verifies a backup file.
+// ReadFile reads a backup file and checks it with [Verify].
 func ReadFile(path string) (*Backup, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := Read(f)
+	raw, err := io.ReadAll(io.LimitReader(f, MaxSize+1)) // the file may be a pipe
+	if err != nil {
+		return nil, err
+	}
+	b, err := Verify(bytes.NewReader(raw))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
