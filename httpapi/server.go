@@ -30,6 +30,8 @@ type Server struct {
 	conflicts atomic.Pointer[cachedViolations] // caches the result of violations
 	doubts    atomic.Pointer[cachedDoubts]     // caches the paths for doubtfulPaths
 
+	routeWrites chan struct{} // a semaphore; see takeTurn
+
 	certificates atomic.Pointer[parsedCertificates] // caches the result of certificateFacts
 }
 
@@ -39,6 +41,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, access: accessTable(), streams: newStreams(), sessions: newSessions(cfg), largeBody: make(chan struct{}, 1)}
+	s.routeWrites = make(chan struct{}, 1)
 	s.openAPI = sync.OnceValues(func() ([]byte, error) { return openAPIJSON(cfg.Version, s.endpoints()) })
 	s.routers = s.newRouters()
 	return s, nil

@@ -62,6 +62,8 @@ func runTxn(c *call) (response, error) {
 	if len(errs) > 0 {
 		return response{}, errs
 	}
+	done := c.rebase(b.Ops)
+	defer done()
 	res, err := c.propose(change.Txn, &b, "")
 	if err != nil {
 		return response{}, err

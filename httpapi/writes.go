@@ -248,7 +248,10 @@ func objectAfterChange(v *state.View, index uint64, o state.Object) json.RawMess
 
 // do commits one operation and waits until this node has applied it.
 func (c *call) do(op state.Op) (state.OpResult, error) {
-	ch := c.newChange(change.Object, &document.Batch{Ops: []state.Op{op}, Value: []string{""}}, nil)
+	ops := []state.Op{op}
+	done := c.rebase(ops)
+	defer done()
+	ch := c.newChange(change.Object, &document.Batch{Ops: ops, Value: []string{""}}, nil)
 	if err := c.check(ch); err != nil {
 		return state.OpResult{}, err
 	}

@@ -56,6 +56,10 @@ type ObjectChange struct {
 	After  json.RawMessage `json:"after,omitempty"`
 	// Inherited marks a route that has only followed its site or its parent. In a large change, it lacks Before and After.
 	Inherited bool `json:"inherited,omitempty"`
+
+	// formerIndex is the modify index that a route had before an inherited change. Snapshots omit it, so it may be 0, and
+	// only [View.Rebase] may use it.
+	formerIndex uint64
 }
 
 // NoteSeparator separates the two parts of a Change.Note: a description of the operation that the change was part of,
@@ -202,7 +206,7 @@ func (j *journal) change(t *txn, index uint64, c Command) *Change {
 			continue
 		}
 		if onlyInherits(r.before, t.get(r.kind, r.id)) {
-			out.Objects = append(out.Objects, ObjectChange{Kind: r.kind, ID: r.id, Effect: EffectUpdated, Inherited: true})
+			out.Objects = append(out.Objects, ObjectChange{Kind: r.kind, ID: r.id, Effect: EffectUpdated, Inherited: true, formerIndex: r.before.Stamps().ModifyIndex})
 			continue
 		}
 		o := ObjectChange{Kind: r.kind, ID: r.id, Owned: c.Type == TypeRestore && (ownerOf(r.before) != nil || ownerOf(t.get(r.kind, r.id)) != nil)}
