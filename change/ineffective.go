@@ -14,8 +14,7 @@ import (
 )
 
 // Ineffective returns the valid settings of an object that cannot do what their author meant, usually because of a habit
-// from another proxy. They are errors in a site of a document, and warnings elsewhere. spec may be nil, and need not be
-// normalized.
+// from another proxy. spec may be nil, and need not be normalized.
 func Ineffective(spec state.Spec) []state.FieldError {
 	var m mistakes
 	switch s := spec.(type) {

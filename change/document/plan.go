@@ -317,23 +317,35 @@ func (d *Planner) hasUnlisted(pool string) bool {
 	return false
 }
 
-// Check validates the body of POST /apply without a cluster, and returns the errors in its fields. It cannot
+// Findings holds the result of [Check].
+type Findings struct {
+	Errors   []api.FieldError
+	Warnings []api.FieldError // the ineffective settings of the document's sites
+}
+
+// Check validates the body of POST /apply without a cluster, and returns the mistakes in its fields. It cannot
 // find references to missing objects, or conflicts between objects.
-func Check(body []byte) ([]api.FieldError, error) {
+func Check(body []byte) (Findings, error) {
 	var in api.ApplyInput
 	d := newPlanner(nil, state.NewView(), func(string, ...any) {})
 	if _, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil && !errors.As(err, &d.errs) {
-		return nil, err
+		return Findings{}, err
 	}
 	// Without the relation, paths are validated together with what they inherit.
 	_, err := d.addSections(in, site.Options{Offline: true, HealthSite: true})
-	failed := err != nil && !errors.As(err, &d.errs)
-	if failed || len(d.errs) == 0 {
-		return nil, err
+	if err != nil && !errors.As(err, &d.errs) {
+		return Findings{}, err
 	}
-	var errs []api.FieldError
-	for _, e := range d.errs.Truncated() {
-		errs = append(errs, api.FieldError(e))
+	found := Findings{Errors: fieldErrors(d.errs)}
+	if d.sites != nil {
+		found.Warnings = fieldErrors(d.sites.Ineffective())
 	}
-	return errs, nil
+	return found, nil
+}
+
+func fieldErrors(errs strictjson.Errors) (out []api.FieldError) {
+	for _, e := range errs.Truncated() {
+		out = append(out, api.FieldError(e))
+	}
+	return out
 }

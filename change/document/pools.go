@@ -53,7 +53,10 @@ func (d *Planner) withPoolIDs(k state.Kind, raw json.RawMessage, at string) (_ j
 	}
 	ok = true
 	resolve := func(name, pointer string) string {
-		id, err := d.hosts.PoolOf(name)
+		id, warning, err := d.hosts.PoolOf(name)
+		if warning != "" && d.c != nil {
+			d.c.Warnings.Add(warning)
+		}
 		if err != nil {
 			d.errs = append(d.errs, strictjson.Error{Pointer: at + pointer, Message: err.Error()})
 			ok = false

@@ -21,8 +21,8 @@ func TestPlan_hostsAsPools(t *testing.T) {
 	for _, docs := range [][]string{{sites + "," + lists}, {sites, lists}} {
 		c := changetest.New(t)
 		for _, doc := range docs {
-			if errs, err := document.Check([]byte("{" + doc + "}")); err != nil || len(errs) > 0 {
-				t.Errorf("Check(%s) = %v, %v", doc, errs, err)
+			if found, err := document.Check([]byte("{" + doc + "}")); err != nil || len(found.Errors) > 0 {
+				t.Errorf("Check(%s) = %v, %v", doc, found, err)
 			}
 			c.Apply("{" + doc + "}").OK()
 			c.Apply("{" + doc + "}").WantChanges()
@@ -43,7 +43,8 @@ func TestPlan_hostsAsPools(t *testing.T) {
 
 func TestCheck_invalidRedirectNeedsNoPool(t *testing.T) {
 	t.Parallel()
-	errs, err := document.Check([]byte(`{"sites":{"a.test":{"paths":{"/old":{"redirect":{"host":"b.test"}}}}}}`))
+	found, err := document.Check([]byte(`{"sites":{"a.test":{"paths":{"/old":{"redirect":{"host":"b.test"}}}}}}`))
+	errs := found.Errors
 	if err != nil || len(errs) != 1 || !strings.HasSuffix(errs[0].Pointer, "/redirect/status") {
 		t.Errorf("Check = %v, %v; want only the missing status", errs, err)
 	}

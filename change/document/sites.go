@@ -23,8 +23,10 @@ func (d *Planner) addSites(in api.ApplyInput, opt site.Options, sections []secti
 	if in.Sites == nil {
 		return nil
 	}
-	for _, text := range file.UpgradeWarnings() { // a validation has no stored sites, and so no warnings
-		d.c.Warnings.Add(text)
+	if d.c != nil {
+		for _, text := range file.Warnings() {
+			d.c.Warnings.Add(text)
+		}
 	}
 	d.sites = file
 	d.v = file.View()

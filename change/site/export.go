@@ -290,7 +290,7 @@ func (x *exporter) verify(paths members) []Object {
 	given.Paths = encode(paths)
 	e := readEntry(x.View, x.in.Hosts[0], encode(given), x.opt)
 	e.ID = x.ID
-	e.rejectIneffective(state.NewView()) // a new cluster accepts such a setting only in the lists
+	e.errs = append(e.errs, e.ineffective()...) // version 0.5.0 accepts such a setting only in the lists
 	if len(e.errs) == 0 {
 		e.expand()
 	}

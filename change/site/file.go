@@ -73,7 +73,7 @@ func Read(v *state.View, sites map[string]json.RawMessage, opt Options) (_ *File
 		e.View = f.v
 		e.report(e.pointer, e.checkSources())
 		f.resolvePools(e)
-		e.rejectIneffective(f.v)
+		e.adviseClientCA()
 		e.expand()
 		f.noteNeeds(e)
 		f.noteUnadopted(v, e)

@@ -57,18 +57,21 @@ func replacedAt(text []byte, path []string, pointer string, resolve func(name, p
 	return encode(all)
 }
 
-// resolvePools replaces the hosts in the fields of a site that name pools. It reports a host that has no pool.
+// resolvePools replaces the hosts in the fields of a site that name pools. It warns about a host that has no pool.
 func (f *File) resolvePools(e *entry) {
 	resolved := func(p Path, at string) Path {
 		fields := Path{Target: p.Target, Guards: Guards{Auth: p.Auth}, Settings: Settings{Mirror: p.Mirror}, PoolSettings: PoolSettings{Fallback: p.Fallback}}
 		fields, _ = decode[Path](ReplacePools(encode(fields), func(name, pointer string) string {
-			id, err := f.PoolOf(name)
-			if err == nil && id == name && domainName.MatchString(name) && !f.hasPool(name) && !f.opt.Offline {
-				err = fmt.Errorf("names %s, which is neither a site nor a pool; add that site, or list a pool with that ID under pools", name)
-			}
+			id, warning, err := f.PoolOf(name)
 			if err != nil {
 				e.bad(at+pointer, "%v", err)
 				return unknownPool
+			}
+			if warning == "" && id == name && domainName.MatchString(name) && !f.hasPool(name) {
+				warning = fmt.Sprintf("%s is neither a site nor a pool, so it becomes an empty pool; add that site, or list a pool with that ID under pools", name)
+			}
+			if warning != "" {
+				e.warn("%s", warning)
 			}
 			return id
 		}))
@@ -115,8 +118,15 @@ func (f *File) HasSite(host string) bool {
 }
 
 // PoolOf returns the ID of the pool that serves a site's HOST or HOST/PATH. It returns any other name unchanged, and a
-// pool with that ID takes precedence. The error continues a sentence about the field.
-func (f *File) PoolOf(name string) (string, error) { return f.poolOf(name, maxPoolHops) }
+// pool with that ID takes precedence. A host whose site has no pool stays an ID, as in version 0.4.0, and gets a warning. The error
+// continues a sentence about the field.
+func (f *File) PoolOf(name string) (id, warning string, err error) {
+	id, err = f.poolOf(name, maxPoolHops)
+	if err != nil && state.CheckID(name) == "" {
+		return name, fmt.Sprintf("the site %s has no backends of its own, so its host becomes the ID of an empty pool; name a site with backends, or list a pool with that ID under pools", name), nil
+	}
+	return id, "", err
+}
 
 func (f *File) poolOf(name string, hops int) (string, error) {
 	host, path, hasPath := strings.Cut(name, "/")

@@ -26,9 +26,13 @@ func (e *entry) keptSettings(p *listedPath, stated []string) (kept []string) {
 		if file.Overridden(name) || !slices.Contains(differing, name) {
 			continue
 		}
-		if _, header, ok := strings.Cut(name, "_headers.remove."); ok {
-			e.warn("%s now also removes the header %s, as %s does; if the path needs that header, remove it only in the other paths",
-				place, header, parent.Match.Path)
+		if side, header, ok := strings.Cut(name, ".remove."); ok {
+			if outer := p.replacedRemoval(side, header); outer != nil {
+				kept = append(kept, name)
+				e.warn("%s does not remove the header %s like %s, although a new path would; add it to the path's %s.remove, or list the path's route as `lbctl export --sites` does to keep that",
+					place, header, outer.prefix, side)
+			}
+			continue
 		}
 		reset := p.resetOf(name)
 		if reset == "" || !sharesBackends {
@@ -40,6 +44,31 @@ func (e *entry) keptSettings(p *listedPath, stated []string) (kept []string) {
 			place, strings.TrimSuffix(name, ".path"), parent.Match.Path, reset, stored.ID, encode(append([]string{}, others...)))
 	}
 	return kept
+}
+
+// replacedRemoval returns the enclosing path that removes a header, if p has a list of its own that used to replace that
+// path's list. Otherwise it returns nil. side is request_headers or response_headers.
+func (p *listedPath) replacedRemoval(side, header string) *listedPath {
+	isHeader := func(name string) bool { return strings.EqualFold(name, header) }
+	if own := p.removedHeaders(side); len(own) == 0 || slices.ContainsFunc(own, isHeader) {
+		return nil
+	}
+	for outer := p.parent; outer != nil; outer = outer.parent {
+		if slices.ContainsFunc(outer.removedHeaders(side), isHeader) {
+			return outer
+		}
+	}
+	return nil
+}
+
+// removedHeaders returns the path's own list of headers to remove.
+func (p *listedPath) removedHeaders(side string) []string {
+	ops := p.RequestHeaders
+	if side == "response_headers" {
+		ops = p.ResponseHeaders
+	}
+	names, _ := decode[[]string](membersOf(ops)["remove"])
+	return names
 }
 
 // storedPath returns the stored route of a path and its parent, both in the adopted form. The parent is nil if either does
@@ -79,8 +108,9 @@ func (e *entry) warn(format string, args ...any) {
 	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
 }
 
-// UpgradeWarnings returns the warnings about stored paths that inherit less than new paths do.
-func (f *File) UpgradeWarnings() (out []string) {
+// Warnings returns the warnings about the sites that their objects do not reveal, such as a stored path that inherits less
+// than a new path would.
+func (f *File) Warnings() (out []string) {
 	for _, e := range f.entries {
 		out = append(out, e.warnings...)
 	}

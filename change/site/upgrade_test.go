@@ -1,7 +1,9 @@
 package site_test
 
 import (
+	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -42,16 +44,68 @@ func TestRead_storedPathKeepsItsURLs(t *testing.T) {
 	}
 }
 
-func TestRead_warnsAboutJoinedHeaders(t *testing.T) {
+func TestRead_storedPathKeepsItsHeaders(t *testing.T) {
 	t.Parallel()
-	c := changetest.New(t)
-	c.OldMember = true
-	c.Apply(nestedSite).OK()
-	c.Patch(state.KindRoute, "site-a.test_admin.up", `{"request_headers":{"remove":["Cookie"]}}`).OK() // as version 0.4.0 stores it
-	c.OldMember = false
-	for _, want := range []bool{true, false} {
-		if out := c.Apply(nestedSite).OK(); out.Warns("a.test/admin/up now also removes the header x-user") != want {
-			t.Errorf("got %q, want the warning: %t", out.Warnings, want)
+	for _, side := range []string{"request_headers", "response_headers"} {
+		file := func(site, path string) string {
+			return fmt.Sprintf(`{"sites":{"a.test":{"backends":"h:1",%[1]q:{"remove":[%[2]s]},"paths":{"/api":{"backends":"h:2",%[1]q:{"remove":[%[3]s]}}}}}}`, side, site, path)
+		}
+		unchanged := file(`"X-User","Authorization"`, `"X-User"`)
+		for _, mixed := range []bool{false, true} {
+			c := changetest.New(t)
+			wantRemoved := func(doc string, warns bool, want ...string) {
+				t.Helper()
+				out := c.Apply(doc).OK()
+				r := route(t, c, "site-a.test_api")
+				got := slices.Concat(r.RequestHeaders.Remove, r.ResponseHeaders.Remove)
+				if !slices.Equal(got, want) || out.Warns("a.test/api does not remove the header authorization") != warns {
+					t.Errorf("%s, mixed %t: the path removes %q with the warnings %q, want %q", doc, mixed, got, out.Warnings, want)
+				}
+			}
+			c.OldMember = true
+			wantRemoved(unchanged, false, "Authorization", "X-User")
+			c.OldMember = mixed
+			wantRemoved(unchanged, false, "Authorization", "X-User") // version 0.5.0 has stored the joined list
+
+			c = changetest.New(t)
+			c.OldMember = true
+			c.Apply(unchanged).OK()
+			c.Patch(state.KindRoute, "site-a.test_api", fmt.Sprintf(`{%q:{"remove":["X-User"]}}`, side)).OK() // as version 0.4.0 stores it
+			c.OldMember = mixed
+			wantRemoved(unchanged, true, "X-User")
+			c.Apply(unchanged).WantChanges()
+			wantRemoved(file(`"X-User","Authorization","X-New"`, `"X-User"`), true, "X-New", "X-User")
+			wantRemoved(file(`"X-User","Authorization"`, `"X-User","Authorization"`), false, "Authorization", "X-User")
+			wantRemoved(unchanged, false, "Authorization", "X-User")
+		}
+	}
+}
+
+// Version 0.4.0 accepts these files, and the sites of most of them work.
+func TestRead_acceptsOlderFiles(t *testing.T) {
+	t.Parallel()
+	for sites, warning := range map[string]string{
+		`"a.test":{"backends":"h:1","request_headers":{"set":{"X-Real-IP":"$remote_addr"}}}`:      "write {client_ip}",
+		`"a.test":{"respond":{"status":200,"body":"manifest-1.4.json"}}`:                          "is the name of a file",
+		`"a.test":{"backends":"h:1","access":{"allow":["10.0.0.0/8"],"deny":["0.0.0.0/0"]}}`:      "deny takes precedence",
+		`"a.test":{"backends":"h:1","health":{"path":"/up","headers":{"X-Host":"$host"}}}`:        "nginx's variable $host",
+		`"a.test":{"backends":"h:1","client_auth":{"mode":"required"}}`:                           "no client is asked for a certificate",
+		`"a.test":{"backends":"h:1","client_auth":{"ca":""}}`:                                     "no client is asked for a certificate",
+		`"a.test":{"backend_pool":"api.internal"}`:                                                "api.internal is neither a site nor a pool",
+		`"a.test":{"backend_pool":"a.test"}`:                                                      "the site a.test has no backends of its own",
+		`"a.test":{"backend_pool":"b.test"},"b.test":{"redirect":{"host":"a.test","status":308}}`: "the site b.test has no backends of its own",
+	} {
+		for _, mixed := range []bool{false, true} {
+			c := changetest.New(t)
+			c.OldMember = mixed
+			file := `{"sites":{` + sites + `}}`
+			if out := c.Apply(file).OK(); !out.Warns(warning) {
+				t.Errorf("%s has the warnings %q, want %q", sites, out.Warnings, warning)
+			}
+			c.Apply(file).WantChanges()
+			if pool := route(t, c, "site-a.test").BackendPool; strings.Contains(sites, "backend_pool") && !strings.Contains(sites, `"backend_pool":"`+pool+`"`) {
+				t.Errorf("%s uses the pool %q", sites, pool)
+			}
 		}
 	}
 }

@@ -129,7 +129,22 @@ func TestApply_mistakesInSites(t *testing.T) {
 	}
 }
 
-// Outside a file's sites, an ineffective setting gets a warning. Once it is stored, its site can still be applied,
+func TestValidate_warnsAboutIneffectiveSettings(t *testing.T) {
+	t.Parallel()
+	const file = "sites:\n  a.test:\n    backend_pool: api.internal\n    request_headers: {set: {X-Real-IP: $remote_addr}}\n"
+	const want = "lbctl: warning: sites: a.test: request_headers: set: X-Real-IP has nginx's variable $remote_addr, which would be sent literally; write {client_ip} (- line 4)\n"
+	w := newWorld(t)
+	if got := w.withFile("validate", file); got.code != exitDone || got.stderr != want {
+		t.Errorf("validate = %+v, want only %q", got, want)
+	}
+	for _, command := range []string{"validate", "apply"} {
+		if got := w.withFile(command+" --fail-on-warning", file); got.code != exitConflict || !strings.Contains(got.stderr, "write {client_ip}") {
+			t.Errorf("%s --fail-on-warning = %+v", command, got)
+		}
+	}
+}
+
+// An ineffective setting gets a warning. Once it is stored, its site can still be applied,
 // exported and rolled back.
 func TestApply_storedIneffectiveSettings(t *testing.T) {
 	t.Parallel()

@@ -101,6 +101,7 @@ func exitCode(err error) int {
 		{errUnchanged, exitUnchanged},
 		{errIncomplete, exitUnknown},
 		{errHarmful, exitHarmful},
+		{errWarnings, exitConflict},
 		{client.ErrNotFound, exitNotFound},
 		{client.ErrConflict, exitConflict},
 		{client.ErrUnauthorized, exitAuth},

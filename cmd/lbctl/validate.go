@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -9,11 +10,15 @@ import (
 	"github.com/lbnode/lbnode/change/document"
 )
 
+// errWarnings means that a valid file has warnings, and --fail-on-warning is set.
+var errWarnings = errors.New("the configuration has warnings, and --fail-on-warning is set")
+
 func (a *app) validateCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "validate -f FILE", Short: "Check configuration files without a cluster", Args: noArgs,
 		Long: `Check the syntax and the fields of files for "lbctl apply", and print each error with its line. Exits with code 8 if there
-are errors. Only "lbctl plan" finds references to missing objects, conflicts between objects and missing secrets.`,
+are errors. Settings of sites that would do nothing get a warning, and exit code 4 with --fail-on-warning.
+Only "lbctl plan" finds references to missing objects, conflicts between objects and missing secrets.`,
 	}
 	files := cmd.Flags().StringArray("file", nil, "file, directory, or - for standard input (short form -f); repeatable")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -31,15 +36,25 @@ are errors. Only "lbctl plan" finds references to missing objects, conflicts bet
 		if err != nil {
 			return err
 		}
-		errs, err := document.Check(body)
-		if len(errs) > 0 {
-			a.locateErrors(errs, m)
-			return invalidError("the configuration is not valid", errs...)
+		found, err := document.Check(body)
+		if err != nil {
+			return err
 		}
-		if err == nil && !a.wantsDocument() {
+		a.locateErrors(found.Warnings, m)
+		for _, w := range found.Warnings {
+			a.warn(w.String())
+		}
+		if len(found.Errors) > 0 {
+			a.locateErrors(found.Errors, m)
+			return invalidError("the configuration is not valid", found.Errors...)
+		}
+		if len(found.Warnings) > 0 && a.failOnWarning {
+			return errWarnings
+		}
+		if !a.wantsDocument() {
 			fmt.Fprintln(a.stdout, "the configuration is valid")
 		}
-		return err
+		return nil
 	}
 	return cmd
 }
