@@ -199,7 +199,7 @@ func (k *call) request(ctx context.Context, node string) (*http.Request, error) 
 	if token := k.c.token(); token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	if k.r.isWrite() || k.r.Path == "/snapshot" { // the protocol also selects the format of a backup
+	if k.r.isWrite() || k.r.Path == "/snapshot" || k.r.Path == "/apply" { // the protocol also selects the format of a backup or an export
 		req.Header.Set(api.HeaderProtocol, strconv.Itoa(api.Protocol))
 	}
 	if k.r.isWrite() {

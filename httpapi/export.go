@@ -20,23 +20,34 @@ func exportDocument(c *call) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	lbctl, err := c.lbctlProtocol()
+	if err != nil {
+		return response{}, err
+	}
+	related := lbctl == 0 || lbctl >= site.RelationProtocol
 	v := c.s.cfg.Store.View()
+	if lbctl != 0 {
+		c.adviseOlderExport(v, lbctl)
+	}
 	var sites map[string]json.RawMessage
 	inSite := func(state.Object) bool { return false }
 	if short {
-		if sites, inSite, err = c.exportSites(v); err != nil {
+		if sites, inSite, err = c.exportSites(v, lbctl); err != nil {
 			return response{}, err
 		}
 	}
-	return response{view: v, body: objectOf(func(yield func(string, any) bool) {
+	return response{view: v, verbatim: true, body: objectOf(func(yield func(string, any) bool) {
 		if short && !yield(paramSites, sites) {
 			return
 		}
 		for _, k := range state.KindsByDependency() {
 			res := resourceOf(k)
 			objects := slices.DeleteFunc(document.ConfigResource(k).Exported(v), inSite)
-			if short {
+			if short && related {
 				shortenAddedRoutes(objects)
+			}
+			for i, o := range objects {
+				objects[i] = forLbctl(o, lbctl)
 			}
 			if section := res.exportAll(objects); section != nil && !yield(res.Path[1:], section) {
 				return
@@ -158,8 +169,8 @@ func (res resource) exportYAML(o state.Object) (string, error) {
 }
 
 // exportSites returns the sites of an export in their short form, and a function that reports whether an object is part
-// of one of them.
-func (c *call) exportSites(v *state.View) (map[string]json.RawMessage, func(state.Object) bool, error) {
+// of one of them. lbctl is the result of lbctlProtocol.
+func (c *call) exportSites(v *state.View, lbctl uint8) (map[string]json.RawMessage, func(state.Object) bool, error) {
 	key := func(o state.Object) string { return string(o.Kind()) + "/" + o.ObjectID() }
 	exported := map[string]bool{}
 	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute, state.KindPool, state.KindBackend, state.KindCertificate} {
@@ -173,6 +184,10 @@ func (c *call) exportSites(v *state.View) (map[string]json.RawMessage, func(stat
 		}
 		return resourceOf(o.Kind()).export(shortForm(o))
 	}
-	out, err := site.Export(v, render, site.Options{Now: c.now(), HealthSite: c.supportsProtocol(6), Related: c.supportsProtocol(site.RelationProtocol)})
+	related := lbctl == 0 || lbctl >= site.RelationProtocol
+	out, err := site.Export(v, render, site.Options{Now: c.now(), HealthSite: c.supportsProtocol(6), Related: related && c.supportsProtocol(site.RelationProtocol)})
+	if !related {
+		listSitesWithGaps(v, out)
+	}
 	return out.Sites, func(o state.Object) bool { return out.Objects[key(o)] }, err
 }

@@ -23,6 +23,8 @@ type response struct {
 	contentType string      // empty means JSON
 	header      http.Header
 	stream      func() // if set, called after the headers are sent to write events instead of body
+
+	verbatim bool // the client saves the body as a file, so warnings are only in the header
 }
 
 // writeResponse writes a response to the client. All responses go through it, including errors.
@@ -46,7 +48,7 @@ func (s *Server) writeResponse(w http.ResponseWriter, r *http.Request, a respons
 		out.buf = *bytes.NewBuffer(b)
 	} else {
 		out.value(a.body)
-		if warnings := api.Warnings(a.header); len(warnings) > 0 {
+		if warnings := api.Warnings(a.header); len(warnings) > 0 && !a.verbatim {
 			out.appendMember(document.MemberWarnings, warnings)
 		}
 		out.text("\n") // a trailing newline is friendlier in a terminal
