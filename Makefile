@@ -15,7 +15,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
 .PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release bench clean
-.PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-packages test-plain
+.PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-manuals test-packages test-plain
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
 
@@ -44,7 +44,7 @@ test-full: test-plain test-race test-race-serial test-e2e test-e2e-portable ## r
 
 release-check: export REQUIRE_TEST_PROGRAMS := 1
 release-check: TABLE :=
-release-check: test-advice test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
+release-check: test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
 
 # These packages test with real timers and are sensitive to CPU contention, so they run one at a time under the race detector.
 SERIAL := ./cluster/... ./node ./proxy/engine ./entry/vip/gate ./entry/vip/guard
@@ -84,6 +84,9 @@ test-packages: build packages ## install the Debian packages and the image in pr
 
 test-advice: build ## follow the fixes of the findings that take minutes to appear or to end
 	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 15m -run '^TestAdvice$$/^slow' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.slow-advice
+
+test-manuals: build ## run the manuals of the last two releases against this tree, with their lbctl and with this one
+	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 90m -run '^TestReleasedManuals$$' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.manuals
 
 test-apps: build ## run real applications behind lbnode
 	GO=$(GO) scripts/test-apps

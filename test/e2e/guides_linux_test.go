@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,9 @@ import (
 
 // guideVar is set to the page's path in the process that runs one guide.
 const guideVar = "LBNODE_TEST_GUIDE"
+
+// poisonedChangePage is the page that needs an lbnode with injected bugs.
+const poisonedChangePage = "runbooks/poisoned-change.md"
 
 // TestGuides runs the commands of the tutorial, the guides and the runbooks, and checks the outcome that each page shows.
 // Every page runs from top to bottom in its own isolated network (see guideLab), so addresses and paths are used as written.
@@ -63,7 +67,7 @@ func TestGuides(t *testing.T) {
 				}
 			}
 			bin := binDir
-			if page == "runbooks/poisoned-change.md" {
+			if page == poisonedChangePage {
 				bin = faultyBinDir(t)
 			}
 			runIsolated(t, page, bin)
@@ -73,7 +77,7 @@ func TestGuides(t *testing.T) {
 
 func readGuide(t *testing.T, page string) guide {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/" + page)
+	text, err := os.ReadFile(cmp.Or(os.Getenv(guideFileVar), "../../docs/"+page))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +168,10 @@ func TestGuides_isolated(t *testing.T) {
 		fmt.Printf("%s$ %s\n%s", step.host, step.command, output)
 		if err != nil {
 			_, log := lab.run(step.host, "journalctl | tail -n 15")
-			t.Fatalf("docs/%s:%d: %v\nthe log of %s ends with:\n%s", page, step.line, err, step.host, log)
+			t.Errorf("docs/%s:%d: %v\nthe log of %s ends with:\n%s", page, step.line, err, step.host, log)
+			if os.Getenv(guideFileVar) == "" { // a released page continues, so that one run shows all differences
+				return
+			}
 		}
 	}
 }
