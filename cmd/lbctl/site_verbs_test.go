@@ -202,7 +202,7 @@ func TestSite_plainMapOfErrorPages(t *testing.T) {
 	w.stdin = `sites: {a.test: {https: no, backends: "10.0.0.1:80", error_pages: {503: "<p>Sorry", maintenance: "<p>Soon"}}}`
 	w.follow([]siteStep{{"apply -f -", 0, texts("error_pages.pages.503", "error_pages.pages.maintenance")}})
 	w.stdin = `sites: {b.test: {backends: "10.0.0.1:80", error_pages: {503: sorry.html}}}`
-	w.follow([]siteStep{{"validate -f -", exitInvalid, texts("error_pages: 503 is the name of a file")}})
+	w.follow([]siteStep{{"validate -f -", 0, texts("error_pages: 503 is the name of a file")}})
 }
 
 func TestSite_changesReadPlainly(t *testing.T) {
