@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,7 +12,13 @@ import (
 )
 
 // comparedReleases are keys of releases.
-var comparedReleases = []string{"0.3.0", "0.4.0"}
+var comparedReleases = []string{"0.4.0", "0.5.0"}
+
+// thisVersion stands for the binary under test in a list of versions.
+const thisVersion = "current"
+
+// comparedVersions returns thisVersion and the compared releases.
+func comparedVersions() []string { return append([]string{thisVersion}, comparedReleases...) }
 
 func ordinarySite(name string, event func(*mixedSite) error) mixedScenario {
 	return mixedScenario{name: name, backends: 2, capacity: population.Capacity{Work: 20 * time.Millisecond}, clients: population.Mixed(), event: event}
@@ -49,45 +57,70 @@ func loadScenarios() []mixedScenario {
 			traffic.Group{Kind: traffic.Leaver, Clients: 1, Start: 4 * time.Second, Every: 2 * time.Second, Hold: time.Second},
 		),
 		crowdInQueue(),
+		patientCrowd(),
 	}
 }
 
-// With the same traffic and faults, no kind of client fails more often than with an earlier release.
+// patientCrowd has a burst that its backend needs 20 s for, and whose clients wait for 30 s.
+func patientCrowd() mixedScenario {
+	return mixedScenario{
+		name: "patient", backends: 1, capacity: population.Capacity{Workers: 2, Work: 500 * time.Millisecond},
+		clients: []traffic.Group{{Kind: traffic.API, Clients: 80, Start: 5 * time.Second, Timeout: browserPatience}},
+	}
+}
+
+// With the same traffic, faults and limits, no kind of client fails more often than with an earlier release.
 func TestMixed_noWorseThanReleases(t *testing.T) {
-	binaries := map[string]string{}
-	for _, version := range comparedReleases {
-		binaries[version] = binaryOf(t, releases[version])
-	}
-	// Two rounds halve the CPU time that the test needs at once.
-	t.Run("faults", func(t *testing.T) { compareWithReleases(t, binaries, faultScenarios()) })
-	t.Run("load", func(t *testing.T) { compareWithReleases(t, binaries, loadScenarios()) })
+	// Separate rounds limit the CPU time that the test needs at once.
+	t.Run("faults", func(t *testing.T) { compareWithReleases(t, sitesOfVersions(t, faultScenarios())) })
+	t.Run("load", func(t *testing.T) { compareWithReleases(t, sitesOfVersions(t, loadScenarios())) })
+	t.Run("memory", func(t *testing.T) { compareWithReleases(t, sitesInLittleMemory(t)) })
+	t.Run("handshakes", func(t *testing.T) { compareWithReleases(t, sitesInRush(t)) })
 }
 
-func compareWithReleases(t *testing.T, binaries map[string]string, scenarios []mixedScenario) {
-	const current = "current"
-	nodes := map[string]*node{current: newNode(t, current)}
-	for version, binary := range binaries {
-		n := newNode(t, "v"+version)
-		n.binary = binary
+// versionSites lists the sites of each of comparedVersions, all in the same order.
+type versionSites map[string][]*mixedSite
+
+// nodeOfVersion returns a node that has not been started.
+func nodeOfVersion(t *testing.T, version string, flags ...string) *node {
+	t.Helper()
+	n := newNode(t, "v"+version, flags...)
+	if version != thisVersion {
+		n.binary = binaryOf(t, releases[version])
 		n.mayPanic = true
-		nodes[version] = n
 	}
-	sites := map[string][]*mixedSite{}
-	var all []*mixedSite
-	for version, n := range nodes {
-		n.start()
-		(&cluster{t: t, nodes: []*node{n}}).formed(n)
+	return n
+}
+
+// startAlone starts the node as a cluster of its own.
+func (n *node) startAlone() {
+	n.t.Helper()
+	n.start()
+	(&cluster{t: n.t, nodes: []*node{n}}).formed(n)
+}
+
+// sitesOfVersions starts one node of each version, which serves all scenarios.
+func sitesOfVersions(t *testing.T, scenarios []mixedScenario) versionSites {
+	t.Helper()
+	sites := versionSites{}
+	for _, version := range comparedVersions() {
+		n := nodeOfVersion(t, version)
+		n.startAlone()
 		for _, s := range scenarios {
 			sites[version] = append(sites[version], newMixedSite(n, s.name, s))
 		}
-		all = append(all, sites[version]...)
 	}
-	for _, n := range nodes {
-		n.awaitHealthyBackends()
+	return sites
+}
+
+func compareWithReleases(t *testing.T, sites versionSites) {
+	all := slices.Concat(slices.Collect(maps.Values(sites))...)
+	for _, s := range all {
+		s.node.awaitHealthyBackends()
 	}
 	runMixed(all)
 
-	for i, s := range sites[current] {
+	for i, s := range sites[thisVersion] {
 		t.Run(s.name, func(t *testing.T) {
 			t.Logf("this version:\n%s", s.report)
 			for _, version := range comparedReleases {

@@ -38,6 +38,8 @@ type mixedSite struct {
 	listed []*population.Backend
 	spare  *population.Backend // not in the pool until addSpare
 	report *traffic.Report
+
+	tlsAddr string // if set, the clients connect to this address with HTTPS
 }
 
 // newMixedSite creates a site with its own backends, and waits until they are healthy.
@@ -105,17 +107,26 @@ func (n *node) awaitHealthyBackends() {
 	})
 }
 
+// traffic describes the site's clients.
+func (s *mixedSite) traffic() traffic.Config {
+	cfg := traffic.Config{
+		URL: "http://" + s.host(), Addrs: []string{s.node.proxy}, Source: population.Loopback,
+		Groups: s.clients, Seed: *trafficSeed, Duration: mixedTime,
+	}
+	if s.tlsAddr != "" {
+		cfg.URL = "https://" + s.host()
+		cfg.Addrs = []string{s.tlsAddr}
+		cfg.TLS = tlsCrowd{}.transport().TLSClientConfig
+	}
+	return cfg
+}
+
 // runMixed runs the sites side by side, so that a busy machine affects them alike.
 func runMixed(sites []*mixedSite) {
 	var runs sync.WaitGroup
 	for _, s := range sites {
 		t := s.node.t
-		runs.Go(func() {
-			s.report = population.Run(t.Context(), traffic.Config{
-				URL: "http://" + s.host(), Addrs: []string{s.node.proxy}, Source: population.Loopback,
-				Groups: s.clients, Seed: *trafficSeed, Duration: mixedTime,
-			})
-		})
+		runs.Go(func() { s.report = population.Run(t.Context(), s.traffic()) })
 		if s.event == nil {
 			continue
 		}

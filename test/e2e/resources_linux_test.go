@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"bufio"
 	"fmt"
 	"io"
@@ -21,18 +22,24 @@ import (
 func startInShell(t *testing.T, command string, flags ...string) (*cluster, *node) {
 	t.Helper()
 	n := newNode(t, "n1", flags...)
-	n.binary = filepath.Join(t.TempDir(), "lbnode")
-	script := fmt.Sprintf("#!/bin/sh\n%s\nexec %q \"$@\"\n", command, filepath.Join(binDir, "lbnode"))
-	syscall.ForkLock.RLock() // a child of a parallel test must not inherit the open file, or running it fails with ETXTBSY
-	err := os.WriteFile(n.binary, []byte(script), 0o755)
-	syscall.ForkLock.RUnlock()
-	if err != nil {
-		t.Fatal(err)
-	}
+	n.runAfter(command)
 	n.start()
 	c := &cluster{t: t, nodes: []*node{n}}
 	c.formed(n)
 	return c, n
+}
+
+// runAfter makes the node start in a shell that has run command.
+func (n *node) runAfter(command string) {
+	n.t.Helper()
+	script := fmt.Sprintf("#!/bin/sh\n%s\nexec %q \"$@\"\n", command, cmp.Or(n.binary, filepath.Join(binDir, "lbnode")))
+	n.binary = filepath.Join(n.t.TempDir(), "lbnode")
+	syscall.ForkLock.RLock() // a child of a parallel test must not inherit the open file, or running it fails with ETXTBSY
+	err := os.WriteFile(n.binary, []byte(script), 0o755)
+	syscall.ForkLock.RUnlock()
+	if err != nil {
+		n.t.Fatal(err)
+	}
 }
 
 // wantReserveFree fails unless most of the 64 reserved descriptors, out of 1,024, are free. The node itself uses some.
