@@ -39,7 +39,7 @@ type Command struct {
 
 	// Adopt lists the sites that a TypeTxn command adopts before its operations.
 	Adopt []Adoption `json:"adopt,omitempty" since:"7"`
-	// KeepGuards makes each adopted path override its guards, also those that equal its parent's.
+	// KeepGuards makes each adopted path whose parent is the route for / override its guards, also those that equal the parent's.
 	KeepGuards bool `json:"keep_guards,omitempty" since:"8"`
 	// Claims take effect after the operations of a TypeTxn command.
 	Claims []GuardClaim `json:"claims,omitempty" since:"8"`

@@ -70,7 +70,8 @@ func (a *applier) adoptRoutes(f *Frontend, ids []string, keepGuards bool) {
 		own.Site = f.ID
 		parent := parents.Of(&own)
 		own.keep(parent, allSettings)
-		if keepGuards && r.Site == "" && !own.isRoot() {
+		isStated := r.Site == "" && parent != nil && parent.isRoot() // guards were only ever copied from other paths
+		if keepGuards && isStated {
 			own.override(own.ActiveGuards()...)
 		}
 		if own.Rewrite.ReplacePrefix != "" && own.Subpath == "" && !own.isRoot() { // an inherited prefix translates responses differently

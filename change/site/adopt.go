@@ -111,11 +111,16 @@ func Of(v *state.View, r *state.Route) string {
 // OnlyAdopts reports whether a route of the file differs from the stored one only in the guards that it inherits, while
 // the site is not yet adopted. Its paths then hold copies either way, so the route need not be written unless the site is.
 func (f *File) OnlyAdopts(spec *state.RouteSpec) bool {
-	stored, ok := f.v.Route(spec.ID)
-	if !ok || !f.unadopted[spec.Site] || stored.Parent == "" {
+	return f.unadopted[spec.Site] && onlyOwnersDiffer(f.v, spec)
+}
+
+// onlyOwnersDiffer reports whether spec equals the path with its ID in v, apart from which guards it inherits.
+func onlyOwnersDiffer(v *state.View, spec *state.RouteSpec) bool {
+	stored, ok := v.Route(spec.ID)
+	if !ok || stored.Parent == "" {
 		return false
 	}
-	parent, _ := f.v.Route(stored.Parent)
+	parent, _ := v.Route(stored.Parent)
 	own := spec.Resolve(stored.Match.AllHosts(), &parent.RouteSpec)
 	guards := state.Guards()
 	sameOthers := slices.Equal(without(own.Overrides, guards), without(stored.Overrides, guards))

@@ -297,12 +297,24 @@ func (x *exporter) verify(paths members) []Object {
 	differs := func(o Object) bool {
 		old := x.View.Get(o.Kind, o.ID)
 		spec, errs := state.DecodeSpec(o.Kind, o.Value, old)
-		return old == nil || len(errs) > 0 || !state.Describes(spec, old)
+		if old == nil || len(errs) > 0 {
+			return true
+		}
+		if r, ok := spec.(*state.RouteSpec); ok && x.isCopy(r.ID) && onlyOwnersDiffer(x.View, r) {
+			return false
+		}
+		return !state.Describes(spec, old)
 	}
 	if len(e.errs) > 0 || slices.ContainsFunc(e.objects, differs) {
 		return nil
 	}
 	return e.objects
+}
+
+// isCopy reports whether a route is stored without the relation to its site.
+func (x *exporter) isCopy(id string) bool {
+	stored, _ := x.stored.Route(id)
+	return stored.Site == ""
 }
 
 // shortest replaces a site or a path that has nothing but backends with its list of backends, or its only address.

@@ -74,10 +74,11 @@ func TestGuards_statedStaysOwn(t *testing.T) {
 			c.Apply(staffSite("", "")).OK()
 			c.Txn(fmt.Sprintf(`[{"op":"patch","kind":"route","id":%q,"value":{%s}},{"op":"patch","kind":"route","id":%q,"value":{%[2]s}}]`, staffID, office, payID)).OK()
 		},
-		"stored by 0.4.0": func(c *changetest.Cluster) {
+		"stored by 0.4.0, and changed by the file": func(c *changetest.Cluster) {
 			c.OldMember = true
 			c.Apply(staffSite(office, office)).OK()
 			c.OldMember = false
+			c.Apply(staffSite(office+`,"retries":1`, office)).OK()
 		},
 	} {
 		for _, protocol := range []uint8{7, 8} {
@@ -93,6 +94,30 @@ func TestGuards_statedStaysOwn(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Version 0.4.0 copied no guard from the route for /, so an equal one below it was stated.
+func TestGuards_storedBelowRootStaysOwn(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range []uint8{7, 8} {
+		c := withCopies(t, staffSite(office, ""), rootID, office)
+		c.Protocol = protocol
+		c.Patch(state.KindRoute, rootID, `{`+partner+`}`).OK()
+		wantAllowed(t, c, staffID, 1)
+		wantAllowed(t, c, payID, 1)
+	}
+}
+
+// An equal guard below another path may be a copy. It follows that path as in version 0.5.0, but not silently.
+func TestGuards_storedCopyFollowsAndIsNamed(t *testing.T) {
+	t.Parallel()
+	c := withCopies(t, staffSite(office, ""), rootID, "")
+	wantDoubts(t, c, "/staff/pay lost [access]")
+	if out := c.Patch(state.KindRoute, staffID, `{`+partner+`}`).OK(); !out.Warns("access list: a.test/staff/pay;") {
+		t.Errorf("got the warnings %q", out.Warnings)
+	}
+	wantAllowed(t, c, payID, 2)
+	wantDoubts(t, c, "/staff/pay lost [access]")
 }
 
 func TestGuards_adoptionKeepsPreconditions(t *testing.T) {
@@ -142,7 +167,9 @@ func TestGuards_fileDecidesForStoredCopies(t *testing.T) {
 		c.Apply(staffSite(partner, own)).OK()
 		wantAllowed(t, c, payID, want)
 		c.Apply(staffSite(partner, own)).WantChanges()
-		wantDoubts(t, c, "")
+		if own != "" {
+			wantDoubts(t, c, "")
+		}
 	}
 }
 
@@ -170,7 +197,7 @@ func TestDoubtfulPaths(t *testing.T) {
 		{"removed user", users("bob", "olga"), "", users("olga"), true, "/staff/pay wider [auth]"},
 		{"outdated list", partner, "", office, false, "/staff/pay wider [access]"},
 		{"taken", office + "," + users("olga"), office, "", true, "/staff/pay lost [access auth]"},
-		{"kept", office, office, "", false, ""},
+		{"equal", office, office, "", false, "/staff/pay lost [access]"},
 		{"stricter", partner, office, "", true, ""},
 		{"public", users("olga"), `"auth":{"none":true}`, "", true, ""},
 	} {

@@ -108,7 +108,7 @@ func (o *siteOperator) routeID(s *wantedSite, path string) string {
 func (o *siteOperator) startWithCopies() {
 	backend := o.newServer()
 	login := rules{users: "bob,eve,olga"}
-	s := &wantedSite{hosts: siteHosts[:2:2], paths: map[string]rules{"/": {backend: backend}, "/admin": login, "/admin/up": login}}
+	s := &wantedSite{hosts: siteHosts[:2:2], paths: map[string]rules{"/": {backend: backend}, "/admin": login, "/admin/up": {}}}
 	var routes []string
 	for _, path := range s.prefixes() {
 		id := strings.TrimSuffix("site-a.test_"+strings.ReplaceAll(path[1:], "/", "."), "_")
