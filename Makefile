@@ -129,7 +129,7 @@ availability: build-faults ## measure outages alongside keepalived with HAProxy,
 
 # KERNELS lists Debian releases. Delete bin/kernels to get their newest kernels.
 KERNELS ?= bullseye bookworm trixie
-test-kernels: build ## test the eBPF filter, a planned move and disk faults on Debian's kernels; needs qemu
+test-kernels: build ## test the eBPF filter, a planned move, disk faults and memory limits on Debian's kernels; needs qemu
 	scripts/fetch-kernels bin/kernels $(KERNELS)
 	$(GO) test -vet=off -ldflags '-s -w' -c -o bin/kernels/gate.test ./entry/vip/gate
 	$(GO) test $(TESTFLAGS) -v -timeout 90m -run '^TestKernels$$' ./test/kernels -kernels.dir '$(CURDIR)/bin/kernels' -kernels.releases '$(KERNELS)' -kernels.bin '$(abspath $(BIN))' $(KERNELFLAGS)
