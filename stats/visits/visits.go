@@ -31,7 +31,8 @@ const (
 	// MaxServed is the value at which [Tick.Served] stops counting, so that busy event loops do not contend for it.
 	MaxServed = 4096
 
-	ringTicks = 256  // 16 KiB per host
+	ringTicks = 256  // up to 16 KiB per host
+	pageTicks = 16   // a ring is allocated in pages, because most hosts of a large configuration are quiet
 	maxHosts  = 1024 // further hosts are not recorded
 	probes    = 8    // the number of places that a host can have
 	maxName   = 253  // RFC 1035 §2.3.4
@@ -55,7 +56,16 @@ type place struct {
 type host struct {
 	name  string
 	head  atomic.Uint64 // the newest tick's number times ringTicks, plus its position
-	ticks *[ringTicks]tick
+	pages [ringTicks / pageTicks]atomic.Pointer[[pageTicks]tick]
+}
+
+// tick returns the tick at a position of the ring, which wraps around. It allocates the tick's page if necessary.
+func (h *host) tick(position uint64) *tick {
+	page := &h.pages[position%ringTicks/pageTicks]
+	if page.Load() == nil {
+		page.CompareAndSwap(nil, new([pageTicks]tick))
+	}
+	return &page.Load()[position%pageTicks]
 }
 
 // tick is the changing form of [Tick]. It fills one cache line.
@@ -106,12 +116,12 @@ func (l *Log) Begin(r Request, now time.Time) Visit {
 	if head/ringTicks < number {
 		next := number*ringTicks + (head+1)%ringTicks
 		if h.head.CompareAndSwap(head, next) {
-			h.ticks[next%ringTicks].reset(number, config)
+			h.tick(next).reset(number, config)
 			p.used.Store(number)
 		}
 		head = h.head.Load()
 	}
-	v := Visit{log: l, tick: &h.ticks[head%ringTicks], number: head / ringTicks}
+	v := Visit{log: l, tick: h.tick(head), number: head / ringTicks}
 	if v.tick.number.Load() != v.number {
 		return Visit{} // another request is resetting the tick
 	}
@@ -145,7 +155,7 @@ func (l *Log) find(r Request, number uint64) (*place, *host) {
 	if free == nil || !r.Routed || len(r.Host) > maxName || !free.used.CompareAndSwap(freeSince, number) {
 		return nil, nil
 	}
-	h := &host{name: string([]byte(r.Host)), ticks: new([ringTicks]tick)} // r.Host may point into a buffer
+	h := &host{name: string([]byte(r.Host))} // r.Host may point into a buffer
 	free.host.Store(h)
 	free.hash.Store(hash)
 	return free, h
@@ -249,7 +259,11 @@ func Matches(patterns []string, host string) bool {
 func (h *host) read(uptime time.Duration) (out []Tick) {
 	head := h.head.Load()
 	for i := range uint64(ringTicks) {
-		t := &h.ticks[(head+1+i)%ringTicks]
+		position := (head + 1 + i) % ringTicks
+		if h.pages[position/pageTicks].Load() == nil {
+			continue
+		}
+		t := h.tick(position)
 		number := t.number.Load()
 		age := uptime - time.Duration(number-1)*TickLength
 		if number == 0 || age > Retention {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"net/netip"
+	"runtime"
 	"testing"
 	"time"
 
@@ -103,5 +104,19 @@ func TestLog_ignoresRefusalsOfOverloadProtection(t *testing.T) {
 	send(l, "a.test", bob, 200, 0)
 	if got := l.Read([]string{"a.test"}, 1, start.Add(time.Second))["a.test"]; len(got) != 1 || got[0].Bad != 0 {
 		t.Errorf("ticks = %+v, want one without failures", got)
+	}
+}
+
+func TestLog_quietHostsAreCheap(t *testing.T) {
+	l := New(start)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for i := range maxHosts {
+		send(l, fmt.Sprint(i, ".test"), alice, 200, 0)
+	}
+	l.Read([]string{""}, maxHosts, start)
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / maxHosts; each > 4<<10 {
+		t.Errorf("a host with one request takes %d bytes", each)
 	}
 }
