@@ -193,7 +193,11 @@ func hostIssuers(v *state.View) []*state.Issuer {
 
 // AutomaticHosts returns the configured hosts that are to get a certificate from an issuer with Hosts set.
 func AutomaticHosts(v *state.View) map[string]bool {
-	issuers, hosts := hostIssuers(v), hostsOf(v)
+	issuers := hostIssuers(v)
+	if len(issuers) == 0 {
+		return nil
+	}
+	hosts := hostsOf(v)
 	maps.DeleteFunc(hosts, func(host string, _ bool) bool { return issuerForHost(issuers, host) == nil })
 	return hosts
 }

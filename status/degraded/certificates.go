@@ -58,7 +58,8 @@ func (k Certificates) missing() (status.Condition, bool) {
 		return status.Condition{}, false
 	}
 	v := k.View()
-	hosts, automatic, failed := httpsHosts(v), acme.AutomaticHosts(v), k.failedClients()
+	failed := k.failedClients()
+	hosts, automatic := httpsHosts(v, failed), acme.AutomaticHosts(v)
 	maps.Copy(hosts, automatic)
 	c := status.Condition{Fix: "upload a certificate with `lbctl add certificate ID --cert-file FILE --key-file FILE`, or order one for every host with `lbctl add issuer le --directory letsencrypt --hosts`"}
 	behindProxy := k.BehindProxy || len(v.Settings().TrustedProxies) > 0
@@ -94,13 +95,13 @@ func (k Certificates) failedClients() map[string][]string {
 	return clients
 }
 
-// httpsHosts returns the configured hosts that may be served over HTTPS. The value is true if the configuration requires
-// HTTPS. A site has a redirect unless it is meant for plain HTTP.
-func httpsHosts(v *state.View) map[string]bool {
+// httpsHosts returns the configured hosts that require HTTPS, with the value true, and those that allow it and have failed
+// clients. A site has a redirect unless it is meant for plain HTTP.
+func httpsHosts(v *state.View, failed map[string][]string) map[string]bool {
 	hosts := map[string]bool{}
 	add := func(names []string, required, possible bool) {
 		for _, name := range names {
-			if required || possible {
+			if required || possible && len(failed[name]) > 0 {
 				hosts[name] = hosts[name] || required
 			}
 		}
