@@ -218,7 +218,8 @@ func (c *Compiler) place(t *edit, v *state.View, routes []routeChange) bool {
 
 // enter creates the entry for a rule and inserts it into the index.
 func (c *Compiler) enter(t *edit, v *state.View, r *rule, rank uint64) {
-	e := &entry{rank: rank, rule: r, bare: r.isBare(), target: *c.newTarget(t, v, r)}
+	e := &entry{rank: rank, rule: r, bare: r.isBare()}
+	c.initTarget(&e.target, t, v, r)
 	t.add(e)
 	c.placed++
 }
@@ -415,27 +416,39 @@ func (t *Table) addFrontends(v *state.View, sites map[string]*action.Site) {
 	t.tags = tags
 }
 
-// newTarget creates a rule's target, including the targets of its split and mirror.
-func (c *Compiler) newTarget(t *edit, v *state.View, r *rule) *Target {
+// initTarget sets out to a rule's target, including the targets of its split and mirror. It works in place, because a
+// temporary target has the size of an entry, and would leave a gap in the heap next to each one.
+func (c *Compiler) initTarget(out *Target, t *edit, v *state.View, r *rule) {
 	to := func(pool string) *Target { return c.withFallbacks(t, v, r.route, pool) }
-	out := to(r.route.BackendPool)
+	c.setPool(out, t, v, r.route, r.route.BackendPool)
+	c.addFallbacks(out, t, v, r.route)
 	c.addRouteActions(out, r, to)
-	return out
 }
 
 // withFallbacks creates the target for a pool, linked to the targets of its fallback pools.
 func (c *Compiler) withFallbacks(t *edit, v *state.View, r *state.Route, pool string) *Target {
 	first := c.target(t, v, r, pool)
-	last := first
-	for _, id := range fallbacks(v, pool) {
-		last.fallback = c.target(t, v, r, id)
-		last = last.fallback
-	}
+	c.addFallbacks(first, t, v, r)
 	return first
 }
 
+func (c *Compiler) addFallbacks(first *Target, t *edit, v *state.View, r *state.Route) {
+	last := first
+	for _, id := range fallbacks(v, first.Pool) {
+		last.fallback = c.target(t, v, r, id)
+		last = last.fallback
+	}
+}
+
 func (c *Compiler) target(table *edit, v *state.View, r *state.Route, poolID string) *Target {
-	t := &Target{
+	t := new(Target)
+	c.setPool(t, table, v, r, poolID)
+	return t
+}
+
+// setPool makes t the target of a route for one pool.
+func (c *Compiler) setPool(t *Target, table *edit, v *state.View, r *state.Route, poolID string) {
+	*t = Target{
 		RouteID: r.ID, Pool: poolID, Algorithm: r.Algorithm, Hash: r.Hash, Retries: r.Retries, OmitVia: r.OmitVia,
 		Connect:   time.Duration(r.Timeouts.Connect),
 		FirstByte: time.Duration(r.Timeouts.FirstByte),
@@ -471,7 +484,6 @@ func (c *Compiler) target(table *edit, v *state.View, r *state.Route, poolID str
 		table.balancers = append(table.balancers, newBalancer(c.poolOrEmpty(poolID), t.Algorithm, table.tags))
 	}
 	t.balancer = slot
-	return t
 }
 
 func newBalancer(p *pool, alg state.Algorithm, tags []string) *balancer {
