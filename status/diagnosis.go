@@ -1,6 +1,7 @@
 package status
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -91,21 +92,30 @@ func (d Diagnosis) Failures(entrances []Object) (out []Failure) {
 
 // withoutPastFailures returns a copy of f in which the traffic that has recovered has no failures.
 func (f Facts) withoutPastFailures() Facts {
-	present := func(all map[string]Traffic) map[string]Traffic {
-		out := make(map[string]Traffic, len(all))
-		for id, t := range all {
-			out[id] = t.present()
-		}
-		return out
-	}
-	f.Routes = present(f.Routes)
-	f.StreamTraffic = present(f.StreamTraffic)
+	f.Routes = presentTraffic(f.Routes)
+	f.StreamTraffic = presentTraffic(f.StreamTraffic)
 	f.Pools = slices.Clone(f.Pools)
 	for i, p := range f.Pools {
 		f.Pools[i].Traffic = p.Traffic.present()
 		if len(p.BackendTraffic) > 0 {
-			f.Pools[i].BackendTraffic = present(p.BackendTraffic)
+			f.Pools[i].BackendTraffic = presentTraffic(p.BackendTraffic)
 		}
 	}
 	return f
+}
+
+// presentTraffic applies [Traffic.present] to each object. It copies all only if that changes any, because it can be large.
+func presentTraffic(all map[string]Traffic) map[string]Traffic {
+	changed := map[string]Traffic{}
+	for id, t := range all {
+		if now := t.present(); now != t {
+			changed[id] = now
+		}
+	}
+	if len(changed) == 0 {
+		return all
+	}
+	out := maps.Clone(all)
+	maps.Copy(out, changed)
+	return out
 }

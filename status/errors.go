@@ -227,7 +227,7 @@ func (f Facts) withClientsSpared(p Pool, s symptom) symptom {
 	for _, id := range p.Streams {
 		failed += f.StreamTraffic[id].mostFailed()
 	}
-	if len(p.entrances()) == 0 || 2*failed >= s.requests {
+	if !p.Used() || 2*failed >= s.requests {
 		return s
 	}
 	s.Level = api.LevelWarning

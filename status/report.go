@@ -94,7 +94,7 @@ func (r *Report) addSuspects(requests *stats.Registry) {
 
 // traffic returns the traffic of one object on all nodes, and reports whether it had any.
 func (r Reports) traffic(scope stats.Scope, id string) (Traffic, bool) {
-	var sum *timeline.Sample
+	var sum timeline.Sample
 	var courses []Course
 	var nodes int
 	for _, report := range r.ByNode {
@@ -102,19 +102,16 @@ func (r Reports) traffic(scope stats.Scope, id string) (Traffic, bool) {
 		if !ok {
 			continue
 		}
-		if sum == nil {
-			sum = new(timeline.Sample)
-		}
 		sum.Add(p)
 		nodes++
 		if c, ok := report.Courses[scope][id]; ok {
 			courses = append(courses, c)
 		}
 	}
-	if sum == nil {
+	if nodes == 0 {
 		return Traffic{}, false
 	}
-	t := TrafficOf(sum)
+	t := TrafficOf(&sum)
 	t.setPhase(courses)
 	if len(courses) == nodes { // the latest requests of a node without failures are unknown
 		t.latest = latestOf(courses)

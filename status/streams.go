@@ -12,7 +12,8 @@ func (f Facts) streams() (out []Finding) {
 func (p Pool) Used() bool { return len(p.Routes)+len(p.Streams) > 0 }
 
 // entrances returns the routes and streams that use the pool.
-func (p Pool) entrances() (out []Object) {
+func (p Pool) entrances() []Object {
+	out := make([]Object, 0, len(p.Routes)+len(p.Streams))
 	for _, id := range p.Routes {
 		out = append(out, Object{"route", id})
 	}
