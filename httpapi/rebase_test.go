@@ -169,6 +169,17 @@ func TestIfMatch_staleBodyUndoesNothing(t *testing.T) {
 	}
 }
 
+// A path must not come to own a guard that the writer has never seen.
+func TestIfMatch_staleClaimFails(t *testing.T) {
+	t.Parallel()
+	const overrides = `["access","max_body"]`
+	h := newSiteHarness(t)
+	r := h.readRoute(uploadRoute)
+	h.do(http.MethodPatch, "/routes/"+adminRoute, `{"access":{"allow":["0.0.0.0/0"]}}`).want(http.StatusOK)
+	h.do(http.MethodPatch, "/routes/"+r.id, `{"overrides":`+overrides+`}`, r.ifMatch()).want(http.StatusPreconditionFailed)
+	h.do(http.MethodPut, "/routes/"+r.id, r.with("overrides", overrides), r.ifMatch()).want(http.StatusPreconditionFailed)
+}
+
 func TestIfMatch_replacesInheritedGuard(t *testing.T) {
 	t.Parallel()
 	const (

@@ -97,7 +97,7 @@ func historicRoute(spec json.RawMessage) (*Route, bool) {
 }
 
 // merge keeps the operation from undoing the changes from seen to current, where it only repeats what its sender has seen.
-// It reports false if the operation is invalid.
+// It reports false if the operation is invalid, or makes a setting the route's own that its sender has not seen.
 func (r *Rebased) merge(seen, current *Route) bool {
 	spec, refusal := specForOp(r.Op, seen)
 	if refusal != nil {
@@ -116,6 +116,8 @@ func (r *Rebased) merge(seen, current *Route) bool {
 	for _, f := range settingsOf(&seen.RouteSpec, &current.RouteSpec) {
 		switch {
 		case f.equal(&seen.RouteSpec, &current.RouteSpec):
+		case meant.Overridden(f.name) && !seen.Overridden(f.name):
+			return false
 		case f.equal(literal, &current.RouteSpec):
 			f.copy(&merged, &current.RouteSpec)
 		case writesBack && f.equal(meant, &seen.RouteSpec):
