@@ -56,6 +56,9 @@ func (p *Proxy) askAuthService(ctx context.Context, q *action.Question) (*action
 		if f != nil && f.Code == reply.CodeOverloaded {
 			return nil, action.ErrOverloaded
 		}
+		if f != nil && p.awaitRestart(ctx, &x, f) {
+			continue
+		}
 		if f != nil {
 			return nil, err
 		}
@@ -66,7 +69,8 @@ func (p *Proxy) askAuthService(ctx context.Context, q *action.Question) (*action
 		a.End(o)
 		switch {
 		case o.Kind != upstream.OK:
-			if err = o.Err; !x.Retry(o.Kind, true) {
+			err = o.Err
+			if !x.Retry(o.Kind, true) && !p.awaitRestart(ctx, &x, RefusalOf(o.Kind)) {
 				result = resultOf(o.Kind.Stats())
 				return nil, err
 			}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/admission"
@@ -27,7 +28,7 @@ type restartState struct {
 }
 
 // Pause reports whether a request should wait for a restart instead of failing with f, which Next has returned or which
-// stands for the last attempt. If so, the caller must call Unpause after the returned time, and then Next.
+// stands for the last attempt. If so, the caller must call Proxy.Unpause after the returned time, and then Next.
 func (x *Exchange) Pause(f *Refusal, now time.Time) (time.Duration, bool) {
 	unreachable := f == refuseNoBackend || f == RefusalOf(upstream.ConnectFailed) || f == RefusalOf(upstream.ConnectTimeout)
 	if !unreachable || x.delivered || x.only || x.Target.Retries == 0 {
@@ -56,12 +57,28 @@ func (x *Exchange) Pause(f *Refusal, now time.Time) (time.Duration, bool) {
 // Paused reports whether the request is waiting for a restart.
 func (x *Exchange) Paused() bool { return x.pausedIn != nil }
 
-// Unpause ends a pause. The request may then try every backend again.
-func (x *Exchange) Unpause() {
+// Unpause ends a pause. The request may then try every backend again, including those that were added meanwhile.
+func (p *Proxy) Unpause(x *Exchange) {
 	x.pausedIn.Unpause()
 	x.pausedIn = nil
 	x.earlier = x.Attempts()
 	x.tried = upstream.Tried{Lasting: x.tried.Lasting}
 	x.retriesLeft = x.Target.Retries
 	x.Rewind()
+	x.Refresh(p.table.Load())
+}
+
+// awaitRestart is like Pause and Unpause, but blocks. It reports whether the request should try again.
+func (p *Proxy) awaitRestart(ctx context.Context, x *Exchange, f *Refusal) bool {
+	pause, ok := x.Pause(f, time.Now())
+	if !ok {
+		return false
+	}
+	defer p.Unpause(x)
+	select {
+	case <-time.After(pause):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

@@ -232,7 +232,7 @@ func (f Facts) withClientsSpared(p Pool, s symptom) symptom {
 	}
 	s.Level = api.LevelWarning
 	if failed == 0 {
-		s.Text += ", but no client got an error"
+		s.Text += ", but its own routes served every client"
 	}
 	return s
 }

@@ -61,7 +61,7 @@ func TestOf_errors(t *testing.T) {
 		"requests have waited for a restart": {
 			traffic(100, 0), traffic(220, 120),
 			map[string]Traffic{"w1": traffic(220, 120)},
-			[]string{"warning: 55 % of the requests to pool web failed in the last minute (120 of 220), but no client got an error"},
+			[]string{"warning: 55 % of the requests to pool web failed in the last minute (120 of 220), but its own routes served every client"},
 		},
 		"a whole site": {
 			traffic(14, 14), traffic(14, 14),

@@ -95,7 +95,7 @@ func (e *exchange) awaitRestart(f *proxy.Refusal) bool {
 // endPause tries the backends again after awaitRestart.
 func (e *exchange) endPause() {
 	e.queued = false
-	e.core.Unpause()
+	e.loop.proxy.Unpause(&e.core)
 	e.retryNextBackend()
 }
 

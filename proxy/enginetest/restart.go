@@ -133,6 +133,26 @@ func testRestartAll(t *testing.T, mk New) {
 	c.want(200, "")
 }
 
+// testRestartReplaced checks that a waiting request finds a backend that returns with another address.
+func testRestartReplaced(t *testing.T, mk New) {
+	w := newWorld(t, mk, patient, stopped(t))
+	c := w.dial().send(get)
+	w.awaitPaused(1)
+	w.put(state.KindBackend, fmt.Sprintf(`{"id":"new","address":%q,"pool":"web"}`, httpBackend(t, echo)))
+	c.want(200, "")
+}
+
+func testRestartAuthService(t *testing.T, mk New) {
+	addr := stopped(t)
+	w := newWorld(t, mk, `,"auth":{"forward":{"pool":"auth","timeout":"1m"}}`, httpBackend(t, echo))
+	w.decided(addr)
+	w.update()
+	c := w.dial().send(get)
+	eventually(t, "the request waits for the auth service", func() bool { return w.p.Set().Pool("auth").Paused() == 1 })
+	w.startAt(addr, echo)
+	c.want(200, "")
+}
+
 // testRestartHealth checks that the health of a restarting backend does not end the wait, and that on_empty still applies.
 func testRestartHealth(t *testing.T, mk New) {
 	addr := stopped(t)

@@ -67,6 +67,8 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"restart", testRestart},
 		{"restart_upgrade", testRestartUpgrade},
 		{"restart_all", testRestartAll},
+		{"restart_replaced", testRestartReplaced},
+		{"restart_auth_service", testRestartAuthService},
 		{"restart_health", testRestartHealth},
 		{"restart_never", testRestartNever},
 		{"restart_no_wait", testRestartNoWait},

@@ -1,11 +1,27 @@
 package route
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Rewind undoes [Match.Spill], so that the request starts again with the regular backends of its route's pool.
 func (m *Match) Rewind() {
 	m.Target = m.first
 	m.Group = m.table.group(m.first, m.tags)
+}
+
+// Refresh makes the request choose among the backends that its pool has in a newer table. Its settings stay the same.
+func (m *Match) Refresh(t *Table) {
+	if t == m.table {
+		return
+	}
+	was := m.table.balancers[m.Target.balancer]
+	slot := slices.IndexFunc(t.balancers, func(b *balancer) bool { return b.pool.spec.ID == m.Target.Pool && b.alg == was.alg })
+	tags := slices.Index(t.tags, m.table.tags[m.tags])
+	if slot >= 0 && tags >= 0 {
+		m.Group = t.balancers[slot].group(tags)
+	}
 }
 
 // ShortestOutage returns how long the backend that went down last has been down, among all that could serve the request.

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/lbnode/lbnode/state"
 )
 
 const (
@@ -21,6 +23,8 @@ const (
 type outage struct {
 	since    atomic.Int64 // the first failed connection or health check; 0 once the backend has been reached again
 	failedAt atomic.Int64 // the last failed connection; 0 if there was none
+
+	judgedDown bool // the last verdict was down; guarded by Set.mu
 }
 
 // unreachable reports whether an attempt failed in a way that a restart of the backend explains. An invalid certificate,
@@ -58,6 +62,15 @@ func (u *Upstream) beginOutage(at time.Duration) {
 	if !known {
 		u.outage.since.Store(int64(at))
 	}
+}
+
+// noteVerdict ends the outage of a backend that has passed its health checks again, because a quiet site may have no
+// request that could show it.
+func (u *Upstream) noteVerdict(v state.Verdict) {
+	if u.outage.judgedDown && v == state.VerdictUp {
+		u.outage.since.Store(0)
+	}
+	u.outage.judgedDown = v == state.VerdictDown
 }
 
 // Reached ends the backend's outage, because the attempt has connected. An attempt from before the outage proves nothing:

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/proxy/internal/viewtest"
+	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/bubble"
 )
 
@@ -62,4 +64,22 @@ func TestUpstream_DownFor(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A quiet site has no request between two outages of its backend.
+func TestUpstream_DownFor_afterRecovery(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newSet(t, nil)
+		b := viewtest.New(t).Put(state.KindBackend, `{"id":"a","address":"10.0.0.1:80"}`)
+		for _, verdict := range []state.Verdict{state.VerdictDown, state.VerdictUp} {
+			s.Update(b.Verdict(verdict).View())
+			time.Sleep(5 * time.Second)
+			a, _ := s.Get("a").Begin(Panic)
+			a.End(Outcome{Kind: ConnectFailed, Err: syscall.ECONNREFUSED})
+		}
+		if got, down := s.Get("a").DownFor(); !down || got != 0 {
+			t.Errorf("DownFor() = %s, %t, want an outage that has just begun", got, down)
+		}
+	})
 }

@@ -139,6 +139,7 @@ func (s *Set) applyFlags(u *Upstream, slowly bool) {
 	if slowly && u.pool != nil && !u.Allowed(New) && allowed(w|u.flags.Load()&ownBits, New) {
 		u.slowStart(time.Duration(u.pool.SlowStart)) // begin slow start first, so that no picker sees the backend at full weight
 	}
+	u.noteVerdict(u.backend.Verdict)
 	if w&bitFailing != 0 {
 		u.beginOutage(s.clock())
 	}
