@@ -57,7 +57,8 @@ func (c *comparer) doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
 // doubtOf returns the doubt that the values of a route raise about one of its guards.
 func (c *comparer) doubtOf(v *state.View, r *state.Route, guard string) Doubt {
 	parent, ok := v.Route(r.Parent)
-	if !ok || !hasGuard(parent, guard) || guard == state.SettingAuth && r.Auth.None {
+	isPublicOnPurpose := guard == state.SettingAuth && r.Auth.None
+	if !ok || !hasGuard(parent, guard) || isPublicOnPurpose {
 		return 0
 	}
 	if !r.Overridden(guard) {

@@ -133,7 +133,8 @@ func (c *comparer) settles(before, after *state.View, r *state.Route, guard stri
 		}
 		onlyOverrides := len(value) == 1 && value["overrides"] != nil
 		confirms := onlyOverrides && slices.Equal(was.Overrides, r.Overrides) && slices.Contains(c.doubtsOf(before, was).Guards, guard)
-		return confirms || value.states(guard) || onlyOverrides && was.Overridden(guard) != r.Overridden(guard)
+		changesOwner := onlyOverrides && was.Overridden(guard) != r.Overridden(guard)
+		return confirms || changesOwner || value.states(guard)
 	})
 }
 

@@ -118,7 +118,8 @@ type guardChange struct {
 // opens reports whether r is a path that inherits the guard, and now admits more clients.
 func (g guardChange) opens(r *state.Route) bool {
 	was, existed := g.before.Route(r.ID)
-	if !existed || r.Match.Path == "/" && r.Parent == "" || g.owns(was) || g.owns(r) {
+	isRoot := r.Match.Path == "/" && r.Parent == ""
+	if !existed || isRoot || g.owns(was) || g.owns(r) {
 		return false
 	}
 	return g.exceeds(pathAdmission(g.after, r, g.guard), pathAdmission(g.before, was, g.guard))

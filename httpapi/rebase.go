@@ -23,7 +23,8 @@ func (c *call) rebase(ops []state.Op) (done func()) {
 	for i, op := range ops {
 		r, ok := v.Rebase(op, before)
 		byOthers := slices.ContainsFunc(r.Actors, func(actor string) bool { return actor != c.actor() })
-		if !ok || r.ReplacesGuard() && byOthers {
+		conflicts := r.ReplacesGuard() && byOthers
+		if !ok || conflicts {
 			continue
 		}
 		ops[i] = r.Op
