@@ -16,6 +16,9 @@ const (
 	fewSockets = 16
 	// transferCost is about what the kernel queues for a transfer to a slow peer.
 	transferCost = nearBuffer + 2*nearUnsent
+	// maxRoomy sockets keep the kernel's receive buffer of several MiB, or one for each budgetPerRoomy bytes of the budget.
+	maxRoomy       = 16
+	budgetPerRoomy = 48 << 20
 	// queuesInterval is the shortest time between two measurements by one loop.
 	queuesInterval = 10 * time.Millisecond
 )
@@ -28,10 +31,25 @@ type queueBudget struct {
 	budget  atomic.Int64
 	others  atomic.Int64 // the memory in use besides the queues
 	room    atomic.Int64 // a low estimate of how much the queues may grow before transfers must be aborted
+	roomy   atomic.Int64 // the open sockets for which takeRoomy has returned true
 	overrun bool         // the last measurement exceeded the budget
 }
 
 func cgroupQueues() int64 { return memory.SocketBuffers(os.DirFS("/")) }
+
+// takeRoomy reports whether one more socket may keep the kernel's receive buffer. A few large buffers do no harm, and
+// let a backend finish a response whose client is slow.
+func (q *queueBudget) takeRoomy() bool {
+	most := int64(maxRoomy)
+	if budget := q.budget.Load(); budget > 0 {
+		most = min(most, budget/budgetPerRoomy)
+	}
+	if q.roomy.Add(1) > most {
+		q.roomy.Add(-1)
+		return false
+	}
+	return true
+}
 
 // SocketMemory returns the kernel's memory for the engine's sockets, including their queues if those count against the
 // memory limit. LimitMemory expects the last result to be part of its measurement.

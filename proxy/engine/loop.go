@@ -54,6 +54,7 @@ func newLoop(e *Engine, n int) (*loop, error) {
 	l.backends = backendPool{loop: l, conns: map[*backendConn]struct{}{}, groups: map[groupKey]*connGroup{}}
 	l.drainingAddrs, l.h3 = map[netip.Addr]*timer{}, map[*clientH3]struct{}{}
 	l.tmp.seed = maphash.MakeSeed()
+	l.queueBudget = &e.memory.queues
 	if l.init(l.limits.StallTimeout); e.cfg.Portable {
 		return l, nil
 	}

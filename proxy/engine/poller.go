@@ -36,8 +36,9 @@ type poller struct {
 	freeSlots []int32
 	rereads   []slotRef // sockets that may still have input, although no event will report it
 
-	unsentBytes  int  // total size of the buffers for unsent output
-	memoryScarce bool // see Engine.LimitMemory
+	unsentBytes  int          // total size of the buffers for unsent output
+	memoryScarce bool         // see Engine.LimitMemory
+	queueBudget  *queueBudget // shared by the engine's loops
 
 	bufs   bufPool
 	buf    []byte // the shared read buffer, with headroom and tailroom

@@ -34,6 +34,7 @@ func (s *sock) closeSocket() {
 	}
 	s.dropQueuedWrite()
 	s.closeRaw()
+	s.releaseQueues()
 	s.io.freeSlot(s.idx)
 	s.io.timers.drop(&s.timer)
 	s.releaseBuffers()

@@ -34,6 +34,7 @@ const (
 	inputSmall inputState = iota // too little has arrived to matter
 	inputFixed                   // the engine has fixed the size
 	inputFree                    // the kernel adapts the size
+	inputRoomy                   // like inputFree, and the socket counts against queueBudget.takeRoomy
 )
 
 // queues is the state of the limits on a socket's queues in the kernel.
@@ -124,12 +125,17 @@ func (s *sock) afterRecv(n int) {
 	if n > maxBatchedRead {
 		s.io.reads.large++
 	}
-	if q.input == inputFree {
+	if q.input == inputFree || q.input == inputRoomy {
 		return
 	}
 	q.received += int32(n)
 	switch {
 	case q.input == inputSmall && q.received >= smallTransfer:
+		isBulk := n > maxBatchedRead // unlike many small requests
+		if isBulk && s.io.queueBudget.takeRoomy() {
+			q.input = inputRoomy
+			return
+		}
 		s.limitInput()
 	case q.received >= fastStretch:
 		s.endStretch()
@@ -148,6 +154,14 @@ func (s *sock) limitInput() {
 			q.rtt = uint8(rtt / rttUnit)
 		}
 	})
+}
+
+// releaseQueues lets another socket have a large receive buffer if this one had.
+func (s *sock) releaseQueues() {
+	if s.queues.input == inputRoomy {
+		s.queues.input = inputFree
+		s.io.queueBudget.roomy.Add(-1)
+	}
 }
 
 // endStretch returns the receive buffer to the kernel if the last stretch of input was fast enough to need more.

@@ -26,7 +26,8 @@ func TestSock_receiveBuffer(t *testing.T) {
 	if !canFreeBuffer(fd) {
 		t.Skip("needs Linux 5.14")
 	}
-	s := sock{io: &poller{start: time.Now()}, fd: fd}
+	s := sock{io: &poller{start: time.Now(), queueBudget: new(queueBudget)}, fd: fd}
+	s.io.queueBudget.budget.Store(budgetPerRoomy)
 	wantFixed := func(when string, want bool) {
 		t.Helper()
 		locks, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK)
@@ -34,6 +35,13 @@ func TestSock_receiveBuffer(t *testing.T) {
 			t.Errorf("%s: fixed = %t, error %v; want %t", when, fixed, err, want)
 		}
 	}
+	for range 2 { // the second socket gets the place that the first has left
+		first := sock{io: s.io, fd: fd}
+		first.afterRecv(smallTransfer)
+		wantFixed("for the only large transfer", false)
+		first.releaseQueues()
+	}
+	s.io.queueBudget.takeRoomy()
 	s.afterRecv(smallTransfer - 1)
 	wantFixed("after a small transfer", false)
 	s.afterRecv(1)

@@ -108,6 +108,7 @@ func TestSlowPeers_kernelQueues(t *testing.T) {
 			n.must(2, http.MethodPut, "/routes/big", api.RouteInput{Files: &api.FilesInput{Root: dir, Prefix: "/"}, Match: api.MatchInput{Path: "/big"}})
 			n.must(2, http.MethodPut, "/streams/one", api.StreamInput{Address: "127.0.0.1", Port: int(netip.MustParseAddrPort(stream).Port()), BackendPool: "one"})
 			n.logged(formTime, "opened a port", stream)
+			occupyLargeBuffers(n, stallingBackend(t, body, nil))
 			for _, tc := range []struct{ name, addr, request, path string }{
 				{"download", n.proxy, get, "/one"},
 				{"upload", n.proxy, post, "/one"},
@@ -149,6 +150,21 @@ func TestSlowPeers_kernelQueues(t *testing.T) {
 				})
 			}
 		})
+	}
+}
+
+// occupyLargeBuffers stalls more downloads than the node leaves to the kernel's buffers, until the test ends.
+func occupyLargeBuffers(n *node, backend string) {
+	n.t.Helper()
+	n.must(2, http.MethodPut, "/pools/first", api.PoolInput{Health: &api.HealthCheckInput{Type: "none"}})
+	n.must(2, http.MethodPut, "/backends/first", api.BackendInput{Address: backend, Pool: "first"})
+	n.must(2, http.MethodPut, "/routes/first", []byte(`{"match":{"path":"/first"},"backend_pool":"first","timeouts":{"write":"10m","idle":"10m"}}`))
+	for range 24 {
+		conn := dialUntilEnd(n.t, n.proxy, false)
+		io.WriteString(conn, "GET /first HTTP/1.1\r\nHost: a.test\r\n\r\n")
+		if _, err := io.CopyN(io.Discard, conn, 64<<10); err != nil {
+			n.t.Fatal(err)
+		}
 	}
 }
 
