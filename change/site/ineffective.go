@@ -48,8 +48,14 @@ func (e *entry) lacksClientCA() bool {
 }
 
 // adviseClientCA warns about a missing CA even if the file changes nothing, because the stored site has no trace of it.
+// It rejects a file that would remove the site's CA, and so admit all clients.
 func (e *entry) adviseClientCA() {
-	if e.lacksClientCA() {
-		e.warn("frontend %q: client_auth.ca %s", e.ID, change.MissingClientCA)
+	if !e.lacksClientCA() {
+		return
 	}
+	if stored, ok := e.View.Frontend(e.ID); ok && stored.ClientAuth.CA != "" {
+		e.bad(e.pointer+"/client_auth/ca", "%s", change.MissingClientCA)
+		return
+	}
+	e.warn("frontend %q: client_auth.ca %s", e.ID, change.MissingClientCA)
 }
