@@ -122,6 +122,9 @@ func (g guardChange) opens(r *state.Route) bool {
 	if !existed || isRoot || g.owns(was) || g.owns(r) {
 		return false
 	}
+	if r.Overridden(g.guard) && !was.Overridden(g.guard) { // it has stopped inheriting
+		return false
+	}
 	return g.exceeds(pathAdmission(g.after, r, g.guard), pathAdmission(g.before, was, g.guard))
 }
 

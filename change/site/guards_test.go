@@ -283,6 +283,15 @@ func TestWarnings_widerGuardNamesPaths(t *testing.T) {
 	}
 }
 
+func TestWarnings_pathThatStopsInheriting(t *testing.T) {
+	t.Parallel()
+	c := changetest.New(t)
+	c.Apply(staffSite(office, "")).OK()
+	if out := c.Apply(staffSite(office, `"access":null`)).OK(); out.Warns("paths that inherit") {
+		t.Errorf("got the warnings %q", out.Warnings)
+	}
+}
+
 func TestWarnings_stricterGuardNamesPaths(t *testing.T) {
 	t.Parallel()
 	for _, oldMember := range []bool{false, true} {
