@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxBuffered is the default limit on the buffered bytes in each direction. At the limit, readLoop pauses and Send returns EAGAIN.
-	maxBuffered = 128 << 10
+	maxBuffered = 64 << 10
 	// idleRead is the size of the only buffer that an idle connection holds.
 	idleRead = 2 << 10
 	// bulkRead is the size of the large pooled read buffer that a connection uses while data arrives quickly.
@@ -301,7 +301,7 @@ func (c *Conn) deliver(b []byte, err error) bool {
 		if c.in == nil {
 			c.in = c.poller.getBuffer()
 		}
-		c.in.Write(b)
+		c.appendInput(b)
 	}
 	if c.readErr = err; len(b) > 0 || err != nil {
 		c.notify()
@@ -310,6 +310,20 @@ func (c *Conn) deliver(b []byte, err error) bool {
 		c.consumed.Wait()
 	}
 	return err == nil && !c.closed
+}
+
+// appendInput adds b to the buffered input. Left alone, a [bytes.Buffer] that is never empty grows to several times its
+// content, and the pool then passes it on to other connections.
+func (c *Conn) appendInput(b []byte) {
+	if c.in.Available() < len(b) {
+		unread := c.in.Bytes()
+		c.in.Reset()
+		if size := len(unread) + len(b); size > c.in.Cap() {
+			c.in = bytes.NewBuffer(make([]byte, 0, min(2*size, c.limit+bulkRead)))
+		}
+		c.in.Write(unread)
+	}
+	c.in.Write(b)
 }
 
 // writeLoop writes until no output is left.
