@@ -5,6 +5,8 @@ const (
 	processCost = 16 << 20
 	// objectCost is the memory of a route that has had requests. Other objects need less.
 	objectCost = 6 << 10
+	// gapCost is what an object can leave unused in the heap for good, where the garbage of its creation has been.
+	gapCost = 1 << 10
 	// codeReserve is the part of a limit that is kept for the program's code and the mapped Raft log.
 	codeReserve = 16 << 20
 	// garbageShare is the inverse of the share of the clients' room that is kept for garbage.
@@ -29,6 +31,7 @@ type Measurement struct {
 	Limits
 	Load
 	Runtime int64 // live heap, stacks and the runtime's overhead
+	Unused  int64 // the gaps between the heap's objects, which cannot be returned to the OS
 }
 
 // Load is the part of a [Measurement] that the Go runtime does not know.
@@ -40,7 +43,10 @@ type Load struct {
 }
 
 // Used returns all memory that counts against the limit.
-func (m Measurement) Used() int64 { return m.Runtime + m.Sockets + m.Old }
+func (m Measurement) Used() int64 { return m.Runtime + m.gaps() + m.Sockets + m.Old }
+
+// gaps returns the part of Unused that the configuration can have left. Clients reuse the gaps that clients leave.
+func (m Measurement) gaps() int64 { return min(m.Unused, int64(m.Objects)*gapCost) }
 
 // Config estimates the memory that the process would hold without clients.
 func (m Measurement) Config() int64 {
@@ -53,12 +59,12 @@ func (m Measurement) Limit() int64 {
 	if m.High == 0 {
 		return m.Max
 	}
-	return min(m.Max, max(m.High, codeReserve+m.Config()+m.Old+ampleRoom))
+	return min(m.Max, max(m.High, codeReserve+m.Config()+m.gaps()+m.Old+ampleRoom))
 }
 
 // fixed returns the memory that refusing clients cannot free.
 func (m Measurement) fixed() int64 {
-	return min(m.Config()+m.Old, max(m.Limit()-codeReserve-minRoom, 0))
+	return min(m.Config()+m.gaps()+m.Old, max(m.Limit()-codeReserve-minRoom, 0))
 }
 
 // Clients returns what the clients use, and their budget, which is what the configuration and old processes leave.
@@ -82,8 +88,9 @@ func (m Measurement) Budget() int64 { return m.fixed() + m.Clients().Budget }
 // well below the limit, unless the live data needs more.
 func (m Measurement) runtimeLimit() int64 {
 	ample := Usable(m.Limit()) - m.Old - m.Sockets
-	unused := m.Runtime/8 + m.Config()/8 // a configuration leaves more gaps in the heap than buffers do
-	needed := min(m.Runtime+unused, m.Budget()-m.Old-minRoom) + minRoom
+	held := m.Runtime + m.gaps()
+	least := held + max(held/garbageShare, minRoom) // with less, the runtime would collect without pause
+	needed := min(held+m.Runtime/8+minRoom, max(m.Budget()-m.Old-m.Sockets, least))
 	return max(ample, needed) >> 20 << 20
 }
 

@@ -34,6 +34,26 @@ func TestMeasurement_refusesBeforeTheLimit(t *testing.T) {
 	}
 }
 
+// The figures are those of a node at its object limit, which the kernel killed with 4,400 WebSockets.
+func TestMeasurement_countsTheGapsOfAConfiguration(t *testing.T) {
+	t.Parallel()
+	m := Measurement{Limits: Limits{Max: 256 * mib}, Load: Load{Objects: 30_900, Conns: 600, Sockets: 5 * mib}, Runtime: 196 * mib, Unused: 35 * mib}
+	if m.Clients().Scarce() {
+		t.Errorf("during a survey of the routes, 600 WebSockets use %+v, want room for more", m.Clients())
+	}
+	m.Conns, m.Sockets, m.Runtime = 3000, 24*mib, 188*mib
+	if !m.Clients().Scarce() {
+		t.Errorf("3,000 WebSockets use %+v, want no more clients", m.Clients())
+	}
+	if room := m.runtimeLimit() - m.Runtime - m.Unused; room < minRoom {
+		t.Errorf("%d MiB are left for garbage", room/mib)
+	}
+	m = Measurement{Limits: m.Limits, Load: Load{Objects: 3}, Runtime: 16 * mib, Unused: 200 * mib}
+	if m.Clients().Scarce() {
+		t.Errorf("clients are refused for the gaps that earlier clients have left: %+v", m.Clients())
+	}
+}
+
 func TestMeasurement_buffersKeepADistance(t *testing.T) {
 	t.Parallel()
 	m := Measurement{Limits: Limits{Max: 256 * mib}, Load: Load{Conns: 1500, Sockets: 12 * mib}, Runtime: 180 * mib}

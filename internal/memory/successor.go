@@ -46,7 +46,7 @@ func (p predecessor) check() error {
 		return nil
 	}
 	held := max(p.Resident, p.Runtime) + p.Sockets
-	next := Measurement{Limits: p.Limits, Runtime: p.Config(), Load: Load{Objects: p.Objects, Old: p.Old + held}}
+	next := Measurement{Limits: p.Limits, Runtime: p.Config(), Unused: p.Unused, Load: Load{Objects: p.Objects, Old: p.Old + held}}
 	wanted := int64(minRoom / 2)
 	if p.Crowded { // keep-alive clients must connect again, and the new process cannot tell them from new clients
 		wanted = max(wanted, p.Clients().Used/4)
@@ -61,7 +61,7 @@ func (p predecessor) check() error {
 	case held - p.Config():
 		fix = "try again when there are fewer clients"
 	}
-	return noRoom(p.Max, next.Old, next.Runtime+wanted, fix)
+	return noRoom(p.Max, next.Old, next.Runtime+next.gaps()+wanted, fix)
 }
 
 // CheckStart is for a new process whose predecessor has not called [CheckSuccessor], because it runs version 0.5.0 or

@@ -79,7 +79,7 @@ func (w *watcher) tick() {
 
 // measure reports the current usage, and adjusts the garbage collector to it.
 func (w *watcher) measure() {
-	m := Measurement{Limits: w.cfg.Limits, Load: w.load, Runtime: runtimeUse()}
+	m := Measurement{Limits: w.cfg.Limits, Load: w.load, Runtime: runtimeUse(), Unused: read("/memory/classes/heap/unused:bytes")}
 	w.usage = m.Clients()
 	w.cfg.Report(m)
 	if limit := m.runtimeLimit(); w.ownLimit && m.Max > 0 && limit != w.limit {
