@@ -141,7 +141,7 @@ func sitesInRush(t *testing.T) versionSites {
 		if version == thisVersion {
 			capacity := tlsCrowd{url: "https://" + addr}.capacity(t)
 			t.Logf("the capacity is %d new clients per second", capacity)
-			rush = arrivals(2*capacity, 8*time.Second)
+			rush = steadyArrivals(2*capacity, 8*time.Second)
 		}
 		site.tlsAddr = addr
 		site.clients = rush
@@ -150,8 +150,8 @@ func sitesInRush(t *testing.T) versionSites {
 	return sites
 }
 
-// arrivals returns clients that arrive at a steady rate per second. Each sends one request, and waits like a browser.
-func arrivals(rate int, lasts time.Duration) []traffic.Group {
+// steadyArrivals returns clients that arrive at a steady rate per second. Each sends one request, and waits like a browser.
+func steadyArrivals(rate int, lasts time.Duration) []traffic.Group {
 	var groups []traffic.Group
 	for at := time.Duration(0); at < lasts; at += time.Second / time.Duration(max(rate, 1)) {
 		groups = append(groups, traffic.Group{Kind: traffic.API, Name: "rush", Clients: 1, Start: at, Timeout: browserPatience})
