@@ -14,7 +14,7 @@ import (
 // higher limit ends both.
 func TestSoak_memoryTight(t *testing.T) {
 	soakOnly(t)
-	const routes, batch, visited = 10_000, 200, 2000
+	const routes, batch, visited = 10_000, 200, 8000
 	g := newLimits(t, "memory")
 	g.set("memory.limit_in_bytes", 96<<20)
 	_, n := startInShell(t, g.enter(), "--max-objects", "11000")
