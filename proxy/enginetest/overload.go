@@ -202,7 +202,10 @@ func testOverloadRetries(t *testing.T, mk New) {
 
 // A browser also gets the waiting page if the auth service is overloaded.
 func testOverloadAuthService(t *testing.T, mk New) {
-	service := httpBackend(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	service := httpBackend(t, func(http.ResponseWriter, *http.Request) {
+		<-t.Context().Done()
+		panic(http.ErrAbortHandler) // an admitted request would reach the backend while that closes
+	})
 	w := &overloadedWorld{world: newWorld(t, mk, "", heads(t).addr)}
 	w.decided(service)
 	w.put(state.KindRoute, `{"id":"r","match":{"path":"/"},"backend_pool":"web","auth":{"forward":{"pool":"auth","timeout":"1m"}}}`)
