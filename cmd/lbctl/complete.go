@@ -82,6 +82,9 @@ func (a *app) lookups() map[string]cobra.CompletionFunc {
 // expected.
 func (a *app) addCompletions(root *cobra.Command) {
 	choices, lookups := flagChoices(), a.lookups()
+	for _, o := range a.flagOffers {
+		completeFlag(o.cmd, o.flag, o.complete)
+	}
 	eachCommand(root, func(cmd *cobra.Command) {
 		name := commandName(cmd)
 		if f := lookups[name]; f != nil {
@@ -99,6 +102,19 @@ func (a *app) addCompletions(root *cobra.Command) {
 			}
 		})
 	})
+}
+
+// flagOffer is the completion of one flag.
+type flagOffer struct {
+	cmd      *cobra.Command
+	flag     string
+	complete cobra.CompletionFunc
+}
+
+// offerForFlag leaves a completion for addCompletions to register. Cobra keeps registered functions, and with them all
+// commands, in a global map.
+func (a *app) offerForFlag(cmd *cobra.Command, flag string, f cobra.CompletionFunc) {
+	a.flagOffers = append(a.flagOffers, flagOffer{cmd, flag, f})
 }
 
 func completeFlag(cmd *cobra.Command, flag string, f cobra.CompletionFunc) {

@@ -19,7 +19,7 @@ import (
 
 // requestFilterFlags adds the flags that "lbctl tail" and "lbctl show requests" share. Each flag is named after its query
 // parameter.
-func requestFilterFlags(cmd *cobra.Command) *client.RequestFilter {
+func (a *app) requestFilterFlags(cmd *cobra.Command) *client.RequestFilter {
 	var o client.RequestFilter
 	f := cmd.Flags()
 	f.StringVar(&o.Route, "route", "", "filter by the route's `ID`")
@@ -36,7 +36,7 @@ func requestFilterFlags(cmd *cobra.Command) *client.RequestFilter {
 	f.StringVar(&o.Result, "result", "", "filter by comma-separated error `KINDS` from lbctl show stats, such as connect_failed")
 	f.StringVar(&o.MinDuration, "min-duration", "", "show only requests that took at least this `DURATION`, such as 500ms")
 	f.StringVar(&o.TraceID, "trace-id", "", "filter by trace `ID`")
-	completeFlag(cmd, "outcome", oneOf(api.RequestOutcomes()...))
+	a.offerForFlag(cmd, "outcome", oneOf(api.RequestOutcomes()...))
 	return &o
 }
 
@@ -59,7 +59,7 @@ func (a *app) showRequestsCmd() *cobra.Command {
 		Long: `Show the recent failed, rejected, retried and slow requests of all nodes, with the newest last. Given the id from an error
 response or an X-Request-Id header, explain that request. Successful requests are not retained; see lbctl tail.`,
 	}
-	filter := requestFilterFlags(cmd)
+	filter := a.requestFilterFlags(cmd)
 	period := a.periodFlags(cmd)
 	limit := cmd.Flags().Int("limit", 20, "maximum number of requests to show")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

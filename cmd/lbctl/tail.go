@@ -24,7 +24,7 @@ and backend. A line for an unsuccessful request adds the cause and the request i
 
 The nodes apply the filters. A tail never delays requests: if it cannot keep up, it drops lines and reports how many.`,
 	}
-	filter := requestFilterFlags(cmd)
+	filter := a.requestFilterFlags(cmd)
 	limit := cmd.Flags().Int("count", 0, "exit after this many requests; 0 means no limit")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch a.output {

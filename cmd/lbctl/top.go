@@ -48,7 +48,7 @@ shows them for all hosts together, and lists the busiest hosts. With -o json or 
 	t := &top{app: a}
 	f.StringVar(&t.pool, "pool", "", "show only this pool's backends or clients")
 	f.StringVar(&t.sortBy, flagSortBy, "", sortByUsage)
-	completeFlag(cmd, flagSortBy, func(_ *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	a.offerForFlag(cmd, flagSortBy, func(_ *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 || *allHosts {
 			return offerColumns((&clientTop{app: a}).heads().heads, typed)
 		}

@@ -42,7 +42,7 @@ func (a *app) addViewFlags(cmd *cobra.Command) {
 	if !plain {
 		f.StringVar(&v.sortBy, flagSortBy, "", sortByUsage)
 		f.BoolVar(&v.noHeaders, "no-headers", false, "omit the table header")
-		completeFlag(cmd, flagSortBy, v.completeColumns)
+		a.offerForFlag(cmd, flagSortBy, v.completeColumns)
 	}
 }
 
