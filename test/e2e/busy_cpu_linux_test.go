@@ -216,6 +216,7 @@ func TestSoak_handshakeOverload(t *testing.T) {
 			crowd := tlsCrowd{url: "https://" + addr}
 			c, n := startInShell(t, g.enter(), "--proxy-tls-addr", addr, "--tls-cert-file", cert, "--tls-key-file", key)
 			c.serve(1)
+			n.must(2, http.MethodPut, "/pools/web", api.PoolInput{}) // a starved node misses the short timeout of quickPool's checks
 			keepAlive := crowd.transport()
 			keepAlive.DisableKeepAlives = false
 			established := startRegulars(t, crowd.url, keepAlive)
