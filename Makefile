@@ -9,6 +9,8 @@ GOTEST  ?= $(GO) test
 KUBETEST = $(patsubst scripts/%,../scripts/%,$(GOTEST))
 # Tests skip vet, because make lint runs it.
 TESTFLAGS := -count=1 -vet=off
+# BIN has the binaries that explore, availability and test-kernels test.
+BIN ?= $(CURDIR)/bin
 
 # All targets compile with the same settings, so that they share the build cache. Only the race detector needs cgo.
 export CGO_ENABLED := 0
@@ -16,6 +18,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
 .PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release bench clean
 .PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-manuals test-packages test-plain
+.PHONY: explore explore-replay last-release test-seeds
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
 
@@ -44,7 +47,8 @@ test-full: test-plain test-race test-race-serial test-e2e test-e2e-portable ## r
 
 release-check: export REQUIRE_TEST_PROGRAMS := 1
 release-check: TABLE :=
-release-check: test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
+release-check: FOR := 1h
+release-check: explore test-seeds test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
 
 # These packages test with real timers and are sensitive to CPU contention, so they run one at a time under the race detector.
 SERIAL := ./cluster/... ./node ./proxy/engine ./entry/vip/gate ./entry/vip/guard
@@ -108,6 +112,21 @@ PORTABLE := ^Test(BadInput|BBB_playback|Balance_|Drain_lifecycle|Health_backendK
 test-e2e-portable: build
 	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 10m -run '$(PORTABLE)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.engine portable
 
+last-release: ## build lbnode and lbctl of the last release in bin/releases/VERSION
+	GO=$(GO) scripts/build-release
+
+# SEEDS is a range such as 1-20, and PLANS lists saved plans. Without them, explore runs new seeds for the duration FOR.
+FOR ?= $(if $(SEEDS)$(PLANS),,10m)
+EXPLORE = previous=$$(GO=$(GO) scripts/build-release) && $(GO) run ./test/explore -bin '$(abspath $(BIN))' -previous "$$previous"
+explore: build ## run random operations and faults under traffic, and save failing plans in bin/explore; needs root, ip and nft
+	$(EXPLORE) $(if $(FOR),-for $(FOR)) $(if $(SEEDS),-seeds $(SEEDS)) $(EXPLOREFLAGS) $(PLANS)
+
+explore-replay: build ## replay the saved plans and the fixed seeds of explore
+	$(EXPLORE) -fixed $(EXPLOREFLAGS)
+
+test-seeds: build ## run the other random tests with new seeds
+	GO=$(GO) scripts/new-seeds
+
 SOAK_SECONDS ?= 600
 SOAK_SEED ?= $(shell date +%s)
 # Most e2e tests need the whole machine and have a fixed length, about an hour in total. Of those that last
@@ -122,7 +141,6 @@ soak-pairs: build-faults ## run only the part of soak that combines the faults o
 
 # SCENARIOS is a regular expression. Only a run of all scenarios with this tree's binaries updates the manual.
 SCENARIOS ?= .
-BIN ?= $(CURDIR)/bin
 TABLE = $(if $(filter-out . $(CURDIR)/bin,$(SCENARIOS) $(BIN)),,$(CURDIR)/docs/internals/reliability.md)
 availability: build-faults ## measure outages alongside keepalived with HAProxy, and update docs/internals/reliability.md; needs root
 	$(GO) test $(TESTFLAGS) -v -timeout 100m -run '^TestAvailability$$' ./test/e2e -e2e.bin '$(abspath $(BIN))' -e2e.availability '$(SCENARIOS)' -e2e.table '$(TABLE)' $(E2EFLAGS)
