@@ -11,6 +11,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/traffic"
 	"github.com/lbnode/lbnode/test/population"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // busyDays returns the scenarios in which nothing has failed, but a crowd uses up a resource.
@@ -86,7 +87,7 @@ func (b *testbed) sendMixedTraffic(ctx context.Context, a *bedAddress) bedShare 
 		groups[i].Timeout = max(groups[i].Timeout, b.patience)
 	}
 	report := population.Run(ctx, traffic.Config{
-		URL: "http://site.test", Addrs: []string{a.String()}, Dial: dialPatiently(b.sw()), Groups: groups, Seed: *trafficSeed,
+		URL: "http://site.test", Addrs: []string{a.String()}, Dial: dialPatiently(b.sw()), Groups: groups, Seed: testenv.Seed(b.t, *trafficSeed),
 	})
 	var share bedShare
 	for _, group := range report.Groups() {

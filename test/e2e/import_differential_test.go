@@ -47,7 +47,8 @@ func TestImport_differential(t *testing.T) {
 			t.Parallel()
 			testenv.Program(t, program)
 			d := newDiffer(t, program)
-			for seed := *importSeed; seed < *importSeed+*importConfigs; seed++ {
+			first := testenv.Seed(t, *importSeed)
+			for seed := first; seed < first+*importConfigs; seed++ {
 				t.Run(fmt.Sprint(seed), func(t *testing.T) { d.run(t, seed) })
 			}
 			t.Log(d.counts)

@@ -40,7 +40,8 @@ func TestImport_differentialStreams(t *testing.T) {
 			}
 			d := newStreamDiffer(t, program)
 			configs := (*importConfigs + 1) / 2
-			for seed := *importSeed; seed < *importSeed+configs; seed++ {
+			first := testenv.Seed(t, *importSeed)
+			for seed := first; seed < first+configs; seed++ {
 				t.Run(fmt.Sprint(seed), func(t *testing.T) { d.run(t, seed) })
 			}
 			t.Log(d.counts)

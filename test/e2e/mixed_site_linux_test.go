@@ -13,6 +13,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/traffic"
 	"github.com/lbnode/lbnode/test/population"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var trafficSeed = flag.Uint64("e2e.traffic", 1, "seed of the clients in the tests with mixed traffic")
@@ -111,7 +112,7 @@ func (n *node) awaitHealthyBackends() {
 func (s *mixedSite) traffic() traffic.Config {
 	cfg := traffic.Config{
 		URL: "http://" + s.host(), Addrs: []string{s.node.proxy}, Source: population.Loopback,
-		Groups: s.clients, Seed: *trafficSeed, Duration: mixedTime,
+		Groups: s.clients, Seed: testenv.Seed(s.node.t, *trafficSeed), Duration: mixedTime,
 	}
 	if s.tlsAddr != "" {
 		cfg.URL = "https://" + s.host()

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var siteSteps = flag.Int("e2e.operator.steps", 60, "the number of steps for each seed of TestOperator_sites")
@@ -97,7 +98,7 @@ func newSiteOperator(t *testing.T, seed string) *siteOperator {
 	client.Transport.(*http.Transport).DisableKeepAlives = false
 	t.Cleanup(client.CloseIdleConnections)
 	return &siteOperator{randomOperator: &randomOperator{
-		ctl: ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}, n: n, rng: rand.New(rand.NewPCG(number, 1)), dir: t.TempDir(),
+		ctl: ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}, n: n, rng: rand.New(rand.NewPCG(testenv.Seed(t, number), 1)), dir: t.TempDir(),
 		hash: string(hash), client: client,
 	}}
 }

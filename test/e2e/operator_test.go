@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var operatorSeeds = flag.String("e2e.operator", "1,2", "the seeds of TestOperator, separated by commas")
@@ -108,7 +109,7 @@ func newRandomOperator(t *testing.T, seed string) *randomOperator {
 		t.Fatal(err)
 	}
 	o := &randomOperator{
-		ctl: ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}, n: n, rng: rand.New(rand.NewPCG(number, 0)), dir: t.TempDir(),
+		ctl: ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}, n: n, rng: rand.New(rand.NewPCG(testenv.Seed(t, number), 0)), dir: t.TempDir(),
 		hash: string(hash), dead: freeAddr(t),
 		client: siteClient(n.proxy, secure, &tls.Config{
 			InsecureSkipVerify: true, //nolint:gosec // a restore may replace the CA, so only the name is checked

@@ -23,6 +23,7 @@ import (
 	"github.com/lbnode/lbnode/internal/traffic"
 	"github.com/lbnode/lbnode/test/certtest"
 	"github.com/lbnode/lbnode/test/population"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // Random changes hit routes, listeners, frontends, health checks and tags. A client visits a grid of URLs after each
@@ -30,7 +31,7 @@ import (
 func TestOutages_everyLostURLIsNamed(t *testing.T) {
 	t.Parallel()
 	steps := 0
-	runRandomChanges(t, *trafficSeed, func() bool {
+	runRandomChanges(t, testenv.Seed(t, *trafficSeed), func() bool {
 		steps++
 		return steps <= 120
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/flood"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func protectedSite(host, backend string) api.ExposeInput {
@@ -43,7 +44,7 @@ func serveWorkers(t *testing.T) string {
 // sendGroups runs clients against all nodes, and returns the results of the measured ones.
 func sendGroups(c *cluster, host string, length time.Duration, groups ...flood.Group) *flood.Tally {
 	tally := new(flood.Tally)
-	cfg := flood.Config{Host: host, Groups: groups, Duration: length, Observe: tally.Add}
+	cfg := flood.Config{Host: host, Groups: groups, Duration: length, Observe: tally.Add, Seed: testenv.Seed(c.t, 0)}
 	for _, n := range c.nodes {
 		cfg.Addrs = append(cfg.Addrs, netip.MustParseAddrPort(n.proxy))
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/test/linear"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // soakLength returns the duration and random seed of the soak test, from SOAK_SECONDS and SOAK_SEED.
@@ -40,6 +41,7 @@ func soakLength(t *testing.T) (time.Duration, uint64) {
 		}
 		numbers[i] = n
 	}
+	numbers[1] = testenv.Seed(t, numbers[1])
 	t.Logf("SOAK_SECONDS=%d SOAK_SEED=%d", numbers[0], numbers[1])
 	return time.Duration(numbers[0]) * time.Second, numbers[1]
 }

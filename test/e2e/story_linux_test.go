@@ -15,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/traffic"
 	"github.com/lbnode/lbnode/test/population"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // about returns the events that concern the objects whose IDs start with prefix.
@@ -146,7 +147,7 @@ func tellStories(t *testing.T, nodes int, seeds []uint64, suffer func(*storySite
 
 func TestStory(t *testing.T) {
 	t.Parallel()
-	first := *trafficSeed
+	first := testenv.Seed(t, *trafficSeed)
 	tellStories(t, 1, []uint64{first, first + 1, first + 2, first + 3}, func(s *storySite) { s.suffer(2, 0) })
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/internal/traffic"
 	"github.com/lbnode/lbnode/test/population"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // mistake is a plausible command that breaks a site.
@@ -280,7 +281,7 @@ func makeHarmlessChanges(t *testing.T, c *cluster, sites, changes int) {
 		var served atomic.Int64
 		clients.Go(func() {
 			population.Run(ctx, traffic.Config{
-				URL: "http://" + s.host(), Addrs: addrs, Source: population.Loopback, Groups: append(population.Mixed(), scanner), Seed: *trafficSeed + uint64(i),
+				URL: "http://" + s.host(), Addrs: addrs, Source: population.Loopback, Groups: append(population.Mixed(), scanner), Seed: testenv.Seed(t, *trafficSeed) + uint64(i),
 				Observe: func(r traffic.Result) {
 					if r.Status == http.StatusOK {
 						served.Add(1)
@@ -292,7 +293,7 @@ func makeHarmlessChanges(t *testing.T, c *cluster, sites, changes int) {
 			for served.Load() < 40 && ctx.Err() == nil {
 				time.Sleep(100 * time.Millisecond)
 			}
-			random := rand.New(rand.NewPCG(*trafficSeed, uint64(i)))
+			random := rand.New(rand.NewPCG(testenv.Seed(t, *trafficSeed), uint64(i)))
 			for round := range changes {
 				op := harmlessChange(s, random, round)
 				res, err := admin.Txn(ctx, []api.TxnOp{op}, client.Write{})
