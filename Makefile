@@ -18,7 +18,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
 .PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release bench clean
 .PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-manuals test-packages test-plain
-.PHONY: explore explore-replay last-release test-seeds
+.PHONY: explore explore-replay last-release precompile test-seeds test-dashboard test-e2e-all test-race-all
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
 
@@ -43,18 +43,23 @@ run: build ## run three nodes and sample backends on loopback, with traffic and 
 
 # Each test target can also be run alone. Use make -k to see the failures of all of them.
 test: test-short test-lbkube test-smoke ## run the short tests of every package and a few end-to-end tests
-test-full: test-plain test-race test-race-serial test-e2e test-e2e-portable ## run the short and the slow tests, most with the race detector
+test-full: test test-e2e test-dashboard test-e2e-portable test-race test-race-serial ## also run the slow tests, and the race detector on concurrent code
 
 release-check: export REQUIRE_TEST_PROGRAMS := 1
 release-check: TABLE :=
 release-check: FOR := 1h
-release-check: explore test-seeds test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
+release-check: cross test-plain test-race-all test-e2e-all explore test-seeds test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
 
 # These packages test with real timers and are sensitive to CPU contention, so they run one at a time under the race detector.
-SERIAL := ./cluster/... ./node ./proxy/engine ./entry/vip/gate ./entry/vip/guard
+SERIAL := ./cluster/... ./entry/vip/gate ./entry/vip/guard
 # These packages and tests are CPU-bound and do not test concurrency, so the race detector would only slow them down.
 PLAIN := ./change/importer ./internal/manifest ./internal/password ./change/exposure ./proxy/admission
 PLAIN_TESTS := TestLease_neverTwoHolders|TestLease_rules|TestGuards_everyReading|TestRoundTrip|TestJudge_simulation|TestJudge_quietSites
+# These have little or no concurrency of their own. make test runs them, and only test-race-all adds the race detector.
+CALM := ./api ./change/... ./cmd/lbctl ./httpapi/ui ./internal/btree ./internal/buildinfo ./internal/clientid ./packaging/... ./proxy/route ./state/... ./status/events ./test/...
+CALM_TESTS := TestGuards_.*|TestSecrets_neverLeak|TestHistory_compacted|TestACME_keyTypes
+# These repeat the engine's suite for HTTP/2 without TLS. Only test-race-all runs them.
+H2C_SUITES := TestEngine_behavesByH2C|TestEngine_behavesBeforeH2C
 # except lists all packages but the given ones.
 except = $$($(GO) list ./... | grep -vxF "$$($(GO) list $(1))")
 
@@ -67,20 +72,41 @@ test-lbkube:
 test-smoke: build
 	$(GOTEST) $(TESTFLAGS) -short -parallel 3 -timeout 10m ./test/e2e -e2e.bin '$(CURDIR)/bin'
 
-# The other packages and tests named here check less under the race detector, so they run both ways.
-test-plain:
+test-plain: ## run the simulations at full size, of which make test runs a sample
 	$(GOTEST) $(TESTFLAGS) -timeout 10m $(PLAIN) ./proxy/balance ./proxy/gzip
 	$(GOTEST) $(TESTFLAGS) -timeout 10m -run '^($(PLAIN_TESTS)|TestInvalidDocuments_costLittle)$$' ./entry/vip ./httpapi ./proxy ./rollout
 
 test-race:
-	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m -skip '^($(PLAIN_TESTS))$$' $(call except,./test/e2e $(SERIAL) $(PLAIN))
-	cd lbkube && CGO_ENABLED=1 $(KUBETEST) $(TESTFLAGS) -race -timeout 20m ./controller
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 3 -timeout 20m -skip '^($(PLAIN_TESTS)|$(CALM_TESTS)|$(H2C_SUITES))$$' $(call except,$(SERIAL) $(PLAIN) $(CALM))
 
 test-race-serial:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 1 -timeout 20m $(SERIAL)
 
+test-race-all: ## run the race detector also where test-full does not
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m -skip '^($(PLAIN_TESTS))$$' $(call except,./test/e2e $(SERIAL) $(PLAIN))
+	cd lbkube && CGO_ENABLED=1 $(KUBETEST) $(TESTFLAGS) -race -timeout 20m ./controller
+
+# Only test-e2e-all runs these long scenarios, and the tests that need a release before the last one. Shorter tests cover their features.
+LONG_E2E := ^Test(Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap)$$|^TestOperator/^2$$
 test-e2e: build
-	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 45m -skip '^TestPackages' ./test/e2e -e2e.bin '$(CURDIR)/bin'
+	$(GOTEST) $(TESTFLAGS) -parallel 5 -timeout 30m -skip '^TestPackages|^TestDashboard$$|$(LONG_E2E)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.last-release
+
+# Browsers compute instead of waiting, so fewer run at once.
+test-dashboard: build
+	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 15m -run '^TestDashboard$$' ./test/e2e -e2e.bin '$(CURDIR)/bin'
+
+test-e2e-all: build ## run the end-to-end tests with the long scenarios and all earlier releases
+	$(GOTEST) $(TESTFLAGS) -parallel 3 -timeout 60m -skip '^TestPackages' ./test/e2e -e2e.bin '$(CURDIR)/bin'
+
+# COMPILE fills the build cache with packages and their tests, and links nothing.
+COMPILE = list -export -deps -f '{{""}}'
+precompile: last-release ## compile what the steps of .ci/run need, in their order
+	$(GO) $(COMPILE) -tags faults ./cmd/lbnode
+	CGO_ENABLED=1 $(GO) $(COMPILE) -test -race $(call except,$(PLAIN) $(CALM))
+	$(GO) $(COMPILE) -test ./...
+	$(GO) -C lbkube $(COMPILE) -test ./...
+	$(GO) tool -modfile=tools/nfpm/go.mod -n nfpm >/dev/null
+	$(TOOL) -n golangci-lint >/dev/null
 
 test-packages: export FORMATS := deb
 test-packages: build packages ## install the Debian packages and the image in private namespaces, and run the tutorial; needs root
@@ -124,7 +150,7 @@ explore: build ## run random operations and faults under traffic, and save faili
 explore-replay: build ## replay the saved plans and the fixed seeds of explore
 	$(EXPLORE) -fixed $(EXPLOREFLAGS)
 
-test-seeds: build ## run the other random tests with new seeds
+test-seeds: ## run the other random tests with new seeds
 	GO=$(GO) scripts/new-seeds
 
 SOAK_SECONDS ?= 600
@@ -169,7 +195,7 @@ fmt:
 	$(TOOL) gofumpt -w .
 
 FUZZTIME ?= 10s
-fuzz: ## run every fuzz target for FUZZTIME
+fuzz: ## run every fuzz target for FUZZTIME, and three times if its package has changed since the last release
 	GO=$(GO) scripts/fuzz $(FUZZTIME)
 
 docs: ## regenerate the generated pages in docs/

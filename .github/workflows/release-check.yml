@@ -9,7 +9,7 @@ jobs:
   release-check:
     # The availability targets need a quiet machine. CONTRIBUTING.md lists what it must have.
     runs-on: [self-hosted, linux]
-    timeout-minutes: 360
+    timeout-minutes: 480
     steps:
       - uses: actions/checkout@v5
         with:

@@ -126,8 +126,15 @@ func TestAdvice_logBlocked(t *testing.T) {
 
 func TestAdvice_versionsDiffer(t *testing.T) {
 	t.Parallel()
+	for _, version := range []string{"0.3.0", lastRelease(t)} {
+		t.Run(version, func(t *testing.T) { finishUpgrade(t, version) })
+	}
+}
+
+// finishUpgrade follows the advice for a cluster in which one node runs an earlier version.
+func finishUpgrade(t *testing.T, version string) {
 	old, current := newNode(t, "n1"), newNode(t, "n2")
-	old.binary, current.flags = binaryOf(t, releases["0.3.0"]), []string{"--join", old.cluster}
+	old.binary, current.flags = binaryOf(t, version), []string{"--join", old.cluster}
 	c := &cluster{t: t, nodes: []*node{old, current}}
 	old.start()
 	current.start()

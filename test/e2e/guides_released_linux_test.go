@@ -2,16 +2,12 @@ package e2e
 
 import (
 	"flag"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var manualsFlag = flag.Bool("e2e.manuals", false, "run all pages of the released manuals, instead of only the runbook for backups")
@@ -54,7 +50,7 @@ func manualDifferences() []manualDifference {
 // page runs with the lbctl of its release, and with this version's. Without -e2e.manuals, only the runbook for backups runs.
 func TestReleasedManuals(t *testing.T) {
 	t.Parallel()
-	for _, version := range lastTwoReleases() {
+	for _, version := range lastTwoReleases(t) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			pages := []string{"runbooks/backup-and-restore.md"}
@@ -76,26 +72,26 @@ func TestReleasedManuals(t *testing.T) {
 // TestOlderLbctl checks the backups and exports that the last two releases of lbctl get from a cluster with newer features.
 func TestOlderLbctl(t *testing.T) {
 	t.Parallel()
-	for _, version := range lastTwoReleases() {
+	for _, version := range lastTwoReleases(t) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			programs := programsUnderTest()
 			programs["new-lbctl"] = programs["lbctl"]
-			programs["lbctl"] = filepath.Join(releaseDir(t, releases[version]), "lbctl")
+			programs["lbctl"] = filepath.Join(releaseDir(t, version), "lbctl")
 			runIsolated(t, "../test/e2e/testdata/older-lbctl.md", linkPrograms(t, programs))
 		})
 	}
 }
 
-func lastTwoReleases() []string {
-	versions := slices.SortedFunc(maps.Keys(releases), compareVersions)
+func lastTwoReleases(t *testing.T) []string {
+	versions := releases(t)
 	return versions[len(versions)-2:]
 }
 
 // runReleasedPage runs a page of a released manual with the "old" or the "new" lbctl.
 func runReleasedPage(t *testing.T, version, page, lbctl string) {
 	t.Helper()
-	text := gitOutput(t, "show", releases[version]+":docs/"+page)
+	text := gitOutput(t, "show", commitOf(t, version)+":docs/"+page)
 	for _, d := range manualDifferences() {
 		if d.version != version || d.page != page || d.lbctl != "" && d.lbctl != lbctl {
 			continue
@@ -114,7 +110,7 @@ func runReleasedPage(t *testing.T, version, page, lbctl string) {
 		programs["lbnode"] = filepath.Join(faultyBinDir(t), "lbnode")
 	}
 	if lbctl == "old" {
-		programs["lbctl"] = filepath.Join(releaseDir(t, releases[version]), "lbctl")
+		programs["lbctl"] = filepath.Join(releaseDir(t, version), "lbctl")
 	}
 	runIsolated(t, page, linkPrograms(t, programs), guideFileVar+"="+file)
 }
@@ -147,15 +143,12 @@ func linkPrograms(t *testing.T, programs map[string]string) string {
 // releasedPages returns the tutorial, the guides and the runbooks of a release.
 func releasedPages(t *testing.T, version string) []string {
 	t.Helper()
-	listed := gitOutput(t, "ls-tree", "--name-only", releases[version]+":docs", "getting-started.md", "guides/", "runbooks/")
+	listed := gitOutput(t, "ls-tree", "--name-only", commitOf(t, version)+":docs", "getting-started.md", "guides/", "runbooks/")
 	return slices.DeleteFunc(strings.Fields(listed), func(name string) bool { return filepath.Ext(name) != ".md" })
 }
 
 func gitOutput(t *testing.T, args ...string) string {
 	t.Helper()
-	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", firstRelease).Run(); err != nil {
-		testenv.Missingf(t, "git does not know the releases here (%v); git fetch --unshallow gets them into a shallow clone", err)
-	}
 	cmd := exec.CommandContext(t.Context(), "git", args...)
 	cmd.Dir = "../.."
 	out, err := cmd.Output()
@@ -163,13 +156,4 @@ func gitOutput(t *testing.T, args ...string) string {
 		t.Fatalf("git %s: %v", strings.Join(args, " "), err)
 	}
 	return string(out)
-}
-
-// compareVersions orders versions such as 0.9.0 and 0.10.0.
-func compareVersions(a, b string) int {
-	return slices.CompareFunc(strings.Split(a, "."), strings.Split(b, "."), func(a, b string) int {
-		x, _ := strconv.Atoi(a) // the versions are constants of this package
-		y, _ := strconv.Atoi(b)
-		return x - y
-	})
 }

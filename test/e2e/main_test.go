@@ -15,8 +15,8 @@ import (
 )
 
 // maxParallel limits the number of concurrent clusters, because each has three processes that must meet their election
-// timeouts.
-const maxParallel = 3
+// timeouts. Most of the time, they wait.
+const maxParallel = 5
 
 var (
 	logsFlag   = flag.String("e2e.logs", "", "directory that keeps every node's log")
@@ -49,7 +49,6 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	builtReleases.dir = filepath.Join(dir, "releases")
 	binDir = *binFlag
 	if binDir == "" {
 		binDir = dir

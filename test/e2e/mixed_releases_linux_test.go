@@ -11,7 +11,7 @@ import (
 	"github.com/lbnode/lbnode/test/population"
 )
 
-// comparedReleases are keys of releases.
+// comparedReleases are released versions.
 var comparedReleases = []string{"0.4.0", "0.5.0"}
 
 // thisVersion stands for the binary under test in a list of versions.
@@ -86,7 +86,7 @@ func nodeOfVersion(t *testing.T, version string, flags ...string) *node {
 	t.Helper()
 	n := newNode(t, "v"+version, flags...)
 	if version != thisVersion {
-		n.binary = binaryOf(t, releases[version])
+		n.binary = binaryOf(t, version)
 		n.mayPanic = true
 	}
 	return n

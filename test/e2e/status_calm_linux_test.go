@@ -96,11 +96,11 @@ func TestAdvice_settingsDiffer(t *testing.T) {
 // The nodes of a mixed cluster see each other's traffic, although only the new ones exchange whole reports.
 func TestStatus_mixedVersions(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"0.3.0", "0.4.0"} {
+	for _, release := range []string{"0.3.0", "0.4.0", lastRelease(t)} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			old := newNode(t, "old")
-			old.binary = binaryOf(t, releases[release])
+			old.binary = binaryOf(t, release)
 			current := newNode(t, "new", "--join", old.cluster)
 			c := &cluster{t: t, nodes: []*node{old, current}}
 			old.start()

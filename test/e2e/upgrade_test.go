@@ -1,72 +1,24 @@
 package e2e
 
 import (
-	"bytes"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/testenv"
 )
-
-// firstRelease is the commit of version 0.1.0.
-const firstRelease = "2cb7045"
-
-// releases maps each released version to its commit. Nodes of these versions must work in a cluster with nodes of any
-// later version.
-var releases = map[string]string{"0.1.0": firstRelease, "0.2.0": "c567e3a", "0.3.0": "a03b73e0", "0.4.0": "f45f7ce6", "0.5.0": "7dbcda6b"}
-
-// binaryOf returns lbnode as it was at a revision.
-func binaryOf(t *testing.T, rev string) string {
-	t.Helper()
-	return filepath.Join(releaseDir(t, rev), "lbnode")
-}
-
-// builtReleases is the directory that holds the results of releaseDir until the tests end.
-var builtReleases struct {
-	sync.Mutex
-	dir string
-}
-
-// releaseDir returns a directory with lbnode and lbctl as they were at a revision. Each revision is built once.
-func releaseDir(t *testing.T, rev string) string {
-	t.Helper()
-	builtReleases.Lock()
-	defer builtReleases.Unlock()
-	bin := filepath.Join(builtReleases.dir, url.PathEscape(rev))
-	if _, err := os.Stat(filepath.Join(bin, "lbnode")); err == nil {
-		return bin
-	}
-	source, err := exec.CommandContext(t.Context(), "git", "-C", "../..", "archive", "--format=tar", rev).Output()
-	if err != nil {
-		testenv.Missingf(t, "no lbnode of %s to test with: git does not know that commit here (%v); git fetch --unshallow gets it into a shallow clone", rev, err)
-	}
-	dir := t.TempDir()
-	untar(t, bytes.NewReader(source), dir)
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", bin+string(filepath.Separator), "./cmd/lbnode", "./cmd/lbctl")
-	build.Dir = dir
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build of %s: %v\n%s", rev, err, out)
-	}
-	return bin
-}
 
 // A cluster running any earlier release can be upgraded to the current version one node at a time, and downgraded
 // again.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	for version, commit := range releases {
-		t.Run(version, func(t *testing.T) { upgrade(t, commit) })
+	for _, version := range releases(t) {
+		t.Run(version, func(t *testing.T) { upgrade(t, version) })
 	}
 }
 

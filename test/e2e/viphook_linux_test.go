@@ -253,7 +253,7 @@ func TestVIPHook(t *testing.T) {
 // The first node, which is normally the leader, runs version 0.4.0, which neither reports nor reads the results of hooks.
 func TestVIPHook_mixedVersions(t *testing.T) {
 	t.Parallel()
-	c := newCloud(t, "mixed", map[string]string{"n1": binaryOf(t, releases["0.4.0"])})
+	c := newCloud(t, "mixed", map[string]string{"n1": binaryOf(t, "0.4.0")})
 	c.mu.Lock()
 	c.route = "" // the provider switches at once, because version 0.4.0 does not wait for it
 	c.mu.Unlock()
