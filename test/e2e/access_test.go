@@ -43,24 +43,16 @@ func newGuarded(t *testing.T) *guarded {
 	writeFile(t, g.caFile, g.ca.PEM())
 	writeFile(t, tokenFile, g.bootstrap+"\n")
 	cluster := keyFile(t)
-	for i := range 3 {
-		n := newNode(t, fmt.Sprintf("n%d", i+1))
+	for range 3 {
 		addr := freeAddr(t)
 		g.tlsAddrs = append(g.tlsAddrs, addr)
-		n.flags = []string{
-			"--cluster-key-file", cluster, "--api-token-file", tokenFile,
-			"--api-tls-cert-file", g.certFile, "--api-tls-key-file", key, "--proxy-tls-addr", addr,
-		}
-		if i > 0 {
-			n.flags = append(n.flags, "--join", g.nodes[0].cluster)
-		}
+		n := g.add("--cluster-key-file", cluster, "--api-token-file", tokenFile,
+			"--api-tls-cert-file", g.certFile, "--api-tls-key-file", key, "--proxy-tls-addr", addr)
 		tr := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: g.ca.Pool(), MinVersion: tls.VersionTLS12}}
 		t.Cleanup(tr.CloseIdleConnections)
 		n.scheme, n.client = "https", &http.Client{Transport: withToken{tr, g.bootstrap}, Timeout: 30 * time.Second}
-		g.nodes = append(g.nodes, n)
-		n.start()
 	}
-	g.formed(g.nodes...)
+	g.start()
 	return g
 }
 

@@ -109,22 +109,8 @@ func silence(all []seen) (longest time.Duration, failed int) {
 // Clients reach the new node after a virtual IP moves, and no connection fails during a planned move. TestSoakAddresses
 // measures how long a move takes.
 func TestVIP_moves(t *testing.T) {
-	l := newLAN(t, 3)
-	key := keyFile(t)
-	c := &cluster{t: t}
-	for i := range 3 {
-		n := l.node(i, "--cluster-key-file", key, "--drain-delay", "200ms")
-		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
-	}
-	c.formed(c.nodes...)
-	c.nodes[0].must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-
-	c.needsPrivileges()
+	l := newLANWithVIP(t, 3, "--drain-delay", "200ms")
+	c := l.cluster
 
 	for _, tc := range []struct {
 		name    string

@@ -104,7 +104,7 @@ func TestAdvice_storedMistakes(t *testing.T) {
 	n.start()
 	c.formed(n)
 
-	lbctl := ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	lbctl := n.ctl(t)
 	statusShows(t, n, "run `lbctl set pool a --fallback=`")
 	n.awaitFindings("fallback_cycle", 1)
 	lbctl.run(0, "set", "pool", "a", "--fallback=")
@@ -133,12 +133,10 @@ func TestAdvice_versionsDiffer(t *testing.T) {
 
 // finishUpgrade follows the advice for a cluster in which one node runs an earlier version.
 func finishUpgrade(t *testing.T, version string) {
-	old, current := newNode(t, "n1"), newNode(t, "n2")
-	old.binary, current.flags = binaryOf(t, version), []string{"--join", old.cluster}
-	c := &cluster{t: t, nodes: []*node{old, current}}
-	old.start()
-	current.start()
-	c.formed(old, current)
+	c := &cluster{t: t}
+	old, current := c.add(), c.add()
+	old.binary = binaryOf(t, version)
+	c.start()
 	current.awaitFindings("versions_differ", 1)
 	old.term(formTime)
 	old.binary = ""

@@ -50,12 +50,9 @@ func birdConfig(t *testing.T, host int) string {
 
 // paths returns the router's next hops for the anycast address.
 func (l *lan) paths() []string {
-	out, err := exec.CommandContext(l.t.Context(), "ip", "-n", l.sw(), "route", "show", anycastAddr).Output()
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	out := runIP(l.t, l.sw(), "route show %s", anycastAddr)
 	var hosts []string
-	for _, m := range regexp.MustCompile(`via 10\.199\.2\.(\d+)`).FindAllStringSubmatch(string(out), -1) {
+	for _, m := range regexp.MustCompile(`via 10\.199\.2\.(\d+)`).FindAllStringSubmatch(out, -1) {
 		hosts = append(hosts, "n"+m[1])
 	}
 	return hosts
@@ -77,24 +74,17 @@ func (l *lan) routed(want ...string) {
 func TestVIP_anycast(t *testing.T) {
 	testenv.Program(t, "bird")
 	l := newLAN(t, 3)
-	key := keyFile(t)
-	c := &cluster{t: t}
+	c := l.cluster
 	router := "router id 10.199.2.254;\nprotocol device { }\nprotocol kernel { merge paths on; ipv4 { import none; export all; }; }\n"
 	for i := range 3 {
-		n := l.node(i, "--cluster-key-file", key, "--drain-delay", "2s")
+		n := l.add("--drain-delay", "2s")
 		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
 		n.start()
 		l.bird(n.netns, birdConfig(t, i))
 		router += fmt.Sprintf("protocol bgp n%d { local 10.199.2.254 as 65000; neighbor 10.199.2.%d as 65010; hold time 3; ipv4 { import all; export none; }; }\n", i+1, i+1)
 	}
 	l.bird(l.sw(), router)
-	if out, err := exec.CommandContext(t.Context(), "ip", "netns", "exec", l.sw(), "sh", "-c", "echo 1 >/proc/sys/net/ipv4/fib_multipath_hash_policy").CombinedOutput(); err != nil { // hash on ports too, so that the router picks a next hop for each connection
-		t.Fatalf("%v: %s", err, out)
-	}
+	setSysctl(t, l.sw(), "fib_multipath_hash_policy", "1") // hash on ports too, so that the router picks a next hop for each connection
 	c.formed(c.nodes...)
 	c.nodes[0].must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"any","address":%q,"mode":"anycast"}`, anycastAddr))
 	eventually(t, 10*time.Second, "every node has the address", func() error {

@@ -129,8 +129,8 @@ func diskDays() []badDay {
 			fault: func(b *testbed) {
 				h := b.hosts[1]
 				b.powerOff(h)
-				b.command("", "rm", "-r", h.dir)
-				b.command("", "cp", "-a", h.path("old"), h.dir)
+				mustRun(b.t, "rm", "-r", h.dir)
+				mustRun(b.t, "cp", "-a", h.path("old"), h.dir)
 				b.powerOn(h)
 			},
 		},

@@ -137,14 +137,9 @@ func TestRecordings_anyNode(t *testing.T) {
 	dir := t.TempDir()
 	c := &cluster{t: t}
 	for i := range 3 {
-		n := newNode(t, fmt.Sprintf("n%d", i+1), "--recordings-dir", filepath.Join(dir, fmt.Sprintf("n%d", i+1)))
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
+		c.add("--recordings-dir", filepath.Join(dir, fmt.Sprintf("n%d", i+1)))
 	}
-	c.formed(c.nodes...)
+	c.start()
 	c.tenant()
 	const id = "183f0bf3a0982a127bdb8161e0c44eb696b3e75c-1767323045000"
 	video := bytes.Repeat([]byte("0123456789"), 100_000)

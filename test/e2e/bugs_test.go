@@ -50,18 +50,14 @@ func faultyBinDir(t *testing.T) string {
 func newFaultyCluster(t *testing.T, size int, prepare ...func(*node)) (*cluster, []*backend) {
 	t.Helper()
 	c := &cluster{t: t}
-	for i := range size {
-		n := newNode(t, fmt.Sprintf("n%d", i+1))
-		if n.binary = filepath.Join(faultyBinDir(t), "lbnode"); i > 0 {
-			n.flags = []string{"--join", c.nodes[0].cluster}
-		}
+	for range size {
+		n := c.add()
+		n.binary = filepath.Join(faultyBinDir(t), "lbnode")
 		for _, f := range prepare {
 			f(n)
 		}
-		c.nodes = append(c.nodes, n)
-		n.start()
 	}
-	c.formed(c.nodes...)
+	c.start()
 	return c, c.serve(1)
 }
 

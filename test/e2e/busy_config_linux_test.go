@@ -34,7 +34,7 @@ func TestSoak_memoryTight(t *testing.T) {
 		}
 	}
 	n.awaitFindings("memory_tight", 1)
-	lbctl := ctl{t: t, env: []string{"LBCTL_API=" + n.api}}
+	lbctl := n.ctl(t)
 	if _, stderr := lbctl.run(4, "node", "reload", n.name); !strings.Contains(stderr, "raise the limit to") {
 		t.Errorf("the reload printed %q, want a higher limit", stderr)
 	}

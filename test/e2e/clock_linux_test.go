@@ -117,17 +117,12 @@ func newClockCluster(t *testing.T) *cluster {
 	t.Helper()
 	binary := buildWithClock(t)
 	c := &cluster{t: t}
-	for _, name := range []string{"n1", "n2", "n3"} {
-		n := newNode(t, name)
+	for range 3 {
+		n := c.add()
 		n.binary, n.env = binary, []string{clockVar + "=" + n.dir + ".clock"}
-		if len(c.nodes) > 0 {
-			n.flags = []string{"--join", c.nodes[0].cluster}
-		}
-		c.nodes = append(c.nodes, n)
 		n.setClock(0)
-		n.start()
 	}
-	c.formed(c.nodes...)
+	c.start()
 	return c
 }
 
@@ -213,9 +208,7 @@ func TestSoak_logsFollowTheClock(t *testing.T) {
 	n.binary = buildWithClock(t)
 	n.env = []string{clockVar + "=" + n.dir + ".clock"}
 	n.setClock(0)
-	n.start()
-	c := &cluster{t: t, nodes: []*node{n}}
-	c.formed(n)
+	n.startAlone()
 	for i, off := range []time.Duration{time.Hour, -2 * time.Hour} {
 		n.setClock(off)
 		path := fmt.Sprintf("/missing-%d", i)

@@ -31,16 +31,42 @@ type cluster struct {
 func newCluster(t *testing.T, size int, flags ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t}
-	for i := range size {
-		c.nodes = append(c.nodes, newNode(t, fmt.Sprintf("n%d", i+1), flags...))
-		if i > 0 {
-			c.nodes[i].flags = append([]string{"--join", c.nodes[0].cluster}, flags...)
-		}
+	for range size {
+		c.add(flags...)
 	}
+	c.start()
+	return c
+}
+
+// add returns the cluster's next node, which has not been started. It will join the first node.
+func (c *cluster) add(flags ...string) *node {
+	c.t.Helper()
+	var join []string
+	if len(c.nodes) > 0 {
+		join = []string{"--join", c.nodes[0].cluster}
+	}
+	n := newNode(c.t, fmt.Sprintf("n%d", len(c.nodes)+1), slices.Concat(join, flags)...)
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+// start starts all nodes and waits until the cluster has formed.
+func (c *cluster) start() {
+	c.t.Helper()
 	for _, n := range c.nodes {
 		n.start()
 	}
 	c.formed(c.nodes...)
+}
+
+// alone returns the cluster that consists of the node.
+func (n *node) alone() *cluster { return &cluster{t: n.t, nodes: []*node{n}} }
+
+// startAlone starts the node as a cluster of its own.
+func (n *node) startAlone() *cluster {
+	n.t.Helper()
+	c := n.alone()
+	c.start()
 	return c
 }
 

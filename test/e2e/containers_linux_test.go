@@ -8,9 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,8 +21,7 @@ var containersFlag = flag.String("e2e.containers", "", "run TestContainers with 
 
 // containerLab is a cluster of three nodes. Two of their hosts also run containers.
 type containerLab struct {
-	t     *testing.T
-	lan   *lan
+	*lan
 	token string // an admin token, once the cluster has one
 	web   *http.Client
 }
@@ -38,7 +34,7 @@ func TestContainers(t *testing.T) {
 	testenv.Program(t, *containersFlag)
 	l, token := newContainerLab(t)
 	image := containerImage(t)
-	h1, h2 := l.lan.containerHost(0, token, image), l.lan.containerHost(1, token, image)
+	h1, h2 := l.containerHost(0, token, image), l.containerHost(1, token, image)
 	published := func(int) int { return 0 }
 	if *containersFlag == "podman" { // Podman needs a firewall program to publish ports
 		published = func(port int) int { return port }
@@ -123,17 +119,11 @@ func TestContainers(t *testing.T) {
 // newContainerLab starts the cluster and returns a token for its source.
 func newContainerLab(t *testing.T) (_ *containerLab, token string) {
 	t.Helper()
-	l := &containerLab{t: t, lan: newLAN(t, 3)}
-	c, key := &cluster{t: t}, keyFile(t)
+	l := &containerLab{lan: newLAN(t, 3)}
 	for i := range 3 {
-		n := l.lan.node(i, "--cluster-key-file", key, "--proxy-tls-addr", fmt.Sprintf("10.199.2.%d:443", i+1))
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
+		l.add("--proxy-tls-addr", fmt.Sprintf("10.199.2.%d:443", i+1))
 	}
-	c.formed(c.nodes...)
+	l.start()
 	l.lbctl("add", "issuer", "local", "--directory", "local")
 	l.lbctl("add", "source", "docker", "--host", "*.example.org", "--ports", "2222", "--uses", "issuer/local")
 	l.token = l.lbctl("token", "create", "root", "--role", "admin")
@@ -151,7 +141,7 @@ func newContainerLab(t *testing.T) (_ *containerLab, token string) {
 		if strings.HasSuffix(addr, ":443") {
 			port = "443"
 		}
-		return dialFrom(l.lan.sw())(ctx, network, fmt.Sprintf("10.199.2.%d:%s", turn.Add(1)%3+1, port))
+		return dialFrom(l.sw())(ctx, network, fmt.Sprintf("10.199.2.%d:%s", turn.Add(1)%3+1, port))
 	}
 	l.web = siteClient("", "", nil)
 	l.web.Transport = &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}
@@ -159,8 +149,7 @@ func newContainerLab(t *testing.T) (_ *containerLab, token string) {
 }
 
 func (l *containerLab) tryLbctl(args ...string) (string, error) {
-	cmd := exec.CommandContext(l.t.Context(), "ip", append([]string{"netns", "exec", l.lan.host(0), filepath.Join(binDir, "lbctl")}, args...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + l.t.TempDir(), "LBCTL_TOKEN=" + l.token}
+	cmd := ctl{netns: l.host(0), env: []string{"LBCTL_TOKEN=" + l.token}}.command(l.t.Context(), l.t.TempDir(), args...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

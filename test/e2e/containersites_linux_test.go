@@ -136,7 +136,7 @@ func (l *containerLab) servicesBehindVPN(h *containerHost) {
 	h.start("git")
 	l.watch("https://git.example.org/admin", http.StatusForbidden, 0, http.StatusNotFound)
 	l.reaches("git.example.org", "git")
-	direct := &http.Client{Timeout: time.Second, Transport: &http.Transport{DialContext: dialFrom(l.lan.sw()), DisableKeepAlives: true}}
+	direct := &http.Client{Timeout: time.Second, Transport: &http.Transport{DialContext: dialFrom(l.sw()), DisableKeepAlives: true}}
 	eventually(l.t, time.Minute, "the stream reaches the other port", func() error {
 		if a, err := exchange(direct, http.MethodGet, "http://10.199.2.3:2222/", nil); string(a.body) != "vpn" {
 			return fmt.Errorf("got %v: %w", a, err)

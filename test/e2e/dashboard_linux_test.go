@@ -52,14 +52,12 @@ func TestDashboard_keysAndUpgrade(t *testing.T) {
 // The test moves a virtual IP to another node with the dashboard, and then moves it back with lbctl.
 func TestDashboard_moveVIP(t *testing.T) {
 	needChromium(t)
-	l, key, c := newLAN(t, 2), keyFile(t), &cluster{t: t}
-	first := l.node(0, "--cluster-key-file", key)
-	c.nodes = []*node{first, l.node(1, "--cluster-key-file", key, "--join", first.cluster)}
-	for _, n := range c.nodes {
-		n.proxy = "0.0.0.0:8080"
-		n.start()
+	l := newLAN(t, 2)
+	for range 2 {
+		l.add().proxy = "0.0.0.0:8080"
 	}
-	c.formed(c.nodes...)
+	l.start()
+	c, first := l.cluster, l.nodes[0]
 	tunnel := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: first.api}) },
 		Transport: &http.Transport{DialContext: dialFrom(first.netns), DisableKeepAlives: true},

@@ -56,7 +56,7 @@ func dashboardLogin(t *testing.T) {
 	c := newCluster(t, 3, "--cluster-key-file", secretFile(t, key))
 	leader := c.leader()
 	followers := c.followers()
-	l := ctl{t: t, env: []string{"LBCTL_API=" + leader.api}}
+	l := leader.ctl(t)
 	l.run(0, "add", "provider", "company", "--issuer", provider.Issuer, "--client-id", oidctest.ClientID,
 		"--client-secret-file", secretFile(t, oidctest.ClientSecret), "--admin-group", "admins")
 	c.caughtUp()

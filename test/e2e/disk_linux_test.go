@@ -71,17 +71,12 @@ func TestDisk_full(t *testing.T) {
 	t.Parallel()
 	disks := map[*node]*smallDisk{}
 	c := &cluster{t: t}
-	for i := range 3 {
+	for range 3 {
 		d := newSmallDisk(t)
-		n := newNode(t, fmt.Sprintf("n%d", i+1), "--disk-reserve", "16MiB")
-		n.dir = filepath.Join(d.dir, n.name)
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes, disks[n] = append(c.nodes, n), d
-		n.start()
+		n := c.add("--disk-reserve", "16MiB")
+		n.dir, disks[n] = filepath.Join(d.dir, n.name), d
 	}
-	c.formed(c.nodes...)
+	c.start()
 	c.serve(2)
 	traffic := startLoad(t, "/", c.nodes...)
 	traffic.more(t, 20, c.nodes...)
@@ -210,14 +205,10 @@ func TestDisk_readOnly(t *testing.T) {
 	d, c := newSmallDisk(t), &cluster{t: t}
 	for i := range 3 {
 		name := fmt.Sprintf("n%d", i+1)
-		n := newNode(t, name, "--disk-reserve", "1MiB", "--access-log", filepath.Join(d.dir, name+".log"))
-		if n.dir = filepath.Join(d.dir, name); i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
+		n := c.add("--disk-reserve", "1MiB", "--access-log", filepath.Join(d.dir, name+".log"))
+		n.dir = filepath.Join(d.dir, name)
 	}
-	c.formed(c.nodes...)
+	c.start()
 	backends := c.serve(2)
 	for _, n := range c.nodes {
 		n.term(formTime)

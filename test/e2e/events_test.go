@@ -13,7 +13,7 @@ import (
 // prints waits until an lbctl command on n prints each of the texts exactly once.
 func (n *node) prints(command string, texts ...string) {
 	n.t.Helper()
-	l := ctl{t: n.t, env: []string{"LBCTL_API=" + n.api}}
+	l := n.ctl(n.t)
 	eventually(n.t, 2*formTime, "lbctl "+command, func() error {
 		out, _ := l.run(0, strings.Fields(command)...)
 		for _, text := range texts {

@@ -17,7 +17,7 @@ import (
 func TestExpose_changesKeepRequests(t *testing.T) {
 	t.Parallel()
 	n, shop := newCluster(t, 1).nodes[0], newBackend(t, "shop")
-	l := ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	l := n.ctl(t)
 	const host = "127.0.0.1"
 	before, _ := l.run(0, "export")
 	for _, removal := range []string{"rollback", "unexpose"} {

@@ -16,7 +16,7 @@ func TestExpose_localCA(t *testing.T) {
 	c, secure := newCluster(t, 3), freeAddr(t)
 	leader := c.leader()
 	n := c.except(leader)[0]
-	l := ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	l := n.ctl(t)
 	n.term(formTime)
 	n.flags = append(n.flags, "--proxy-tls-addr", secure)
 	n.start()

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -24,7 +23,7 @@ func TestFirstWeek(t *testing.T) {
 	step := func(what, out string) { t.Logf("%s\n%s", what, strings.TrimSpace(out)) }
 	step("lbctl show nodes", s.hosts[0].run("lbctl show nodes"))
 
-	stop := s.backend("10.199.2.254:8081")
+	stop := s.serveApp("10.199.2.254:8081")
 	first := s.hosts[0]
 	first.run(`cat >haproxy.cfg <<'END'
 defaults
@@ -40,7 +39,7 @@ backend app
   server app1 10.199.2.254:8081 check inter 500ms
 END`)
 	step("lbctl import haproxy", first.run("lbctl import haproxy haproxy.cfg"))
-	client := &http.Client{Transport: &http.Transport{DialContext: dialFrom(s.lan.sw()), DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	client := &http.Client{Transport: &http.Transport{DialContext: dialFrom(s.sw()), DisableKeepAlives: true}, Timeout: 10 * time.Second}
 	get := func(url string) (string, error) {
 		resp, err := client.Get(url)
 		if err != nil {
@@ -63,7 +62,7 @@ END`)
 	s.alerts()
 	stop()
 	eventually(t, 2*time.Minute, "an alert fires", func() error {
-		out, err := exec.CommandContext(t.Context(), "ip", "netns", "exec", s.lan.host(0), "curl", "-s", "http://127.0.0.1:9090/api/v1/alerts").CombinedOutput()
+		out, err := commandIn(t.Context(), s.host(0), "curl", "-s", "http://127.0.0.1:9090/api/v1/alerts").CombinedOutput()
 		if _, pool, found := strings.Cut(string(out), `"alertname":"LbnodePoolUnusable"`); err != nil || !found || !strings.Contains(pool, `"state":"firing"`) {
 			return fmt.Errorf("%v: %s", err, out)
 		}
@@ -72,7 +71,7 @@ END`)
 	})
 	out, _ := first.try("lbctl status") // the exit code may be nonzero
 	step("lbctl status", out)
-	s.backend("10.199.2.254:8081")
+	s.serveApp("10.199.2.254:8081")
 	s.says(first, "lbctl show backends -o table", "yes")
 
 	later := (&jail{t: t}).newer(s.deb)
@@ -110,33 +109,11 @@ END`)
 	}
 }
 
-// backend serves HTTP on the hosts' network until stop is called.
-func (s *site) backend(addr string) (stop func()) {
+// serveApp serves HTTP on the hosts' network until stop is called.
+func (s *site) serveApp(addr string) (stop func()) {
 	s.t.Helper()
-	return s.serve(addr, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "app1") })
-}
-
-// serve is like backend, with the given handler.
-func (s *site) serve(addr string, handler http.HandlerFunc) (stop func()) {
-	s.t.Helper()
-	srv := &http.Server{Handler: handler}
-	ln := s.listen(addr)
-	go func() { _ = srv.Serve(ln) }()
-	s.t.Cleanup(func() { srv.Close() })
+	srv := serveIn(s.t, s.sw(), addr, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "app1") }))
 	return func() { srv.Close() }
-}
-
-// listen opens a TCP port on the switch.
-func (s *site) listen(addr string) (ln net.Listener) {
-	s.t.Helper()
-	err := inNetns(s.lan.sw(), func() (err error) {
-		ln, err = net.Listen("tcp", addr)
-		return err
-	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return ln
 }
 
 // alerts runs Prometheus on the first host with the packaged alerting rules.
@@ -155,7 +132,7 @@ func (s *site) alerts() {
 			s.t.Fatal(err)
 		}
 	}
-	cmd := exec.Command("ip", "netns", "exec", s.lan.host(0), "prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", "127.0.0.1:9090")
+	cmd := exec.Command("ip", "netns", "exec", s.host(0), "prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", "127.0.0.1:9090")
 	cmd.SysProcAttr = childAttr()
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -118,41 +117,29 @@ func neverDown(ctx context.Context, n *node) {
 func (f fullLink) start(l *lan) *cluster {
 	t := l.t
 	useReno(t, l.sw(), l.host(0), l.host(1), l.host(2))
-	var ln net.Listener
-	if err := inNetns(l.sw(), func() (err error) { ln, err = net.Listen("tcp", "10.199.2.254:9001"); return err }); err != nil {
-		t.Fatal(err)
-	}
-	backend := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	const backend = "10.199.2.254:9001"
+	serveIn(t, l.sw(), backend, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for block := make([]byte, 16<<10); r.URL.Path == "/endless"; {
 			if _, err := w.Write(block); err != nil {
 				return
 			}
 		}
-	})}
-	go backend.Serve(ln)
-	t.Cleanup(func() { backend.Close() })
+	}))
 
-	key := keyFile(t)
-	c := &cluster{t: t}
+	c := l.cluster
 	for i := range 3 {
-		n := l.node(i, "--cluster-key-file", key)
+		n := l.add()
 		n.proxy = "0.0.0.0:8080"
 		if !f.clusterNetwork {
 			n.cluster = fmt.Sprintf("10.199.2.%d:7946", i+1)
 		}
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
 	}
-	c.formed(c.nodes...)
+	c.start()
 	n := c.nodes[0]
 	n.must(2, http.MethodPut, "/pools/web", api.PoolInput{ID: "web"})
-	n.must(201, http.MethodPost, "/backends", api.BackendInput{ID: "b", Address: ln.Addr().String(), Pool: "web"})
+	n.must(201, http.MethodPost, "/backends", api.BackendInput{ID: "b", Address: backend, Pool: "web"})
 	n.must(201, http.MethodPost, "/routes", api.RouteInput{ID: "all", BackendPool: "web"})
-	n.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	c.needsPrivileges()
+	l.addVIP()
 	c.health(formTime, "b", api.Healthy)
 	return c
 }
@@ -161,9 +148,7 @@ func (f fullLink) start(l *lan) *cluster {
 func useReno(t *testing.T, namespaces ...string) {
 	t.Helper()
 	for _, netns := range namespaces {
-		if err := inNetns(netns, func() error { return os.WriteFile("/proc/sys/net/ipv4/tcp_congestion_control", []byte("reno"), 0o644) }); err != nil {
-			t.Fatal(err)
-		}
+		setSysctl(t, netns, "tcp_congestion_control", "reno")
 	}
 }
 

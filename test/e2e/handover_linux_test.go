@@ -145,12 +145,8 @@ func TestHandover_fails(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "n1")
 	n.binary = filepath.Join(t.TempDir(), "lbnode")
-	if out, err := exec.Command("cp", filepath.Join(binDir, "lbnode"), n.binary).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	n.start()
-	c := &cluster{t, []*node{n}}
-	c.formed(n)
+	mustRun(t, "cp", filepath.Join(binDir, "lbnode"), n.binary)
+	c := n.startAlone()
 	backends := c.serve(1)
 	l := startLoad(t, "/", n)
 	install := func(script string) {
@@ -223,9 +219,7 @@ func TestRestart_socketUnit(t *testing.T) {
 	}
 	defer f.Close()
 	n.sockets = []*os.File{f}
-	n.start()
-	c := &cluster{t, []*node{n}}
-	c.formed(n)
+	c := n.startAlone()
 	backends := c.serve(1)
 	n.signal(syscall.SIGTERM)
 	if code := n.wait(formTime); code != 0 {

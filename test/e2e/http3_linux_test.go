@@ -197,26 +197,11 @@ func TestHTTP3_lifecycle(t *testing.T) {
 	wantReset(t, c)
 }
 
-// formHTTP3 starts the given number of nodes, which serve HTTP/3 on port 443, and adds the virtual IP "web".
-func (l *lan) formHTTP3(nodes int) *cluster {
-	t := l.t
+// newLANWithHTTP3 is like newLANWithVIP, with HTTP/3 on port 443.
+func newLANWithHTTP3(t *testing.T, hosts int) *lan {
 	t.Helper()
 	cert, key := certtest.New(t, "ca").Leaf(virtualAddr).Files(t, t.TempDir())
-	clusterKey := keyFile(t)
-	c := &cluster{t: t}
-	for i := range nodes {
-		n := l.node(i, "--cluster-key-file", clusterKey, "--proxy-tls-addr", "0.0.0.0:443", "--http3", "--tls-cert-file", cert, "--tls-key-file", key)
-		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
-	}
-	c.formed(c.nodes...)
-	c.nodes[0].must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	c.needsPrivileges()
-	return c
+	return newLANWithVIP(t, hosts, "--proxy-tls-addr", "0.0.0.0:443", "--http3", "--tls-cert-file", cert, "--tls-key-file", key)
 }
 
 // connectHTTP3 returns a connection to a port of the virtual IP, after a successful request.
@@ -245,8 +230,8 @@ func (l *lan) connectHTTP3(port string) (conn *http3.ClientConn) {
 
 // HTTP/3 follows a virtual IP, on a socket for all addresses and on a socket that is bound to the virtual IP.
 func TestHTTP3_virtualIP(t *testing.T) {
-	l := newLAN(t, 3) // the virtual IP needs a quorum after one node has stopped
-	c := l.formHTTP3(3)
+	l := newLANWithHTTP3(t, 3) // the virtual IP needs a quorum after one node has stopped
+	c := l.cluster
 	first := c.nodes[0]
 	first.must(2, http.MethodPost, "/routes", `{"id":"ok","respond":{"status":200}}`)
 	first.must(2, http.MethodPost, "/listeners", fmt.Sprintf(`{"id":"bound","address":%q,"port":8443,"http3":true}`, virtualAddr))
@@ -302,13 +287,10 @@ func wantReset(t *testing.T, c *http3.ClientConn) {
 // After a planned move of a virtual IP, the previous holder finishes its HTTP/3 requests while the new holder serves new
 // connections.
 func TestHTTP3_plannedMove(t *testing.T) {
-	l := newLAN(t, 2)
-	c := l.formHTTP3(2)
+	l := newLANWithHTTP3(t, 2)
+	c := l.cluster
 	first := c.nodes[0]
-	b := startBackend(t, "b1", "10.199.2.254:9001", func(addr string) (ln net.Listener, err error) {
-		err = inNetns(l.sw(), func() (err error) { ln, err = net.Listen("tcp", addr); return err })
-		return ln, err
-	})
+	b := l.backend("b1", "10.199.2.254:9001")
 	first.must(2, http.MethodPut, "/pools/web", `{"id":"web","health":{"type":"none"}}`)
 	first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: b.id, Address: b.addr, Pool: "web"})
 	first.must(2, http.MethodPost, "/routes", `{"id":"all","backend_pool":"web","timeouts":{"first_byte":"5m"}}`)

@@ -53,7 +53,7 @@ func TestRedirect_documentedHTTPSRecipe(t *testing.T) {
 	ca, secure, dir := certtest.New(t, "ca"), freeAddr(t), t.TempDir()
 	cert, key := ca.Leaf("shop.example", "blog.example").Files(t, dir)
 	n := newCluster(t, 1, "--proxy-tls-addr", secure, "--tls-cert-file", cert, "--tls-key-file", key).nodes[0]
-	l := ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	l := n.ctl(t)
 	for _, site := range []string{"shop", "blog"} {
 		l.run(0, "add", "pool", site, "--health-type", "none")
 		l.run(0, "add", "backend", newBackend(t, site).addr, "--pool", site)

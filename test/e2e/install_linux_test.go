@@ -100,8 +100,7 @@ func (m *machine) killNode() {
 
 // site is three hosts freshly installed according to docs/guides/install.md.
 type site struct {
-	t     *testing.T
-	lan   *lan
+	*lan
 	hosts []*machine
 	deb   string
 }
@@ -113,10 +112,9 @@ func newSite(t *testing.T) *site {
 		t.Skip("needs -e2e.debian, a Debian with systemd")
 	}
 	testenv.Program(t, "systemd-nspawn")
-	s := &site{t: t, deb: built(t, "lbnode_*_ARCH.deb")}
-	s.lan = newLAN(t, 3)
+	s := &site{deb: built(t, "lbnode_*_ARCH.deb"), lan: newLAN(t, 3)}
 	for i := range 3 {
-		m := boot(t, fmt.Sprintf("host%d", i+1), s.lan.host(i))
+		m := boot(t, fmt.Sprintf("host%d", i+1), s.host(i))
 		m.put(s.deb, filepath.Base(s.deb))
 		m.run(manualBlock(t, "guides/install.md", "apt install"))
 		s.hosts = append(s.hosts, m)
@@ -192,7 +190,7 @@ func TestInstall(t *testing.T) {
 func TestInstall_invitations(t *testing.T) {
 	s := newSite(t) // not parallel, because a process can have only one test network
 	first := s.hosts[0]
-	s.backend("10.199.2.254:8081")
+	s.serveApp("10.199.2.254:8081")
 	first.run("systemctl enable --now lbnode")
 	first.run("lbctl add backend 10.199.2.254:8081 --pool web; lbctl add route --path / --pool web")
 
@@ -206,7 +204,7 @@ func TestInstall_invitations(t *testing.T) {
 	}
 	t.Log(first.run("lbctl add vip 10.199.2.100 --id web"))
 
-	client := &http.Client{Transport: &http.Transport{DialContext: dialFrom(s.lan.sw()), DisableKeepAlives: true}, Timeout: time.Second}
+	client := &http.Client{Transport: &http.Transport{DialContext: dialFrom(s.sw()), DisableKeepAlives: true}, Timeout: time.Second}
 	serves := func() error {
 		a, err := exchange(client, http.MethodGet, "http://10.199.2.100/", nil)
 		if err == nil && string(a.body) != "app1" {

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/cookiejar"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -57,14 +56,14 @@ const (
 func TestInstall_filesAndLogin(t *testing.T) {
 	s := install(t) // not parallel, because a process can have only one test network
 	ca := certtest.New(t, "Company CA")
-	idp := oidctest.NewTLS(t, s.listen("10.199.2.254:7443"), ca.Leaf("10.199.2.254").TLS(t))
+	idp := oidctest.NewTLS(t, listenIn(t, s.sw(), "10.199.2.254:7443"), ca.Leaf("10.199.2.254").TLS(t))
 	s.routeToSwitch("10.0.1.20", "10.0.2.15")
-	s.serve("10.0.1.20:9000", func(w http.ResponseWriter, r *http.Request) {
+	serveIn(t, s.sw(), "10.0.1.20:9000", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "api ", r.URL.Path)
-	})
-	s.serve("10.0.2.15:8080", func(w http.ResponseWriter, r *http.Request) {
+	}))
+	serveIn(t, s.sw(), "10.0.2.15:8080", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "wiki for %q in %q", r.Header.Values("X-Lbnode-User"), r.Header.Values("X-Lbnode-Groups"))
-	})
+	}))
 	for _, m := range s.hosts {
 		m.run(inSandbox)
 		m.run(copyApp)
@@ -137,16 +136,10 @@ func TestInstall_filesAndLogin(t *testing.T) {
 // routeToSwitch gives the switch more addresses, and each host a route to them.
 func (s *site) routeToSwitch(addrs ...string) {
 	s.t.Helper()
-	ip := func(netns string, args ...string) {
-		out, err := exec.CommandContext(s.t.Context(), "ip", append([]string{"-n", netns}, args...)...).CombinedOutput()
-		if err != nil {
-			s.t.Fatalf("ip %v in %s: %v: %s", args, netns, err, out)
-		}
-	}
 	for _, addr := range addrs {
-		ip(s.lan.sw(), "addr", "add", addr, "dev", "lo")
+		runIP(s.t, s.sw(), "addr add %s dev lo", addr)
 		for i := range s.hosts {
-			ip(s.lan.host(i), "route", "add", addr, "via", "10.199.2.254")
+			runIP(s.t, s.host(i), "route add %s via 10.199.2.254", addr)
 		}
 	}
 }
@@ -196,7 +189,7 @@ func (u siteUser) get(host int, url string, headers ...string) (answer, error) {
 		if _, port, isSite := strings.Cut(addr, ".example.com:"); isSite {
 			addr = fmt.Sprintf("10.199.2.%d:%s", host+1, port)
 		}
-		return dialFrom(u.site.lan.sw())(ctx, network, addr)
+		return dialFrom(u.site.sw())(ctx, network, addr)
 	}
 	transport := &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{RootCAs: u.ca.Pool()}, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()

@@ -244,8 +244,7 @@ func TestDataDir_damagedOrForeign(t *testing.T) {
 	origin.must(201, http.MethodPost, "/backends", api.BackendInput{ID: "kept", Address: "127.0.0.1:1"})
 	origin.term(20 * time.Second)
 	other := newNode(t, "m1")
-	other.start()
-	(&cluster{t: t, nodes: []*node{other}}).formed(other)
+	other.startAlone()
 	other.term(20 * time.Second)
 
 	const db, identity = "raft/raft.db", "identity.json"

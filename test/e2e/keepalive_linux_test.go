@@ -51,21 +51,8 @@ func TestHandover_idleConnection(t *testing.T) {
 
 // After a planned move of a virtual IP, the node that held it asks its keep-alive clients to reconnect.
 func TestVIP_moveClosesKeepAlives(t *testing.T) {
-	l := newLAN(t, 2)
-	key := keyFile(t)
-	c := &cluster{t: t}
-	for i := range 2 {
-		n := l.node(i, "--cluster-key-file", key, "--drain-delay", "200ms")
-		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
-	}
-	c.formed(c.nodes...)
-	c.nodes[0].must(http.StatusCreated, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	c.needsPrivileges()
+	l := newLANWithVIP(t, 2, "--drain-delay", "200ms")
+	c := l.cluster
 	holder := c.holding("")
 	next := c.except(holder)[0]
 

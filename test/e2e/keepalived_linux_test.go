@@ -20,7 +20,7 @@ func (b *addressBed) keepalived() {
 	}
 	var proxies []*http.Server // stand-ins for the proxies that keepalived would run alongside
 	for i := range 3 {
-		proxies = append(proxies, b.serve(b.host(i), ":8080"))
+		proxies = append(proxies, b.serveEcho(b.host(i), ":8080"))
 	}
 	for _, f := range []struct {
 		name  string

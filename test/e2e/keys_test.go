@@ -25,18 +25,11 @@ func TestKeys_rotation(t *testing.T) {
 	var tlsAddrs []string
 	for i := range 3 {
 		tlsAddrs = append(tlsAddrs, freeAddr(t))
-		n := newNode(t, fmt.Sprintf("n%d", i+1), "--cluster-key-file", old, "--proxy-tls-addr", tlsAddrs[i])
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
+		c.add("--cluster-key-file", old, "--proxy-tls-addr", tlsAddrs[i])
 	}
-	for _, n := range c.nodes {
-		n.start()
-	}
-	c.formed(c.nodes...)
+	c.start()
 	c.serve(3)
-	l := ctl{t: t, env: []string{"LBCTL_API=http://" + c.followers()[0].api}}
+	l := c.followers()[0].ctl(t)
 
 	traffic := startLoad(t, "/", c.nodes...)
 	traffic.more(t, 20, c.nodes...)
@@ -145,7 +138,7 @@ func TestKeys_awayDuringRotation(t *testing.T) {
 	c := newCluster(t, 3, "--cluster-key-file", keyFile(t))
 	away := c.followers()[0]
 	rest := c.except(away)
-	l := ctl{t: t, env: []string{"LBCTL_API=http://" + rest[0].api}}
+	l := rest[0].ctl(t)
 	first, _ := l.run(0, "cluster", "key", "list", "-o", "name")
 	away.kill()
 	eventually(t, formTime, "it is missed", func() error {

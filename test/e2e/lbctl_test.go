@@ -1,58 +1,18 @@
 package e2e
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lbnode/lbnode/api"
 )
-
-// ctl runs lbctl with a given environment.
-type ctl struct {
-	t   *testing.T
-	env []string
-}
-
-// run runs lbctl, checks that its exit code is want, and returns its output.
-func (c ctl) run(want int, args ...string) (stdout, stderr string) {
-	c.t.Helper()
-	got, stdout, stderr := c.try(args...)
-	if got != want {
-		c.t.Errorf("lbctl %q ended with code %d, want %d\n%s%s", args, got, want, stdout, stderr)
-	}
-	if want != 0 && want != 64 && stderr == "" {
-		c.t.Errorf("lbctl %q ended with code %d and said nothing on standard error", args, want)
-	}
-	return stdout, stderr
-}
-
-// try runs lbctl, and returns its exit code and output.
-func (c ctl) try(args ...string) (code int, stdout, stderr string) {
-	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 40*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(binDir, "lbctl"), args...)
-	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.t.TempDir()}, c.env...)
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		c.t.Fatalf("lbctl %q: %v", args, err)
-	}
-	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
-}
 
 // The commands in the manual work as written against any node.
 func TestLbctl_manual(t *testing.T) {

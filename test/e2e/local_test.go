@@ -32,13 +32,9 @@ func newB3Cluster(t *testing.T, size int, flags ...string) *cluster {
 	secret := filepath.Join(t.TempDir(), "secret")
 	writeFile(t, secret, b3Secret+"\n")
 	c := &cluster{t: t}
-	for i := range size {
-		n := newNode(t, fmt.Sprintf("n%d", i+1), append([]string{"--b3scale-jwt-secret-file", secret}, flags...)...)
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
+	for range size {
+		n := c.add(append([]string{"--b3scale-jwt-secret-file", secret}, flags...)...)
 		n.client.Transport = n.socket()
-		c.nodes = append(c.nodes, n)
 	}
 	return c
 }

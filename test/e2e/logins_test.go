@@ -43,7 +43,7 @@ func TestJWT_privateCA(t *testing.T) {
 	n, other := c.nodes[1], c.nodes[2]
 	n.must(2, http.MethodPut, "/pools/web", `{"health":{"type":"none"}}`)
 	n.must(2, http.MethodPut, "/backends/b1", fmt.Sprintf(`{"address":%q,"pool":"web"}`, newBackend(t, "b1").addr))
-	l := ctl{t: t, env: []string{"LBCTL_API=" + n.api}}
+	l := n.ctl(t)
 	l.run(0, "add", "route", "api", "--pool", "web", "--jwks-url", issuer.URL, "--jwt-query", "access_token")
 	responds := func(want int) {
 		t.Helper()

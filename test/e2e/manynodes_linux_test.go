@@ -3,7 +3,6 @@ package e2e
 import (
 	"flag"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"strconv"
@@ -84,17 +83,15 @@ func manyNodes(t *testing.T, hosts int, binary func(host int) string) (*cluster,
 	if limit, err := strconv.Atoi(strings.TrimSpace(string(raw))); err == nil && limit < 2*hosts*hosts {
 		t.Skipf("all namespaces share one ARP table: needs sysctl net.ipv4.neigh.default.gc_thresh3=%d", 2*hosts*hosts)
 	}
-	l, key, c := newLAN(t, hosts), keyFile(t), &cluster{t: t}
+	l := newLAN(t, hosts)
+	c := l.cluster
 	begun := time.Now()
 	for i := range hosts {
-		n := l.node(i, "--cluster-key-file", key)
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
+		n := l.add()
 		if i >= 5 {
 			n.flags = append(n.flags, "--non-voter")
 		}
-		n.binary, c.nodes = binary(i), append(c.nodes, n)
+		n.binary = binary(i)
 		n.start()
 		eventually(t, crowdedTime, n.name+" is ready", n.ready) // slow, because all nodes do their TLS handshakes on one machine
 	}
@@ -102,10 +99,7 @@ func manyNodes(t *testing.T, hosts int, binary func(host int) string) (*cluster,
 	t.Logf("%d nodes see each other after %s", hosts, time.Since(begun))
 	c.write(http.MethodPut, "/pools/web", api.PoolInput{ID: "web", Health: &api.HealthCheckInput{Type: "none"}})
 	c.write(http.MethodPut, "/routes/all", api.RouteInput{BackendPool: "web"})
-	return c, startBackend(t, "b1", "10.199.2.254:8001", func(addr string) (ln net.Listener, err error) {
-		err = inNetns(l.sw(), func() (err error) { ln, err = net.Listen("tcp", addr); return err })
-		return ln, err
-	})
+	return c, l.backend("b1", "10.199.2.254:8001")
 }
 
 // write makes a change, retrying if an election interrupts it.

@@ -92,13 +92,6 @@ func nodeOfVersion(t *testing.T, version string, flags ...string) *node {
 	return n
 }
 
-// startAlone starts the node as a cluster of its own.
-func (n *node) startAlone() {
-	n.t.Helper()
-	n.start()
-	(&cluster{t: n.t, nodes: []*node{n}}).formed(n)
-}
-
 // sitesOfVersions starts one node of each version, which serves all scenarios.
 func sitesOfVersions(t *testing.T, scenarios []mixedScenario) versionSites {
 	t.Helper()

@@ -101,18 +101,11 @@ func (v *visitors) end() (count int, failed []string) {
 // before it stops accepting connections. A dead node, even the leader, is removed within a second.
 func TestNames(t *testing.T) {
 	l := newLAN(t, 3)
-	key := keyFile(t)
-	c := &cluster{t: t}
+	c := l.cluster
 	for i := range 3 {
-		n := l.node(i, "--cluster-key-file", key)
-		n.flags = append(n.flags, "--dns-addr", strings.Replace(n.proxy, ":8080", ":53", 1))
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
+		l.add("--dns-addr", fmt.Sprintf("10.199.2.%d:53", i+1))
 	}
-	c.formed(c.nodes...)
+	c.start()
 	at := []string{"10.199.2.1", "10.199.2.2", "10.199.2.3"}
 	a := c.nodes[0]
 	a.must(201, http.MethodPost, "/zones", `{"id":"lb.example.com","ttl":"2s"}`)

@@ -79,7 +79,7 @@ func TestProviderLogin_survivesFaults(t *testing.T) {
 	n1 := c.leader()
 	n2 := c.followers()[0]
 	n3 := c.followers()[1]
-	l := ctl{t: t, env: []string{"LBCTL_API=" + n2.api}}
+	l := n2.ctl(t)
 	secret := filepath.Join(t.TempDir(), "secret")
 	writeFile(t, secret, "wrong\n")
 	if out, _ := l.run(0, "add", "provider", "company", "--issuer", idp.Issuer, "--client-id", oidctest.ClientID, "--client-secret-file", secret); !strings.Contains(out, api.LoginCallbackPath) {

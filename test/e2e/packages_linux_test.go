@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
-	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -34,34 +33,17 @@ type jail struct {
 
 func newJail(t *testing.T) *jail {
 	t.Helper()
-	if _, err := exec.LookPath("ip"); err != nil || os.Geteuid() != 0 {
-		testenv.Missing(t, "needs root and the ip command (iproute2) for a network namespace")
-	}
-	j := &jail{t: t, root: t.TempDir(), netns: fmt.Sprintf("lbj%d-%d", os.Getpid(), time.Now().UnixNano()%1e6)}
-	if out, err := exec.CommandContext(t.Context(), "ip", "netns", "add", j.netns).CombinedOutput(); err != nil {
-		testenv.Missingf(t, "cannot make network namespaces here: %v: %s", err, out)
-	}
-	t.Cleanup(func() { _ = exec.CommandContext(context.Background(), "ip", "netns", "del", j.netns).Run() })
-	j.host("ip", "-n", j.netns, "link", "set", "lo", "up")
+	j := &jail{t: t, root: t.TempDir(), netns: newNetnsName(t)}
+	addNetns(t, j.netns)
 	// Allow unprivileged users to bind low ports, in place of the CAP_NET_BIND_SERVICE that the systemd unit grants.
-	j.host("ip", "netns", "exec", j.netns, "sh", "-c", "echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start")
+	setSysctl(t, j.netns, "ip_unprivileged_port_start", "0")
 	return j
-}
-
-// host runs a command outside the jail.
-func (j *jail) host(args ...string) string {
-	j.t.Helper()
-	out, err := exec.CommandContext(j.t.Context(), args[0], args[1:]...).CombinedOutput()
-	if err != nil {
-		j.t.Fatalf("%v: %v\n%s", args, err, out)
-	}
-	return string(out)
 }
 
 // command returns a command that runs inside the jail as user.
 func (j *jail) command(user string, args ...string) *exec.Cmd {
 	enter := `mkdir -p "$0/proc" && mount -t proc proc "$0/proc" && user=$1 && shift && exec timeout 10m chroot --userspec="$user" "$0" "$@"`
-	cmd := exec.CommandContext(j.t.Context(), "ip", append([]string{"netns", "exec", j.netns, "unshare", "-m", "sh", "-c", enter, j.root, user}, args...)...)
+	cmd := commandIn(j.t.Context(), j.netns, append([]string{"unshare", "-m", "sh", "-c", enter, j.root, user}, args...)...)
 	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive", "LBNODE_VIP=off", "LBNODE_DISK_RESERVE=1MiB", "LBNODE_DRAIN_DELAY=0s"}
 	return cmd
 }
@@ -150,13 +132,13 @@ func built(t *testing.T, pattern string) string {
 func (j *jail) debian() {
 	j.t.Helper()
 	if *debianFlag != "" {
-		j.host("tar", "-C", j.root, "-xf", *debianFlag)
+		mustRun(j.t, "tar", "-C", j.root, "-xf", *debianFlag)
 		return
 	}
 	if _, err := exec.LookPath("mmdebstrap"); err != nil {
 		testenv.Missing(j.t, "needs mmdebstrap, or -e2e.debian")
 	}
-	j.host("unshare", "--mount", "sh", "-euc", `. /etc/os-release
+	mustRun(j.t, "unshare", "--mount", "sh", "-euc", `. /etc/os-release
 		for sources in /etc/apt/sources.list.d/debian.sources /etc/apt/sources.list; do [ ! -s $sources ] || break; done
 		mmdebstrap --quiet --mode=root --variant=minbase "$VERSION_CODENAME" "$0" $sources`, j.root)
 }
@@ -165,13 +147,13 @@ func (j *jail) debian() {
 func (j *jail) newer(deb string) string {
 	j.t.Helper()
 	dir := j.t.TempDir()
-	j.host("sh", "-euc", `dpkg-deb -R "$0" "$1/x" && sed -i 's/^Version: .*/&+later/' "$1/x/DEBIAN/control" && dpkg-deb -Znone -b "$1/x" "$1/later.deb"`, deb, dir)
+	mustRun(j.t, "sh", "-euc", `dpkg-deb -R "$0" "$1/x" && sed -i 's/^Version: .*/&+later/' "$1/x/DEBIAN/control" && dpkg-deb -Znone -b "$1/x" "$1/later.deb"`, deb, dir)
 	return filepath.Join(dir, "later.deb")
 }
 
 func (j *jail) install(deb string) string {
 	j.t.Helper()
-	j.host("cp", deb, filepath.Join(j.root, "package.deb"))
+	mustRun(j.t, "cp", deb, filepath.Join(j.root, "package.deb"))
 	return j.run("dpkg", "--install", "/package.deb")
 }
 
@@ -276,7 +258,7 @@ func TestPackages_image(t *testing.T) {
 	} {
 		j.env = slices.Concat(env, tt.env)
 		stop := j.serve(image.User, slices.Concat(image.Entrypoint, tt.args)...)
-		if got := strings.ReplaceAll(j.host("ip", "netns", "exec", j.netns, "ss", "-Hltn"), "0.0.0.0", "*"); !strings.Contains(got, tt.want) {
+		if got := strings.ReplaceAll(mustRun(j.t, "ip", "netns", "exec", j.netns, "ss", "-Hltn"), "0.0.0.0", "*"); !strings.Contains(got, tt.want) {
 			t.Errorf("with %q and %q the node listens on\n%swant %s", tt.env, tt.args, got, tt.want)
 		}
 		stop()

@@ -92,7 +92,7 @@ func TestQuarantine(t *testing.T) {
 		t.Errorf("backups of the quarantined node: %v, %v", files, err)
 	}
 
-	lbctl := ctl{t, []string{"LBCTL_API=" + odd.api + "," + sound.api}}
+	lbctl := ctl{t: t, env: []string{"LBCTL_API=" + odd.api + "," + sound.api}}
 	lbctl.run(0, "--consistency", "linearizable", "show", "backend", "lost") // lbctl falls back from the quarantined node to the next one
 	status, _ := lbctl.run(0, "status")
 	command := regexp.MustCompile("stop lbnode on n3, then run `(lbnode rejoin .*?)` on n3").FindStringSubmatch(status)

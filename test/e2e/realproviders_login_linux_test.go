@@ -63,14 +63,9 @@ func newLoginLab(t *testing.T, provider realProvider) *loginLab {
 	var secure []string
 	for i := range 3 {
 		secure = append(secure, freeAddr(t))
-		n := newNode(t, fmt.Sprint("n", i+1), "--proxy-tls-addr", secure[i], "--tls-cert-file", cert, "--tls-key-file", key)
-		if i > 0 {
-			n.flags = append(n.flags, "--join", l.cluster.nodes[0].cluster)
-		}
-		n.start()
-		l.cluster.nodes = append(l.cluster.nodes, n)
+		l.cluster.add("--proxy-tls-addr", secure[i], "--tls-cert-file", cert, "--tls-key-file", key)
 	}
-	l.cluster.formed(l.cluster.nodes...)
+	l.cluster.start()
 	l.front = relayToFirst(t, secure)
 
 	backend := httptest.NewServer(http.HandlerFunc(showIdentity))
@@ -86,7 +81,7 @@ func newLoginLab(t *testing.T, provider realProvider) *loginLab {
 
 func (l *loginLab) lbctl(t *testing.T, args ...string) {
 	t.Helper()
-	ctl{t: t, env: []string{"LBCTL_API=" + l.cluster.nodes[2].api}}.run(0, args...)
+	l.cluster.nodes[2].ctl(t).run(0, args...)
 	l.cluster.caughtUp()
 }
 

@@ -38,10 +38,9 @@ func startFileNode(t *testing.T, more settings) *fileNode {
 	n := &fileNode{node: newNode(t, "n1"), files: t.TempDir()}
 	n.base = settings{"name": n.name, "data-dir": n.dir, "api-addr": n.api, "proxy-addr": n.proxy, "cluster-addr": n.cluster}
 	maps.Copy(n.base, more)
-	n.lbctl = ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	n.lbctl = n.ctl(t)
 	n.binary = n.write("start", fmt.Sprintf("#!/bin/sh\nexec %s --config %s\n", filepath.Join(binDir, "lbnode"), n.edit(nil)), 0o700)
-	n.start()
-	(&cluster{t, []*node{n.node}}).formed(n.node)
+	n.startAlone()
 	return n
 }
 
@@ -118,7 +117,7 @@ func occupy(t *testing.T, addr string) net.Listener {
 func TestReload_wrongSettings(t *testing.T) {
 	t.Parallel()
 	n := startFileNode(t, settings{"cluster-key-file": keyFile(t)})
-	(&cluster{t, []*node{n.node}}).serve(1)
+	n.alone().serve(1)
 	ca := certtest.New(t, "sites")
 	cert, key := ca.Leaf("a.example.org").Files(t, t.TempDir())
 	_, otherKey := ca.Leaf("b.example.org").Files(t, t.TempDir())
@@ -181,7 +180,7 @@ func TestReload_lateFailure(t *testing.T) {
 	cert, key := ca.Leaf("a.example.org").Files(t, dir)
 	https, clusterKey := freeAddr(t), keyFile(t)
 	n := startFileNode(t, settings{"proxy-tls-addr": https, "tls-cert-file": cert, "tls-key-file": key, "cluster-key-file": clusterKey})
-	(&cluster{t, []*node{n.node}}).serve(1)
+	n.alone().serve(1)
 	l := startLoad(t, "/", n.node)
 	moved := dir + "-moved"
 	if err := errors.Join(os.Rename(dir, moved), os.Rename(clusterKey, moved+"/cluster.key")); err != nil {
@@ -213,7 +212,7 @@ func TestReload_member(t *testing.T) {
 	peer.start()
 	c := &cluster{t, []*node{n.node, peer}}
 	c.formed(c.nodes...)
-	remote := ctl{t: t, env: []string{"LBCTL_API=http://" + peer.api}}
+	remote := peer.ctl(t)
 	n.edit(settings{"cluster-key-file": keyFile(t)})
 	if _, stderr := remote.run(4, "node", "reload", "n1"); !strings.Contains(stderr, "which the other nodes use") {
 		t.Errorf("a reload with another key printed %q", stderr)
@@ -231,7 +230,7 @@ func TestReload_fallbackFails(t *testing.T) {
 	t.Parallel()
 	logs := t.TempDir()
 	n := startFileNode(t, settings{"access-log": logs + "/access.log"})
-	(&cluster{t, []*node{n.node}}).serve(1)
+	n.alone().serve(1)
 	l := startLoad(t, "/", n.node)
 	if err := os.RemoveAll(logs); err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ func forceOut(t *testing.T) (c *cluster, left, dead, out *node) {
 		return err
 	})
 	traffic := startLoad(t, "/", left, out)
-	l := ctl{t: t, env: []string{"LBCTL_API=" + out.api}}
+	l := out.ctl(t)
 	if _, why := l.run(4, "node", "remove", out.name); !containsAll(why, []string{"needs 2 of 2 voters", "unreachable: " + dead.name, "remove them first"}) {
 		t.Errorf("the refusal says\n%swant who is missing, and what to do", why)
 	}

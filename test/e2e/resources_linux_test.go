@@ -23,9 +23,7 @@ func startInShell(t *testing.T, command string, flags ...string) (*cluster, *nod
 	t.Helper()
 	n := newNode(t, "n1", flags...)
 	n.runAfter(command)
-	n.start()
-	c := &cluster{t: t, nodes: []*node{n}}
-	c.formed(n)
+	c := n.startAlone()
 	return c, n
 }
 

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -24,11 +23,7 @@ func (l *lan) filter(i int, rules ...string) {
 		chain, rule, _ := strings.Cut(r, " ")
 		doc += fmt.Sprintf("add rule inet lb %s %sifname c0 %s\n", chain, chain[:1], rule)
 	}
-	cmd := exec.CommandContext(l.t.Context(), "ip", "netns", "exec", l.host(i), "nft", "-f", "-")
-	cmd.Stdin = strings.NewReader(doc)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		l.t.Fatalf("nft: %v: %s\n%s", err, out, doc)
-	}
+	mustFeed(l.t, doc, "ip", "netns", "exec", l.host(i), "nft", "-f", "-")
 }
 
 // The cluster network drops packets in one direction, at random, or by type, while clients read and write. The test

@@ -34,7 +34,7 @@ func newSiteVisitor(t *testing.T) *siteVisitor {
 	}
 	n := newCluster(t, 1).nodes[0]
 	return &siteVisitor{
-		ctl: ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}, n: n, client: siteClient(n.proxy, "", nil),
+		ctl: n.ctl(t), n: n, client: siteClient(n.proxy, "", nil),
 		backend: backend.Listener.Addr().String(), hash: string(hash),
 	}
 }

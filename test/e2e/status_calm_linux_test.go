@@ -32,7 +32,7 @@ func TestStatus_maintenanceExcusesBackends(t *testing.T) {
 	c := newCluster(t, 1)
 	n := c.nodes[0]
 	backends := c.serve(1)
-	lbctl := ctl{t: t, env: []string{"LBCTL_API=" + n.api}}
+	lbctl := n.ctl(t)
 	lbctl.run(0, "maintenance", "on", "--route", "all")
 	backends[0].down()
 	n.awaitLevel("pool_unusable", "web", api.LevelNote)
@@ -103,9 +103,7 @@ func TestStatus_mixedVersions(t *testing.T) {
 			old.binary = binaryOf(t, release)
 			current := newNode(t, "new", "--join", old.cluster)
 			c := &cluster{t: t, nodes: []*node{old, current}}
-			old.start()
-			current.start()
-			c.formed(old, current)
+			c.start()
 			for _, n := range c.nodes {
 				n.must(2, http.MethodPut, "/routes/"+n.name, fmt.Sprintf(`{"backend_pool":%q,"match":{"path":"/%[1]s"}}`, n.name))
 				n.must(2, http.MethodPut, "/pools/"+n.name, `{"health":{"type":"none"}}`)

@@ -12,7 +12,7 @@ import (
 // statusShows waits until `lbctl status` on a node prints all the given lines.
 func statusShows(t *testing.T, n *node, lines ...string) {
 	t.Helper()
-	l := ctl{t: t, env: []string{"LBCTL_API=" + n.api}}
+	l := n.ctl(t)
 	eventually(t, formTime, "lbctl status reports the problem", func() error {
 		if out, _ := l.run(0, "status"); !containsAll(out, lines) || strings.Contains(out, "All is well") {
 			return fmt.Errorf("it prints\n%s\nwant %q", out, lines)

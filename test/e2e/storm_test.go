@@ -57,17 +57,13 @@ func TestHandshakeStorm_leaderStays(t *testing.T) {
 	const clients, handshakesEach = 1500, 2
 	cert, key := certtest.New(t, "ca").Issue(certtest.Options{From: -time.Hour, Until: time.Hour, RSA: true}, "a.example").Files(t, t.TempDir())
 	c, addrs := &cluster{t: t}, map[*node]string{}
-	for i := range 3 {
+	for range 3 {
 		addr := freeAddr(t)
-		n := newNode(t, fmt.Sprintf("n%d", i+1), "--proxy-tls-addr", addr, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-handshake-timeout", "2m")
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
+		n := c.add("--proxy-tls-addr", addr, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-handshake-timeout", "2m")
 		n.env = []string{"GOMAXPROCS=2"} // limit the node's CPU, so that the handshakes saturate it on any machine
-		c.nodes, addrs[n] = append(c.nodes, n), addr
-		n.start()
+		addrs[n] = addr
 	}
-	c.formed(c.nodes...)
+	c.start()
 	leader, hello := c.leader(), clientHello(t)
 	term := leader.raftTerm()
 

@@ -108,7 +108,7 @@ func TestStream_redis(t *testing.T) {
 	if n.read("/stats", &stats); stats.Streams["cache"].BytesIn == 0 || stats.Streams["secure"].Responses["1xx"] == 0 {
 		t.Errorf("GET /stats has the streams %+v", stats.Streams)
 	}
-	lbctl := ctl{t, nil}
+	lbctl := ctl{t: t}
 	for url, want := range map[string]string{
 		"tcp://" + front: "forwarded to redis",
 		"https://cache.example.com:" + portText(https): "secure, terminates TLS",
@@ -135,22 +135,8 @@ func TestStream_redis(t *testing.T) {
 // A connection to a virtual IP keeps working after the address has moved to another node. At the drain timeout it is
 // reset, because a client that only receives would not notice that the address is gone.
 func TestStream_survivesMove(t *testing.T) {
-	l := newLAN(t, 2)
-	key := keyFile(t)
-	c := &cluster{t: t}
-	for i := range 2 {
-		n := l.node(i, "--cluster-key-file", key, "--drain-timeout", "10s")
-		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
-	}
-	c.formed(c.nodes...)
-	first := c.nodes[0]
-	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	c.needsPrivileges()
+	l := newLANWithVIP(t, 2, "--drain-timeout", "10s")
+	c, first := l.cluster, l.nodes[0]
 	// On each node, the stream forwards to that node's own HTTP proxy port, so the response identifies the node.
 	first.must(2, http.MethodPut, "/pools/self", `{"id":"self","health":{"type":"none"}}`)
 	first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "self", Address: "127.0.0.1:8080", Pool: "self"})

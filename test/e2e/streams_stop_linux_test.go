@@ -23,13 +23,9 @@ func TestStream_stopDeliversBufferedData(t *testing.T) {
 
 func stopWithBufferedData(t *testing.T, movable bool) {
 	const size = 32 << 10 // fits into the node's send buffer, but not into the client's receive buffer
-	b := newUDPMoveBed(t, "2m")
-	var backend net.Listener
-	if err := inNetns(b.lan.sw(), func() (err error) { backend, err = net.Listen("tcp", "10.199.2.254:0"); return err }); err != nil {
-		t.Fatal(err)
-	}
-	defer backend.Close()
-	holder := b.holding("")
+	l := newLANWithUDPStream(t, "2m")
+	backend := listenIn(t, l.sw(), "10.199.2.254:0")
+	holder := l.holding("")
 	if !movable {
 		holder.must(2, http.MethodPatch, "/vips/web", fmt.Sprintf(`{"nodes":[%q]}`, holder.name))
 	}
@@ -43,7 +39,7 @@ func stopWithBufferedData(t *testing.T, movable bool) {
 		return errors.Join(failed, err)
 	}}
 	var client net.Conn
-	if err := inNetns(b.lan.sw(), func() (err error) {
+	if err := inNetns(l.sw(), func() (err error) {
 		client, err = dialer.DialContext(t.Context(), "tcp", virtualAddr+":7000")
 		return err
 	}); err != nil {

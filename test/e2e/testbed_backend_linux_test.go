@@ -28,14 +28,12 @@ type bedBackend struct {
 func (b *testbed) startBackends() {
 	for i, pool := range []string{"web", "web", "web", "other"} {
 		s := &bedBackend{bed: b, id: fmt.Sprint("b", i+1), pool: pool, ip: fmt.Sprint("10.199.2.", 241+i)}
-		b.ip(b.sw(), "addr add %s/24 dev brb", s.ip)
+		runIP(b.t, b.sw(), "addr add %s/24 dev brb", s.ip)
 		s.start()
-		b.t.Cleanup(s.stop)
 		b.backends = append(b.backends, s)
 	}
 	control := &bedBackend{bed: b, ip: bedGateway}
 	control.start()
-	b.t.Cleanup(control.stop)
 	b.control = &bedAddress{name: "control", AddrPort: netip.MustParseAddrPort(control.addr())}
 	b.startDNS()
 }
@@ -43,10 +41,7 @@ func (b *testbed) startBackends() {
 func (s *bedBackend) addr() string { return fmt.Sprint(s.ip, ":", bedBackendPort) }
 
 func (s *bedBackend) start() {
-	var ln net.Listener
-	s.bed.check(inNetns(s.bed.sw(), func() (err error) { ln, err = net.Listen("tcp", s.addr()); return err }))
-	s.server = &http.Server{Handler: s}
-	go s.server.Serve(ln)
+	s.server = serveIn(s.bed.t, s.bed.sw(), s.addr(), s)
 }
 
 func (s *bedBackend) stop() { s.server.Close() }
@@ -73,9 +68,7 @@ func (s *bedBackend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // startDNS runs a name server on the gateway, in which every name has the address of b.dnsAnswer.
 func (b *testbed) startDNS() {
 	b.dnsAnswer.Store(b.backends[0])
-	var conn net.PacketConn
-	b.check(inNetns(b.sw(), func() (err error) { conn, err = net.ListenPacket("udp", bedGateway+":53"); return err }))
-	b.t.Cleanup(func() { conn.Close() })
+	conn := listenUDPIn(b.t, b.sw(), bedGateway+":53")
 	go dns.ActivateAndServe(nil, conn, dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		reply.Authoritative, reply.RecursionAvailable = true, true

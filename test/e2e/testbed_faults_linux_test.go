@@ -48,7 +48,7 @@ func (b *testbed) unplug(network string, hosts ...*bedHost) (end func()) {
 // drop makes the hosts drop the incoming packets that match an nftables expression.
 func (b *testbed) drop(table, match string, hosts ...*bedHost) (end func()) {
 	return onEach(hosts, "drop "+match, func(h *bedHost) func() {
-		nft := func(text string) { b.command(text, "ip", "netns", "exec", h.netns, "nft", "-f", "-") }
+		nft := func(text string) { mustFeed(b.t, text, "ip", "netns", "exec", h.netns, "nft", "-f", "-") }
 		nft(fmt.Sprintf("table ip %s {\nchain in {\ntype filter hook input priority 0\niifname != lo %s drop\n}\n}\n", table, match))
 		return func() { nft("delete table ip " + table + "\n") }
 	})
@@ -104,7 +104,7 @@ func (b *testbed) cutFile(name string, keep float64, hosts ...*bedHost) {
 		if info, err := os.Stat(path); err == nil {
 			b.check(os.Truncate(path, int64(float64(info.Size())*keep)))
 		} else {
-			b.command("", "install", "-m", "600", "-o", fmt.Sprint(bedUser), "/dev/null", path)
+			mustRun(b.t, "install", "-m", "600", "-o", fmt.Sprint(bedUser), "/dev/null", path)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (b *testbed) cutFile(name string, keep float64, hosts ...*bedHost) {
 func (b *testbed) copyData(h *bedHost, to string) {
 	defer stallDisks(h)() // a file is renamed only after a sync
 	b.wait(0.1)
-	b.command("", "cp", "-a", h.dir, to)
+	mustRun(b.t, "cp", "-a", h.dir, to)
 }
 
 // clone boots a copy of a host, with other IP and MAC addresses.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -40,7 +39,7 @@ func (b *testbed) addHost(name string) *bedHost {
 	h.netns, h.api, h.dir = fmt.Sprint(b.prefix, "-", number), "127.0.0.1:9080", h.path("disk/data")
 	h.useDialer(dialFrom(h.netns))
 	h.client.Timeout = 10 * time.Second
-	b.addNetns(h.netns)
+	addNetns(b.t, h.netns)
 	b.check(os.Mkdir(h.home, 0o755))
 	h.disk, h.stderr = newBedDisk(b, h.path("disk")), newBedStderr(b, h.logPath)
 
@@ -102,12 +101,12 @@ func (b *testbed) powerOn(hosts ...*bedHost) {
 		h.note("power on")
 		for i, network := range []string{"c", "b"} {
 			if h.booted {
-				b.ip(h.netns, "link del %s0", network)
+				runIP(b.t, h.netns, "link del %s0", network)
 			}
-			b.ip(b.sw(), "link add v%[1]s%[2]d master br%[1]s type veth peer name %[1]s0 address %[3]s netns %[4]s", network, h.number, h.mac(i+1), h.netns)
-			b.ip(h.netns, "addr add 10.199.%d.%d/24 dev %s0\nlink set %[3]s0 up", i+1, h.octet, network)
+			runIP(b.t, b.sw(), "link add v%[1]s%[2]d master br%[1]s type veth peer name %[1]s0 address %[3]s netns %[4]s", network, h.number, h.mac(i+1), h.netns)
+			runIP(b.t, h.netns, "addr add 10.199.%d.%d/24 dev %s0\nlink set %[3]s0 up", i+1, h.octet, network)
 		}
-		b.ip(h.netns, "route add default via %s", bedGateway)
+		runIP(b.t, h.netns, "route add default via %s", bedGateway)
 		h.powered, h.booted = true, true
 		h.writeSettings()
 	}
@@ -140,16 +139,14 @@ func (b *testbed) wire() {
 			}
 		}
 	}
-	b.ip(b.sw(), "%s", strings.Join(commands, "\n"))
+	runIP(b.t, b.sw(), "%s", strings.Join(commands, "\n"))
 }
 
 // lbctl runs lbctl on the host.
 func (h *bedHost) lbctl(args ...string) error {
 	ctx, cancel := context.WithTimeout(h.bed.ctx, 20*time.Second)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", h.netns, filepath.Join(binDir, "lbctl")}, args...)...)
-	cmd.Env = []string{"HOME=" + h.home}
-	out, err := cmd.CombinedOutput()
+	out, err := ctl{netns: h.netns}.command(ctx, h.home, args...).CombinedOutput()
 	h.note(fmt.Sprintf("lbctl %s: %s", strings.Join(args, " "), out))
 	if err != nil {
 		return fmt.Errorf("lbctl %s: %w: %s", strings.Join(args, " "), err, out)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -69,19 +68,15 @@ const (
 	bedTimeout  = time.Minute // for steps that take a few seconds on an idle machine
 )
 
-var testbeds atomic.Int32
-
 // newTestbed starts a testbed and waits until all addresses serve. It skips the test if the machine cannot run one.
 func newTestbed(t *testing.T, cfg testbedConfig) *testbed {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		testenv.Missing(t, "needs root for network namespaces")
-	}
-	for _, program := range []string{"ip", "nft", "setpriv", "prlimit", "curl", "keepalived", "haproxy"} {
+	prefix := newNetnsName(t)
+	for _, program := range []string{"nft", "setpriv", "prlimit", "curl", "keepalived", "haproxy"} {
 		testenv.Program(t, program)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	b := &testbed{t: t, testbedConfig: cfg, ctx: ctx, prefix: fmt.Sprintf("lbt%d-%d", os.Getpid(), testbeds.Add(1))}
+	b := &testbed{t: t, testbedConfig: cfg, ctx: ctx, prefix: prefix}
 	if b.size == 0 {
 		b.size = 3
 	}
@@ -114,8 +109,8 @@ func (b *testbed) install() {
 	b.check(err)
 	b.t.Cleanup(func() { os.RemoveAll(b.dir) })
 	b.check(os.Chmod(b.dir, 0o755))
-	b.command("", "install", "-m", "755", binary, b.dir)
-	b.command("", "install", "-m", "600", "-o", fmt.Sprint(bedUser), keyFile(b.t), b.dir)
+	mustRun(b.t, "install", "-m", "755", binary, b.dir)
+	mustRun(b.t, "install", "-m", "600", "-o", fmt.Sprint(bedUser), keyFile(b.t), b.dir)
 	if b.https {
 		leaf := certtest.New(b.t, "ca").Issue(certtest.Options{From: -time.Hour, Until: time.Hour, RSA: true}, "site.test")
 		writeFile(b.t, b.certificate(), leaf.Cert+leaf.Key)
@@ -135,36 +130,12 @@ func (b *testbed) check(err error) {
 	}
 }
 
-// command runs a program that must succeed.
-func (b *testbed) command(stdin string, args ...string) {
-	b.t.Helper()
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdin = strings.NewReader(stdin)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		b.t.Fatalf("%s: %v: %s\n%s", strings.Join(args, " "), err, out, stdin)
-	}
-}
-
-// ip runs commands of ip(8), one per line, in a namespace.
-func (b *testbed) ip(netns, format string, args ...any) {
-	b.t.Helper()
-	b.command(fmt.Sprintf(format, args...)+"\n", "ip", "-n", netns, "-batch", "-")
-}
-
 func (b *testbed) sw() string { return b.prefix + "-sw" }
-
-func (b *testbed) addNetns(name string) {
-	if out, err := exec.Command("ip", "netns", "add", name).CombinedOutput(); err != nil {
-		testenv.Missingf(b.t, "cannot make network namespaces here: %v: %s", err, out)
-	}
-	b.t.Cleanup(func() { b.command("", "ip", "netns", "del", name) })
-	b.ip(name, "link set lo up")
-}
 
 // buildNetwork creates the switch, and the observer's port on it.
 func (b *testbed) buildNetwork() {
-	b.addNetns(b.sw())
-	b.ip(b.sw(), `link add brc up type bridge
+	addNetns(b.t, b.sw())
+	runIP(b.t, b.sw(), `link add brc up type bridge
 		link add brb address 02:00:00:00:02:fe up type bridge
 		addr add %s/24 dev brb
 		link add observer address %s type veth peer name vobserver

@@ -30,7 +30,7 @@ func TestTop(t *testing.T) {
 		send(each, "www.shop.example", "2001:db8::1", "/", 200)
 		send(each, "blog.example", "192.0.2.1", "/", 200)
 	}
-	l := ctl{t: t, env: []string{"LBCTL_API=" + n.api}}
+	l := n.ctl(t)
 	top := func(target string) (out api.Top) {
 		t.Helper()
 		text, _ := l.run(0, "top", target, "-o", "json")

@@ -208,22 +208,8 @@ func TestUDP_sourceRemovesBackend(t *testing.T) {
 
 // A stream on a virtual IP opens its port on every node, and follows the address to another node.
 func TestUDP_virtualIP(t *testing.T) {
-	l := newLAN(t, 2)
-	key := keyFile(t)
-	c := &cluster{t: t}
-	for i := range 2 {
-		n := l.node(i, "--cluster-key-file", key, "--dns-addr", "127.0.0.1:5300")
-		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
-	}
-	c.formed(c.nodes...)
-	first := c.nodes[0]
-	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	c.needsPrivileges()
+	l := newLANWithVIP(t, 2, "--dns-addr", "127.0.0.1:5300")
+	c, first := l.cluster, l.nodes[0]
 	// On each node, the stream forwards to a DNS server on that node's own host.
 	first.must(2, http.MethodPut, "/pools/self", `{"id":"self","health":{"type":"none"}}`)
 	first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: "self", Address: "127.0.0.1:5300", Pool: "self"})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,68 +14,47 @@ import (
 	"github.com/lbnode/lbnode/api"
 )
 
-// udpMoveBed is a cluster with a UDP stream on the virtual IP "web". Its backends respond with their ID and the source
-// address that they see.
-type udpMoveBed struct {
-	*cluster
-	lan *lan
-}
-
-func newUDPMoveBed(t *testing.T, drainTimeout string) udpMoveBed {
-	l := newLAN(t, 3)
-	key := keyFile(t)
-	c := &cluster{t: t}
-	for i := range 3 {
-		n := l.node(i, "--cluster-key-file", key, "--access-log", "stdout", "--drain-timeout", drainTimeout)
-		n.proxy = "0.0.0.0:8080"
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
-	}
-	c.formed(c.nodes...)
-	first := c.nodes[0]
-	first.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	c.needsPrivileges()
+// newLANWithUDPStream starts a cluster with a UDP stream on the virtual IP "web". Its backends respond with their ID and
+// the source address that they see.
+func newLANWithUDPStream(t *testing.T, drainTimeout string) *lan {
+	l := newLANWithVIP(t, 3, "--access-log", "stdout", "--drain-timeout", drainTimeout)
+	first := l.nodes[0]
 	first.must(2, http.MethodPut, "/pools/game", `{"id":"game","health":{"type":"none"}}`)
 	for _, id := range []string{"a", "b"} {
-		var conn net.PacketConn
-		if err := inNetns(l.sw(), func() (err error) { conn, err = net.ListenPacket("udp", "10.199.2.254:0"); return err }); err != nil {
-			t.Fatal(err)
-		}
+		conn := listenUDPIn(t, l.sw(), "10.199.2.254:0")
 		first.must(2, http.MethodPost, "/backends", api.BackendInput{ID: id, Address: serveSourceOn(t, id, conn), Pool: "game"})
 	}
 	first.must(2, http.MethodPost, "/streams", `{"id":"game","protocol":"udp","port":7777,"backend_pool":"game","timeouts":{"idle":"10m"}}`)
-	for _, n := range c.nodes {
+	for _, n := range l.nodes {
 		eventually(t, formTime, n.name+" listens", func() error {
-			out, err := exec.CommandContext(t.Context(), "ip", "netns", "exec", n.netns, "cat", "/proc/net/udp", "/proc/net/udp6").Output()
+			out, err := commandIn(t.Context(), n.netns, "cat", "/proc/net/udp", "/proc/net/udp6").Output()
 			if !strings.Contains(string(out), fmt.Sprintf(":%04X ", 7777)) {
 				return errors.Join(err, errors.New("the port is not open"))
 			}
 			return nil
 		})
 	}
-	return udpMoveBed{c, l}
+	return l
 }
 
-// udpSession is a client of a udpMoveBed. Its socket is connected, so it receives only responses from the virtual IP.
+// udpSession is a client of the stream of newLANWithUDPStream. Its socket is connected, so it receives only
+// responses from the virtual IP.
 type udpSession struct {
 	t      *testing.T
 	conn   net.Conn
 	source string // the backend's first response
 }
 
-// connect starts a session, and checks that the given node serves it.
-func (b udpMoveBed) connect(via *node) (s udpSession) {
-	b.t.Helper()
-	eventually(b.t, formTime, via.name+" serves a new session", func() error {
-		conn, err := dialFrom(b.lan.sw())(b.t.Context(), "udp", virtualAddr+":7777")
+// connectUDP starts a session, and checks that the given node serves it.
+func (l *lan) connectUDP(via *node) (s udpSession) {
+	l.t.Helper()
+	eventually(l.t, formTime, via.name+" serves a new session", func() error {
+		conn, err := dialFrom(l.sw())(l.t.Context(), "udp", virtualAddr+":7777")
 		if err != nil {
 			return err
 		}
-		b.t.Cleanup(func() { conn.Close() })
-		s = udpSession{t: b.t, conn: conn}
+		l.t.Cleanup(func() { conn.Close() })
+		s = udpSession{t: l.t, conn: conn}
 		if s.source, err = askSource(conn); err == nil && !strings.Contains(s.source, " 10.199.2."+via.name[1:]+":") {
 			err = fmt.Errorf("backend and source address = %q", s.source)
 		}
@@ -95,26 +73,26 @@ func (s udpSession) wantKept() {
 
 // A UDP session stays on the previous holder of a virtual IP, while the new holder serves new clients.
 func TestUDP_plannedMove(t *testing.T) {
-	for name, move := range map[string]func(b udpMoveBed, holder *node){
-		"move": func(b udpMoveBed, holder *node) { holder.moveVIP(b.except(holder)[0]) },
-		"upgrade and move": func(b udpMoveBed, holder *node) {
+	for name, move := range map[string]func(l *lan, holder *node){
+		"move": func(l *lan, holder *node) { holder.moveVIP(l.except(holder)[0]) },
+		"upgrade and move": func(l *lan, holder *node) {
 			holder.replace(holder)
-			holder.moveVIP(b.except(holder)[0])
+			holder.moveVIP(l.except(holder)[0])
 		},
-		"move and upgrade": func(b udpMoveBed, holder *node) {
-			holder.moveVIP(b.except(holder)[0])
-			b.holding(holder.name)
+		"move and upgrade": func(l *lan, holder *node) {
+			holder.moveVIP(l.except(holder)[0])
+			l.holding(holder.name)
 			holder.replace(holder)
 		},
-		"stop": func(_ udpMoveBed, holder *node) { holder.signal(syscall.SIGTERM) },
+		"stop": func(_ *lan, holder *node) { holder.signal(syscall.SIGTERM) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newUDPMoveBed(t, "2m")
-			holder := b.holding("")
-			old := b.connect(holder)
-			move(b, holder)
-			next := b.holding(holder.name)
-			fresh := b.connect(next)
+			l := newLANWithUDPStream(t, "2m")
+			holder := l.holding("")
+			old := l.connectUDP(holder)
+			move(l, holder)
+			next := l.holding(holder.name)
+			fresh := l.connectUDP(next)
 			old.wantKept()
 			eventually(t, formTime, "the previous holder reports its session", func() error {
 				old.wantKept()
@@ -134,13 +112,13 @@ func TestUDP_plannedMove(t *testing.T) {
 // If a virtual IP returns to its previous holder, each node keeps its sessions. That also applies to a client whose
 // datagrams have started a second session on the other node during the move.
 func TestUDP_plannedMoveBack(t *testing.T) {
-	b := newUDPMoveBed(t, "2m")
-	first := b.holding("")
-	second := b.except(first)[0]
-	old := b.connect(first)
+	l := newLANWithUDPStream(t, "2m")
+	first := l.holding("")
+	second := l.except(first)[0]
+	old := l.connectUDP(first)
 	first.moveVIP(second)
-	b.holds("web", second.name)
-	fresh := b.connect(second)
+	l.holds("web", second.name)
+	fresh := l.connectUDP(second)
 
 	// A datagram from the second node's own host bypasses the filter, like a datagram that arrives during the move back.
 	err := inNetns(second.netns, func() error {
@@ -168,18 +146,18 @@ func TestUDP_plannedMoveBack(t *testing.T) {
 	}
 
 	first.moveVIP(first)
-	b.holds("web", first.name)
-	b.connect(first)
+	l.holds("web", first.name)
+	l.connectUDP(first)
 	old.wantKept()
 	fresh.wantKept()
 }
 
 // At the drain timeout, the previous holder ends its UDP session, which then restarts on the new holder.
 func TestUDP_plannedMoveEnds(t *testing.T) {
-	b := newUDPMoveBed(t, "3s")
-	holder := b.holding("")
-	old := b.connect(holder)
-	holder.moveVIP(b.except(holder)[0])
+	l := newLANWithUDPStream(t, "3s")
+	holder := l.holding("")
+	old := l.connectUDP(holder)
+	holder.moveVIP(l.except(holder)[0])
 	holder.logged(formTime, `"reason":"address_moved"`)
 	eventually(t, formTime, "the session restarts on the new holder", func() error {
 		// Datagrams are lost until the new holder stops forwarding them, so do not wait long for each response.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -60,11 +59,8 @@ func TestUDP_upgrade(t *testing.T) {
 	n := newNode(t, "n1")
 	n.flags = append(n.flags, "--access-log", "stdout")
 	n.binary = filepath.Join(t.TempDir(), "lbnode")
-	if out, err := exec.Command("cp", filepath.Join(binDir, "lbnode"), n.binary).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	n.start()
-	(&cluster{t, []*node{n}}).formed(n)
+	mustRun(t, "cp", filepath.Join(binDir, "lbnode"), n.binary)
+	n.startAlone()
 	n.must(2, http.MethodPut, "/pools/game", `{"id":"game","health":{"type":"none"}}`)
 	for _, id := range []string{"a", "b"} {
 		n.must(2, http.MethodPost, "/backends", api.BackendInput{ID: id, Address: serveSource(t, id), Pool: "game"})

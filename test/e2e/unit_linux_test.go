@@ -135,7 +135,7 @@ func upgradeWithRequest(t *testing.T) (u unit, successor int, b *backend, reques
 	t.Helper()
 	u = startUnit(newNode(t, "n1", "--drain-timeout", "2m"))
 	old := u.serving(0)
-	b = (&cluster{t: t, nodes: []*node{u.node}}).serve(1)[0]
+	b = u.alone().serve(1)[0]
 	request = u.hold("/hold", b)
 	u.must(http.StatusAccepted, http.MethodPost, "/nodes/n1/upgrade", nil)
 	return u, u.serving(old), b, request
@@ -200,7 +200,7 @@ func TestUnit_stopDuringHandover(t *testing.T) {
 	n := newNode(t, "n1", "--drain-timeout", "2m")
 	u := startUnit(n)
 	old := u.serving(0)
-	b := (&cluster{t: t, nodes: []*node{n}}).serve(1)[0]
+	b := n.alone().serve(1)[0]
 	request := u.hold("/hold", b)
 	slow, err := net.Dial("tcp", n.api) // this open API connection keeps the handover from finishing
 	if err != nil {

@@ -55,16 +55,10 @@ func upgrade(t *testing.T, rev string) {
 	t.Helper()
 	old := binaryOf(t, rev)
 	c := &cluster{t: t}
-	for _, name := range []string{"n1", "n2", "n3"} {
-		n := newNode(t, name)
-		n.binary = old
-		if len(c.nodes) > 0 {
-			n.flags = []string{"--join", c.nodes[0].cluster}
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
+	for range 3 {
+		c.add().binary = old
 	}
-	c.formed(c.nodes...)
+	c.start()
 	c.serve(2)
 	c.roll("upgrade", "")
 	c.sameBy(state.Digest)

@@ -31,17 +31,12 @@ func secureCluster(t *testing.T, size int, flags ...string) (*cluster, map[*node
 	ca := certtest.New(t, "vip")
 	cert, key := ca.Leaf("vip").Files(t, t.TempDir())
 	c, addrs := &cluster{t: t}, map[*node]string{}
-	for i := range size {
+	for range size {
 		addr := freeAddr(t)
-		n := newNode(t, fmt.Sprintf("n%d", i+1), append([]string{"--proxy-tls-addr", addr, "--tls-cert-file", cert, "--tls-key-file", key}, flags...)...)
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
+		n := c.add(append([]string{"--proxy-tls-addr", addr, "--tls-cert-file", cert, "--tls-key-file", key}, flags...)...)
 		addrs[n] = addr
-		c.nodes = append(c.nodes, n)
-		n.start()
 	}
-	c.formed(c.nodes...)
+	c.start()
 	return c, addrs, &tls.Config{RootCAs: ca.Pool(), ServerName: "vip"}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -31,8 +30,7 @@ const (
 // cloud is a cluster on a network that routes a floating IP to one host. A mock provider switches the route when a node's
 // hook calls it, and a client sends requests to the address throughout.
 type cloud struct {
-	*cluster
-	lan *lan
+	*lan
 
 	mu       sync.Mutex // held during each request, because no connection survives a switch
 	route    string
@@ -43,41 +41,22 @@ type cloud struct {
 }
 
 // newCloud starts three nodes, each from the given binary or from this tree's, and moves the address to n1.
-func newCloud(t *testing.T, name string, binaries map[string]string) *cloud {
+func newCloud(t *testing.T, binaries map[string]string) *cloud {
 	testenv.Program(t, "curl")
-	c := &cloud{cluster: &cluster{t: t}, lan: newNamedLAN(t, name, 3)}
-	listen := func(addr string) (ln net.Listener, err error) {
-		err = inNetns(c.lan.sw(), func() (err error) {
-			ln, err = net.Listen("tcp", addr)
-			return err
-		})
-		return ln, err
-	}
-	ln, err := listen(providerAddr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	provider := &http.Server{Handler: c}
-	go func() { _ = provider.Serve(ln) }() // returns when the server is closed
-	t.Cleanup(func() { provider.Close() })
-	key := keyFile(t)
+	c := &cloud{lan: newLAN(t, 3)}
+	serveIn(t, c.sw(), providerAddr, c)
 	for i := range 3 {
 		hook := filepath.Join(t.TempDir(), "hook")
 		script := fmt.Sprintf("#!/bin/sh\nexec curl -sS --fail-with-body \"http://%s/$1?node=n%d\"\n", providerAddr, i+1)
 		if err := os.WriteFile(hook, []byte(script), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		n := c.lan.node(i, "--cluster-key-file", key, "--vip-hook", hook)
+		n := c.add("--vip-hook", hook)
 		n.proxy = "0.0.0.0:80"
 		n.binary = binaries[n.name]
-		if i > 0 {
-			n.flags = append(n.flags, "--join", c.nodes[0].cluster)
-		}
-		c.nodes = append(c.nodes, n)
-		n.start()
 	}
-	c.formed(c.nodes...)
-	b := startBackend(t, "b1", "10.199.2.254:9001", listen)
+	c.start()
+	b := c.backend("b1", "10.199.2.254:9001")
 	n1 := c.nodes[0]
 	n1.must(201, http.MethodPost, "/backends", api.BackendInput{ID: b.id, Address: b.addr, Pool: "web"})
 	n1.must(201, http.MethodPost, "/routes", api.RouteInput{ID: "all", BackendPool: "web"})
@@ -114,7 +93,7 @@ func (c *cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		pause(r.Context(), 20*time.Millisecond)
 		c.mu.Lock()
 	}
-	out, err := exec.CommandContext(r.Context(), "ip", "-n", c.lan.sw(), "route", "replace", floatingIP, "via", "10.199.2."+node[1:]).CombinedOutput()
+	out, err := exec.CommandContext(r.Context(), "ip", "-n", c.sw(), "route", "replace", floatingIP, "via", "10.199.2."+node[1:]).CombinedOutput()
 	if err != nil {
 		http.Error(w, fmt.Sprintf("%v: %s", err, out), http.StatusInternalServerError)
 		return
@@ -127,7 +106,7 @@ func (c *cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *cloud) browse(ctx context.Context) {
 	var clients [2]*http.Client
 	for i := range clients {
-		clients[i] = &http.Client{Transport: &http.Transport{DialContext: dialFrom(c.lan.sw()), DisableKeepAlives: i == 0}, Timeout: loadDeadline}
+		clients[i] = &http.Client{Transport: &http.Transport{DialContext: dialFrom(c.sw()), DisableKeepAlives: i == 0}, Timeout: loadDeadline}
 		defer clients[i].CloseIdleConnections()
 	}
 	for ; ctx.Err() == nil; pause(ctx, 25*time.Millisecond) {
@@ -202,9 +181,8 @@ func (c *cloud) called(want ...string) {
 func (c *cloud) lbctl(node string, code int, text, args string) {
 	c.t.Helper()
 	eventually(c.t, cloudTimeout, "lbctl "+args, func() error {
-		words := append([]string{"netns", "exec", c.node(node).netns, filepath.Join(binDir, "lbctl")}, strings.Fields(args)...)
-		cmd := exec.CommandContext(c.t.Context(), "ip", words...)
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.node(node).dir}
+		n := c.node(node)
+		cmd := ctl{netns: n.netns}.command(c.t.Context(), n.dir, strings.Fields(args)...)
 		out, err := cmd.CombinedOutput()
 		if code != 0 && err == nil && strings.HasPrefix(args, "move") {
 			c.t.Fatalf("lbctl %s succeeded: %s", args, out)
@@ -219,7 +197,7 @@ func (c *cloud) lbctl(node string, code int, text, args string) {
 // No request fails while a floating IP moves at a slow provider, or while the hook fails on some or all nodes.
 func TestVIPHook(t *testing.T) {
 	t.Parallel()
-	c := newCloud(t, "hook", nil)
+	c := newCloud(t, nil)
 
 	c.breakHooks("n1", "n2", "n3")
 	c.lbctl("n3", 4, "the token has expired", "move vip web --to n2")
@@ -253,7 +231,7 @@ func TestVIPHook(t *testing.T) {
 // The first node, which is normally the leader, runs version 0.4.0, which neither reports nor reads the results of hooks.
 func TestVIPHook_mixedVersions(t *testing.T) {
 	t.Parallel()
-	c := newCloud(t, "mixed", map[string]string{"n1": binaryOf(t, "0.4.0")})
+	c := newCloud(t, map[string]string{"n1": binaryOf(t, "0.4.0")})
 	c.mu.Lock()
 	c.route = "" // the provider switches at once, because version 0.4.0 does not wait for it
 	c.mu.Unlock()

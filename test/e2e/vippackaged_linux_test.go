@@ -99,9 +99,9 @@ func TestVIP_claimedByOperator(t *testing.T) {
 	first("no_leader")
 
 	b.powerOn(b.hosts[0])
-	b.ip(b.sw(), "addr add %s/32 dev brb", b.strict.Addr())
+	runIP(b.t, b.sw(), "addr add %s/32 dev brb", b.strict.Addr())
 	first(status.VIPConflict.Name)
-	b.ip(b.sw(), "addr del %s/32 dev brb", b.strict.Addr())
+	runIP(b.t, b.sw(), "addr del %s/32 dev brb", b.strict.Addr())
 	last.awaitFinding("vip_conflict", false)
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -21,6 +20,9 @@ import (
 // virtualAddr6 is the IPv6 counterpart of virtualAddr.
 const virtualAddr6 = "fd99::100"
 
+// addressBackend is the address of the backend of an addressBed.
+const addressBackend = "10.199.2.254:9001"
+
 // TestSoakAddresses measures how faults and planned moves affect the clients of virtual addresses, and compares with
 // keepalived if it is installed.
 func TestSoakAddresses(t *testing.T) {
@@ -28,14 +30,14 @@ func TestSoakAddresses(t *testing.T) {
 		t.Skip("make soak runs it; TestVIP_moves is the short one")
 	}
 	b := newAddressBed(t)
-	b.start("")
+	b.startNodes("")
 	b.faults("lbnode")
 	b.ownFaults()
 	b.plannedMoves()
 	b.stop()
 
 	if path, err := exec.LookPath("setpriv"); err == nil {
-		b.start(path)
+		b.startNodes(path)
 		b.measure("lbnode without eBPF", "follower", "kill -9", b.follower(), (*node).kill, (*node).start)
 		b.stop()
 	}
@@ -49,7 +51,7 @@ func TestSoakAddresses(t *testing.T) {
 func TestSoak_starvedAddresses(t *testing.T) {
 	soakOnly(t)
 	b := newAddressBed(t)
-	b.start("")
+	b.startNodes("")
 	b.starved()
 }
 
@@ -61,32 +63,22 @@ func loadAverage() string {
 // addressBed is a test network for virtual IPs, with three nodes, their clients, and a host that monitors ARP replies.
 type addressBed struct {
 	*lan
-	c       *cluster
-	key     string
-	backend string
 	rows    []string
 	planned []string
 }
 
 func newAddressBed(t *testing.T) *addressBed {
-	b := &addressBed{lan: newLAN(t, 4), key: keyFile(t), backend: "10.199.2.254:9001"}
-	b.ip(b.sw(), "addr add fd99::254/64 dev brb nodad")
+	b := &addressBed{lan: newLAN(t, 4)}
+	runIP(b.t, b.sw(), "addr add fd99::254/64 dev brb nodad")
 	for i := range 4 {
-		b.ip(b.host(i), fmt.Sprintf("addr add fd99::%d/64 dev b0 nodad", i+1))
+		runIP(b.t, b.host(i), "addr add fd99::%d/64 dev b0 nodad", i+1)
 	}
-	b.serve(b.sw(), b.backend)
+	b.serveEcho(b.sw(), addressBackend)
 	return b
 }
 
-func (b *addressBed) ip(netns, args string) {
-	b.t.Helper()
-	if out, err := exec.Command("ip", append([]string{"-n", netns}, strings.Fields(args)...)...).CombinedOutput(); err != nil {
-		b.t.Fatalf("ip %s: %v: %s", args, err, out)
-	}
-}
-
-// serve runs an HTTP server on a host. It echoes data on upgraded connections and counts uploaded bytes.
-func (b *addressBed) serve(netns, addr string) *http.Server {
+// serveEcho runs an HTTP server on a host. It echoes data on upgraded connections and counts uploaded bytes.
+func (b *addressBed) serveEcho(netns, addr string) *http.Server {
 	b.t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -105,29 +97,17 @@ func (b *addressBed) serve(netns, addr string) *http.Server {
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n")
 		_, _ = io.Copy(conn, rw)
 	})
-	srv := &http.Server{Handler: mux}
-	err := inNetns(netns, func() error {
-		ln, err := net.Listen("tcp", addr)
-		if err == nil {
-			go func() { _ = srv.Serve(ln) }()
-		}
-		return err
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(func() { srv.Close() })
-	return srv
+	return serveIn(b.t, netns, addr, mux)
 }
 
-// start runs three nodes with an IPv4 and an IPv6 virtual IP. If setpriv is not empty, it is the path of the setpriv
+// startNodes runs three nodes with an IPv4 and an IPv6 virtual IP. If setpriv is not empty, it is the path of the setpriv
 // program, which drops the capabilities for eBPF.
-func (b *addressBed) start(setpriv string) {
+func (b *addressBed) startNodes(setpriv string) {
 	t := b.t
 	t.Helper()
-	b.c = &cluster{t: t}
-	for i := range 3 {
-		n := b.node(i, "--cluster-key-file", b.key, "--drain-delay", "500ms", "--drain-timeout", "20s")
+	b.nodes = nil
+	for range 3 {
+		n := b.add("--drain-delay", "500ms", "--drain-timeout", "20s")
 		n.proxy = "[::]:8080"
 		if setpriv != "" {
 			n.binary = filepath.Join(t.TempDir(), "lbnode")
@@ -136,26 +116,20 @@ func (b *addressBed) start(setpriv string) {
 				t.Fatal(err)
 			}
 		}
-		if i > 0 {
-			n.flags = append(n.flags, "--join", b.c.nodes[0].cluster)
-		}
-		b.c.nodes = append(b.c.nodes, n)
-		n.start()
 	}
-	b.c.formed(b.c.nodes...)
-	n := b.c.nodes[0]
+	b.start()
+	n := b.nodes[0]
 	n.must(2, http.MethodPut, "/pools/web", quickPool("web"))
-	n.must(201, http.MethodPost, "/backends", fmt.Sprintf(`{"id":"b","address":%q,"pool":"web"}`, b.backend))
+	n.must(201, http.MethodPost, "/backends", fmt.Sprintf(`{"id":"b","address":%q,"pool":"web"}`, addressBackend))
 	n.must(201, http.MethodPost, "/routes", `{"id":"all","backend_pool":"web"}`)
-	n.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web","address":%q}`, virtualAddr))
-	b.c.needsPrivileges()
+	b.addVIP()
 	n.must(201, http.MethodPost, "/vips", fmt.Sprintf(`{"id":"web6","address":%q}`, virtualAddr6))
-	b.c.holds("web6", "")
-	b.c.health(formTime, "b", api.Healthy)
+	b.holds("web6", "")
+	b.health(formTime, "b", api.Healthy)
 }
 
 func (b *addressBed) stop() {
-	for _, n := range b.c.nodes {
+	for _, n := range b.nodes {
 		n.kill()
 	}
 	for i := range 3 { // wait until the kernel expires the killed nodes' virtual IPs
@@ -169,7 +143,7 @@ func (b *addressBed) stop() {
 	}
 }
 
-func (b *addressBed) follower() *node { return b.c.except(b.c.leader())[0] }
+func (b *addressBed) follower() *node { return b.except(b.leader())[0] }
 
 // to moves the IPv4 and IPv6 virtual IPs to n, and waits until the previous node has stopped serving their connections.
 func (b *addressBed) to(n *node) {
@@ -188,7 +162,7 @@ func (b *addressBed) to(n *node) {
 		pause(b.t.Context(), 2*time.Second) // give the virtual IP's previous node time to report that its connections have ended
 		// A node whose link has just returned may still fail to reach the backend, and then gives the addresses up again.
 		for _, id := range ids {
-			if holder := b.c.holds(id, ""); holder != n {
+			if holder := b.holds(id, ""); holder != n {
 				return fmt.Errorf("%s holds %s", holder.name, id)
 			}
 		}
@@ -202,7 +176,7 @@ func (b *addressBed) measure(who, role, name string, holder *node, fault, mend f
 	b.to(holder)
 	b.record(who, name+", "+role, func() { fault(holder) })
 	mend(holder)
-	b.c.formed(b.c.nodes...)
+	b.formed(b.nodes...)
 }
 
 // record records the effect of a fault on clients.
@@ -229,7 +203,7 @@ func (b *addressBed) record(who, name string, fault func()) {
 
 // faults measures failover for faults that are not specific to lbnode, such as a killed process.
 func (b *addressBed) faults(who string) {
-	index := func(n *node) int { return slices.Index(b.c.nodes, n) }
+	index := func(n *node) int { return slices.Index(b.nodes, n) }
 	frozen := func(n *node) { n.wait(10 * time.Second); n.start() } // restarts a frozen node after its watchdog process has killed it
 	for _, role := range []string{"follower", "leader"} {
 		for _, f := range []struct {
@@ -243,7 +217,7 @@ func (b *addressBed) faults(who string) {
 		} {
 			holder := b.follower()
 			if role == "leader" {
-				holder = b.c.leader()
+				holder = b.leader()
 			}
 			b.measure(who, role, f.name, holder, f.fault, f.mend)
 		}
@@ -252,7 +226,7 @@ func (b *addressBed) faults(who string) {
 
 // cable sets the link between a host and the clients up or down.
 func (b *addressBed) cable(host int, to string) {
-	b.ip(b.sw(), fmt.Sprintf("link set vb%d %s", host+1, to))
+	runIP(b.t, b.sw(), "link set vb%d %s", host+1, to)
 	if to == "up" { // some kernels remove IPv6 addresses when the carrier is lost
 		_ = exec.Command("ip", "-n", b.host(host), "addr", "replace", fmt.Sprintf("fd99::%d/64", host+1), "dev", "b0", "nodad").Run()
 	}
@@ -262,11 +236,11 @@ func (b *addressBed) cable(host int, to string) {
 func (b *addressBed) ownFaults() {
 	holder := b.follower()
 	b.to(holder)
-	b.record("lbnode", "`ip addr del` by hand", func() { b.ip(holder.netns, "addr del "+virtualAddr+"/32 dev b0") })
+	b.record("lbnode", "`ip addr del` by hand", func() { runIP(b.t, holder.netns, "addr del %s/32 dev b0", virtualAddr) })
 
 	watch := b.watchARP()
 	pause(b.t.Context(), 300*time.Millisecond)
-	gone, others := time.Now(), b.c.except(holder)
+	gone, others := time.Now(), b.except(holder)
 	for _, n := range others {
 		n.kill()
 	}
@@ -280,7 +254,7 @@ func (b *addressBed) ownFaults() {
 	for _, n := range others {
 		n.start()
 	}
-	b.c.formed(b.c.nodes...)
+	b.formed(b.nodes...)
 }
 
 // starved checks that addresses rarely move when nodes are starved of CPU but still alive.
@@ -291,14 +265,14 @@ func (b *addressBed) starved() {
 	moves := func() (n uint64) {
 		for _, id := range []string{"web", "web6"} {
 			var v api.VIP
-			b.c.nodes[0].read("/vips/"+id, &v)
+			b.nodes[0].read("/vips/"+id, &v)
 			n = max(n, v.Moves[0].Index)
 		}
 		return n
 	}
 	b.to(b.follower())
 	before := moves()
-	feed := starve(b.t, b.c.nodes...)
+	feed := starve(b.t, b.nodes...)
 	b.record("lbnode", "none: every node has 5 % of a core for a minute", func() { pause(b.t.Context(), time.Minute) })
 	feed()
 	b.t.Logf("starved nodes: an address has moved: %t", moves() != before)
@@ -307,9 +281,9 @@ func (b *addressBed) starved() {
 // plannedMoves checks that no connection fails when a virtual IP is moved deliberately.
 func (b *addressBed) plannedMoves() {
 	b.to(b.follower())
-	holder := func() *node { return b.c.holds("web", "") }
+	holder := func() *node { return b.holds("web", "") }
 	b.load("move", 1000, func() {
-		to := b.c.except(holder())[0]
+		to := b.except(holder())[0]
 		for _, id := range []string{"web", "web6"} {
 			to.must(200, http.MethodPost, "/vips/"+id+"/move", `{"to":`+strconv.Quote(to.name)+`}`)
 		}
@@ -318,10 +292,10 @@ func (b *addressBed) plannedMoves() {
 	b.load("drain", 1000, func() { drained.must(200, http.MethodPost, "/nodes/"+drained.name+"/drain", nil) })
 	drained.must(200, http.MethodPost, "/nodes/"+drained.name+"/undrain", nil)
 	b.load("rolling restart of all nodes by SIGTERM", 5000, func() {
-		for _, n := range b.c.nodes {
+		for _, n := range b.nodes {
 			n.term(40 * time.Second)
 			n.start()
-			b.c.formed(b.c.nodes...)
+			b.formed(b.nodes...)
 			pause(b.t.Context(), 5*time.Second) // space out the restarts, so that no 3 s connection spans two virtual IP moves
 		}
 	})
