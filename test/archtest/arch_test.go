@@ -93,6 +93,7 @@ var rules = map[string]rule{
 	"internal/buildinfo":      {},
 	"test/certtest":           {},
 	"test/testenv":            {},
+	"test/fieldtest":          {},
 	"test/population":         {ours: []string{"api", "internal/traffic"}},
 	"internal/traffic":        {},
 	"internal/flood":          {},
