@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -102,9 +103,13 @@ func (c *call) checkSiteScope(ch *change.Change) error {
 	if c.caller.site == "" {
 		return nil
 	}
-	if _, res := ch.Trial(); res.Refusal != nil && res.Refusal.Code == state.CodeForbidden {
+	after, res := ch.Trial()
+	if res.Refusal != nil && res.Refusal.Code == state.CodeForbidden {
 		c.s.countDenial(deniedPool)
 		return res.Refusal
+	}
+	if res.Refusal == nil && addsHostSource(cmp.Or(ch.Base, ch.Latest()), after, c.caller.site) {
+		return c.s.outsideSite(c.caller, "present another host name to the backends in X-Forwarded-Host or Forwarded")
 	}
 	return nil
 }
