@@ -33,20 +33,32 @@ func planUndo(v *state.View, changes []*state.Change) (state.Command, error) {
 		return state.Command{}, errors.New("nothing of it is left to undo")
 	}
 	cmd := state.Command{Type: state.TypeTxn, Ops: undo.Ops, Undelete: true, CheckPorts: true, Recheck: true}
-	seen := map[string]bool{}
-	for i, op := range cmd.Ops { // a forced undo has no preconditions, but an operator may be faster
-		name := nameOf(op.Kind, op.ID)
-		if current := v.Get(op.Kind, op.ID); current != nil && !seen[name] {
-			cmd.Ops[i].IfMatch = state.MatchIndex(op.Verb, current)
-		}
-		seen[name] = true
-	}
+	addPreconditions(v, cmd.Ops)
 	for _, change := range changes {
 		if _, pending := v.Pending(change.Index); pending { // there is nothing left to confirm
 			cmd.Confirm = &state.Confirmation{Index: change.Index}
 		}
 	}
 	return cmd, nil
+}
+
+// addPreconditions makes the operations fail if one of their objects is no longer as in v. A forced undo has no
+// preconditions, but an operator may be faster.
+func addPreconditions(v *state.View, ops []state.Op) {
+	seen := map[string]bool{}
+	for i, op := range ops {
+		name := nameOf(op.Kind, op.ID)
+		current := v.Get(op.Kind, op.ID)
+		deleted := current == nil || isGone(current.Spec())
+		switch {
+		case seen[name]:
+		case deleted && op.Verb == state.VerbPut && !isGone(decode(op.Kind, op.Value)):
+			ops[i].Verb = state.VerbCreate
+		case current != nil:
+			ops[i].IfMatch = state.MatchIndex(op.Verb, current)
+		}
+		seen[name] = true
+	}
 }
 
 // ownChanges returns the changes without their effects on the routes that inherit.
@@ -144,16 +156,17 @@ func checkUndoable(v *state.View, objects []state.ObjectChange) error {
 
 // protection holds the settings of an object that turn requests away or keep something from them.
 type protection struct {
-	Access      state.Access
-	Auth        state.Auth
-	ClientAuth  state.ClientAuth
-	RateLimit   state.RateLimit
-	MaxBody     state.BodyLimit
-	HTTPS       state.HTTPS
-	CORS        state.CORS
-	Maintenance *state.Maintenance
-	Status      int      // of a fixed response
-	Lists       []string // clients, listeners, removed headers and secrets
+	Access        state.Access
+	Auth          state.Auth
+	ClientAuth    state.ClientAuth
+	RateLimit     state.RateLimit
+	MaxBody       state.BodyLimit
+	HTTPS         state.HTTPS
+	CORS          state.CORS
+	Maintenance   *state.Maintenance
+	Status        int // of a fixed response
+	OldSecretsFor state.Duration
+	Lists         []string // clients, listeners, removed headers and secrets
 }
 
 // changesProtection reports whether an edit may add protection. It includes every edit of a protection, because removing
@@ -176,15 +189,34 @@ func changesProtection(k state.Kind, e edit) bool {
 		return ok && protected && (r.Priority != before.Priority || !same(r.Match, before.Match))
 	case *state.FrontendSpec:
 		f, ok := e.after.(*state.FrontendSpec)
-		return ok && protected && !slices.Equal(f.Hosts, before.Hosts)
+		return ok && (protected && !slices.Equal(f.Hosts, before.Hosts) || !same(f.BBB, before.BBB))
 	case *state.PoolSpec:
 		p, ok := e.after.(*state.PoolSpec)
-		return ok && !same(p.TLS, before.TLS)
+		return ok && changesPoolProtection(before, p)
+	case *state.ListenerSpec:
+		l, ok := e.after.(*state.ListenerSpec)
+		return ok && changesListenerProtection(before, l)
+	case *state.VIPSpec:
+		vip, ok := e.after.(*state.VIPSpec)
+		return ok && vip.DeclaredPortsOnly != before.DeclaredPortsOnly
 	case *state.BackendSpec:
 		b, ok := e.after.(*state.BackendSpec)
 		return ok && !same(b.BBB, before.BBB)
 	}
 	return false
+}
+
+func changesPoolProtection(before, after *state.PoolSpec) bool {
+	sameCookie := before.Sticky.Secure == after.Sticky.Secure && before.Sticky.SameSite == after.Sticky.SameSite
+	keepsCookie := before.Sticky.Cookie != "" && after.Sticky.Cookie != ""
+	sameSecret := before.Health.Authorization == after.Health.Authorization
+	return !same(before.TLS, after.TLS) || !sameSecret || keepsCookie && !sameCookie
+}
+
+func changesListenerProtection(before, after *state.ListenerSpec) bool {
+	sameReach := before.Address == after.Address && slices.Equal(before.Hosts, after.Hosts)
+	sameTLS := before.Protocol == after.Protocol && slices.Equal(before.Certificates, after.Certificates)
+	return !sameReach || !sameTLS
 }
 
 // movesProtectedPaths reports whether an edit changes the hosts of a site that has a protected route. The routes follow
@@ -221,6 +253,7 @@ func protectionOf(spec state.Spec) (p protection) {
 	case *state.SettingsSpec:
 		p.Maintenance = s.Maintenance
 		p.Lists = s.TrustedProxies
+		p.OldSecretsFor = s.OldSecretsFor
 	}
 	return p
 }
