@@ -288,6 +288,31 @@ func TestLimitMemory_shedsTheNewest(t *testing.T) {
 	}
 }
 
+// The measurement that follows an abort may have begun before it, so only the next one can abort more.
+func TestLimitMemory_shedsAnExcessOnce(t *testing.T) {
+	t.Parallel()
+	e := startBudgeted(t)
+	for n := 1; n <= 3; n++ {
+		dialAndSend(t, e, "/large")
+		awaitOnLoop(t, e, "the client is stalled", stalledClients(n))
+	}
+	l := e.loops[0]
+	runOnLoop(l, func() {
+		for c := range l.clients {
+			c.ex.req.saved = make([]byte, 0, minShed) // the size of the unsent output depends on the kernel
+		}
+	})
+	for i, want := range []int{2, 2, 1} {
+		e.LimitMemory(memory.Usage{Used: 1001, Budget: 1000})
+		awaitOnLoop(t, e, "the loops have aborted requests", func(*loop) bool { return e.memory.shedding.Load() == 0 })
+		var left int
+		runOnLoop(l, func() { left = len(l.clients) })
+		if left != want {
+			t.Fatalf("after measurement %d, %d clients are left, want %d", i+1, left, want)
+		}
+	}
+}
+
 func TestPoller_idleOnlyWhileWaiting(t *testing.T) {
 	t.Parallel()
 	p := new(poller)
