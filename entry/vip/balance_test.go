@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // One round spreads each family evenly, from any start, and the next round moves nothing.
 func TestAssign_balancesAtOnce(t *testing.T) {
 	t.Parallel()
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for round := range 100 {
 		var vips []string
 		for i := range 1 + random.IntN(24) {

@@ -117,8 +117,7 @@ type Keeper struct {
 
 	voter     *Voter
 	forgetful time.Duration // until this time, leases granted before a restart may be in effect
-	saving    bool          // Config.Remember is running
-	saveAt    time.Duration
+	saver     limitSaver
 	roster    roster
 	twinAt    time.Duration // when a member last reported an older process with this node's ID
 	aloneAt   time.Duration // when the quorum was last seen to be lost

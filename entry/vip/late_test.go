@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // wantUnmoved fails the test if anything was committed since the given state, or if another node has had the address.
@@ -82,6 +83,28 @@ func TestLate_suddenQueue(t *testing.T) {
 	}
 }
 
+// A holder does not stretch its lease while a member runs version 0.3.0, whose voter remembers only the last length.
+func TestLate_noStretchWithOldVoter(t *testing.T) {
+	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
+		l.set(func() { l.queueIn["n2"] = 100 * time.Millisecond })
+		time.Sleep(time.Second)
+		l.set(func() { l.queueIn["n2"] = 200 * time.Millisecond })
+		time.Sleep(time.Second)
+		k := l.keeper("n2")
+		vip := l.recorded()
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		h := k.holds[vip.IP()]
+		for _, allCurrent := range []bool{false, true} {
+			k.table.Bidding = allCurrent
+			k.chooseLength(vip, h, l.now())
+			if stretched := h.length > Lease; stretched != allCurrent {
+				t.Errorf("all members are current: %t; the lease lasts %s", allCurrent, h.length)
+			}
+		}
+	})
+}
+
 // A standby's full link does not slow down the failover.
 func TestLate_standby(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
@@ -119,7 +142,7 @@ func TestLate_leaseTooShort(t *testing.T) {
 // The lab fails a test as soon as two nodes hold the address.
 func TestLate_converges(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(_ *testing.T, l *lab) {
-		r := rand.New(rand.NewPCG(*firstSeed, 3))
+		r := rand.New(rand.NewPCG(testenv.Seed(t, *firstSeed), 3))
 		upTo := func(ms int) time.Duration { return time.Duration(r.IntN(ms)) * time.Millisecond }
 		for range *histories / 50 {
 			for range 6 {

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -39,6 +40,9 @@ func (w *world) contest() {
 	w.after(w.upTo(time.Second), nil, w.bid)
 	if w.queues() {
 		w.after(w.upTo(time.Second), nil, w.congest)
+	}
+	if w.kind == restarting {
+		w.after(w.upTo(time.Second), nil, w.forgetLength)
 	}
 	switch w.kind {
 	case mixed, queuedMixed:
@@ -91,22 +95,56 @@ func (w *world) changeLength() {
 	w.after(w.upTo(400*time.Millisecond), nil, w.changeLength)
 }
 
-// save simulates the background write that allows a voter to grant a longer lease.
-func (n *simNode) save(lasts time.Duration) {
-	if n.w.noLimit {
-		n.voter.Limit = max(n.voter.Limit, lasts)
+// save does what Keeper.saveLimit does, with a slow disk that sometimes fails.
+func (n *simNode) save() {
+	switch {
+	case n.w.noLimit:
+		n.voter.setLimit(n.voter.LongestBy)
+		return
+	case n.old: // version 0.3.0 saves a length before it replies
+		n.saved = n.voter.Longest
+		n.voter.setLimit(n.voter.LongestBy)
+		return
+	case n.w.overlapsWrites:
+		n.saver = limitSaver{}
 	}
-	if n.old && lasts > n.saved { // version 0.3.0 saves a length before it replies
-		n.saved = lasts
-		n.voter.Limit = lasts
+	before := n.voter.LimitBy
+	limit, due := n.saver.begin(n.voter, n.clock())
+	if !due {
+		return
 	}
-	if lasts > n.saved {
-		slowest := 20 * time.Second
-		if n.w.queues() {
-			slowest = 500 * time.Millisecond
+	if n.w.lowersLate {
+		n.voter.setLimit(before)
+	}
+	slowest := 500 * time.Millisecond
+	if !n.w.queues() && n.w.r.IntN(4) == 0 {
+		slowest = 20 * time.Second
+	}
+	var err error
+	if n.w.r.IntN(20) == 0 {
+		err = errors.New("the disk is full")
+	}
+	n.w.after(n.w.upTo(slowest), n, func() {
+		if err == nil || n.w.r.IntN(2) == 0 { // a write that fails may still have reached the disk
+			n.saved = limit.Longest()
 		}
-		n.w.after(n.w.upTo(slowest), n, func() { n.saved, n.voter.Limit = lasts, lasts })
-	}
+		n.w.after(n.w.upTo(slowest), n, func() { n.saver.finish(n.voter, n.clock(), limit, err) })
+	})
+}
+
+// forgetLength does what Keeper.updateLongest does on a random node that has heard of no long lease for a while.
+func (w *world) forgetLength() {
+	n := w.nodes[w.r.IntN(len(w.nodes))]
+	w.after(0, n, func() {
+		if n.clock() < n.forgetful {
+			return
+		}
+		n.voter.LongestBy = Lengths{Usual: Lease}
+		n.voter.coverGrants(n.clock(), &n.voter.LongestBy)
+		n.voter.Longest = n.voter.LongestBy.Longest()
+		n.save()
+	})
+	w.after(w.upTo(400*time.Millisecond), nil, w.forgetLength)
 }
 
 // clone starts a copy of a node's data directory on another host.

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // simDelay is the state of a simulated node's link, and what the node has measured of it.
@@ -81,7 +83,8 @@ func (n *simNode) followDelay() {
 func TestLease_simulationStretches(t *testing.T) {
 	t.Parallel()
 	stretched := 0
-	for seed := range uint64(20) {
+	first := testenv.Seed(t, 0)
+	for seed := first; seed < first+20; seed++ {
 		w := newWorld(seed, queued, rules{})
 		w.run(15 * time.Second)
 		stretched += w.stretched

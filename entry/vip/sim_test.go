@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var (
@@ -22,7 +24,7 @@ type rules struct {
 
 	nodeOwns, noTries, noTwins, bidsAsAsks, noLimit, keepsLongLease, noPatience bool
 
-	abandonsEarly bool
+	abandonsEarly, overlapsWrites, lowersLate bool
 }
 
 // world simulates one address in a cluster with drifting clocks, lost and delayed messages, frozen and restarted
@@ -57,6 +59,8 @@ type simNode struct {
 	bids      bool          // the node requests the address without an assignment
 	length    time.Duration // of the leases that the node requests
 	saved     time.Duration // the longest lease on the node's disk
+	saver     limitSaver
+	forgetful time.Duration // until this time, leases granted before a restart may be in effect
 	roster    roster
 	twinUntil time.Duration
 
@@ -273,9 +277,13 @@ func (n *simNode) start() {
 	n.life++
 	n.w.processes++
 	n.frozen, n.process, n.tries, n.length, n.roster = 0, fmt.Sprintf("%06d", n.w.processes), 0, Lease, roster{}
-	n.voter, n.who = NewVoter(n.clock(), n.saved), electorate{}
+	n.voter = restartVoter(n.clock(), Lengths{Usual: n.saved})
+	n.forgetful = n.voter.Settled
+	n.saver = limitSaver{}
+	n.who = electorate{}
 	if n.w.kind == contested {
 		n.voter.Longest, n.voter.Voters = longLease, n.index
+		n.voter.LongestBy.Usual = longLease
 	}
 	n.trips = map[string]*roundTrip{}
 	n.stretch = stretch{}
@@ -392,11 +400,10 @@ func (n *simNode) vote(owner string, c Claim, bid bool) Answer {
 	if n.w.noSettling {
 		n.voter.Voters = n.index
 	}
-	if n.w.queues() {
-		n.voter.Longest = max(n.voter.Longest, c.Lasts)
-	}
+	Beat{Lasts: c.Lasts}.cover(&n.voter.LongestBy)
+	n.voter.Longest = n.voter.LongestBy.Longest()
 	n.voter.ObserveVoters(n.clock(), n.index)
-	n.save(c.Lasts)
+	n.save()
 	ask := n.voter.Ask
 	if bid {
 		ask = n.voter.Bid
@@ -462,8 +469,9 @@ func TestLease_neverTwoHolders(t *testing.T) {
 	for name, k := range map[string]kind{"assigned": assigned, "contested": contested, "restarting": restarting, "mixed": mixed, "twinned": twinned, "queued": queued, "queued and mixed": queuedMixed} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			two, opened, seeds := simulate(*histories, *firstSeed, k, rules{})
-			t.Logf("%d histories from seed %d, %d leases", *histories, *firstSeed, opened)
+			first := testenv.Seed(t, *firstSeed)
+			two, opened, seeds := simulate(*histories, first, k, rules{})
+			t.Logf("%d histories from seed %d, %d leases", *histories, first, opened)
 			if opened < 10**histories {
 				t.Errorf("only %d leases in %d histories: the simulation shows nothing", opened, *histories)
 			}
@@ -485,19 +493,21 @@ func TestLease_rules(t *testing.T) {
 		left rules
 		seed uint64
 	}{
-		{"wait after a grant", assigned, rules{noWait: true}, 7},
-		{"margin for clocks", restarting, rules{noMargin: true}, 2},
-		{"silence after a voter's restart", restarting, rules{noQuiet: true}, 4},
-		{"a voter waits after a change of voters", assigned, rules{noSettling: true, noPatience: true}, 8867},
-		{"count by the newest voters that an answer names", assigned, rules{ownVoters: true, noPatience: true}, 22149},
-		{"majorities in the old and the new set until a change is committed", assigned, rules{newestOnly: true, noPatience: true}, 10595},
-		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 115},
-		{"a release ends only its own try", contested, rules{noTries: true}, 260},
-		{"a voter grants only lengths that it has saved", restarting, rules{noLimit: true}, 31},
-		{"a holder gives up a long lease before it starts a new try", contested, rules{keepsLongLease: true}, 561},
-		{"a new holder waits after a change of voters", contested, rules{noPatience: true}, 7},
+		{"wait after a grant", assigned, rules{noWait: true}, 2},
+		{"margin for clocks", restarting, rules{noMargin: true}, 10},
+		{"silence after a voter's restart", restarting, rules{noQuiet: true}, 12},
+		{"a voter waits after a change of voters", assigned, rules{noSettling: true, noPatience: true}, 4805},
+		{"count by the newest voters that an answer names", assigned, rules{ownVoters: true, noPatience: true}, 23687},
+		{"majorities in the old and the new set until a change is committed", assigned, rules{newestOnly: true, noPatience: true}, 7242},
+		{"a lease belongs to a process", contested, rules{nodeOwns: true}, 5},
+		{"a release ends only its own try", contested, rules{noTries: true}, 15},
+		{"a voter grants only lengths that it has saved", restarting, rules{noLimit: true}, 27},
+		{"a voter saves one length at a time", restarting, rules{overlapsWrites: true}, 1505},
+		{"a voter lowers its limit before it saves a shorter length", restarting, rules{lowersLate: true}, 523},
+		{"a holder gives up a long lease before it starts a new try", contested, rules{keepsLongLease: true}, 16},
+		{"a new holder waits after a change of voters", contested, rules{noPatience: true}, 136},
 		{"older voters do not see bids", mixed, rules{bidsAsAsks: true}, 5},
-		{"a holder abandons only an expired lease", queued, rules{abandonsEarly: true}, 5},
+		{"a holder abandons only an expired lease", queued, rules{abandonsEarly: true}, 6},
 		{"the newer of two processes with one name does not vote", twinned, rules{noTwins: true}, 55},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/lbnode/lbnode/entry/vip/gate"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // scenario runs a test in fake time, on three nodes of which n2 holds the address.
@@ -153,7 +154,7 @@ func TestTakeover_converges(t *testing.T) {
 	for _, mode := range []state.WithoutQuorum{state.QuorumRelease, state.QuorumClaim} {
 		t.Run(string(mode), func(t *testing.T) {
 			scenario(t, state.VIPSpec{WithoutQuorum: mode}, func(_ *testing.T, l *lab) {
-				r := rand.New(rand.NewPCG(1, 2))
+				r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 				l.set(func() { l.mayShare = mode == state.QuorumClaim })
 				for range 25 {
 					for range 4 {

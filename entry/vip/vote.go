@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/lbnode/lbnode/internal/contain"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -16,9 +14,6 @@ var (
 	errNotVoting = errors.New("this process does not take part in the leases at the moment")
 	errRestarted = errors.New("another process with this node ID sent a heartbeat a moment ago")
 )
-
-// saveRetry is the delay before Config.Remember is called again after an error.
-const saveRetry = 5 * time.Second
 
 // receipt holds a heartbeat's arrival time and the current voter sets. The voter sets must be read after the arrival
 // time is recorded. Otherwise, a reply could pair a lease grant with a voter set that was already outdated when the
@@ -152,30 +147,6 @@ func (k *Keeper) updateLongest(v *state.View, now time.Duration) {
 	}
 	k.voter.LongestBy = l
 	k.voter.Longest = l.Longest()
-}
-
-// saveLimit brings the voter's limit in line with the longest lease in use. The disk is written in the background, and
-// until then the voter grants shorter leases. Nothing waits for the write, because the disk may never respond.
-func (k *Keeper) saveLimit(now time.Duration) {
-	inLine := k.voter.Longest == k.voter.Limit && k.voter.LongestBy.equal(k.voter.LimitBy)
-	if inLine || k.saving || now < k.saveAt {
-		return
-	}
-	limit := Lengths{Usual: k.voter.LongestBy.Usual, Own: maps.Clone(k.voter.LongestBy.Own)}
-	k.saving = true
-	k.voter.setLimit(k.voter.LimitBy.combine(limit, shorter))
-	go func() {
-		defer contain.Recover(k.cfg.Log, "virtual IPs")
-		err := k.cfg.Remember(limit)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.saving = false; err != nil {
-			k.saveAt = k.cfg.Now() + saveRetry
-			k.cfg.Log.Warn("cannot save the lease duration; this node grants shorter leases", "lease", limit.Longest(), "error", err)
-			return
-		}
-		k.voter.setLimit(limit)
-	}()
 }
 
 // handleReply processes a member's reply to heartbeat b.
