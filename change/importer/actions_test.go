@@ -66,6 +66,7 @@ func TestRead_translatedOrReported(t *testing.T) {
 		cors     = " http-after-response set-header X-Cors *\n http-response set-header X-Only 1\n"
 		relocate = "\nbackend c\n server c c:80\n" + ` http-request replace-path /app/(.*) /\1` + "\n" + ` http-response replace-header Location ^/(.*) /app/\1`
 		users    = "\nuserlist u\n group g users bo\n user ann password $2y$04$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\n user bo insecure-password secret\n user cy password $6$Salt$secret"
+		captured = " http-request deny unless { capture.req.uri -m beg /a/ }\n"
 		table    = " stick-table type ip size 1m store http_req_rate(1s)\n"
 	)
 	for _, tt := range []struct {
@@ -75,6 +76,16 @@ func TestRead_translatedOrReported(t *testing.T) {
 		{name: "default proxy_redirect", text: site + "} }", want: `"location":"backend"`, not: "Location header"},
 		{name: "proxy_redirect off", text: site + "proxy_redirect off; } }", not: `"location"`},
 		{name: "proxy_redirect with a new prefix", text: "server { location /a/ { proxy_pass http://app/b/; } }", want: "does not rewrite the Location header", not: `"location"`},
+		{name: "proxy_redirect of an outer location", text: site + "location /a/ { proxy_pass http://b; } } }", want: "does not rewrite the Location header"},
+		{name: "proxy_redirect default of an outer location", text: site + "proxy_redirect default; location /a/ { proxy_pass http://b; } } }", want: "does not rewrite the Location header"},
+		{name: "own proxy_redirect in a nested location", text: site + "location /a/ { proxy_pass http://b; proxy_redirect default; } } }", not: "Location header"},
+		{name: "same target in a nested location", text: site + "location /a/ { proxy_pass http://app; } } }", not: "Location header"},
+		{name: "HAProxy: capture without a log", text: haproxyHead + captured, want: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture with httplog", text: haproxyHead + " option httplog\n" + captured, not: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture with the request line", text: haproxyHead + " log-format %{+Q}r\n" + captured, not: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture with a later format", text: haproxyHead + " option httplog\n log-format %rt\n" + captured, want: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture in a backend", text: haproxyHead + " use_backend c\nbackend c\n option httplog\n server c c:80\n" + captured, want: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture behind httplog", text: haproxyHead + " option httplog\n use_backend c\nbackend c\n server c c:80\n" + captured, not: "leave capture.req.uri empty"},
 		{name: "cookie path", text: "server { location /a/ { proxy_pass http://app/; proxy_cookie_path / /a/; } }", want: `"cookie_path":true`},
 		{name: "other cookie path", text: site + "proxy_cookie_path / /a/; } }", want: "proxy_cookie_path is imported only if", not: `"cookie_path"`},
 		{name: "host as SNI", text: "server { location / { proxy_pass https://app; proxy_set_header Host $host; proxy_ssl_name $host; } }", want: `"sni_from_host":true`},

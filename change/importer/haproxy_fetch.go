@@ -75,6 +75,9 @@ func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 	if !ok {
 		return unknown("routes cannot test %.60s", words[0])
 	}
+	if s.fetch == "capture.req.uri" && !h.capturesURI(p) {
+		return unknown("HAProxy may leave capture.req.uri empty in a frontend without option httplog. Test pathq instead, and import again")
+	}
 	groups, why := h.patterns(at, words[1:])
 	if why != "" {
 		return unknown("%s", why)
@@ -97,6 +100,34 @@ func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 		either = append(either, l)
 	}
 	return either
+}
+
+// requestLineFormat matches the variables of a log format that need the request line.
+var requestLineFormat = regexp.MustCompile(`%(\{[^}]*\})?(r|HM|HPO?|HQ|HU|HV)\b`)
+
+// capturesURI reports whether capture.req.uri certainly has a value in the rules of p. HAProxy captures the request
+// line only for the log of a frontend, so the rules of a backend depend on all frontends.
+func (h *haproxy) capturesURI(p *proxy) bool {
+	if p.words[0] != "backend" {
+		return p.logsRequestLine
+	}
+	h.spend(costVisit * len(h.proxies))
+	return !slices.ContainsFunc(h.proxies, func(o *proxy) bool {
+		return o.words[0] != "backend" && o.mode.word(1) != "tcp" && !o.logsRequestLine
+	})
+}
+
+// noteLogFormat records whether a line that sets the log format includes the request line. The last such line applies.
+func (p *proxy) noteLogFormat(l line) {
+	switch {
+	case l.word(0) == "log-format":
+		p.logsRequestLine = requestLineFormat.MatchString(l.word(1))
+	case l.word(0) != "option":
+	case l.word(1) == "httplog", l.word(1) == "httpslog":
+		p.logsRequestLine = true
+	case l.word(1) == "tcplog":
+		p.logsRequestLine = false
+	}
 }
 
 // patterns parses the flags and patterns of an ACL expression. The -i flag applies only to the patterns after it, so

@@ -38,6 +38,8 @@ type proxy struct {
 	locks         []rule            // rules that block routes because of unrecognized lines
 	hosts         []string          // listen addresses
 
+	logsRequestLine bool // see [haproxy.capturesURI]
+
 	pool     string // the pool's ID, or empty if the pool has not been created yet
 	poolPort int    // the port that servers without a port have in that pool; see [haproxy.poolByPort]
 
@@ -60,6 +62,7 @@ func (h *haproxy) sites() []site {
 		for _, l := range slices.Concat(p.inherited, p.lines) {
 			h.spendAt(l.at, l.cost())
 			h.directive(p, l)
+			p.noteLogFormat(l)
 		}
 		if l := p.set["disabled"]; l.words != nil { // the lock applies if another section uses p as its backend
 			p.locks = append(p.locks, h.lockRule(l.at, "this section is disabled. To serve it, remove this line and import again"))

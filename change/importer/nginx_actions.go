@@ -86,10 +86,10 @@ func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 			n.add(LeftOut, d.at, "proxy_redirect is imported only if it adds the prefix that proxy_pass removes. See rewrite.location in docs/guides/routing.md")
 		}
 	}
-	inherited := false // a nested location with a computed proxy_pass inherits the default of an outer location
-	for outer := s.parent; outer != nil && !fixed && s.find("proxy_redirect") == nil; outer = outer.parent {
-		inherited = inherited || len(outer.d.all("proxy_pass")) > 0
-	}
+	inheritsDefault := s.find("proxy_redirect") == nil || location && len(s.d.all("proxy_redirect")) == 0
+	outer := outermostPass(s)
+	otherTarget := outer != nil && outer != pass && (uri != "" || outer.word(1) != pass.word(1))
+	inherited := inheritsDefault && otherTarget
 	if inherited || location && (uri != "" && !strips || sentHost(s) != "$proxy_host" && !keepsHost(s)) {
 		n.add(Differs, pass.at, "lbnode does not rewrite the Location header of backend responses here, whereas nginx does by default (proxy_redirect). See rewrite.location in docs/guides/routing.md")
 		location = false
@@ -118,6 +118,19 @@ func (n *nginx) reversePaths(s *scope, pass *directive, uri string) rule {
 			d.rewrite().CookiePath = true
 		}
 	}}
+}
+
+// outermostPass returns the outermost proxy_pass without variables in the blocks around s, or nil. nginx derives the
+// default proxy_redirect from it, and nested blocks inherit the result even if they have their own proxy_pass.
+func outermostPass(s *scope) (pass *directive) {
+	for outer := s.parent; outer != nil; outer = outer.parent {
+		for _, d := range outer.d.all("proxy_pass") {
+			if !strings.Contains(d.word(1), "$") {
+				pass = d
+			}
+		}
+	}
+	return pass
 }
 
 // checkUnsupported adds a remark for each way in which nginx modifies proxied traffic but lbnode does not. If the

@@ -84,7 +84,7 @@ type probe struct{ request, respelled string }
 
 // run tests the configuration with the given seed. It reduces a failing configuration to the lines that matter.
 func (d *differ) run(t *testing.T, seed uint64) {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), logs: seed%2 == 1}
 	map[string]func(){"nginx": g.nginx, "haproxy": g.haproxy}[d.program]()
 	probes := make([]probe, 60)
 	for i := range probes {

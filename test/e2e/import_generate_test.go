@@ -14,6 +14,7 @@ import (
 type generator struct {
 	*rand.Rand
 	lines []string
+	logs  bool // HAProxy logs requests, without which capture.req.uri is empty
 }
 
 var generatedHosts = []string{"a.test", "b.test", "www.a.test", "ba.test", "www.b.example"}
@@ -156,6 +157,9 @@ func (g *generator) optional(limit int, symbol string) {
 func (g *generator) haproxy() {
 	acls := "acl one <h-test>\nacl two <h-test>\nacl two <h-test>"
 	g.add("bind HTTPS\ntcp-request inspect-delay 5s\nhttp-request set-var(txn.path) path\n" + acls)
+	if g.logs {
+		g.add("\toption httplog")
+	}
 	g.optional(8, "<h-front>")
 	g.add("backend c\nserver c BACKEND_B\n" + acls)
 	g.optional(3, "<h-rule>")
