@@ -43,6 +43,7 @@ func soakLength(t *testing.T) (time.Duration, uint64) {
 		must(t, err)
 		seed = n
 	}
+	seed = testenv.Seed(t, seed)
 	t.Logf("SOAK_SECONDS=%d SOAK_SEED=%d", int(length.Seconds()), seed)
 	return length, seed
 }

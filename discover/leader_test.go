@@ -16,6 +16,7 @@ import (
 
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // store is an in-memory, single-node cluster. Draining backends become idle after a second.
@@ -411,7 +412,7 @@ func TestLeader_subsets(t *testing.T) {
 			t.Parallel()
 			bubble.Test(t, func(t *testing.T) {
 				s, z := newStore(t, pool), &zone{}
-				random := rand.New(rand.NewPCG(1, 2))
+				random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 				z.say(func() (a Answer, _ error) {
 					for _, i := range random.Perm(tc.all)[:tc.part] {
 						a.Servers = append(a.Servers, Server{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i / 250), byte(i%250 + 1)}), 80), Weight: 1})

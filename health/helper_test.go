@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
@@ -87,7 +88,7 @@ type node struct {
 func newWorld(t testing.TB, voters int, tune func(*Config)) *world {
 	t.Helper()
 	w := &world{
-		t: t, view: state.NewView(), cut: map[[2]string]bool{}, rng: rand.New(rand.NewPCG(1, 2)), latency: 20 * time.Millisecond,
+		t: t, view: state.NewView(), cut: map[[2]string]bool{}, rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 2)), latency: 20 * time.Millisecond,
 		health: func(string, string) outcome { return outcome{ok: true} },
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())

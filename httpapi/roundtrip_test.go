@@ -15,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/state/backup"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // TestRoundTrip checks that no field is lost when the state is stored, exported or copied. It generates states that set
@@ -23,8 +24,9 @@ import (
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	configs := make([]apitest.Configuration, max(*roundTripSeeds, 2))
+	first := testenv.Seed(t, 0)
 	for seed := range configs {
-		configs[seed] = apitest.Generate(t, uint64(seed), apitest.Servers{})
+		configs[seed] = apitest.Generate(t, first+uint64(seed), apitest.Servers{})
 	}
 	for seed, config := range configs {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats/telemetry"
 	"github.com/lbnode/lbnode/test/dnstest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // TestSecrets_neverLeak puts a marker into every secret field, and a password into every URL that accepts one. It then
@@ -41,7 +42,7 @@ func TestSecrets_neverLeak(t *testing.T) {
 	mock.StartTLS()
 	t.Cleanup(mock.Close)
 	servers := apitest.Servers{HTTP: mock.Listener.Addr().String(), DNS: dnstest.Start(t).Addr}
-	generated := apitest.Generate(t, 1, servers)
+	generated := apitest.Generate(t, testenv.Seed(t, 1), servers)
 
 	var logged logBuffer
 	opts, cfg, boot := testOptions(), testConfig(t, "n1"), auth.Mint("bootstrap")

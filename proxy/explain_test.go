@@ -19,6 +19,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // explainFixture is a proxy in front of backends that respond with their ids.
@@ -66,7 +67,7 @@ func TestExplain_predictsPick(t *testing.T) {
 			a := newExplainFixture(t, 5)
 			a.views.Put(state.KindRoute, fmt.Sprintf(`{"id":"r","backend_pool":"web","algorithm":%q,"hash":{"source":"path"}}`, alg))
 			a.update()
-			r := rand.New(rand.NewPCG(7, uint64(len(alg))))
+			r := rand.New(rand.NewPCG(testenv.Seed(t, 7), uint64(len(alg))))
 			wrong := 0
 			for range 200 {
 				a.p.Set().SetLocal(fmt.Sprintf("b%d", r.IntN(5)), r.IntN(2) == 0, "refused")

@@ -11,6 +11,7 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // findGuards returns the route and frontend actions that reject anonymous clients, and a function that creates a
@@ -21,7 +22,7 @@ func findGuards(t *testing.T) (base func() *viewtest.Builder, guards map[state.K
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
 	addr := server.Listener.Addr().String()
-	objects := apitest.Generate(t, 1, apitest.Servers{HTTP: addr, DNS: addr}).Objects
+	objects := apitest.Generate(t, testenv.Seed(t, 1), apitest.Servers{HTTP: addr, DNS: addr}).Objects
 	base = func() *viewtest.Builder {
 		views := viewtest.New(t)
 		for _, o := range objects {

@@ -16,6 +16,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/route"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // writeFiles returns a new directory, in which each file contains its name.
@@ -67,7 +68,7 @@ func TestGuards_files(t *testing.T) {
 	t.Parallel()
 	root := writeFiles(t, "index.html", "x", "pub/x", "admin/index.html", "admin/x", "admin/a.css", "pub/admin/x")
 	base, guards := findGuards(t)
-	r := rand.New(rand.NewPCG(*guardsSeed, 0))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, *guardsSeed), 0))
 	for _, g := range guards[state.KindRoute] {
 		views := base()
 		for id, path := range map[string]string{"all": "/", "pub": "/pub", "admin": "/admin", "inner": "/pub/admin"} {

@@ -193,7 +193,7 @@ func TestReaders_matchNetHTTP(t *testing.T) {
 	patternOf := func(path string) string {
 		return patterns[slices.IndexFunc(patterns, func(p string) bool { return strings.HasPrefix(path, p) })]
 	}
-	r := rand.New(rand.NewPCG(1, 1))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 1))
 	for range 2000 {
 		path := spellPath(r)
 		decoded, ok := goURLPath.read(path)
@@ -297,7 +297,7 @@ func rawGet(t *testing.T, addr net.Addr, host, path string) (int, string) {
 func TestReaders_matchNginx(t *testing.T) {
 	t.Parallel()
 	addr := &net.UnixAddr{Net: "unix", Name: startNginx(t)}
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	requests := map[string]string{"/admin%0a": "a.test"}
 	for len(requests) < 1000 {
 		requests[spellPath(r)] = spellHost(r)

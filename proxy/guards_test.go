@@ -20,6 +20,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var (
@@ -268,7 +269,7 @@ func TestGuards_everyReading(t *testing.T) {
 	for _, kind := range []state.Kind{state.KindRoute, state.KindFrontend} {
 		guards[kind] = append(guards[kind], guard{"auth", []byte(`{"login":{"provider":"provider-0","groups":["staff"]}}`)})
 	}
-	r := rand.New(rand.NewPCG(*guardsSeed, 0))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, *guardsSeed), 0))
 	var forwarded, guarded, rejected, failures int
 	for range *guardsTables {
 		views := base()

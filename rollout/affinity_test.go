@@ -10,6 +10,7 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var affinityRuns = flag.Int("affinity.runs", 10, "number of simulated rollouts for each case of TestJudge_affinity")
@@ -198,7 +199,7 @@ func TestJudge_affinity(t *testing.T) {
 				t.Parallel()
 				s := c.site
 				s.hashed = hashed
-				rng := rand.New(rand.NewPCG(5, 6))
+				rng := rand.New(rand.NewPCG(testenv.Seed(t, 5), 6))
 				ends := map[state.RolloutState]int{}
 				var times []int
 				for range runs {

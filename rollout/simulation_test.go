@@ -12,6 +12,7 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // scenario describes the traffic during a simulated rollout whose steps last two minutes each.
@@ -158,7 +159,7 @@ func TestJudge_simulation(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			rng := rand.New(rand.NewPCG(1, 2))
+			rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 			var aborts []int
 			paused := 0
 			for range runs {
@@ -206,7 +207,7 @@ func TestJudge_quietSites(t *testing.T) {
 					"fails 20%": {failing: [2]float64{0, 0.2}}, "fails 30%": {failing: [2]float64{0.01, 0.3}}, "fails always": {failing: [2]float64{0, 1}},
 					"always 4xx": {doubtful: [2]float64{0.1, 1}},
 				} {
-					rng := rand.New(rand.NewPCG(3, 4))
+					rng := rand.New(rand.NewPCG(testenv.Seed(t, 3), 4))
 					s.rps, s.steps = rps, steps
 					ends := map[state.RolloutState]int{}
 					for range runs {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // bbbLog returns a log with two tenants and three servers.
@@ -368,7 +370,8 @@ func TestBBB_validation(t *testing.T) {
 // stale, and replicas restored from snapshots match.
 func TestBBB_indexesAgree(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
+	first := testenv.Seed(t, 0)
+	for seed := first; seed < first+20; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		l := bbbLog(t)
 		l.must(parse(t, `patch frontend uni {"bbb":{"meeting_quota":0}}`))

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // different is a naive reference implementation of View.Changed.
@@ -30,7 +32,7 @@ func different(a, b *View, k Kind) []string {
 
 func TestView_changed(t *testing.T) {
 	t.Parallel()
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	id := func() string { // generates ids with shared prefixes
 		s := "b"
 		for range 1 + r.IntN(4) {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // siteLog applies commands to a site s with the hosts a.test and www.a.test, and the paths /, /admin and /admin/up.
@@ -243,7 +245,7 @@ func checkRecorded(t *testing.T, before, after *View) {
 // After any edits, the short forms alone give the same routes, and writing back what was read changes nothing.
 func TestSiteRoutes_randomEdits(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	pick := func(from ...string) string { return from[rng.IntN(len(from))] }
 	for range 30 {
 		l := newSiteLog(t)

@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func TestBuckets_coverTheRangeWithoutGaps(t *testing.T) {
@@ -77,7 +79,7 @@ func TestHist_extremes(t *testing.T) {
 // Quantiles must be within 1% of those of HdrHistogram with four significant digits.
 func TestHist_agreesWithHdrHistogram(t *testing.T) {
 	t.Parallel()
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for name, random := range map[string]func() float64{
 		"lognormal":   func() float64 { return 2e6 * math.Exp(rnd.NormFloat64()) },
 		"exponential": func() float64 { return 1000 + 5e5*rnd.ExpFloat64() },

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func good(id string) Candidate {
@@ -96,7 +97,7 @@ func TestRank_load(t *testing.T) {
 // never improves a server's rank.
 func TestRank_properties(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	some := func() Candidate {
 		c := good(string(rune('a' + rng.IntN(26))))
 		c.Load = Load{Meetings: rng.IntN(5), Attendees: rng.IntN(30), Shortfall: rng.IntN(20), Joins: rng.IntN(20)}

@@ -16,6 +16,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // generator makes random configurations from a vocabulary that is small enough for everyRequest to cover.
@@ -206,7 +207,8 @@ func bruteForce(t *testing.T, before, after *state.View, requests []*route.Reque
 func TestCompare_againstRoutingTable(t *testing.T) {
 	t.Parallel()
 	requests, losses, missed := everyRequest(), 0, 0
-	for seed := range uint64(200) {
+	first := testenv.Seed(t, 0)
+	for seed := first; seed < first+200; seed++ {
 		g := generator{rand.New(rand.NewPCG(seed, 0)), seed%4 == 0}
 		before, log := change(t, state.NewView(), `put network office {"addresses":["10.0.0.0/8"]}`), make([]string, 12+g.IntN(3))
 		for i := range 11 {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // Intersecting two path sets gives the exact result, or a superset if a route cannot express the exact result.
@@ -38,7 +40,7 @@ func TestAndPaths(t *testing.T) {
 // The access lists of a route admit the same clients as nginx's ordered allow and deny lines.
 func TestNginx_orderedLists(t *testing.T) {
 	t.Parallel()
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	in := func(list []string, a netip.Addr) bool {
 		c, _ := parseClients(list)
 		return slices.ContainsFunc(c, func(p netip.Prefix) bool { return p.Contains(a) })

@@ -17,6 +17,7 @@ import (
 	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/stats/visits"
 	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // lab is a cluster of three judges in fake time, with the site shop.test and its clients.
@@ -81,7 +82,7 @@ func (l *lab) failsWith(o stats.Outcome, share float64) {
 func runLab(t *testing.T, test func(*lab)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
-		l := &lab{t: t, random: rand.New(rand.NewPCG(1, 2)), clients: crowd(5, 10), view: state.NewView()}
+		l := &lab{t: t, random: rand.New(rand.NewPCG(testenv.Seed(t, 1), 2)), clients: crowd(5, 10), view: state.NewView()}
 		l.failsWith(status(502), 1)
 		for i := range 3 {
 			l.judges = append(l.judges, l.newJudge(i))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var key1, key2 = bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
@@ -52,7 +53,7 @@ func always([]byte) bool { return true }
 
 func TestCall_loss(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a, b, r := newEcho("a", "c", key1), newEcho("b", "c", key1), rand.New(rand.NewPCG(1, 2))
+		a, b, r := newEcho("a", "c", key1), newEcho("b", "c", key1), rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 		pass := always
 		slow := 0
 		for range 1000 {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const never = time.Hour // an interval so long that its timer never fires during a test
@@ -369,7 +371,7 @@ func TestGossip_garbage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	rnd := rand.New(rand.NewPCG(5, 6))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 5), 6))
 	label := "\xf4\x02c1"
 	for i := range 500 {
 		b := make([]byte, rnd.IntN(2000))

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func TestStreams(t *testing.T) {
@@ -272,7 +274,7 @@ func TestMux_garbage(t *testing.T) {
 	b := start(t, "n2", "c1", func(c *Config) { c.HandshakeTimeout = 2 * time.Second })
 	b.Handle("echo", func(_ context.Context, _ Peer, req []byte) ([]byte, error) { return req, nil })
 	echo(t, b.Accept(ProtoRaft))
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	prefixes := []string{"", "GET / HTTP/1.1\r\n\r\n", "\x16\x03\x01\x02\x00\x01\x00", "\x16\x03\x03\xff\xff", "LBN\x01\xff\xff", "\x15\x03\x03\x00\x02\x02\x28"}
 	for i := range 60 {
 		c, err := net.Dial("tcp", b.Advertise())
@@ -301,7 +303,7 @@ func TestMux_garbage(t *testing.T) {
 func TestMux_garbageFromAPeer(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, "n1", "c1"), start(t, "n2", "c1", func(c *Config) { c.HandshakeTimeout = 5 * time.Second })
-	rnd := rand.New(rand.NewPCG(3, 4))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 3), 4))
 	for i := range 30 {
 		raw, err := net.Dial("tcp", b.Advertise())
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/certtest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const day = 24 * time.Hour
@@ -147,7 +148,7 @@ func TestStore_choiceByKeyType(t *testing.T) {
 // A store that follows a series of changes selects the same certificates as a new store.
 func TestStore_followsChanges(t *testing.T) {
 	t.Parallel()
-	ca, w, rng := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}, rand.New(rand.NewPCG(1, 2))
+	ca, w, rng := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}, rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	names := []string{"a.example.org", "b.example.org", "*.example.org", "192.0.2.1"}
 	log := slog.New(slog.DiscardHandler)
 	following := newStore(t, nil, log)

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const keySpace = 2000
@@ -17,8 +19,8 @@ type version struct {
 }
 
 // versions returns a series of maps that grow and shrink, with and without batches, and end empty.
-func versions() []version {
-	r := rand.New(rand.NewPCG(1, 2))
+func versions(t *testing.T) []version {
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	all := []version{{want: map[int]int{}}}
 	for round := range 120 {
 		v := all[len(all)-1]
@@ -53,7 +55,7 @@ func keysOf(seq iter.Seq2[int, int], limit int) (out []int) {
 
 func TestMap_everyVersionStays(t *testing.T) {
 	t.Parallel()
-	for i, v := range versions() {
+	for i, v := range versions(t) {
 		if v.Len() != len(v.want) || !maps.Equal(maps.Collect(v.Ascend(0)), v.want) {
 			t.Fatalf("version %d has other contents, and %d keys; want %d", i, v.Len(), len(v.want))
 		}
@@ -83,7 +85,7 @@ func TestMap_everyVersionStays(t *testing.T) {
 
 func TestDiff(t *testing.T) {
 	t.Parallel()
-	all := versions()
+	all := versions(t)
 	for i, a := range all {
 		for _, distance := range []int{0, 1, 2, 17, len(all) - 1} {
 			b := all[(i+distance)%len(all)]

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/overload"
 	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const (
@@ -65,7 +66,7 @@ func send(t *testing.T, s semaphore, crowds []crowd) []tally {
 	var wg sync.WaitGroup
 	for i, c := range crowds {
 		wg.Go(func() {
-			random := rand.New(rand.NewPCG(1, uint64(i)))
+			random := rand.New(rand.NewPCG(testenv.Seed(t, 1), uint64(i)))
 			start := time.Now()
 			time.Sleep(c.from)
 			for time.Since(start) < c.until {

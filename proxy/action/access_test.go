@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func TestAccess(t *testing.T) {
@@ -42,7 +43,7 @@ func TestAccess(t *testing.T) {
 // TestAddresses_matchesLinearScan compares the binary search with a linear scan of the networks.
 func TestAddresses_matchesLinearScan(t *testing.T) {
 	t.Parallel()
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	address := func() netip.Addr {
 		if r.IntN(4) == 0 {
 			return netip.AddrFrom16([16]byte{0x20, 15: byte(r.IntN(8))})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // simulated is a node that admits requests and reports its usage to the other nodes.
@@ -40,7 +41,7 @@ func TestDebits(t *testing.T) {
 		{"cut off", []int{300, 300, 300}, true, 200},
 	} {
 		for _, per := range []string{state.PerRoute, "client_ip"} {
-			r := rand.New(rand.NewPCG(1, 2))
+			r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 			type message struct {
 				to   *simulated
 				at   time.Duration

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // This file draws sites and troubles at random in which a limit cannot help, and judges every single run.
@@ -118,7 +120,8 @@ func TestOverload_randomSitesAreNotHarmed(t *testing.T) {
 			t.Parallel()
 			var worst, sum float64
 			var limited int
-			for seed := *firstSite; seed < *firstSite+*sites; seed++ {
+			first := testenv.Seed(t, *firstSite)
+			for seed := first; seed < first+*sites; seed++ {
 				t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 					r := rand.New(rand.NewPCG(seed, 2))
 					s := randomSite(r)

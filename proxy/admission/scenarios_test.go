@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 var (
@@ -19,8 +21,9 @@ func simulate(t *testing.T, s scenario, check func(t *testing.T, run func(protec
 	for _, entrances := range []int{3, 1} {
 		t.Run(fmt.Sprintf("%s/%d", s.name, entrances), func(t *testing.T) {
 			t.Parallel()
+			first := testenv.Seed(t, 0)
 			check(t, func(protected bool) (all []outcome) {
-				for seed := range *seeds {
+				for seed := first; seed < first+*seeds; seed++ {
 					w := newWorld(s, entrances, seed)
 					w.protected = protected
 					all = append(all, w.run())
@@ -235,7 +238,7 @@ func TestOverload_withoutNormalTimes(t *testing.T) {
 
 func TestOverload_noReportsInNormalTimes(t *testing.T) {
 	t.Parallel()
-	if o := newWorld(scenario{workers: 12}, 3, 1).run(); o.reports > 0 || o.limited > 0 {
+	if o := newWorld(scenario{workers: 12}, 3, testenv.Seed(t, 1)).run(); o.reports > 0 || o.limited > 0 {
 		t.Errorf("the nodes sent %d reports, and had a limit for %s", o.reports, o.limited)
 	}
 }
@@ -272,7 +275,7 @@ func TestGate_backlogged(t *testing.T) {
 		false: {workers: 2, work: 450 * time.Millisecond, load: 1e-9, crowd: 0.4, trouble: connectPolls},
 		true:  {flood: flood{connections: 200, addresses: 1, patience: time.Minute}},
 	} {
-		w := newWorld(s, 1, 1)
+		w := newWorld(s, 1, testenv.Seed(t, 1))
 		w.after(onset+5*time.Second, func() {
 			if got := w.entrances[0].gate.Backlogged(); got != want {
 				t.Errorf("Backlogged = %t, want %t", got, want)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // TestClone_predictsPick checks for every algorithm that a clone predicts the next pick without affecting the original,
@@ -15,7 +16,7 @@ func TestClone_predictsPick(t *testing.T) {
 	forAll(t, func(t *testing.T, alg state.Algorithm) {
 		f := newFleet(t, 3, 1, 2, 4, 1, 0, 7)
 		p := New(alg, f.members)
-		r := rand.New(rand.NewPCG(1, uint64(len(alg))))
+		r := rand.New(rand.NewPCG(testenv.Seed(t, 1), uint64(len(alg))))
 		var open []upstream.Attempt
 		for k := range 2000 {
 			if i := r.IntN(40); i < 5 {

@@ -10,6 +10,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/bubble"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // serve sends n requests from different clients, one after another, and returns how many each member got.
@@ -84,7 +85,7 @@ func TestPick_briefFault(t *testing.T) {
 // Failures that all backends share do not change the shares of round robin.
 func TestPick_sharedFailures(t *testing.T) {
 	t.Parallel()
-	rng, scanner := rand.New(rand.NewPCG(1, 2)), netip.MustParseAddr("192.0.2.1")
+	rng, scanner := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2)), netip.MustParseAddr("192.0.2.1")
 	for name, tt := range map[string]struct {
 		share float64
 		bad   upstream.Outcome

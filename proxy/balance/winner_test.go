@@ -3,6 +3,8 @@ package balance
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // plain is a reference implementation of winner that scores every node.
@@ -18,7 +20,7 @@ func plain(key uint64, nodes []node) int {
 
 func TestWinner_floorKeepsResult(t *testing.T) {
 	t.Parallel()
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	evaluated, all := 0, 0
 	for range 300 {
 		nodes := make([]node, 1+r.IntN(150))
@@ -49,7 +51,7 @@ func TestWinner_floorKeepsResult(t *testing.T) {
 // TestFloor checks that scored.floor is a valid lower bound: a hash just below it never beats the score.
 func TestFloor(t *testing.T) {
 	t.Parallel()
-	r := rand.New(rand.NewPCG(3, 4))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 3), 4))
 	for range 200_000 {
 		best := scored{r.Uint64N(1 << (1 + r.UintN(33))), 1 + r.Uint64N(1000)}
 		limit := best.weight + r.Uint64N(1000)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/certtest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // A responseCase combines a response scenario with a set of route and frontend actions. Each case uses its own host
@@ -129,7 +130,8 @@ func (c *responseCase) check(resp *http.Response) (faults []string) {
 func testResponsePaths(t *testing.T, mk New) { checkResponsePaths(t, mk, responsePaths()) }
 
 func checkResponsePaths(t *testing.T, mk New, paths []responsePath) {
-	const seed, randomRounds = 1, 3
+	const randomRounds = 3
+	seed := testenv.Seed(t, 1)
 	onRoute, onFrontend := state.ActionNames()
 	for _, name := range slices.Concat(onRoute, onFrontend) {
 		if len(promises()[name]) == 0 {

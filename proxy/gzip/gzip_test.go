@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // list returns n bytes of JSON that resemble a typical API response.
@@ -98,7 +100,8 @@ func TestStream_largePiecesOfTwoBodies(t *testing.T) {
 
 func TestStream_mixedPieceSizes(t *testing.T) {
 	t.Parallel()
-	r, body := rand.New(rand.NewPCG(1, 2)), list(300_000)
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
+	body := list(300_000)
 	var s Stream
 	var out []byte
 	for rest := body; len(rest) > 0; {

@@ -13,11 +13,12 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"github.com/lbnode/lbnode/proxy/http1"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 const limit = 64 << 10
 
-func newRand() *rand.Rand { return rand.New(rand.NewPCG(1, 2)) }
+func newRand(t *testing.T) *rand.Rand { return rand.New(rand.NewPCG(testenv.Seed(t, 1), 2)) }
 
 // randomValue returns a random valid header value.
 func randomValue(rnd *rand.Rand) string {
@@ -36,7 +37,7 @@ func randomValue(rnd *rand.Rand) string {
 // TestDecode_reference decodes many header blocks that x/net encoded for one connection.
 func TestDecode_reference(t *testing.T) {
 	t.Parallel()
-	rnd := newRand()
+	rnd := newRand(t)
 	var buf bytes.Buffer
 	e := hpack.NewEncoder(&buf)
 	d := NewDecoder(&Scratch{})
@@ -76,7 +77,7 @@ func TestDecode_reference(t *testing.T) {
 // TestEncode_reference checks that x/net decodes many header blocks that the Encoder wrote for one connection.
 func TestEncode_reference(t *testing.T) {
 	t.Parallel()
-	rnd := newRand()
+	rnd := newRand(t)
 	var got []hpack.HeaderField
 	d := hpack.NewDecoder(tableSize, func(f hpack.HeaderField) {
 		f.Sensitive = false
@@ -126,7 +127,7 @@ func TestEncode_reference(t *testing.T) {
 // TestHuffman_reference compares Huffman decoding with x/net, for valid and invalid input.
 func TestHuffman_reference(t *testing.T) {
 	t.Parallel()
-	rnd := newRand()
+	rnd := newRand(t)
 	for range 50_000 {
 		b := make([]byte, rnd.IntN(60))
 		for i := range b {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/btree"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // picture returns a comparable text summary of a table.
@@ -103,7 +104,7 @@ func (n *node) text(first uint64) string {
 // modified.
 func TestCompile_stepByStep(t *testing.T) {
 	t.Parallel()
-	r := rand.New(rand.NewPCG(5, 5))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 5), 5))
 	b := newBench(t)
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	route := func() string {

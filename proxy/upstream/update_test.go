@@ -9,6 +9,7 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // picture returns a comparable text summary of the state that Update sets.
@@ -34,7 +35,7 @@ func picture(s *Set) map[string]string {
 // TestUpdate_stepByStep checks that applying many views in sequence gives the same state as applying only the last.
 func TestUpdate_stepByStep(t *testing.T) {
 	t.Parallel()
-	r := rand.New(rand.NewPCG(7, 7))
+	r := rand.New(rand.NewPCG(testenv.Seed(t, 7), 7))
 	b, s := viewtest.New(t), newSet(t, nil)
 	for range 40 {
 		b.Put(state.KindBackend, fmt.Sprintf(`{"id":"b%d","address":"10.0.0.1:80","pool":"p%d"}`, r.IntN(30), r.IntN(5)))

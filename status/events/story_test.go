@@ -16,6 +16,7 @@ import (
 	"github.com/lbnode/lbnode/stats/timeline"
 	"github.com/lbnode/lbnode/status"
 	"github.com/lbnode/lbnode/test/population"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // fault is the state of a simulated site's backends.
@@ -147,7 +148,8 @@ func (s *site) story() string {
 func TestStory_randomFaults(t *testing.T) {
 	t.Parallel()
 	faults := []fault{{failing: 0.3}, {failing: 1}, {failing: 0.6, hangs: true}, {failing: 1, hangs: true}, {failing: 1, down: true}}
-	for seed := range uint64(150) {
+	first := testenv.Seed(t, 0)
+	for seed := first; seed < first+150; seed++ {
 		s := newSite(t, seed, []int{2, 5, 20}[seed%3])
 		s.run(s.rng.IntN(30), fault{})
 		var script []fault
@@ -170,7 +172,7 @@ func TestStory_randomFaults(t *testing.T) {
 
 func TestStory_crashIsRepaired(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 5)
+	s := newSite(t, testenv.Seed(t, 1), 5)
 	s.run(60, fault{failing: 1, down: true})
 	s.expect(t, "started pool_failing web critical")
 	s.run(30, fault{})
@@ -181,7 +183,7 @@ func TestStory_crashIsRepaired(t *testing.T) {
 
 func TestStory_strayFailureAfterOutage(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 2)
+	s := newSite(t, testenv.Seed(t, 1), 2)
 	s.run(60, fault{failing: 1, down: true})
 	s.run(40, fault{})
 	s.expect(t, "started pool_failing web critical, ended pool_failing web critical")
@@ -196,7 +198,7 @@ func TestStory_strayFailureAfterOutage(t *testing.T) {
 
 func TestStory_repairWithoutTraffic(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 1)
+	s := newSite(t, testenv.Seed(t, 1), 1)
 	s.run(30, fault{failing: 1, down: true})
 	s.rate = 0
 	s.run(55, fault{})
@@ -207,7 +209,7 @@ func TestStory_repairWithoutTraffic(t *testing.T) {
 
 func TestStory_burstsAreOneOutage(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 10)
+	s := newSite(t, testenv.Seed(t, 1), 10)
 	for range 10 {
 		s.run(4, fault{failing: 1})
 		s.run(26, fault{})
@@ -220,7 +222,7 @@ func TestStory_burstsAreOneOutage(t *testing.T) {
 // Lasting errors must not keep the alarm of an outage open, which would hide the next one.
 func TestStory_lastingErrorsGetTheirOwnAlarm(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 20)
+	s := newSite(t, testenv.Seed(t, 1), 20)
 	s.run(60, fault{failing: 1, down: true})
 	s.run(300, fault{failing: 0.1})
 	s.expect(t, "started pool_failing web critical")
@@ -236,7 +238,7 @@ func afterMistake(t *testing.T, story func(*testing.T, *site)) {
 	for _, pool := range []string{"web", "other"} {
 		for offset := range 5 {
 			t.Run(fmt.Sprint(pool, offset), func(t *testing.T) {
-				s := newSite(t, 1, 10)
+				s := newSite(t, testenv.Seed(t, 1), 10)
 				s.run(60+offset, fault{})
 				s.pool = pool
 				s.run(6, fault{failing: 1})
@@ -274,7 +276,7 @@ func TestStory_undoDoesNotHelp(t *testing.T) {
 
 func TestStory_undoOnAnotherSite(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 10)
+	s := newSite(t, testenv.Seed(t, 1), 10)
 	s.undo("blog.test")
 	s.run(14, fault{failing: 1})
 	s.expect(t, "started change_undone 7 warning, started errors shop critical")
@@ -307,7 +309,7 @@ func TestStory_rollbackDoesNotHelp(t *testing.T) {
 // A change that refuses requests on purpose is reported for an hour, and must not hide failures meanwhile.
 func TestStory_refusalsHideNoErrors(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 10)
+	s := newSite(t, testenv.Seed(t, 1), 10)
 	s.blamed = []verdict.Failure{{Changes: []uint64{7}, Expires: s.now.Add(time.Hour), Hosts: []verdict.FailingHost{{Name: "shop.test"}}}}
 	s.run(30, fault{failing: 0.2})
 	s.expect(t, "started change_failing 7 warning, started errors shop warning")
@@ -316,7 +318,7 @@ func TestStory_refusalsHideNoErrors(t *testing.T) {
 func TestStory_outageDeepens(t *testing.T) {
 	t.Parallel()
 	for offset := range 5 {
-		s := newSite(t, 1, 20)
+		s := newSite(t, testenv.Seed(t, 1), 20)
 		s.run(90+offset, fault{failing: 0.14})
 		s.expect(t, "started errors shop warning")
 		s.run(20, fault{failing: 1})
@@ -326,7 +328,7 @@ func TestStory_outageDeepens(t *testing.T) {
 
 func TestStory_certificateExpires(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1, 0)
+	s := newSite(t, testenv.Seed(t, 1), 0)
 	from := s.now.Add(-time.Hour)
 	to := s.now.Add(time.Minute)
 	for range 24 {

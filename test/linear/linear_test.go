@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // at returns op with the given call and return times, in arbitrary units.
@@ -97,7 +99,7 @@ func (r *register) write(v int) {
 func TestCheck_store(t *testing.T) {
 	t.Parallel()
 	for _, lags := range []bool{false, true} {
-		h, reg := New(), &register{lags: lags, rng: rand.New(rand.NewPCG(1, 2))}
+		h, reg := New(), &register{lags: lags, rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))}
 		var wg sync.WaitGroup
 		for client := range 4 {
 			wg.Go(func() {
