@@ -50,7 +50,7 @@ release-check: TABLE :=
 release-check: FOR := 1h
 release-check: cross test-plain test-race-all test-e2e-all explore test-seeds test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
 
-# These packages test with real timers and are sensitive to CPU contention, so they run one at a time under the race detector.
+# These packages test with real timers and are sensitive to CPU contention, so they run apart from the others under the race detector.
 SERIAL := ./cluster/... ./entry/vip/gate ./entry/vip/guard
 # These packages and tests are CPU-bound and do not test concurrency, so the race detector would only slow them down.
 PLAIN := ./change/importer ./internal/manifest ./internal/password ./change/exposure ./proxy/admission
@@ -80,14 +80,14 @@ test-race:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 3 -timeout 20m -skip '^($(PLAIN_TESTS)|$(CALM_TESTS)|$(H2C_SUITES))$$' $(call except,$(SERIAL) $(PLAIN) $(CALM))
 
 test-race-serial:
-	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 1 -timeout 20m $(SERIAL)
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 2 -timeout 20m $(SERIAL)
 
 test-race-all: ## run the race detector also where test-full does not
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m -skip '^($(PLAIN_TESTS))$$' $(call except,./test/e2e $(SERIAL) $(PLAIN))
 	cd lbkube && CGO_ENABLED=1 $(KUBETEST) $(TESTFLAGS) -race -timeout 20m ./controller
 
 # Only test-e2e-all runs these long scenarios, and the tests that need a release before the last one. Shorter tests cover their features.
-LONG_E2E := ^Test(Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap)$$|^TestOperator/^2$$
+LONG_E2E := ^Test(HandshakeStorm_.*|Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap|VIP_impairedHolder)$$|^TestOperator/^2$$|^TestAnsible_clusterKey$$/^(first|rotated)
 test-e2e: build
 	$(GOTEST) $(TESTFLAGS) -parallel 5 -timeout 30m -skip '^TestPackages|^TestDashboard$$|$(LONG_E2E)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.last-release
 
