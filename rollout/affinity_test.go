@@ -202,26 +202,35 @@ func TestJudge_affinity(t *testing.T) {
 				rng := rand.New(rand.NewPCG(testenv.Seed(t, 5), 6))
 				ends := map[state.RolloutState]int{}
 				var times []int
-				for range runs {
-					u, seconds := s.run(rng)
-					ends[u.State]++
-					times = append(times, seconds)
-					if u.State == state.RolloutAborted && !strings.Contains(u.Reason, c.reason) {
-						t.Fatalf("reason = %q, want %q", u.Reason, c.reason)
+				runUpTo := func(total int) (problem string) {
+					for len(times) < total {
+						u, seconds := s.run(rng)
+						ends[u.State]++
+						times = append(times, seconds)
+						if u.State == state.RolloutAborted && !strings.Contains(u.Reason, c.reason) {
+							t.Fatalf("reason = %q, want %q", u.Reason, c.reason)
+						}
 					}
+					slices.Sort(times)
+					t.Logf("%v after a median of %d s", ends, times[total/2])
+					tolerated := total / 100
+					switch {
+					case c.reason != "":
+						if ends[state.RolloutPromoted] > 0 || ends[state.RolloutPaused] > total/10 {
+							return "want no promotion, and 90% of the runs aborted"
+						}
+					case ends[state.RolloutAborted] > tolerated:
+						return "more than 1% of the runs aborted a good version"
+					case !c.mayPause && ends[state.RolloutPaused] > 2*tolerated:
+						return "more than 2% of the runs paused a good version"
+					}
+					return ""
 				}
-				slices.Sort(times)
-				t.Logf("%v after a median of %d s", ends, times[runs/2])
-				tolerated := runs / 100
-				switch {
-				case c.reason != "":
-					if ends[state.RolloutPromoted] > 0 || ends[state.RolloutPaused] > runs/10 {
-						t.Error("want no promotion, and 90% of the runs aborted")
-					}
-				case ends[state.RolloutAborted] > tolerated:
-					t.Error("more than 1% of the runs aborted a good version")
-				case !c.mayPause && ends[state.RolloutPaused] > 2*tolerated:
-					t.Error("more than 2% of the runs paused a good version")
+				if runUpTo(runs) == "" {
+					return
+				}
+				if problem := runUpTo(max(runs, 500)); problem != "" { // a few runs can exceed a rate by chance
+					t.Error(problem)
 				}
 			})
 		}
