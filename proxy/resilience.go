@@ -20,6 +20,7 @@ type pickState struct {
 	only          bool               // the request may go only to the preferred backend
 	current       bool               // the client's sticky cookie needs no renewal
 	cookie        *route.Sticky      // set if the client sent the sticky cookie, even with an invalid value
+	otherPools    string             // the entries of other pools in that cookie
 	session       route.Session      // set only during a rollout
 	retryable     bool               // the request may be retried even after a backend has received it
 	next          upstream.Attempt   // an attempt begun in advance, to be returned by the next call to Next
@@ -38,9 +39,11 @@ var (
 func (x *Exchange) inspectRequest(r *route.Request) {
 	t := x.Target
 	if t.Sticky != nil && r.Header != nil {
-		if v, ok := t.Sticky.Find(r.Header.Values("Cookie")); ok {
+		if v := t.Sticky.Read(r.Header.Values("Cookie"), x.Group); v.Sent {
 			x.cookie = t.Sticky
-			x.preferred, x.current = x.Group.Sticky(v)
+			x.preferred = v.Backend
+			x.current = v.Current
+			x.otherPools = v.Others
 			x.preferredMode = upstream.Sticky
 		}
 	}
@@ -298,6 +301,7 @@ func (x *Exchange) AppendCookie(dst []byte, u *upstream.Upstream) []byte {
 	}
 	dst = append(append(dst, s.Name...), '=')
 	dst = x.session.Append(append(dst, u.Tokens()[0]...))
+	dst = append(dst, x.otherPools...)
 	return append(dst, s.Attributes...)
 }
 

@@ -472,7 +472,7 @@ func (c *Compiler) setPool(t *Target, table *edit, v *state.View, r *state.Route
 			t.Hash = p.Hash
 		}
 		t.Kind = cmp.Or(string(p.Type), string(p.Health.Type))
-		t.Retry, t.Sticky = newRetry(p.Retry), newSticky(p.Sticky)
+		t.Retry, t.Sticky = newRetry(p.Retry), newSticky(p.Sticky, c.set)
 		authDefault := r.ID == "" && p.OverloadProtection == ""
 		t.Guarded = p.OverloadProtection == state.OverloadProtectionOn || authDefault
 	}

@@ -2,9 +2,6 @@ package route
 
 import (
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
@@ -51,49 +48,6 @@ func (r Retry) AfterStatus(status int) bool {
 	return status == 500 && r.on&retry500 != 0 || status == 502 && r.on&retry502 != 0 || status == 503 && r.on&retry503 != 0 || status == 504 && r.on&retry504 != 0
 }
 
-// Sticky describes the cookie that pins clients to backends.
-type Sticky struct {
-	Name       string
-	Attributes string // the cookie attributes, starting with "; "
-}
-
-func newSticky(s state.Sticky) *Sticky {
-	if s.Cookie == "" {
-		return nil
-	}
-	s = s.WithDefaults()
-	var b strings.Builder
-	b.WriteString("; Path=" + s.Path + "; HttpOnly")
-	if s.TTL > 0 {
-		b.WriteString("; Max-Age=" + strconv.FormatInt(int64(time.Duration(s.TTL)/time.Second), 10))
-	}
-	if s.Secure {
-		b.WriteString("; Secure")
-	}
-	b.WriteString("; SameSite=" + strings.ToUpper(string(s.SameSite[:1])) + string(s.SameSite[1:]))
-	return &Sticky{Name: s.Cookie, Attributes: b.String()}
-}
-
-// Find returns the sticky cookie's value from a request's Cookie headers.
-func (s *Sticky) Find(lines []string) (string, bool) { return cookie(lines, s.Name) }
-
-// Strip appends the cookies in line to dst, except the sticky cookie. dst[from:] holds the cookies appended so far.
-func (s *Sticky) Strip(dst []byte, from int, line string) []byte {
-	for line != "" {
-		var pair string
-		pair, line, _ = strings.Cut(line, ";")
-		pair = strings.Trim(pair, " ")
-		if name, _, _ := strings.Cut(pair, "="); name == s.Name || pair == "" {
-			continue
-		}
-		if len(dst) > from {
-			dst = append(dst, "; "...)
-		}
-		dst = append(dst, pair...)
-	}
-	return dst
-}
-
 // poolIndex holds the per-pool data for sticky cookies and queueing.
 type poolIndex struct {
 	limited bool // at least one backend has a connection limit
@@ -124,20 +78,6 @@ func newPoolIndex(spec *state.PoolSpec, members []*tagged, limited bool, keys ui
 func (p *pool) sameIndex(spec *state.PoolSpec, limited bool, keys uint64) bool {
 	sticky := spec.Sticky.Cookie != ""
 	return p.limited == limited && (p.spec.Sticky.Cookie != "") == sticky && (!sticky || p.keys == keys)
-}
-
-// Sticky returns the backend that a sticky cookie value refers to, or nil if that backend is not in the group. current
-// reports that the cookie was made with the current key and needs no renewal.
-func (g *Group) Sticky(value string) (u *upstream.Upstream, current bool) {
-	if g.pool == nil {
-		return nil, false
-	}
-	value, _, _ = strings.Cut(value, sessionSeparator)
-	t := g.pool.tokens[value]
-	if t.u == nil || !t.u.Tagged(g.Required) || t.u.Backup() && !g.backup { // ignore a cookie for a backup backend once regular backends are usable again
-		return nil, false
-	}
-	return t.u, t.current
 }
 
 // Full reports whether the group has an untried backend that would be eligible if it were not at its connection limit.

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -73,18 +74,30 @@ func (s Session) Append(dst []byte) []byte {
 	return strconv.AppendUint(append(dst, sessionSeparator...), uint64(s.Client), 16)
 }
 
-// sessionOf returns the session in the request's sticky cookie, or 0 if there is none.
-func (s *Sticky) sessionOf(r *Request) upstream.Client {
-	value, _ := s.Find(r.Header.Values("Cookie"))
-	_, text, found := strings.Cut(value, sessionSeparator)
+func (s Session) text() string { return string(s.Append(nil)) }
+
+// sessionIn returns the session in an entry of a sticky cookie. It is empty if there is none.
+func sessionIn(entry string) Session {
+	_, text, found := strings.Cut(entry, sessionSeparator)
 	if !found {
-		return 0
+		return Session{}
 	}
 	n, err := strconv.ParseUint(text, 16, 64)
 	if err != nil {
-		return 0
+		return Session{}
 	}
-	return upstream.Client(n)
+	return Session{Client: upstream.Client(n), inCookie: true}
+}
+
+// sessionOf returns the session that the request's sticky cookie has for a backend, or 0 if there is none.
+func (s *Sticky) sessionOf(r *Request, home *upstream.Upstream) upstream.Client {
+	var buf [maxEntries]string
+	for _, entry := range s.entries(&buf, r.Header.Values("Cookie")) {
+		if token, _, _ := strings.Cut(entry, sessionSeparator); slices.Contains(home.Tokens(), token) {
+			return sessionIn(entry).Client
+		}
+	}
+	return 0
 }
 
 // ChooseVersion switches m to the new version for the rollout's share of requests, and identifies the request's client
@@ -112,7 +125,7 @@ func (m *Match) ChooseVersion(r *Request, home *upstream.Upstream) (upstream.Cli
 	if home.Canary() {
 		m.Group = c.group
 	}
-	if session := m.Target.Sticky.sessionOf(r); session.SameRollout(begun) {
+	if session := m.Target.Sticky.sessionOf(r, home); session.SameRollout(begun) {
 		return session, Session{Client: session, inCookie: c.marks}
 	}
 	return sender.AsRegular(), Session{}

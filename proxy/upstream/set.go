@@ -87,6 +87,7 @@ type Set struct {
 	lastFreed       atomic.Int64 // when freeDescriptors last ran, in whole seconds; see oncePerSecond
 	sticky          atomic.Pointer[stickyKeys]
 	stickyGen       atomic.Uint64
+	byToken         sync.Map // a *Upstream for each result of Upstream.Tokens
 
 	mu            sync.RWMutex // guards the fields below and some fields of Upstream
 	byID          map[string]*Upstream

@@ -50,6 +50,25 @@ func (u *Upstream) Tokens() []string {
 		m.Write([]byte(u.id))
 		t.list = append(t.list, base64.RawURLEncoding.EncodeToString(m.Sum(nil)[:tokenSize]))
 	}
+	u.forgetTokens()
 	u.tokens.Store(t)
+	for _, token := range t.list {
+		u.set.byToken.Store(token, u)
+	}
 	return t.list
+}
+
+func (u *Upstream) forgetTokens() {
+	if t := u.tokens.Load(); t != nil {
+		for _, token := range t.list {
+			u.set.byToken.CompareAndDelete(token, u)
+		}
+	}
+}
+
+// ByToken returns the backend of a pool with sticky sessions that a token identifies, or nil.
+func (s *Set) ByToken(token string) *Upstream {
+	found, _ := s.byToken.Load(token)
+	u, _ := found.(*Upstream)
+	return u
 }

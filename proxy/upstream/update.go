@@ -51,6 +51,7 @@ func (s *Set) update(v *state.View) int {
 		if u.InFlight() == 0 {
 			delete(s.leaving, u)
 			delete(s.byID, u.id)
+			u.forgetTokens()
 			s.setEndpoint(u, nil)
 			s.unused = append(s.unused, u.number)
 		}
