@@ -92,6 +92,9 @@ func editSite(v *state.View, f *state.Frontend, host string, in api.SiteInput, o
 	if f != nil && in.MainHost != "" && hosts[0] != f.MainHost {
 		p.in.Frontend = withDefault(p.in.Frontend, []string{"main_host"}, encode(hosts[0]))
 	}
+	if f != nil && hosts[0] != PrimaryHost(f) {
+		p.formerMain = PrimaryHost(f)
+	}
 	keepsEntrance := f != nil && !ChangesEntrance(f, in)
 	p.listed = map[string]bool{"certificate/" + p.ID: keepsEntrance}
 	root, _ := p.View.Route(p.ID)

@@ -53,10 +53,12 @@ type Plan struct {
 
 	keepsPool bool // the plan neither creates nor changes the site's pool
 
-	in     api.ExposeInput
-	opt    Options
-	added  []string        // the hosts that the site gains
-	listed map[string]bool // the objects of the document that is being applied, as kind/id
+	in    api.ExposeInput
+	opt   Options
+	added []string // the hosts that the site gains
+	// formerMain is the main host so far, if the plan chooses another one.
+	formerMain string
+	listed     map[string]bool // the objects of the document that is being applied, as kind/id
 }
 
 // Guarded reports whether the plan updates an existing site without force, and so must not take the site down.
@@ -131,6 +133,9 @@ func (p *Plan) plan() error {
 		if err := p.planPool(https); err != nil {
 			return err
 		}
+	}
+	if len(p.Removed) > 0 || p.formerMain != "" || https != was {
+		p.moveChecks(https)
 	}
 	frontend := frontendObject{Hosts: p.in.Hosts}
 	if p.opt.Related && (p.Frontend == nil || slices.Contains(p.Removed, p.Frontend.MainHost)) {
@@ -456,29 +461,6 @@ func (p *Plan) remove(before *state.View) error {
 		p.removeCertificate()
 	}
 	return p.checkOtherRoutes()
-}
-
-// siteCheck returns the derived fields of a site's health check, which is currently old. The check follows the site's
-// scheme, and moves to another host if its host is removed. A site's own health path must not return 400 or 404, which
-// mean that the request did not reach its handler.
-func (p *Plan) siteCheck(old state.HealthCheck, https bool) *healthObject {
-	const pathStatuses = "200-399,401-403,405-499"
-	_, host, _ := strings.Cut(old.Site, "://")
-	if host == "" || hostname.Matches(p.Removed, host) && !hostname.Matches(p.in.Hosts, host) {
-		host = strings.Replace(p.in.Hosts[0], "*", "www", 1)
-	}
-	check := &healthObject{Site: "http://" + host}
-	if https {
-		check.Site = "https://" + host
-	}
-	var given struct{ Health struct{ Path string } }
-	_ = json.Unmarshal(p.in.Pool, &given) // the patch may be absent, and validation reports a malformed one
-	if path := given.Health.Path; path == "/" && old.Statuses == pathStatuses {
-		check.Statuses = new("")
-	} else if path != "" && path != "/" && path != old.Path && old.Statuses == "" {
-		check.Statuses = new(pathStatuses)
-	}
-	return check
 }
 
 // frontendsOf returns the IDs of the frontends that list the hosts.
