@@ -75,14 +75,15 @@ func (n *Node) buildVIPs() error {
 			return n.withHook(g), nil
 		},
 		Ready: func() (bool, string) {
-			ok, why := n.ready()
 			if len(inherited.Addresses()) > 0 && !n.caughtUp.Load() && !n.draining() {
 				return true, "" // the previous process had caught up, and the addresses should stay
 			}
+			ok, why := n.ready() // only now, because the node may catch up between the two
 			return ok, strings.Join(why, "; ")
 		},
 		Unreachable: func() string { return cmp.Or(n.stalled(), n.reach.Problem()) },
 		Serves:      n.whyNotServed, Entry: n.publicEntry, Linger: n.cfg.DrainTimeout + resetTime, Drain: n.drainVIP,
+		Patience:   n.cfg.UpgradeTimeout,
 		Reconnect:  func(address netip.Addr) { n.engine.DrainAddr(address, n.idleGrace(), noReset) },
 		QUICPrefix: quic.IDPrefix, UDPConnections: n.udpConnections, Sessions: vipSessions{n},
 		Remembered: n.longestLeases(),

@@ -28,6 +28,7 @@ type hold struct {
 	until       time.Duration // when the kernel's permission to use the address expires
 	linger      time.Duration // deadline for serving existing connections after the address has moved; otherwise 0
 	lingerSince time.Duration
+	patient     bool // linger is extended while connections remain; see Keeper.isPatient
 	bridges     bool // the node serves new connections too, because the provider may still route here; see provider.go
 	connections int
 	counted     time.Duration
@@ -118,13 +119,13 @@ func (k *Keeper) drive(ctx context.Context, work *sync.WaitGroup, v *state.View,
 	case h.wanted: // no valid lease; the kernel stops using the address on its own
 		h.open = h.open && h.until > now
 	case h.open && planned && !h.yields && k.gate.Exact(), h.bridges && k.canLinger(address, h):
-		k.beginLinger(work, address, h, now)
+		k.beginLinger(work, vip, address, h, now)
 	case h.open || h.bridges || !h.lingers(now):
 		k.closeGate(ctx, work, address, h)
 	case !h.lease.released: // the node had requested the address again
 		k.release(address, h)
 	case now-h.counted > countInterval:
-		k.countConnections(work, address, h, now)
+		k.countConnections(work, vip, address, h, now)
 	}
 }
 
@@ -252,51 +253,6 @@ func (k *Keeper) failed(vip string, address netip.Addr, h *hold, err error) {
 		c.why, c.retryAt = err.Error(), k.cfg.Now()+failureBackoff
 	}
 	h.open = true // the address may be partly configured, so make Keeper.step remove it
-}
-
-// beginLinger stops responding to ARP and NDP for the address, but keeps serving its traffic. It releases the lease
-// only after the kernel has the new permit.
-func (k *Keeper) beginLinger(work *sync.WaitGroup, address netip.Addr, h *hold, now time.Duration) {
-	h.linger, h.lingerSince, h.counted = now+k.cfg.Linger, now, now
-	bridged := h.bridges
-	h.bridges = false
-	p := gate.Permit{UseUntil: h.linger, AcceptUntil: h.linger, DeclaredOnly: h.permit.DeclaredOnly}
-	k.callGate(work, h, func(g Gate, link gate.Link) func() {
-		err := g.Set(address, link, lingerPermit(g, p, bridged))
-		n, _ := k.connectionsTo(g, address) // this count is only displayed, and countConnections repeats it
-		return func() {
-			if h.connections = n; err != nil {
-				k.cfg.Log.Warn("failed to keep the connections of a moving virtual address", "vip", h.vip, "error", err)
-				h.linger, h.yields = 0, true
-				return
-			}
-			h.permit = p
-			k.cfg.Drain(address, true)
-			if !h.lease.released {
-				k.release(address, h)
-			}
-		}
-	})
-}
-
-// countConnections counts the remaining connections to an address that has moved to another node, and stops serving the
-// address when there are none.
-func (k *Keeper) countConnections(work *sync.WaitGroup, address netip.Addr, h *hold, now time.Duration) {
-	h.counted = now
-	k.callGate(work, h, func(g Gate, _ gate.Link) func() {
-		n, err := k.connectionsTo(g, address)
-		return func() {
-			if h.connections = n; n == 0 && err == nil && now-h.lingerSince > minLinger {
-				h.linger = now // no connections remain, so let the address expire now
-			}
-		}
-	})
-}
-
-// connectionsTo returns the number of TCP and UDP connections to an address. On error, the number is incomplete.
-func (k *Keeper) connectionsTo(g Gate, address netip.Addr) (int, error) {
-	n, err := g.Connections(address)
-	return n + k.cfg.UDPConnections(address), err
 }
 
 // closeGate removes the address from this host and then releases its lease.

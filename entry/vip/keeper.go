@@ -79,10 +79,12 @@ type Config struct {
 	Serves func(netip.Addr) string
 	Entry  func() Entry  // returns this node's public addresses and ports
 	Linger time.Duration // how long the previous holder keeps serving connections after a planned move
+	// Patience replaces Linger after a move that the cluster has decided on without need, such as to spread the addresses.
+	Patience time.Duration
 	// Drain is called with true when an address has moved away and its clients should reconnect, and with false when the
 	// address has returned or has been removed. It must not block.
 	Drain func(address netip.Addr, draining bool)
-	// Reconnect is like Drain with true, but sets no deadline for the connections. It is used only with a Hook.
+	// Reconnect is like Drain with true, but sets no deadline for the connections.
 	Reconnect func(address netip.Addr)
 	// QUICPrefix returns the bytes with which a node's QUIC connection IDs begin.
 	QUICPrefix func(node string) [4]byte
