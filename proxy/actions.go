@@ -50,6 +50,7 @@ func (p *Proxy) admit(x *Exchange, r *route.Request, c *Client, dry bool) *Refus
 	s.q.Now, s.q.Dry = time.Since(p.start), dry
 	if x.Site != nil && x.Site.Clients != nil {
 		s.q.Link, s.q.ClientAuthFor = c.Link, x.ClientAuthFor
+		s.q.Linked = c.Linked
 	}
 	if s.IsOpen() {
 		s.q.RequiresLogin = x.requiresLoginAt

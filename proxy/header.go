@@ -3,6 +3,7 @@ package proxy
 import (
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/http1"
@@ -15,6 +16,7 @@ type Client struct {
 	Trusted bool       // Peer is in a trusted network
 	TLS     bool
 	Link    action.Link // the TLS connection; nil for plaintext or if unknown
+	Linked  time.Time   // when its handshake ended
 	HTTP2   bool
 	HTTP3   bool
 }

@@ -114,6 +114,7 @@ type Request struct {
 	Err           error         // error that prevented an action from deciding; logged, but never sent to the client
 	Identity                    // set by the auth action
 	Link          Link          // nil for plaintext connections
+	Linked        time.Time     // when the handshake of Link ended, if that is known
 	// ClientAuthFor returns the client certificate policy for a TLS server name, or nil. Only [ClientAuth] uses it.
 	ClientAuthFor func(serverName string) *ClientAuth
 	// RequiresLogin reports whether the request would need a login if it had the given path. It is set only for a route

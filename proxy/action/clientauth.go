@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/state"
@@ -21,6 +22,11 @@ var (
 	// misdirected is the 421 response that makes a client open a separate connection for this host (RFC 9110 §15.5.20).
 	// It is needed because browsers reuse one connection for several hosts.
 	misdirected = reply.New(421, "certificate_not_asked", "this connection was opened for a host with different client certificate requirements; open a new connection", stats.Unauthorized)
+	// askedLater is the same for a connection that is older than the requirement, and so of no use for this host.
+	askedLater = &reply.Refusal{
+		Status: misdirected.Status, Code: misdirected.Code, Kind: misdirected.Kind, Close: true,
+		Detail: "this connection was opened before the host asked for this client certificate; open a new connection",
+	}
 )
 
 // Link is a client's TLS connection. It is implemented by [tls.Conn].
@@ -32,14 +38,15 @@ type ClientAuth struct {
 	ca       string
 	anchors  map[string]bool // DER encodings of the trusted CA certificates
 	optional bool
-	byIP     bool // one of the frontend's hosts is an IP address
+	byIP     bool      // one of the frontend's hosts is an IP address
+	since    time.Time // earlier handshakes may have asked for no certificate, or for one of another CA
 }
 
 func compileClientAuth(a state.ClientAuth, hosts []string) *ClientAuth {
 	if a.CA == "" {
 		return nil
 	}
-	out := &ClientAuth{ca: a.CA, anchors: map[string]bool{}, optional: a.Mode == state.CertificateOptional}
+	out := &ClientAuth{ca: a.CA, anchors: map[string]bool{}, optional: a.Mode == state.CertificateOptional, since: time.Now()}
 	out.byIP = slices.ContainsFunc(hosts, func(h string) bool { _, err := netip.ParseAddr(strings.Trim(h, "[]")); return err == nil })
 	for rest := []byte(a.CA); ; {
 		var b *pem.Block
@@ -61,6 +68,9 @@ func (a *ClientAuth) Do(q *Request) *reply.Refusal {
 			q.Cert = &Cert{leaf: chain[0], sent: s.PeerCertificates}
 			return nil
 		}
+	}
+	if !a.optional && !q.Linked.IsZero() && q.Linked.Before(a.since) {
+		return askedLater
 	}
 	if s.ServerName == "" && a.byIP { // clients send no SNI for an IP address, so reconnecting would not help
 		return a.withoutCertificate()

@@ -30,8 +30,10 @@ func (c *client) startExchange(head, rest []byte) []byte {
 	l.proxy.Identify(&e.origin, r)
 	if t := c.connection().tls; t != nil {
 		e.origin.Link = t.conn
+		e.origin.Linked = t.linked
 	} else if c.h3 != nil {
 		e.origin.Link, e.origin.HTTP3 = c.h3.conn, true
+		e.origin.Linked = c.h3.linked
 	}
 	e.req.grpc = r.Verb == http1.POST && c.multiplexed() && proxy.IsGRPC(unsafeString(r.Get(http1.ContentType)))
 	e.chooseAltSvc()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"net/http"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
@@ -37,6 +38,9 @@ func (e *exchange) reject(f *proxy.Refusal) {
 	l, c := e.loop, e.client
 	l.readClock()
 	if c.stream != nil {
+		if f.Close && f.Status == http.StatusMisdirectedRequest {
+			c.askToReconnect()
+		}
 		e.rejectStream(f)
 		return
 	}
@@ -146,4 +150,14 @@ func (c *client) recordMalformed() {
 // bodyLength returns the body size of a complete HTTP/1.1 message.
 func bodyLength(message []byte) uint64 {
 	return uint64(len(message) - bytes.Index(message, []byte("\r\n\r\n")) - 4)
+}
+
+// askToReconnect makes the client of a stream open a new connection for its next requests. Only browsers take 421 as a
+// reason to do so.
+func (c *client) askToReconnect() {
+	if c.h3 != nil {
+		c.h3.conn.GoAway()
+	} else if h := c.connection().h2; h.goAway == goAwayNone {
+		h.sendFirstGoAway()
+	}
 }

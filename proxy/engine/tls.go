@@ -19,8 +19,9 @@ import (
 type tlsConn struct {
 	conn       *tls.Conn
 	mem        *memConn
-	serverName string // the name that the client sent in its handshake
-	truncated  bool   // the peer closed the connection without close_notify
+	linked     time.Time // when a client's handshake ended
+	serverName string    // the name that the client sent in its handshake
+	truncated  bool      // the peer closed the connection without close_notify
 }
 
 type memConn struct {
@@ -208,7 +209,8 @@ func (e *Engine) handshake(raw net.Conn, l *loop, a arrival) {
 		return
 	}
 	mem.Conn, mem.inMemory = nil, true
-	e.passToLoop(l, raw, client, func(h connHandle) { l.addTLSClient(h, a, name, &tlsConn{conn: conn, mem: mem}) })
+	linked := time.Now()
+	e.passToLoop(l, raw, client, func(h connHandle) { l.addTLSClient(h, a, name, &tlsConn{conn: conn, mem: mem, linked: linked}) })
 }
 
 // readProxyHeader reads the PROXY header if the peer is configured to send one. It returns the connection to continue
