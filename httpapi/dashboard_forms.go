@@ -80,7 +80,7 @@ func dashboardPreview(c *call) (response, error) {
 	cfg.Store, cfg.Probe = store, DefaultConfig().Probe // do not connect to a half-typed address
 	r := mux.SetURLVars(c.r, map[string]string{"id": c.params.get(paramID)})
 	r.Method = all[i].method
-	dry := &call{s: &Server{cfg: cfg}, r: r, w: c.w, caller: c.caller, params: c.params}
+	dry := &call{s: &Server{cfg: cfg, sessions: c.s.sessions}, r: r, w: c.w, caller: c.caller, params: c.params}
 	if _, err := all[i].handle(dry); err != nil {
 		return response{}, err
 	}
