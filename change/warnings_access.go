@@ -151,9 +151,25 @@ func (a *adviser) isExempt(host, page string) bool {
 	return page != "/" && a.isExempt(host, path.Dir(page))
 }
 
-// maintenance warns if maintenance is switched on with an end time in the past.
+// storedMaintenance returns the maintenance that an object had before the change, or nil.
+func (a *adviser) storedMaintenance(o state.Object) *state.Maintenance {
+	switch old := a.before.Get(o.Kind(), o.ObjectID()).(type) {
+	case *state.Route:
+		return old.Maintenance
+	case *state.Frontend:
+		return old.Maintenance
+	case *state.Settings:
+		return old.Maintenance
+	}
+	return nil
+}
+
+// maintenance warns if maintenance is switched on with an end time in the past. One that has ended as planned stays
+// stored, and is no reason to warn about later changes.
 func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
-	if m != nil && m.On && m.Over(a.now) {
+	old := a.storedMaintenance(o)
+	hasEnded := m != nil && old != nil && old.Until.Equal(m.Until)
+	if m != nil && m.On && m.Over(a.now) && !hasEnded {
 		a.add("%s %q is not in maintenance mode, because its end time (until: %s) has passed", o.Kind(), o.ObjectID(), m.Until.Format(time.RFC3339))
 	}
 	if m != nil && m.On && m.Until.IsZero() && len(m.Allow) == 0 && o.Kind() != state.KindSettings {
