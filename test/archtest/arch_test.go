@@ -181,6 +181,8 @@ var rules = map[string]rule{
 	"packaging/image":         {others: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	"packaging/licences":      {},
 	"packaging/manual":        {},
+	"test/explore":            {ours: []string{"api", "test/explore/plan"}, others: []string{"github.com/go-jose/go-jose/v4", "github.com/quic-go/quic-go", "golang.org/x/crypto", "golang.org/x/sys"}},
+	"test/explore/plan":       {},
 	"test/bench":              {ours: []string{"state", "internal/flood", "internal/traffic", "test/population"}, others: []string{"golang.org/x/sys", "github.com/quic-go/quic-go", "github.com/vishvananda/netlink"}},
 }
 

@@ -1,0 +1,356 @@
+//go:build linux
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/test/explore/plan"
+)
+
+const (
+	// confirmWithin is the time after which the cluster takes back a change that is not confirmed.
+	confirmWithin = 6 * time.Second
+	// A verdict on a busy site takes 15 s, and at most 2 minutes (docs/reference/changes.md).
+	verdictTime, longestVerdict = 18 * time.Second, 150 * time.Second
+)
+
+// edit sends an edit in the step's way, after a preview.
+func (l *lane) edit(s plan.Step) bool {
+	e, ok := plan.FindOp(s.Op).Edit(l.site, s, s.Variant())
+	if !ok {
+		return false
+	}
+	way := l.site.WayFor(e, s.Way)
+	if way == plan.File && !l.site.FitsFile() {
+		return false
+	}
+	after := l.site.Apply(e)
+	if way != s.Way || s.Safety == plan.UndoOnFailure && refusesMore(l.site, after) {
+		s.Safety = ""
+	}
+	if way == plan.File {
+		after = after.Filed()
+	}
+	o := l.operator(s)
+	o.logIn(l.site.Name("/"))
+	preview, send := l.sender(o, e, way, after)
+	checked := func() reply {
+		began := time.Now()
+		predicted := preview()
+		if predicted.unsure() {
+			l.lab.rejected(o, predicted, began)
+		}
+		r := send()
+		l.checkPreview(o, predicted, r)
+		return r
+	}
+	l.repeat = nil
+	if s.Safety != "" {
+		if !l.changeSafely(o, after, checked) { // the operator reads the warning, and makes the change anyway
+			s.Safety = ""
+			return l.edit(s)
+		}
+	} else if l.change(o, after, checked) {
+		if way == plan.File {
+			l.filed = &after
+		}
+		if way != plan.Dashboard {
+			l.repeat = func() (*operator, reply) { return o, send() }
+		}
+	}
+	return true
+}
+
+// sender returns the functions that preview and send an edit. A way without a preview returns an empty reply.
+func (l *lane) sender(o *operator, e plan.Edit, way plan.Way, after plan.Site) (preview, send func() reply) {
+	safety := o.step.Safety.Flags(confirmWithin)
+	none := func() reply { return reply{} }
+	switch way {
+	case plan.File:
+		file := l.writeDocument(after)
+		return func() reply {
+				return o.insist(func() reply { return o.read("plan", "--file", file, "--output", "json") })
+			},
+			func() reply {
+				return o.write(append([]string{"apply", "--file", file, "--output", "json"}, safety...)...)
+			}
+	case plan.API:
+		method, path, body := l.site.Request(e)
+		return func() reply { return o.ask(method, path+"?dry_run=true", body) }, func() reply { return o.send(method, path, body) }
+	case plan.Dashboard:
+		return l.dashboardSender(o, e)
+	}
+	if way == plan.Object || e.ByHand {
+		args := append(l.site.Command(e, way), safety...)
+		return none, func() reply { return o.write(args...) }
+	}
+	args := append(l.site.Command(e, way), "--output", "json")
+	if !e.Delete && o.step.Node > 0 { // waiting is the default, and takes CPU time
+		args = append(args, "--wait=false")
+	}
+	return func() reply {
+			return o.insist(func() reply { return o.read(append(slices.Clone(args), "--dry-run")...) })
+		},
+		func() reply { return o.write(slices.Concat(args, safety)...) }
+}
+
+func (l *lane) writeDocument(s plan.Site) (file string) {
+	file = string(l.name) + ".json"
+	l.lab.logf(l.name, "%s: %s", file, s.Document())
+	l.lab.must(os.WriteFile(file, []byte(l.lab.secrets.placeholder.Replace(s.Document())), 0o644))
+	return file
+}
+
+// A siteOutline is the part of GET /dashboard/site that the forms send back.
+type siteOutline struct {
+	Site  siteSection   `json:"site"`
+	Paths []siteSection `json:"paths"`
+}
+
+type siteSection struct {
+	Route   string `json:"route"`
+	Path    string `json:"path"`
+	Version string `json:"version"`
+}
+
+// dashboardSender makes the calls of the dashboard's page for a site, or else those of the form for one object.
+func (l *lane) dashboardSender(o *operator, e plan.Edit) (preview, send func() reply) {
+	detail, _ := decodeReply[api.SiteDetail](o.ask(http.MethodGet, "/sites/"+l.site.Name("/")+"?consistency=linearizable", ""))
+	var path api.SiteRoute
+	for _, p := range detail.Paths {
+		if p.Route.Match.Path == e.Path {
+			path = p
+		}
+	}
+	form, ok := l.site.Form(e)
+	if !ok {
+		kind, patch := e.Patch()
+		id := map[string]string{"frontend": detail.ID, "route": path.Route.ID, "pool": path.Pool}[kind]
+		query := url.Values{"of": {"PATCH /" + kind + "s/{id}"}, "id": {id}}
+		return func() reply { return o.ask(http.MethodPost, "/dashboard/preview?"+query.Encode(), patch) },
+			func() reply { return o.send(http.MethodPatch, "/"+kind+"s/"+id, patch) }
+	}
+	// The guards of the root are those of the whole site.
+	outline, _ := decodeReply[siteOutline](o.ask(http.MethodGet, "/dashboard/site?id="+detail.ID, ""))
+	section := outline.Site
+	for _, p := range outline.Paths {
+		if p.Path == e.Path && (e.Path != "/" || form.Has("backends")) {
+			section = p
+			form["route"] = strconv.Quote(p.Route)
+		}
+	}
+	if !e.Create && !form.Has("add_host", "remove_host", "redirect_host") {
+		form["version"] = strconv.Quote(section.Version)
+	}
+	var planned reply
+	var txn string
+	preview = func() reply {
+		planned = o.ask(http.MethodPost, "/dashboard/plan?id="+detail.ID, form.JSON())
+		if !planned.accepted() {
+			return planned
+		}
+		members, _ := decodeReply[map[string]json.RawMessage](planned)
+		txn = fmt.Sprintf(`{"ops": %s}`, members["ops"])
+		return planned.then(o.ask(http.MethodPost, "/dashboard/preview?of="+url.QueryEscape("POST /txn"), txn))
+	}
+	send = func() reply {
+		if !planned.accepted() {
+			return planned
+		}
+		return planned.then(o.send(http.MethodPost, "/txn", txn))
+	}
+	return preview, send
+}
+
+// checkPreview applies rule 6 to a preview: the change touches the same objects and fields, and has the same warnings.
+func (l *lane) checkPreview(o *operator, predicted, r reply) {
+	type effects struct {
+		Objects []api.ObjectChange `json:"objects"`
+	}
+	if predicted.stdout == "" && predicted.code == 0 || predicted.unsure() || r.unsure() || o.step.Safety == plan.UndoOnFailure || o.step.Safety == plan.FailOnWarning {
+		return
+	}
+	v := violation{Rule: foretold, Kind: "preview-differs", since: time.Now().Add(-5 * time.Second)}
+	// The warnings depend on the health of the backends.
+	if l.hadTrouble(last(afterFault)) || l.lab.troubles.any(last(afterFault), nodeStopping|gone) {
+		return
+	}
+	if predicted.accepted() != r.accepted() {
+		l.violate(v, "%s: the preview gave %q, and the change %q", o.step, predicted.text, r.text)
+		return
+	}
+	made, changed := o.change()
+	if !changed {
+		return
+	}
+	want, _ := decodeReply[effects](predicted)
+	if a, b := summarize(want.Objects), summarize(made.Objects); a != b {
+		l.violate(v, "%s: the preview has %s, and the change %s", o.step, a, b)
+	}
+	for _, warning := range r.warnings {
+		if !slices.Contains(predicted.warnings, warning) {
+			v.Kind = "preview-lacks-warning"
+			l.violate(v, "%s: only the change has the warning %q", o.step, warning)
+		}
+	}
+}
+
+// summarize lists the changed objects and fields. It leaves out the backends that lbnode removes by itself once they
+// have drained.
+func summarize(objects []api.ObjectChange) string {
+	var lines []string
+	for _, o := range objects {
+		if o.Kind != "backend" || o.Effect != "deleted" {
+			lines = append(lines, fmt.Sprint(o.Effect, " ", o.Kind, " ", o.ID, " ", o.Fields))
+		}
+	}
+	slices.Sort(lines)
+	return "[" + strings.Join(lines, "; ") + "]"
+}
+
+// changeSafely is like change, for an edit that the cluster may take back.
+// It reports false if the cluster has refused the edit because of a warning.
+func (l *lane) changeSafely(o *operator, after plan.Site, send func() reply) bool {
+	before := l.site
+	began := time.Now()
+	l.begin(after)
+	r := send()
+	made, changed := o.change()
+	final := after
+	switch {
+	case !changed && !r.accepted() && o.step.Safety == plan.FailOnWarning && strings.Contains(r.text, "warning"):
+		l.finish(after.Restored(before))
+		l.check()
+		return false
+	case !changed && !r.accepted():
+		l.lab.rejected(o, r, began)
+		final = after.Restored(before)
+	case !changed:
+	case o.step.Safety == plan.FailOnWarning:
+		if len(r.warnings) > 0 {
+			l.violate(violation{Rule: truthful, Kind: "warning-does-not-fail"}, "%s: the change was made despite %q", o.step, r.warnings[0])
+		}
+	case o.step.Safety == plan.UndoOnFailure:
+		// A host with little traffic is watched for minutes. The lane goes on, and notices if a good change is undone.
+		wait := time.Until(began.Add(verdictTime))
+		if l.hadTrouble(last(verdictTime)) {
+			wait = longestVerdict
+		}
+		if verdict := l.awaitVerdict(o, wait); verdict.State == api.VerdictUndone {
+			final = l.undone(before, after)
+			if !l.hadTrouble(span{began.Add(-afterFault), time.Now()}) {
+				l.violate(violation{Rule: truthful, Kind: "good-change-undone", since: began}, "%s: %s", o.step, verdict.Text)
+			}
+		}
+	case o.step.Safety == plan.Confirmed && o.write("confirm", fmt.Sprint(made.Index)).accepted():
+		l.lab.keepWatching(confirmWithin + 2*time.Second)
+	default:
+		final = l.undone(before, after)
+		l.begin(final)
+		l.awaitTakenBack(o, made.Index)
+	}
+	l.finish(final)
+	l.undo = nil
+	l.checkChange(o.step, r.warnings)
+	return true
+}
+
+// undone returns the site after a change from before to now was taken back. The backends that it had added drain.
+func (l *lane) undone(before, now plan.Site) plan.Site {
+	out := now.Restored(before)
+	for prefix, p := range out.Paths {
+		if now.Paths[prefix] == nil || len(p.Backends) == 0 {
+			continue
+		}
+		for _, b := range now.Paths[prefix].Backends {
+			if p.Backend(b.Address) == nil {
+				p.Backends = append(p.Backends, plan.Backend{Address: b.Address, State: max(b.State, plan.Leaving)})
+			}
+		}
+	}
+	return out
+}
+
+// awaitVerdict returns the verdict on the operator's last change.
+func (l *lane) awaitVerdict(o *operator, within time.Duration) (verdict api.Verdict) {
+	made, _ := o.change()
+	poll(l.lab.ctx, within, func() bool {
+		change, _ := get[api.Change](l.lab.calmNode(0), fmt.Sprint("/history/", made.Index))
+		if change.Verdict != nil {
+			verdict = *change.Verdict
+		}
+		return change.Index != 0 && verdict.State != api.VerdictWatching
+	})
+	l.lab.logf(l.name, "the verdict is %s: %s", verdict.State, verdict.Text)
+	return verdict
+}
+
+func (l *lane) awaitTakenBack(o *operator, index uint64) {
+	began := time.Now()
+	ended := poll(l.lab.ctx, confirmWithin+time.Minute, func() bool {
+		pending, ok := get[[]api.Pending](l.lab.calmNode(0), "/apply/pending?consistency=linearizable")
+		return ok && !slices.ContainsFunc(pending, func(p api.Pending) bool { return p.Index == index })
+	})
+	if !ended {
+		l.violate(violation{Rule: truthful, Kind: "not-taken-back", since: began}, "%s: change %d is still pending", o.step, index)
+	}
+}
+
+func (l *lane) rollback(s plan.Step) bool {
+	if l.undo == nil {
+		return false
+	}
+	o := l.operator(s, "%index%", fmt.Sprint(l.undo.index))
+	l.change(o, l.undone(l.undo.before, l.site), func() reply { return o.line(s.Variant().Args) })
+	return true
+}
+
+// repeatEdit applies rule 7 to the last edit: sent again, it changes nothing.
+func (l *lane) repeatEdit(plan.Step) bool {
+	if l.repeat == nil {
+		return false
+	}
+	o, _ := l.repeat()
+	if made, changed := o.change(); changed && summarize(made.Objects) != "[]" {
+		l.violate(violation{Rule: equivalent, Kind: "repeat-changes"}, "repeating %s has %s", o.step, summarize(made.Objects))
+		l.lost.Store(true)
+	}
+	return true
+}
+
+func (l *lane) reapply(s plan.Step) bool {
+	if l.filed == nil {
+		return false
+	}
+	after, ok := l.site.Reapplied(*l.filed)
+	if ok {
+		o := l.operator(s)
+		l.change(o, after, func() reply { return o.write("apply", "--file", l.writeDocument(*l.filed)) })
+	}
+	return ok
+}
+
+func (l *lane) applyFileIfNeeded() {
+	if !l.needsFile.Swap(false) || !l.site.Exists() || l.lost.Load() {
+		return
+	}
+	if !l.site.FitsFile() {
+		l.lost.Store(true)
+		return
+	}
+	o := l.operator(plan.Step{Lane: l.name, Op: "reapply"})
+	l.survey = nil
+	l.change(o, l.site.Filed(), func() reply { return o.write("apply", "--file", l.writeDocument(l.site)) })
+	l.undo = nil
+	l.repeat = nil
+}

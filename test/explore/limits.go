@@ -1,0 +1,82 @@
+//go:build linux
+
+package main
+
+import (
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lbnode/lbnode/test/explore/plan"
+)
+
+// This file checks that limits limit (rule 3).
+
+// checkRateLimit floods the hosts and paths that share a limit for each client, from one new client.
+func (l *lane) checkRateLimit() {
+	owners := slices.DeleteFunc(l.site.Prefixes(), func(prefix string) bool { return l.site.Paths[prefix].Fields["rate_limit.per"] != `"client_ip"` })
+	nodes := l.lab.calmNodes(0)
+	if len(owners) == 0 || len(nodes) == 0 {
+		return
+	}
+	owner := pick(owners...)
+	// A site's limit applies in addition to a path's (docs/guides/routing.md, "Set defaults for a host").
+	covered := slices.DeleteFunc(l.site.Prefixes(), func(prefix string) bool { return owner != "/" && l.site.Owner(prefix, "rate_limit") != owner })
+	f := l.site.Paths[owner].Fields
+	burst, rate := f.Int("rate_limit.burst"), f.Int("rate_limit.requests_per_second")
+	c := l.newClient(member("a flood", http2), pick(nodes...).entry())
+	c.user = ""
+	defer c.close()
+	began := time.Now()
+	admitted := 0
+	for range burst + 40 {
+		v := c.newVisit(l.site, pick(l.site.Hosts...), pageAt(pick(covered...)))
+		v.flood = true
+		v.size = 10
+		c.do(l.lab.ctx, v)
+		if v.status == http.StatusOK {
+			admitted++
+		}
+	}
+	allowed := burst + 2 + int(float64(rate)*time.Since(began).Seconds())
+	// Counts reset when a node restarts (docs/reference/actions.md, "Rate limits").
+	if admitted > allowed && !l.lab.troubles.any(since(began), nodeFault|nodeStopping|nodeReloading) {
+		l.violate(violation{Rule: effective, Kind: "rate-unlimited"}, "the limit of %s allows %d requests to %v, but %d were served", l.site.Name(owner), allowed, covered, admitted)
+	}
+}
+
+// crowd sends many slow requests at once. All must be served, within the pool's limit if it has one.
+func (l *lane) crowd(s plan.Step) bool {
+	const visitors = 48
+	p := l.site.Paths[l.site.Target(s.Path)]
+	for _, address := range p.Regular() {
+		l.lab.backends.get(address).takePeak()
+	}
+	began := time.Now()
+	c := l.newClient(member("a crowd", http2), l.lab.entry(s.Node))
+	defer c.close()
+	c.do(l.lab.ctx, c.newVisit(l.site, l.site.Hosts[0], pageAt(s.Path))) // logs in, and opens the connection
+	var wg sync.WaitGroup
+	for i := range visitors {
+		v := c.newVisit(l.site, l.site.Hosts[0], pageAt(s.Path))
+		v.wait = 700 * time.Millisecond
+		if i%8 == 7 { // some leave before their turn
+			v.patience = 600 * time.Millisecond
+		}
+		wg.Go(func() { c.do(l.lab.ctx, v) })
+	}
+	wg.Wait()
+	// The connections of old processes do not count (docs/runbooks/upgrade.md, "Old processes").
+	limit := p.Fields.Int("max_connections")
+	if limit == 0 || l.lab.troubles.any(ever(), nodeReloading) || l.hadTrouble(ever()) {
+		return true
+	}
+	for _, address := range p.Regular() {
+		ownLimit := p.Backend(address).Added
+		if peak := l.lab.backends.get(address).takePeak(); peak > limit+visitors/8 && !ownLimit { // the backend may notice late that a client has left
+			l.violate(violation{Rule: effective, Kind: "connections-unlimited", since: began}, "%s had %d requests from one node, with a limit of %d", address, peak, limit)
+		}
+	}
+	return true
+}

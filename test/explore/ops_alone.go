@@ -1,0 +1,115 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/test/explore/plan"
+)
+
+// changeAll runs a command that changes all sites, and checks the result.
+func (l *lab) changeAll(o *operator, line string, edit func(*lane) plan.Site) (r reply) {
+	began := time.Now()
+	after := map[*lane]plan.Site{}
+	for _, lane := range l.lanes {
+		after[lane] = edit(lane)
+		lane.begin(after[lane])
+	}
+	if r = o.line(line); !r.accepted() {
+		l.rejected(o, r, began)
+	}
+	l.onAllLanes(func(lane *lane) {
+		if r.accepted() {
+			lane.finish(after[lane])
+		} else {
+			lane.finish(lane.site)
+		}
+		lane.undo = nil
+		lane.repeat = nil
+		// The warnings stop after the first few (docs/reference/changes.md, "Lost protection").
+		if len(r.warnings) >= 8 {
+			lane.survey = nil
+		}
+		lane.checkChange(o.step, r.warnings)
+	})
+	return r
+}
+
+func (l *lab) saveBackup(s plan.Step) bool {
+	l.backup = nil
+	if l.mixed.Load() || !l.expect(l.clusterOperator(s), s.Variant().Args) {
+		return true
+	}
+	l.must(run("", "cp", "cluster.key", "backup.key"))
+	l.backup = map[plan.Lane]plan.Site{}
+	for _, lane := range l.lanes {
+		l.backup[lane.name] = lane.site
+	}
+	return true
+}
+
+func (l *lab) restore(s plan.Step) bool {
+	if l.backup == nil {
+		return false
+	}
+	for _, lane := range l.lanes {
+		lane.restores.Add(1)
+		defer lane.restores.Add(1)
+	}
+	l.changeAll(l.clusterOperator(s), s.Variant().Args, func(lane *lane) plan.Site { return lane.site.Restored(l.backup[lane.name]) })
+	return true
+}
+
+// export applies rule 7 to an export: applying it changes nothing.
+func (l *lab) export(s plan.Step) bool {
+	o := l.clusterOperator(s)
+	lines := s.Variant().Lines()
+	exported := o.insist(func() reply { return o.read(append(plan.Words(lines[0]), "--consistency", "linearizable")...) })
+	if !exported.accepted() {
+		return false
+	}
+	l.must(os.WriteFile("export.yaml", []byte(exported.stdout), 0o600))
+	r := l.changeAll(o, lines[1]+" --output json", func(lane *lane) plan.Site { return lane.site })
+	result, _ := decodeReply[api.ApplyResult](r)
+	// lbnode removes the backends that have drained, also between the two commands.
+	objects := slices.DeleteFunc(result.Objects, func(o api.ObjectChange) bool { return o.Kind == "backend" })
+	if len(objects) > 0 || r.code == exitInvalid {
+		l.logf(s.Lane, "%s", exported.stdout)
+		l.violate(violation{Rule: equivalent, Kind: "export-differs"}, "%s: applying the export has %s: %s", s, summarize(objects), r.text)
+	}
+	return true
+}
+
+// endSessions ends all sessions. Undoing that ends them too, and brings none back (docs/guides/company-login.md).
+func (l *lab) endSessions(s plan.Step) bool {
+	var made api.Change
+	for _, lane := range l.lanes {
+		lane.stolen = lane.sessionHolders()
+	}
+	for _, line := range s.Variant().Lines() {
+		o := l.clusterOperator(s, "%index%", fmt.Sprint(made.Index))
+		l.changeAll(o, line, func(lane *lane) plan.Site {
+			after := lane.site.Clone()
+			after.SessionsEnd++
+			return after
+		})
+		made, _ = o.change()
+	}
+	return true
+}
+
+func (l *lab) maintainAll(s plan.Step) bool {
+	for i, line := range s.Variant().Lines() {
+		l.changeAll(l.clusterOperator(s), line, func(lane *lane) plan.Site {
+			after := lane.site.Clone()
+			after.AllInMaintenance = i == 0
+			return after
+		})
+	}
+	return true
+}

@@ -1,0 +1,358 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/test/explore/plan"
+)
+
+// A survey holds the visits that several kinds of clients have made to all pages of a site, after a step.
+type survey map[surveyKey]*visit
+
+type surveyKey struct{ client, host, path string }
+
+var (
+	stranger = profile{name: "a stranger", network: plan.Public, protocol: http2, browser: true}
+	insider  = member("a member", http2)
+	// partial lists clients with one credential each, and the fields that make them interesting.
+	partial = []struct {
+		profile
+		fields []string
+	}{
+		{profile{name: "the office", network: plan.Office}, []string{"access"}},
+		{profile{name: "the lab", network: plan.Lab}, []string{"access", "auth.trusted_clients"}},
+		{profile{name: "bob", network: plan.Office, credentials: plan.Client{Password: plan.Bob}}, []string{"auth.basic"}},
+		{profile{name: "a key", network: plan.Office, credentials: plan.Client{Key: true}}, []string{"auth.keys"}},
+		{profile{name: "a token", network: plan.Office, credentials: plan.Client{JWT: true}}, []string{"auth.jwt"}},
+		{profile{name: "bob's login", network: plan.Office, user: plan.Bob}, []string{"auth.login"}},
+		{profile{name: "alice's login", network: plan.Office, user: plan.Alice}, []string{"auth.login"}},
+	}
+)
+
+// surveyPaths returns a page of each prefix, and the pages to which a rewrite or a directory could give second names.
+func surveyPaths(site plan.Site) []string {
+	var paths []string
+	for _, prefix := range plan.Prefixes {
+		paths = append(paths, pageAt(prefix))
+	}
+	for _, outer := range site.Prefixes() {
+		f := site.Effective(outer)
+		if f.Has("rewrite.regex") {
+			paths = append(paths, strings.TrimSuffix(outer, "/")+"/other.html")
+		}
+		if outer != "/" && f.Has("rewrite.strip_prefix", "rewrite.replace_prefix", "files") {
+			paths = append(paths, outer+"/admin/page.html", outer+"/api/page.html", outer+"/up/page.html")
+		}
+	}
+	return paths
+}
+
+// probe makes a visit without judging it.
+func (c *client) probe(ctx context.Context, v *visit) {
+	if v.kind != connection {
+		c.exchange(ctx, v)
+		return
+	}
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	c.open(ctx, v, leave)
+}
+
+// prober returns a client of the lane's surveys.
+func (l *lane) prober(p profile, n *node) *client {
+	key := p.name + " " + n.name
+	if l.probes[key] == nil {
+		l.probes[key] = l.newClient(p, n.entry())
+	}
+	return l.probes[key]
+}
+
+func (l *lane) closeProbes() {
+	for _, c := range l.probes {
+		c.close()
+	}
+}
+
+// takeSurvey visits all pages through the calm nodes. It returns nil if a visit has not had the outcome that the site
+// now promises, whether that was excused or not.
+func (l *lane) takeSurvey() survey {
+	nodes := l.lab.calmNodes(0)
+	if len(nodes) == 0 || l.lost.Load() || l.hadOwnTrouble(last(0)) {
+		return nil
+	}
+	if l.lab.troubles.any(since(l.probedAt), nodeFault|nodeStopping|nodeReloading) {
+		l.closeProbes()
+	}
+	l.probedAt = time.Now()
+	s := survey{}
+	regular := true
+	try := func(p profile, host, path string) {
+		c := l.prober(p, pick(nodes...))
+		v := c.newVisit(l.site, host, path)
+		v.flood = true
+		c.do(l.lab.ctx, v)
+		s[surveyKey{p.name, host, path}] = v
+		regular = regular && l.matches(v, l.site) && v.status != http.StatusTooManyRequests
+	}
+	for i, host := range hostsOf(l.site) {
+		profiles := []profile{stranger, insider}
+		for _, p := range partial {
+			if i == 0 && slices.ContainsFunc(l.site.Prefixes(), func(prefix string) bool { return l.site.Paths[prefix].Fields.Has(p.fields...) }) {
+				profiles = append(profiles, p.profile)
+			}
+		}
+		for _, p := range profiles {
+			for _, path := range surveyPaths(l.site) {
+				if l.site.Moved[host] == "" || path == pageAt("/") {
+					try(p, host, path)
+				}
+			}
+		}
+	}
+	for key := range l.survey { // the hosts that the step has removed
+		if s[key] == nil && key.client == insider.name && key.path == pageAt("/") && l.survey[key].status == http.StatusOK {
+			try(insider, key.host, key.path)
+		}
+	}
+	for _, c := range l.stolen {
+		if v := c.randomVisit(l.site); v != nil {
+			c.do(l.lab.ctx, v)
+		}
+	}
+	l.surveyStreams(pick(nodes...))
+	if !regular {
+		return nil
+	}
+	return s
+}
+
+func (l *lane) surveyStreams(n *node) {
+	for _, path := range []string{plan.TCP, plan.UDP} {
+		for _, p := range []profile{stranger, insider} {
+			if v := l.prober(p, n).streamVisit(l.site, path); v != nil {
+				v.client.probe(l.lab.ctx, v)
+				l.judge(v)
+			}
+		}
+	}
+}
+
+// check applies all rules that need no step.
+func (l *lane) check() {
+	l.checkProbes()
+	l.survey = l.takeSurvey()
+}
+
+// checkChange applies all rules after a step that has changed the configuration.
+func (l *lane) checkChange(s plan.Step, warnings []string) {
+	before := l.survey
+	l.survey = l.takeSurvey()
+	if l.survey == nil {
+		return
+	}
+	if before != nil {
+		l.checkWarnings(s, before, l.survey, warnings)
+	}
+	l.checkExplanations()
+	l.checkFile(s)
+	if s.Op == "set" || s.Op == "create" || s.Op == "hosts" {
+		l.checkRateLimit()
+	}
+}
+
+// resource returns the file or the backend's page that a visit has received, or "". lbnode does not know which hosts a
+// backend serves (docs/reference/changes.md, "Lost protection"), so the second site's pages count as others.
+func (l *lane) resource(v *visit) string {
+	seen := v.lastSeen()
+	switch {
+	case v.status != http.StatusOK:
+		return ""
+	case seen.backend != "" && v.Host == l.site.SecondHost():
+		return "the second site's page " + seen.path
+	case seen.backend != "":
+		return "the page " + seen.path + " of the backends of " + l.poolOf(seen.backend)
+	case strings.HasPrefix(string(v.body), "/srv/"):
+		name, _, _ := strings.Cut(string(v.body), " ")
+		return "the file " + name
+	}
+	return ""
+}
+
+// poolOf returns the path whose pool has had a backend.
+func (l *lane) poolOf(address string) string {
+	for _, site := range l.timeline.during(ever()) {
+		for prefix, p := range site.Paths {
+			if p.Backend(address) != nil {
+				return prefix
+			}
+		}
+	}
+	return ""
+}
+
+// reach returns the resources that a client gets, each with one of its visits.
+func (l *lane) reach(s survey, client string) map[string]*visit {
+	reached := map[string]*visit{}
+	for key, v := range s {
+		if r := l.resource(v); key.client == client && r != "" {
+			reached[r] = v
+		}
+	}
+	return reached
+}
+
+// guarded returns the resources that a guard keeps from a client at one of their URLs.
+func (l *lane) guarded(s survey, client string) map[string]*visit {
+	kept := map[string]*visit{}
+	for key, v := range s {
+		refused := key.client == client && (v.status == http.StatusUnauthorized || v.status == http.StatusForbidden || v.status == http.StatusFound || v.err != nil)
+		if member := s[surveyKey{insider.name, key.host, key.path}]; refused && member != nil && l.resource(member) != "" {
+			kept[l.resource(member)] = v
+		}
+	}
+	return kept
+}
+
+// checkWarnings applies rule 2 to the surveys before and after a step.
+func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []string) {
+	if slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, string(l.name)+".") }) {
+		return
+	}
+	l.checkOpenings(s, before, after, stranger.name)
+	if s.Op == "reapply" {
+		l.checkOpenings(s, before, after, "bob")
+	}
+	// Maintenance and guards that lock clients out get no warning (docs/reference/changes.md, "Outages").
+	for key, was := range before {
+		now := after[key]
+		stopped := now != nil && (now.err != nil || now.status == http.StatusNotFound && strings.Contains(string(now.body), "no_route"))
+		if key.client == insider.name && was.status == http.StatusOK && stopped {
+			l.violate(violation{Rule: warned, Kind: "stops-silently"}, "%s: without a warning, %s", s, now)
+		}
+	}
+}
+
+func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
+	guardedBefore, guardedNow := l.guarded(before, client), l.guarded(after, client)
+	reachedBefore := l.reach(before, client)
+	for resource, v := range l.reach(after, client) {
+		was := before[surveyKey{client, v.Host, v.Path}]
+		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
+		exempted := (s.With == "auth-none" || s.And == "auth-none") && plan.Encloses(s.Path, v.Path)
+		opened := guardedBefore[resource] != nil && reachedBefore[resource] == nil && !(exempted && was != nil && guardedNow[resource] == nil)
+		bypassed := guardedNow[resource] != nil && (guardedBefore[resource] == nil || reachedBefore[resource] == nil)
+		isFile := strings.HasPrefix(resource, "the file")
+		var kind string
+		switch {
+		case s.Op == "reapply" && client != stranger.name && opened:
+			kind = "file-readmits-user"
+		case client != stranger.name:
+			continue
+		case bypassed && isFile:
+			kind = "file-has-open-name"
+		case bypassed && l.site.Effective(guardedNow[resource].Path).Has("rewrite"):
+			kind = "rewritten-page-has-open-name"
+		case bypassed:
+			kind = "page-has-open-name"
+		case opened:
+			kind = "opens-silently"
+		default:
+			continue
+		}
+		refusal := cmp.Or(guardedNow[resource], guardedBefore[resource])
+		l.violate(violation{Rule: warned, Kind: kind}, "%s: without a warning, %s gets %s at %s; its guard is at %s", s, client, resource, v.url(), refusal.url())
+	}
+}
+
+// refusesMore reports whether a change refuses, or no longer serves, a client of the surveys.
+func refusesMore(before, after plan.Site) bool {
+	profiles := []profile{stranger, insider, guest()}
+	for _, p := range partial {
+		profiles = append(profiles, p.profile)
+	}
+	for _, p := range profiles {
+		r := plan.Request{Client: p.credentials, TLS: before.HTTPS}
+		r.Address = netip.MustParsePrefix(p.network).Addr()
+		for _, r.Host = range hostsOf(before) {
+			for _, r.Path = range plan.Prefixes {
+				r.Path = pageAt(r.Path)
+				for _, r.BodySize = range []int{0, 150_000} {
+					r.Method = map[bool]string{true: http.MethodGet, false: http.MethodPost}[r.BodySize == 0]
+					if before.Expect(r)[0].Result > plan.InMaintenance && after.Expect(r)[0].Result <= plan.InMaintenance {
+						return true
+					}
+				}
+			}
+		}
+	}
+	return before.SessionsEnd != after.SessionsEnd || before.HTTPS != after.HTTPS
+}
+
+// checkExplanations applies rule 6 to some visits of the last survey.
+func (l *lane) checkExplanations() {
+	visits := slices.Collect(maps.Values(l.survey))
+	rand.Shuffle(len(visits), func(i, j int) { visits[i], visits[j] = visits[j], visits[i] })
+	for _, v := range visits[:min(len(visits), 6)] {
+		f := l.site.Effective(v.Path)
+		// explain neither asks other services nor has a client certificate (docs/reference/cli.md).
+		if v.err != nil || v.Session != "" || f.Has("auth.forward", "auth.jwt", "client_auth") {
+			continue
+		}
+		query := url.Values{"url": {v.url()}, "client_ip": {v.Address.String()}}
+		for name, values := range v.client.newRequest(l.lab.ctx, v).Header {
+			query.Add("header", name+": "+values[0])
+		}
+		e, ok := get[api.Explanation](v.client.entry.node, "/explain?"+query.Encode())
+		if !ok || len(e.Nodes) == 0 || l.lab.troubles.any(since(v.start), nodeFault|nodeStopping) {
+			continue
+		}
+		if want := unexplained(e.Nodes[0], v); want != "" {
+			kind := "explain-differs"
+			if v.status == http.StatusFound && f.Has("auth.login") {
+				kind = "explain-misses-login"
+			}
+			l.violate(violation{Rule: foretold, Kind: kind, since: v.start}, "%s; explain says %s", v, want)
+		}
+	}
+}
+
+// unexplained returns what an explanation has predicted, if the visit differs from that.
+func unexplained(e api.NodeExplanation, v *visit) string {
+	seen := v.lastSeen()
+	switch {
+	case e.Redirect != nil:
+		location, _, _ := strings.Cut(v.header.Get("Location"), "?")
+		if predicted, _, _ := strings.Cut(e.Redirect.Location, "?"); e.Redirect.Status != v.status || predicted != location {
+			return fmt.Sprint(*e.Redirect)
+		}
+	case e.Refusal != nil:
+		name, _, _ := strings.Cut(string(v.body), " ")
+		otherFile := strings.HasPrefix(name, "/srv/") && !strings.Contains(e.Refusal.Detail, name)
+		if e.Refusal.Status != v.status || otherFile {
+			return fmt.Sprint(*e.Refusal)
+		}
+	case e.Sent != nil && e.Pool != nil:
+		eligible := slices.ContainsFunc(e.Pool.Backends, func(b api.ExplainedBackend) bool {
+			return b.Address == strings.TrimPrefix(seen.backend, "https://") && b.Eligible
+		})
+		if e.Sent.Path != seen.path || !eligible {
+			return fmt.Sprintf("that the path is %s, and that the backend is eligible: %t", e.Sent.Path, eligible)
+		}
+	default:
+		return e.Outcome
+	}
+	return ""
+}
