@@ -37,10 +37,10 @@ func (e *exchange) reject(f *proxy.Refusal) {
 	}
 	l, c := e.loop, e.client
 	l.readClock()
+	if f.Close && f.Status == http.StatusMisdirectedRequest && c.multiplexed() {
+		c.askToReconnect()
+	}
 	if c.stream != nil {
-		if f.Close && f.Status == http.StatusMisdirectedRequest {
-			c.askToReconnect()
-		}
 		e.rejectStream(f)
 		return
 	}
