@@ -15,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/bbb/recording"
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/peer"
+	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -85,7 +86,7 @@ func (s *Service) ownsRecordings() error {
 	b, err := os.ReadFile(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return os.WriteFile(file, []byte(id+"\n"), 0o600)
+		return atomicfile.WriteFile(file, []byte(id+"\n"), atomicfile.Options{})
 	case err != nil:
 		return err
 	case strings.TrimSpace(string(b)) != id:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/atomicfile"
 	"github.com/lbnode/lbnode/status/notify"
 )
 
@@ -71,5 +72,5 @@ func writeUnsent(path string, unsent notify.Backlog) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, text, 0o600)
+	return atomicfile.WriteFile(path, text, atomicfile.Options{})
 }
