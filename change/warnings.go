@@ -96,6 +96,8 @@ func (c *Change) advise(ctx context.Context, before, after *state.View) {
 		a.refs = RefsOf(c.Command.Ops)
 	}
 	a.isolate()
+	a.wholeBefore = a.before
+	a.wholeAfter = a.after
 	if c.Visible != nil {
 		a.before = c.Visible(a.before)
 		after = c.Visible(after)
@@ -206,6 +208,8 @@ type adviser struct {
 	ctx            context.Context // an adviser lasts for one call of advise
 	refs           []Ref           // the objects to warn about
 	before, after  *state.View
+	wholeBefore    *state.View // like before, but with the history and the objects that the writer cannot see
+	wholeAfter     *state.View
 	committedAt    uint64 // the index of the change if before was rebuilt from the history, and otherwise 0
 	now            time.Time
 	usable         map[string]bool // cache for isUsable, by pool ID

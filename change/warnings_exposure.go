@@ -26,9 +26,9 @@ func affectsGuards(k state.Kind) bool {
 func (a *adviser) adviseExposure() {
 	before, after := a.before, a.after
 	affected := slices.ContainsFunc(a.refs, func(r Ref) bool { return affectsGuards(r.Kind) })
-	if ch, ok := Committed(after, a.change.Command.RequestID); ok {
+	if ch, ok := Committed(a.wholeAfter, a.change.Command.RequestID); ok {
 		affected = ch.Truncated || slices.ContainsFunc(ch.Objects, func(o state.ObjectChange) bool { return affectsGuards(o.Kind) })
-	} else if after != a.change.next || after.ConfigGen == before.ConfigGen {
+	} else if a.wholeAfter != a.change.next || a.wholeAfter.ConfigGen == a.wholeBefore.ConfigGen {
 		return // the command changes nothing
 	}
 	if !affected {

@@ -260,3 +260,17 @@ func TestSiteToken_endsWithItsSite(t *testing.T) {
 		t.Error("an older node would apply a command for a site's token without the restriction")
 	}
 }
+
+func TestSiteToken_isWarnedWhenItsSiteOpens(t *testing.T) {
+	t.Parallel()
+	h, shop, admin := newTwoSites(t)
+	h.do(http.MethodPatch, "/frontends/site-shop.test", `{"access":{"allow":["10.0.1.0/24"]}}`, admin).want(http.StatusOK)
+
+	h.do(http.MethodPatch, "/frontends/site-shop.test?fail_on=warning", `{"access":null}`, shop).problem(http.StatusConflict, api.CodeWarnings)
+	r := h.do(http.MethodPatch, "/frontends/site-shop.test", `{"access":null}`, shop)
+	r.want(http.StatusOK)
+	if !strings.Contains(fmt.Sprint(r.header), "no longer") {
+		t.Errorf("headers = %v, want a warning that the site is open", r.header)
+	}
+	wantNothingOfBank(t, "the warning", r.header, r.body)
+}
