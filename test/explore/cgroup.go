@@ -43,9 +43,11 @@ func (g cgroup) limitMemory(bytes int) error {
 
 // limitCPU sets the CPU time per 100 ms. Zero removes the limit.
 func (g cgroup) limitCPU(quota time.Duration) error {
-	file, value := "cpu.max", "max"
+	file := "cpu.max"
+	value := "max"
 	if g.v1 {
-		file, value = "cpu.cfs_quota_us", "-1"
+		file = "cpu.cfs_quota_us"
+		value = "-1"
 	}
 	if quota > 0 {
 		value = strconv.FormatInt(quota.Microseconds(), 10)

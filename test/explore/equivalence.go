@@ -24,7 +24,7 @@ func (l *lane) planDocument(document string) (api.ApplyResult, reply) {
 	return result, r
 }
 
-// checkFile checks that the site is what its file describes, in whatever ways it was made.
+// checkFile checks that applying the site's file would change nothing.
 func (l *lane) checkFile(s plan.Step) {
 	if !l.site.Exists() || !l.site.FitsFile() || l.site.HasUnlisted() {
 		return

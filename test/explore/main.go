@@ -33,7 +33,7 @@ import (
 //go:embed testdata/*.plan
 var savedPlans embed.FS
 
-// fixedSeeds are those that -fixed runs after the saved plans.
+// fixedSeeds lists the seeds for the -fixed flag.
 const fixedSeeds = "1-12"
 
 type options struct {

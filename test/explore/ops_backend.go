@@ -253,7 +253,8 @@ func (l *lane) makeMistake(s plan.Step, addresses []string, calm bool) bool {
 		return true
 	}
 	failures := l.outage.count(since(began))
-	evident := failures >= 100 || verdict.State == api.VerdictUnjudged && failures > 0
+	overlooked := verdict.State == api.VerdictUnjudged && failures > 0
+	evident := failures >= 100 || overlooked
 	if evident && calm && !l.lab.troubles.any(last(time.Minute), nodeFault|nodeStopping|nodeReloading|electing) {
 		l.violate(violation{Rule: truthful, Kind: "bad-change-stays", since: began}, "%s: %d requests failed, but it is %s: %s", s, failures, verdict.State, verdict.Text)
 	}

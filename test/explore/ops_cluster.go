@@ -64,7 +64,9 @@ func (l *lab) awaitSpreading() {
 }
 
 func (l *lab) chore(s plan.Step) bool {
-	if strings.Contains(s.Variant().Args, "%vip%") && l.plan.VIPs == 0 || s.With == "leader" && len(l.nodes) == 1 {
+	lacksVIP := strings.Contains(s.Variant().Args, "%vip%") && l.plan.VIPs == 0
+	lacksFollower := s.With == "leader" && len(l.nodes) == 1
+	if lacksVIP || lacksFollower {
 		return false
 	}
 	if strings.Contains(s.Variant().Args, "--without-quorum") {

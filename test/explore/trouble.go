@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A troubleKind is something that the test does on purpose, and that excuses some of what clients see.
+// A troubleKind is a kind of deliberate disruption. Each kind excuses certain client failures.
 type troubleKind int
 
 const (

@@ -49,7 +49,8 @@ func Generate(seed uint64) Plan {
 		if option == "short-drain" {
 			chance = 2
 		}
-		conflicts := option == OptionHurry || option == "portable" && slices.Contains(g.plan.Options, "epoll")
+		secondEngine := option == "portable" && slices.Contains(g.plan.Options, "epoll")
+		conflicts := option == OptionHurry || secondEngine
 		if g.rng.IntN(chance) == 0 && !conflicts {
 			g.plan.Options = append(g.plan.Options, option)
 		}
