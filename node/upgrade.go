@@ -90,6 +90,7 @@ func (n *Node) prepareUpgrade(ctx context.Context) (version string, err error) {
 		return "", err
 	}
 	b := n.brief()
+	resumePorts := n.ports.Pause()
 	next, err := n.startSuccessor(ctx, n.opts.Command[0], b)
 	if err == nil && !next.AdoptsProcesses { // version 0.3.0 or earlier, which does not check the protocol itself
 		if err = b.checkProtocol(lastUnbriefedProtocol); err != nil {
@@ -97,6 +98,7 @@ func (n *Node) prepareUpgrade(ctx context.Context) (version string, err error) {
 		}
 	}
 	if err != nil {
+		resumePorts()
 		n.log.Warn("rejected an upgrade or reload; nothing was changed", "error", err)
 		wake(n.settings.Rejected)
 		return "", err

@@ -83,6 +83,7 @@ type Keeper struct {
 
 	mu      sync.Mutex // guards the fields below
 	started bool
+	paused  bool
 	gen     uint64 // ConfigGen of the view from which the wanted ports were computed
 	wants   []Want
 	fixed   []Socket
@@ -126,6 +127,20 @@ func (k *Keeper) Update(v *state.View) {
 		return a.Owner == b.Owner && a.Version == b.Version && a.listener == b.listener && a.exclusive == b.exclusive
 	})
 	if k.gen, k.wants = v.ConfigGen, wants; !same {
+		k.reconcile()
+	}
+}
+
+// Pause leaves the sockets and the report as they are until resume is called. A successor that has received the sockets
+// could not bind a port that this process opens afterward.
+func (k *Keeper) Pause() (resume func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.paused = true
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.paused = false
 		k.reconcile()
 	}
 }

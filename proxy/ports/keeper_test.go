@@ -180,3 +180,16 @@ func TestListeners_find(t *testing.T) {
 		t.Errorf("Find allocates %v times", n)
 	}
 }
+
+func TestKeeper_Pause(t *testing.T) {
+	f := newFixture(t, Config{})
+	resume := f.Pause()
+	f.put(`{"id":"a","port":443}`)
+	f.wantEvents()
+	if owners := f.Report().Owners; len(owners) > 0 {
+		t.Errorf("the report has %v, but no port is open", owners)
+	}
+	resume()
+	f.wantEvents("open :443")
+	f.wantError("a", "")
+}

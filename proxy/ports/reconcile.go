@@ -15,6 +15,9 @@ import (
 
 // reconcile opens, updates and closes sockets to match k.wants, and publishes the outcome.
 func (k *Keeper) reconcile() {
+	if k.paused {
+		return
+	}
 	k.status, k.failed, k.opened = map[string]Status{}, nil, nil
 	groups := map[key][]Want{} // keyed by port, in the form of its wildcard address
 	shared := make([][]Want, len(k.fixed))
