@@ -34,6 +34,9 @@ func (n *Node) cutOff(c cutoff) {
 		n.engine.CutOffStreams(c.Backend)
 	case c.Backend != "":
 		n.engine.CutOff(c.Backend)
+		for _, id := range n.proxy.Set().Predecessors(c.Backend) {
+			n.engine.CutOff(id)
+		}
 	case c.Blocks != nil:
 		n.engine.CutOffBlocked()
 	case c.Leaving.IsValid():

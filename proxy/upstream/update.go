@@ -56,6 +56,7 @@ func (s *Set) update(v *state.View) int {
 			s.unused = append(s.unused, u.number)
 		}
 	}
+	s.indexLeaving()
 	s.listMembers(v)
 	s.sweep()
 	s.updateSamplers(v)
