@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -15,9 +14,6 @@ import (
 
 	"github.com/lbnode/lbnode/test/explore/plan"
 )
-
-// errMisdirected means that a connection is older than the site's demand for a client certificate.
-var errMisdirected = errors.New("status 421")
 
 func (v *visit) origin() string { return strings.TrimSuffix(v.url(), v.Path) }
 
@@ -51,8 +47,8 @@ func (c *client) logInIfAsked(ctx context.Context, v *visit) {
 		return
 	}
 	restores := c.lane.restores.Load()
-	cookie, err := c.passProvider(ctx, v)
 	l := c.lane.lab
+	cookie, err := c.passProvider(ctx, v, l.ordinaryDialect())
 	switch {
 	case len(c.lane.timeline.during(since(began))) > 1, ctx.Err() != nil, errors.Is(err, errMisdirected):
 	case err == nil:
@@ -63,51 +59,6 @@ func (c *client) logInIfAsked(ctx context.Context, v *visit) {
 		!l.troubles.any(ever(), broken, providerService) && !site.Effective(v.Path).Has("auth.forward"):
 		c.lane.violate(violation{Rule: effective, Kind: "login-fails", since: began}, "%s cannot log in at %s: %v", c.name, v.url(), err)
 	}
-}
-
-// passProvider loads a page without credentials, follows the redirects of the login, and returns the session's cookie.
-func (c *client) passProvider(ctx context.Context, v *visit) (*http.Cookie, error) {
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
-	defer cancel()
-	load := func(url string, cookies []*http.Cookie) (string, []*http.Cookie, error) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		if err != nil {
-			return "", nil, err
-		}
-		req.Header.Set("Accept", "text/html")
-		for _, cookie := range cookies {
-			req.AddCookie(cookie)
-		}
-		resp, err := c.transport.RoundTrip(req)
-		if err != nil {
-			return "", nil, err
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode == http.StatusMisdirectedRequest {
-			return "", nil, errMisdirected
-		}
-		if resp.Header.Get("Location") == "" {
-			return "", nil, fmt.Errorf("%s gives status %d", req.URL.Path, resp.StatusCode)
-		}
-		return resp.Header.Get("Location"), resp.Cookies(), nil
-	}
-	provider, cookies, err := load(v.url(), nil)
-	if err != nil {
-		return nil, err
-	}
-	callback, err := authorize(provider, c.user)
-	if err != nil {
-		return nil, err
-	}
-	back, cookies, err := load(callback.String(), cookies)
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(cookies, func(c *http.Cookie) bool { return c.MaxAge >= 0 && c.Value != "" })
-	if i < 0 || !strings.HasSuffix(back, v.Path) {
-		return nil, fmt.Errorf("the callback leads to %s, with the cookies %v", back, cookies)
-	}
-	return cookies[i], nil
 }
 
 // sessionHolders returns clients that have copied the sessions of the lane's surveys, and never log in themselves.

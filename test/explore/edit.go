@@ -35,7 +35,6 @@ func (l *lane) edit(s plan.Step) bool {
 	if way == plan.File && !l.site.FitsFile() {
 		return false
 	}
-	l.rebuilt = l.rebuilt || e.Rebuild != ""
 	e.Shortcut = way == plan.Dashboard
 	after := l.site.Apply(e)
 	wouldBeUndone := s.Safety == plan.UndoOnFailure && refusesMore(l.site, after)
@@ -59,6 +58,9 @@ func (l *lane) edit(s plan.Step) bool {
 		}
 		r := send()
 		l.checkPreview(o, predicted, r)
+		if way == plan.Command || way == plan.Expose || way == plan.Object {
+			r = l.checkFlagWarnings(s, e, r)
+		}
 		return r
 	}
 	l.repeat = nil
@@ -76,6 +78,22 @@ func (l *lane) edit(s plan.Step) bool {
 		}
 	}
 	return true
+}
+
+// checkFlagWarnings applies rule 2 to flags that may not mean what the operator thinks. It returns the reply without
+// those warnings, which --fail-on-warning ignores (docs/guides/company-login.md).
+func (l *lane) checkFlagWarnings(s plan.Step, e plan.Edit, r reply) reply {
+	for _, setting := range e.Settings {
+		if setting.Says == "" {
+			continue
+		}
+		says := func(warning string) bool { return strings.Contains(warning, setting.Says) }
+		if r.accepted() && !slices.ContainsFunc(r.warnings, says) {
+			l.violate(violation{Rule: warned, Kind: "flag-misread-silently"}, "%s: no warning says %q", s, setting.Says)
+		}
+		r.warnings = slices.DeleteFunc(r.warnings, says)
+	}
+	return r
 }
 
 // sender returns the functions that preview and send an edit. A way without a preview returns an empty reply.

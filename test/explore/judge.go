@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/lbnode/lbnode/test/explore/plan"
@@ -169,9 +168,6 @@ func (c comparison) otherOutcome(want plan.Outcome) *mismatch {
 	switch {
 	case served && (want.Result == plan.Refused || want.Result == plan.InMaintenance):
 		m.kind = "guard-open"
-	case c.isNewPortInReload():
-		m.rule = undisturbed
-		m.kind = "new-port-closed-by-reload"
 	case c.failed():
 		m.rule = undisturbed
 		m.kind = "request-failed"
@@ -180,13 +176,6 @@ func (c comparison) otherOutcome(want plan.Outcome) *mismatch {
 		m.kind = "limited-needlessly"
 	}
 	return m
-}
-
-// isNewPortInReload reports whether a stream has refused a connection just after it was added during a reload.
-func (c comparison) isNewPortInReload() bool {
-	lately := last(4 * time.Second)
-	isNew := slices.ContainsFunc(c.lane.timeline.during(lately), func(s plan.Site) bool { return s.Paths[c.Path] == nil })
-	return c.kind == connection && errors.Is(c.err, syscall.ECONNREFUSED) && isNew && c.lane.lab.troubles.any(lately, nodeReloading)
 }
 
 func (c comparison) compareForwarded(want plan.Outcome) *mismatch {

@@ -40,7 +40,6 @@ type lane struct {
 	repeat  func() (*operator, reply)
 	// statedInherited is set once a command has given a path a value that it already inherited.
 	statedInherited bool
-	rebuilt         bool       // a new pool has taken over the addresses of a deleted one
 	filed           *plan.Site // what the lane's last file says
 	probes          map[string]*client
 	stolen          []*client // see sessionHolders
@@ -69,6 +68,7 @@ var siteOps = map[string]func(*lane, plan.Step) bool{
 	"reapply":       (*lane).reapply,
 	"omit":          (*lane).omitField,
 	"reach":         (*lane).reachOtherSite,
+	"claims":        (*lane).tryClaims,
 	"skip-node":     (*lane).skipNode,
 	"partners":      (*lane).partners,
 	"maintenance":   (*lane).maintenance,

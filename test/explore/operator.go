@@ -283,7 +283,7 @@ func (o *operator) newToken(flags ...string) string {
 func (o *operator) companyToken() string {
 	const page = "http://localhost:9080/ui/"
 	login, _ := decodeReply[map[string]string](o.ask(http.MethodPost, "/dashboard/login", fmt.Sprintf(`{"provider": "company", "redirect_uri": %q}`, page)))
-	back, err := authorize(login["url"], plan.Alice)
+	back, err := authorize(login["url"], plan.Alice, o.lab.ordinaryDialect())
 	if err != nil || login["url"] == "" {
 		return ""
 	}

@@ -108,12 +108,8 @@ func (l *lane) takeAtItsWord(began time.Time, addresses ...string) {
 		b := l.lab.backends.get(address)
 		idle := poll(l.lab.ctx, time.Second, func() bool { return len(b.inFlight()) == 0 })
 		// A wait skips unreachable nodes (docs/guides/drain.md), and a backend takes long to notice that a node has died.
-		kind := "idle-backend-busy"
-		if l.rebuilt {
-			kind = "idle-ignores-deleted-pool"
-		}
 		if !idle && !l.hadTrouble(ever()) {
-			l.violate(violation{Rule: truthful, Kind: kind, since: began}, "lbnode has called %s idle, but it has %s", address, strings.Join(b.inFlight(), ", "))
+			l.violate(violation{Rule: truthful, Kind: "idle-backend-busy", since: began}, "lbnode has called %s idle, but it has %s", address, strings.Join(b.inFlight(), ", "))
 		}
 	}
 	arrived := func() (requests int) {

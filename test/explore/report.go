@@ -46,9 +46,7 @@ func (v violation) known() bool { return knownFaults[v.Kind] != "" }
 
 // knownFaults lists the kinds of violations that the product still has. They do not fail the test.
 var knownFaults = map[string]string{
-	"idle-ignores-deleted-pool":    "a backend is called idle although its address has connections from a pool that was deleted",
 	"kept-certificate-means-https": "a site without HTTPS whose certificate an old host still needs gets health checks for HTTPS",
-	"new-port-closed-by-reload":    "a port that the old process opens during a reload is not passed on, and is closed for up to 2 s",
 	"file-readmits-user":           "applying an older file lets a removed user back in without a warning",
 	"equal-value-not-own":          "a route's setting that is written with the inherited value goes on following the parent",
 }

@@ -177,7 +177,9 @@ func (l *lab) checkFinding(f api.Finding) {
 		reason = had(outdated) || slices.ContainsFunc(lanes, (*lane).mayBeReported)
 	case "rollout_paused", "guard_bypassed": // rule 2 judges the second
 		reason = true
-	case "jwks_failing", "login_failing", "notifier_failing":
+	case "login_failing":
+		reason = l.troubles.any(ever(), broken, providerService) || had(nodeFault|lockedOut)
+	case "jwks_failing", "notifier_failing":
 		reason = l.troubles.any(ever(), broken, providerService, hookService) || had(nodeFault)
 	case "change_failing", "change_undone":
 		reason = had(nodeFault) || slices.ContainsFunc(lanes, func(lane *lane) bool { return lane.changedForWorse.Load() || lane.hadOwnTrouble(ever()) })

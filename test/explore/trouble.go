@@ -30,7 +30,8 @@ const (
 	// Of a virtual IP, a lane's guest, or the cluster.
 	moving
 	blocked
-	crowded // the lane's requests wait in a queue
+	crowded   // the lane's requests wait in a queue
+	lockedOut // a provider's claims fit no rule
 	rekeying
 	loggingOut // all sessions of the company login end, or may do so
 	electing

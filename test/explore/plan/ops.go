@@ -114,6 +114,18 @@ const (
 	second     = time.Second
 )
 
+const zitadelRoles = "--groups-claim urn:zitadel:iam:org:project:roles"
+
+// claims returns two commands that put a host behind a new provider, the repair, and two commands that remove both.
+func claims(rule string, repair ...string) string {
+	setUp := []string{
+		"add provider %id% --issuer " + Issuer + " --client-id lbnode --client-secret-file secret.txt --ca-file ca.pem --check=false",
+		"add route %id% --host " + ClaimsHost + " --pool spare --login %id% " + rule,
+	}
+	tearDown := []string{"delete route %id%", "delete provider %id%"}
+	return strings.Join(slices.Concat(setUp, repair, tearDown), ";")
+}
+
 // Ops lists all operations. The placeholders %backend%, %new%, %id%, %node%, %vip% and %index% stand for a backend of the
 // pool, new addresses, an unused ID, the step's node, a virtual IP and a change.
 var Ops = []*Op{
@@ -143,6 +155,13 @@ var Ops = []*Op{
 	{Name: "reach", Weight: 2, Takes: 2 * second, Variants: []Variant{ // with the site's token
 		{Name: "name", Args: "add site %name%/inner http://" + InnerHost + ":80 --rewrite-host backend --strip-prefix /inner --wait=false --force"},
 		{Name: "address", Args: "add site %name%/inner 10.0.0.1:80 --rewrite-host " + InnerHost + " --strip-prefix /inner --wait=false --force"},
+	}},
+	{Name: "claims", Weight: 3, Takes: 3 * second, Variants: []Variant{
+		{Name: "unverified", Args: claims("--login-domain example.com", "set provider %id% --trust-unverified-email"), Says: "--trust-unverified-email"},
+		{Name: "zitadel", Args: claims("--login-group staff", "set provider %id% "+zitadelRoles), Says: zitadelRoles},
+		{Name: "group-paths", Args: claims("--login-group staff", "set route %id% --login-group /staff"), Says: "--login-group"},
+		{Name: "too-many-groups", Args: claims("--login-group staff", "set provider %id% --groups-claim roles"), Says: "--groups-claim roles"},
+		{Name: "needed-userinfo", Args: claims("--login-group staff"), Says: "userinfo"},
 	}},
 	{Name: "partners", Weight: 2, Takes: 2 * second, Variants: []Variant{
 		{Name: "add", Args: "set network %lane%-partners --add %lab% --description partners"},

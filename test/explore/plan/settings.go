@@ -17,6 +17,8 @@ type Variant struct {
 	ObjectFlags bool
 	// Needs lists the fields of which the path must already have one.
 	Needs string
+	// Says is a part of the warning that the flags must get, or of the advice that status must give.
+	Says string
 	// Behavior is that of the backends which the variant starts or disturbs.
 	Behavior Behavior
 	Lasts    time.Duration
@@ -50,6 +52,8 @@ const (
 	PlainHost = "plain.test"
 	// InnerHost admits only the nodes' addresses, and responds with its name.
 	InnerHost = "inner.test"
+	// ClaimsHost exists during a step of the operation "claims".
+	ClaimsHost = "%id%.example"
 )
 
 const (
@@ -90,6 +94,14 @@ var Settings = []Variant{
 	},
 	{Name: "forward-sign-in", Args: "--auth-sign-in-url https://gate.test/", Fields: "auth.forward.sign_in_url=https://gate.test/", Needs: "auth.forward"},
 	{Name: "login-group", Args: `--login company --login-group staff --login-email "" --login-domain "" --login-everyone=false`, Fields: noRule + `auth.login.groups=["staff"]`},
+	{
+		Name: "login-split", Args: `--login company --login-group staff,EMEA --login-email "" --login-domain "" --login-everyone=false`,
+		Fields: noRule + `auth.login.groups=["staff","EMEA"]`, Says: "was split",
+	},
+	{
+		Name: "login-comma", Args: `--login company --login-group "others,EMEA" --login-group staff --login-email "" --login-domain "" --login-everyone=false`,
+		Fields: noRule + `auth.login.groups=["others,EMEA","staff"]`,
+	},
 	{Name: "login-email", Args: `--login company --login-group "" --login-email alice@example.com --login-domain "" --login-everyone=false`, Fields: noRule + `auth.login.emails=["alice@example.com"]`},
 	{Name: "login-domain", Args: `--login company --login-group "" --login-email "" --login-domain example.com --login-everyone=false`, Fields: noRule + `auth.login.domains=["example.com"]`},
 	{Name: "login-everyone", Args: `--login company --login-group "" --login-email "" --login-domain "" --login-everyone`, Fields: noRule + "auth.login.everyone=true"},

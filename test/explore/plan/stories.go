@@ -20,6 +20,8 @@ var stories = []string{
 	"create path=/ with=backend and=response-cache; create path=/admin with=inherit and=login-group; set path=/ with=login-group",
 	"create path=/ with=backend and=users-both way=file; account path=/ with=remove-user way=dashboard; reapply",
 	"create path=/ with=backend; create path=/admin with=inherit and=rate-client; create path=/admin/up with=inherit",
+	"create path=/ with=backend and=login-comma; set path=/ with=login-split way=command; claims with=unverified; claims with=needed-userinfo",
+	"create path=/ with=files and=login-email; set path=/ with=pages; claims with=zitadel; claims with=group-paths; claims with=too-many-groups",
 
 	// Paths and files.
 	"create path=/ with=backend and=rewrite-regex; create path=/api with=inherit and=rewrite-links",
@@ -36,6 +38,7 @@ var stories = []string{
 	"create path=/ with=tls; misconfigure path=/ with=tls",
 	"create path=/ with=backend; deploy path=/ with=keep; misconfigure path=/ with=proxy",
 	"create path=/ with=backends way=file; deploy path=/ with=close; deploy path=/ with=close; rebuild-cluster with=from-backup; reapply",
+	"create path=/ with=backend; crowd path=/ with=once; rebuild; deploy path=/ with=close",
 
 	// Faults.
 	"create path=/ with=backends; outage path=/ with=fails",
