@@ -141,11 +141,11 @@ test-e2e-portable: build
 last-release: ## build lbnode and lbctl of the last release in bin/releases/VERSION
 	GO=$(GO) scripts/build-release
 
-# SEEDS is a range such as 1-20, and PLANS lists saved plans. Without them, explore runs new seeds for the duration FOR.
+# SEEDS is a range such as 1-20, and PLANS lists saved plans. Without them, explore runs the stories, and new seeds for the duration FOR.
 FOR ?= $(if $(SEEDS)$(PLANS),,10m)
 EXPLORE = previous=$$(GO=$(GO) scripts/build-release) && $(GO) run ./test/explore -bin '$(abspath $(BIN))' -previous "$$previous"
 explore: build ## run random operations and faults under traffic, and save failing plans in bin/explore; needs root, ip and nft
-	$(EXPLORE) $(if $(FOR),-for $(FOR)) $(if $(SEEDS),-seeds $(SEEDS)) $(EXPLOREFLAGS) $(PLANS)
+	$(EXPLORE) $(if $(FOR),-stories -for $(FOR)) $(if $(SEEDS),-seeds $(SEEDS)) $(EXPLOREFLAGS) $(PLANS)
 
 explore-replay: build ## replay the saved plans and the fixed seeds of explore
 	$(EXPLORE) -fixed $(EXPLOREFLAGS)

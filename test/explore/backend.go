@@ -61,6 +61,7 @@ type backend struct {
 	sockets  map[io.Closer]bool
 	open     map[*visit]string // the requests and connections of clients, with the address of their node
 	mostOpen int               // from one node
+	busyAt   time.Time         // when it last had busyRequests open
 	requests int
 	probe    sighting // the last health check
 	back     func(after time.Duration)
@@ -163,8 +164,21 @@ func (b *backend) enter(v *visit, remote string) (leave func()) {
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
+		if len(b.open) >= busyRequests {
+			b.busyAt = time.Now()
+		}
 		delete(b.open, v)
 	}
+}
+
+// busyRequests is the load from which consistent_hash may avoid a backend, less one request that may be on its way.
+const busyRequests = 3
+
+// busySince reports whether the backend has had that many requests open since shortly before a time.
+func (b *backend) busySince(t time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.open) >= busyRequests || b.busyAt.After(t.Add(-time.Second))
 }
 
 // inFlight describes the open requests and connections of clients.

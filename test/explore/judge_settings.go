@@ -168,6 +168,11 @@ func (c comparison) checkAffinity(want plan.Outcome) *mismatch {
 	if lab.troubles.any(between, nodeFault|rekeying) || lab.troubles.any(between, broken|restarting|gone, before.backend, backend) {
 		return nil
 	}
+	// Either visit may have avoided a busy backend (docs/guides/balancing.md, consistent_hash).
+	avoidedBusy := lab.backends.get(before.backend).busySince(c.start) || lab.backends.get(backend).busySince(before.visited.from)
+	if byHash && algorithm == "consistent_hash" && avoidedBusy {
+		return nil
+	}
 	for _, site := range c.lane.timeline.during(span{before.visited.from.Add(-lab.oldProcessTime(between)), c.end}) {
 		p := site.Paths[want.Prefix]
 		if p == nil || !maps.Equal(p.Fields.Under(affinityFields...), f.Under(affinityFields...)) || !slices.Contains(p.Regular(), before.backend) {

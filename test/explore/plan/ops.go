@@ -272,7 +272,7 @@ var Ops = []*Op{
 		{Name: "open", Args: `set stream %name% --allow "" --deny ""`, Fields: "access=null"},
 		{Name: "limits", Args: "set stream %name% --max-connections 500 --max-connections-per-client 100"},
 		{Name: "algorithm", Args: "set stream %name% --algorithm ip_hash"},
-		{Name: "split", Args: "set stream %name% --split %name%=1 --split-by client_ip; set stream %name% --pool %name%"},
+		{Name: "split", Args: `set stream %name% --pool "" --split %name%=1 --split-by client_ip; set stream %name% --pool %name% --split "" --split-by ""`},
 		{Name: "delete", Args: "delete stream %name%; delete pool %name% --force"},
 	}},
 
@@ -383,7 +383,7 @@ var chores = []Variant{
 		Name: "provider-roles",
 		Args: "set provider company --admin-group root --admin-email root@example.com --admin-domain root.example --admin-everyone=false" +
 			" --operator-email ops@example.com --operator-domain ops.example --operator-everyone=false" +
-			" --viewer-group guests --viewer-email eve@example.com --viewer-domain example.net --viewer-everyone",
+			" --viewer-group guests --viewer-email eve@example.com --viewer-domain example.net --viewer-everyone=false",
 	},
 	{Name: "provider-other", Args: "add provider %id% --issuer " + Issuer + " --client-id other --client-secret-file secret.txt --ca-file ca.pem --check=false; delete provider %id%"},
 	{Name: "proxies", Args: `set settings --trusted-proxies 192.0.2.9; set settings --trusted-proxies ""`},
@@ -398,7 +398,7 @@ var chores = []Variant{
 	{
 		Name: "route",
 		Args: "add frontend %id% --host other.test; add route %id% --host other.test --scheme http --client 192.0.2.0/24 --path /x --path-type exact --method GET" +
-			" --header X-Beta=1 --query v=2 --priority 5 --split spare=1 --split gate=1 --split-by client_ip; set route %id% --pool spare; delete route %id%; delete frontend %id%",
+			" --header X-Beta=1 --query v=2 --priority 5 --split spare=1 --split gate=1 --split-by client_ip; set route %id% --split spare=1; delete route %id%; delete frontend %id%",
 	},
 	{
 		Name: "route-redirect",
