@@ -22,6 +22,9 @@ type Picker interface {
 type Member struct {
 	Upstream *upstream.Upstream
 	Weight   int // from 0 to state.MaxWeight; a member with weight 0 is never picked
+	// Leaving marks a backend that is removed once it has drained. The hashing algorithms already map the keys as they
+	// will afterward, so that its keys move only once.
+	Leaving bool
 }
 
 // New returns a picker for an algorithm. The order of members does not matter. An unknown algorithm is treated as

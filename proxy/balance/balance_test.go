@@ -39,7 +39,7 @@ func newFleet(t testing.TB, weights ...int) *fleet {
 	}
 	f.set.Update(viewtest.New(t).Put(state.KindBackend, docs...).Verdict(state.VerdictUp).View())
 	for i, w := range weights {
-		f.members = append(f.members, Member{f.set.Get(fmt.Sprintf("b%04d", i)), w})
+		f.members = append(f.members, Member{Upstream: f.set.Get(fmt.Sprintf("b%04d", i)), Weight: w})
 	}
 	return f
 }

@@ -33,9 +33,10 @@ const (
 type hrw struct {
 	*group
 	bounded   bool
-	buckets   []bucket
-	heads     []node // the hash and weight of each bucket, stored contiguously for fast scanning
-	maxWeight uint64 // weight of the heaviest bucket
+	nodes     []node   // indexed like members
+	buckets   []bucket // without the leaving members
+	heads     []node   // the hash and weight of each bucket, stored contiguously for fast scanning
+	maxWeight uint64   // weight of the heaviest bucket
 	memo      memo
 }
 
@@ -57,10 +58,14 @@ func newHRW(g *group) *hrw {
 	var all [buckets]bucket
 	for i, m := range g.members {
 		seed := xxhash.Sum64String(m.Upstream.ID())
+		p.nodes = append(p.nodes, node{seed, uint64(m.Weight)})
+		if m.Leaving {
+			continue
+		}
 		s := &all[seed%buckets]
 		s.seed = mix(seed % buckets)
 		s.weight += uint64(m.Weight)
-		s.members = append(s.members, node{seed, uint64(m.Weight)})
+		s.members = append(s.members, p.nodes[i])
 		s.at = append(s.at, int32(i))
 		s.maxWeight = max(s.maxWeight, uint64(m.Weight))
 	}
@@ -74,10 +79,10 @@ func newHRW(g *group) *hrw {
 }
 
 func (p *hrw) Pick(key uint64, m upstream.Mode, tried *upstream.Tried) *upstream.Upstream {
-	if len(p.members) == 0 {
-		return nil
-	}
 	k := mix(key)
+	if len(p.buckets) == 0 {
+		return p.pickFlat(k, m, tried)
+	}
 	var full *upstream.Upstream // the first member found that is usable but overloaded
 	for range rehashes {
 		i := p.home(k)
@@ -178,19 +183,17 @@ func (a scored) floor(limit uint64) uint64 {
 }
 
 // pickFlat scores all usable members directly, without buckets. It is the fallback when few members are usable.
+// It includes the leaving members, because a rollback enables them before the picker is replaced.
 func (p *hrw) pickFlat(key uint64, m upstream.Mode, tried *upstream.Tried) *upstream.Upstream {
 	var found *upstream.Upstream
 	var b scored
-	for i := range p.buckets {
-		s := &p.buckets[i]
-		for j := range s.members {
-			i := int(s.at[j])
-			if !p.usable(i, m, tried) {
-				continue
-			}
-			if c := score(key, s.members[j]); found == nil || c.beats(b) {
-				b, found = c, p.members[i].Upstream
-			}
+	for i, n := range p.nodes {
+		if !p.usable(i, m, tried) {
+			continue
+		}
+		if c := score(key, n); found == nil || c.beats(b) {
+			b = c
+			found = p.members[i].Upstream
 		}
 	}
 	return found

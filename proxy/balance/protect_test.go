@@ -39,7 +39,7 @@ func TestConformance_slowStart(t *testing.T) {
 			set.Update(v.Verdict(state.VerdictUp, "b2").View())
 			var members []Member
 			for i := range 4 {
-				members = append(members, Member{set.Get(fmt.Sprintf("b%d", i)), 1})
+				members = append(members, Member{Upstream: set.Get(fmt.Sprintf("b%d", i)), Weight: 1})
 			}
 			p := New(alg, members)
 			// Keep twelve requests in flight, because load-based algorithms need some load.
@@ -107,7 +107,7 @@ func TestConformance_limit(t *testing.T) {
 		}
 		set.Update(v.View())
 		for i := range 5 {
-			members = append(members, Member{set.Get(fmt.Sprintf("b%d", i)), 1})
+			members = append(members, Member{Upstream: set.Get(fmt.Sprintf("b%d", i)), Weight: 1})
 		}
 		p := New(alg, members)
 		for i := range 15 {

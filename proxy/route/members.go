@@ -61,8 +61,10 @@ func (c *Compiler) updatePools(v *state.View, keys uint64) (renewed, changed map
 // sameMember reports whether two versions of a backend are equal in everything that matters to its pool.
 func sameMember(a, b *state.Backend) bool {
 	return a.Gen == b.Gen && a.Pool == b.Pool && a.Weight == b.Weight && slices.Equal(a.Tags, b.Tags) && a.Backup == b.Backup && a.Canary == b.Canary &&
-		(a.MaxConnections > 0) == (b.MaxConnections > 0)
+		(a.MaxConnections > 0) == (b.MaxConnections > 0) && isLeaving(a) == isLeaving(b)
 }
+
+func isLeaving(b *state.Backend) bool { return b.AdminState == state.AdminDecommissioned }
 
 // members returns the backends of a pool, sorted by id. It looks up only the changed backends.
 func (c *Compiler) members(v *state.View, id string, changed []string) []*tagged {
@@ -83,7 +85,8 @@ func (c *Compiler) members(v *state.View, id string, changed []string) []*tagged
 		}
 		b, is := v.Backend(backend)
 		if u := c.set.Get(backend); is && b.Pool == id && u != nil {
-			out = append(out, &tagged{balance.Member{Upstream: u, Weight: b.Weight}, b.Tags, b.Backup, b.MaxConnections > 0, b.Canary, rolloutOf(v, b)})
+			member := balance.Member{Upstream: u, Weight: b.Weight, Leaving: isLeaving(b)}
+			out = append(out, &tagged{member, b.Tags, b.Backup, b.MaxConnections > 0, b.Canary, rolloutOf(v, b)})
 		}
 	}
 	return append(out, rest...)
