@@ -422,3 +422,15 @@ func TestLeastLatency_slowHalf(t *testing.T) {
 		t.Errorf("the slower half got %d of %d picks, want at most %d", slow, all, limit)
 	}
 }
+
+// A rollback enables the leaving members, and disables the others, before the picker is replaced.
+func TestHash_fallsBackToLeavingMembers(t *testing.T) {
+	f := newFleet(t, 1, 1)
+	f.members[0].Leaving = true
+	f.down(1)
+	for _, members := range [][]Member{f.members, f.members[:1]} {
+		if got := f.index(New(state.IPHash, members).Pick(7, upstream.New, &upstream.Tried{})); got != 0 {
+			t.Errorf("with %d members, Pick returns member %d, want 0", len(members), got)
+		}
+	}
+}
