@@ -3,9 +3,20 @@ package vip
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/lbnode/lbnode/state"
 )
+
+// The reasons for optional moves begin with these words. Leaders of all versions write them, and previous holders read them.
+const (
+	whyBalance  = "balance: "
+	whyFailback = "failback: "
+)
+
+func isOptionalMove(why string) bool {
+	return strings.HasPrefix(why, whyBalance) || strings.HasPrefix(why, whyFailback)
+}
 
 // load is the number of virtual IPs that a node holds. Each family is balanced by itself, because a client uses only one.
 type load struct{ v4, v6 int }
@@ -73,9 +84,9 @@ func (a *assigner) spread(v *state.VIP) (state.VIPChange, bool) {
 	if gap < 1 || max(gap, totalGap) < 2 {
 		return state.VIPChange{}, false
 	}
-	why := fmt.Sprintf("balance: %s had %d addresses, %s %d", v.Holder, from.total(), to, a.load[to].total())
+	why := whyBalance + fmt.Sprintf("%s had %d addresses, %s %d", v.Holder, from.total(), to, a.load[to].total())
 	if totalGap < 2 {
-		why = fmt.Sprintf("balance: %s had %d addresses of this family, %s %d", v.Holder, from.of(is6), to, a.load[to].of(is6))
+		why = whyBalance + fmt.Sprintf("%s had %d addresses of this family, %s %d", v.Holder, from.of(is6), to, a.load[to].of(is6))
 	}
 	return state.VIPChange{ID: v.ID, Was: v.Epoch, Holder: to, Last: v.Holder, Why: why}, true
 }
@@ -92,7 +103,7 @@ func (a *assigner) failBack(view *state.View) (out []state.VIPChange) {
 		}
 		a.count(v, v.Holder, -1)
 		a.count(v, to, 1)
-		out = append(out, state.VIPChange{ID: v.ID, Was: v.Epoch, Holder: to, Last: v.Holder, Why: "failback: " + to + " is preferred"})
+		out = append(out, state.VIPChange{ID: v.ID, Was: v.Epoch, Holder: to, Last: v.Holder, Why: whyFailback + to + " is preferred"})
 	}
 	return out
 }

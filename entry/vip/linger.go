@@ -13,12 +13,13 @@ import (
 const shortestExtension = 10 * countInterval
 
 // isPatient reports whether this node keeps the connections of an address that has moved away until they end. It does
-// so if it could have kept the address, and no operator has asked for the move: balancing and failback then cost no
-// client its connection.
+// so after balancing and failback, which then cost no client its connection. An impaired node does not, because its
+// clients would hang instead of reconnecting.
 func (k *Keeper) isPatient(vip *state.VIP, h *hold, now time.Duration) bool {
 	ready, _ := k.cfg.Ready()
-	movedByItself := vip != nil && vip.Last == k.cfg.Node && !vip.Placed
-	return ready && movedByItself && k.cfg.Hook == nil && now-h.lingerSince < k.cfg.Patience
+	works := ready && k.cfg.Unreachable() == "" && k.isolationReason() == ""
+	movedByItself := vip != nil && vip.Last == k.cfg.Node && !vip.Placed && isOptionalMove(vip.Why)
+	return works && movedByItself && k.cfg.Hook == nil && now-h.lingerSince < k.cfg.Patience
 }
 
 // permitLinger moves the end of a hold's linger, and returns the permit until then. It is short even for a patient node,

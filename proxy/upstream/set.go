@@ -94,14 +94,13 @@ type Set struct {
 	transports    map[transportKey]*transport
 	pendingVetoes map[string]veto // this node's "down" marks for backends that are not in the configuration yet
 	pools         map[string]*Pool
-	view          *state.View            // the last view applied; the next view is compared with it
-	leaving       map[*Upstream]bool     // removed backends that still have in-flight requests
-	leavingAt     map[string][]*Upstream // the same, by Endpoint.HostPort
-	resized       map[*Pool]bool         // pools that have gained or lost a backend during the current update
-	numbers       int                    // how many values of Endpoint.Number have been allocated
-	unused        []int                  // Endpoint.Number values of removed backends, available for reuse
-	users         map[transportKey]int   // number of upstreams that use each transport
-	warm          bool                   // the initial backends have been loaded; backends added later get a slow start
+	view          *state.View          // the last view applied; the next view is compared with it
+	leaving       map[*Upstream]bool   // removed backends that still have in-flight requests
+	resized       map[*Pool]bool       // pools that have gained or lost a backend during the current update
+	numbers       int                  // how many values of Endpoint.Number have been allocated
+	unused        []int                // Endpoint.Number values of removed backends, available for reuse
+	users         map[transportKey]int // number of upstreams that use each transport
+	warm          bool                 // the initial backends have been loaded; backends added later get a slow start
 
 	ejectMu sync.Mutex // acquired after mu; guards closed and the ejection fields of Upstream
 	closed  bool
@@ -210,6 +209,14 @@ func (s *Set) Get(id string) *Upstream {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.byID[id]
+}
+
+// InFlight returns the number of this node's in-flight requests to a backend, even if the backend has been removed.
+func (s *Set) InFlight(id string) int64 {
+	if u := s.Get(id); u != nil {
+		return u.InFlight()
+	}
+	return 0
 }
 
 // SetLocal sets or clears this node's veto, which marks a backend as down on this node regardless of the cluster's
