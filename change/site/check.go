@@ -14,7 +14,7 @@ import (
 // not return 400 or 404, which mean that the request did not reach its handler.
 func (p *Plan) siteCheck(old state.HealthCheck, https bool) *healthObject {
 	const pathStatuses = "200-399,401-403,405-499"
-	check := &healthObject{Site: p.checkedSite(old.Site, https)}
+	check := &healthObject{Site: p.checkedSite(p.ID, old.Site, https)}
 	var given struct{ Health struct{ Path string } }
 	_ = json.Unmarshal(p.in.Pool, &given) // the patch may be absent, and validation reports a malformed one
 	if path := given.Health.Path; path == "/" && old.Statuses == pathStatuses {
@@ -27,13 +27,15 @@ func (p *Plan) siteCheck(old state.HealthCheck, https bool) *healthObject {
 
 // checkedSite returns the health.site of one of the site's pools, which is currently old. It follows the site's scheme
 // and its main host, and leaves a host that is removed. For a host outside the site, only a new scheme changes it.
-func (p *Plan) checkedSite(old string, https bool) string {
+// A host to which the requests are rewritten stays.
+func (p *Plan) checkedSite(pool, old string, https bool) string {
 	_, host, _ := strings.Cut(old, "://")
 	isOwn := hostname.Matches(p.in.Hosts, host)
 	isRemoved := hostname.Matches(p.Removed, host) && !isOwn
 	switchesScheme := p.Frontend != nil && UsesHTTPS(p.View, p.Frontend) != https
+	hasMoved := isRemoved || host == checkedHost(p.formerMain)
 	switch {
-	case host == "", isRemoved, host == checkedHost(p.formerMain):
+	case host == "", hasMoved && p.rewrittenHost(pool) != host:
 		host = checkedHost(p.in.Hosts[0])
 	case !isOwn && !switchesScheme:
 		return old
@@ -42,6 +44,20 @@ func (p *Plan) checkedSite(old string, https bool) string {
 		return "https://" + host
 	}
 	return "http://" + host
+}
+
+// rewrittenHost returns the rewrite.host that the route of one of the site's pools has after the plan.
+func (p *Plan) rewrittenHost(pool string) string {
+	patch, _ := decode[Settings](p.in.Route)
+	given := membersOf(patch.Rewrite)["host"]
+	if pool == p.ID && (given != nil || isNull(patch.Rewrite)) {
+		host, _ := decode[string](given)
+		return host
+	}
+	if r, ok := p.View.Route(pool); ok {
+		return r.Rewrite.Host
+	}
+	return ""
 }
 
 // checkedHost returns the name that health checks send for a host, which may be a wildcard.
@@ -54,7 +70,7 @@ func (p *Plan) moveChecks(https bool) {
 		if !ok || pool.Health.Site == "" || pool.Owner != nil || p.handles(state.KindPool, id) {
 			continue
 		}
-		if site := p.checkedSite(pool.Health.Site, https); site != pool.Health.Site {
+		if site := p.checkedSite(id, pool.Health.Site, https); site != pool.Health.Site {
 			p.push(api.OpPatch, state.KindPool, id, encode(poolObject{Health: &healthObject{Site: site}}), "/hosts")
 		}
 	}

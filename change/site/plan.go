@@ -134,7 +134,9 @@ func (p *Plan) plan() error {
 			return err
 		}
 	}
-	if len(p.Removed) > 0 || p.formerMain != "" || https != was || in.HTTPS != nil {
+	// A plain site that has kept its certificate counts as HTTPS already.
+	startsRedirect := in.HTTPS != nil && https && was && !p.Frontend.HTTPS.Redirect
+	if len(p.Removed) > 0 || p.formerMain != "" || https != was || startsRedirect {
 		p.moveChecks(https)
 	}
 	frontend := frontendObject{Hosts: p.in.Hosts}

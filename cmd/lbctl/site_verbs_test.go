@@ -240,3 +240,21 @@ func TestSite_pathsFollowHostsAndScheme(t *testing.T) {
 		t.Errorf("the path is checked as %s", p.Health.Site)
 	}
 }
+
+func TestSite_checksKeepARewrittenHost(t *testing.T) {
+	t.Parallel()
+	w := newSiteWorld(t)
+	w.follow([]siteStep{
+		{"set site shop.test --https=true --issuer local --wait=false", 0, nil},
+		{"add site shop.test/old 10.0.0.2:80 --rewrite-host shop.test --wait=false", 0, nil},
+		{"add site shop.test/api 10.0.0.3:80 --wait=false", 0, nil},
+		{"set site shop.test --main-host new.test --rewrite-host shop.test --wait=false", 0, nil},
+		{"add site new.test/plain 10.0.0.4:80 --health-site http://new.test --wait=false", 0, nil},
+		{"set site new.test --https=true --wait=false", exitUnchanged, nil},
+	})
+	for suffix, want := range map[string]string{"": "https://shop.test", "_old": "https://shop.test", "_api": "https://new.test", "_plain": "http://new.test"} {
+		if p, _ := w.store.View().Pool("site-shop.test" + suffix); p.Health.Site != want {
+			t.Errorf("pool %s is checked as %s, want %s", p.ID, p.Health.Site, want)
+		}
+	}
+}
