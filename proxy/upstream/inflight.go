@@ -1,6 +1,9 @@
 package upstream
 
-import "iter"
+import (
+	"iter"
+	"slices"
+)
 
 // InFlight returns the number of this node's in-flight requests to a backend, even if the backend has been removed.
 // It includes the requests of the backend's [Set.Predecessors].
@@ -15,36 +18,50 @@ func (s *Set) InFlight(id string) int64 {
 
 func (s *Set) inFlight(u *Upstream) int64 {
 	n := u.InFlight()
-	for _, removed := range s.predecessors(u) {
-		n += removed.InFlight()
+	for _, removed := range u.predecessors {
+		if s.leaving[removed] { // a rollback may have brought it back
+			n += removed.InFlight()
+		}
 	}
 	return n
 }
 
-// Predecessors returns the ids of the removed backends that had the same address as a backend, and may still have
-// requests. Shutting that server down would end those too, and an operator can no longer wait for them.
+// Predecessors returns the ids of the backends that still have requests, and whose address a backend has taken over in
+// the change that removed them. Shutting that server down would end those requests too.
 func (s *Set) Predecessors(id string) (ids []string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, removed := range s.predecessors(s.byID[id]) {
-		ids = append(ids, removed.id)
+	if u := s.byID[id]; u != nil {
+		for _, removed := range u.predecessors {
+			if s.leaving[removed] {
+				ids = append(ids, removed.id)
+			}
+		}
 	}
 	return ids
 }
 
-func (s *Set) predecessors(u *Upstream) []*Upstream {
-	if u == nil || u.backend == nil || u.endpoint.Load() == nil {
-		return nil
-	}
-	return s.leavingAt[u.endpoint.Load().HostPort]
-}
-
-func (s *Set) indexLeaving() {
-	s.leavingAt = map[string][]*Upstream{}
-	for u := range s.leaving {
-		if ep := u.endpoint.Load(); ep != nil {
-			s.leavingAt[ep.HostPort] = append(s.leavingAt[ep.HostPort], u)
+// linkPredecessors finds the predecessors among the backends that differ from those in s.view.
+func (s *Set) linkPredecessors(changed []string) {
+	removed := map[string][]*Upstream{} // by address
+	var added []*Upstream
+	for _, id := range changed {
+		u := s.byID[id]
+		_, existed := s.view.Backend(id)
+		switch {
+		case u == nil || u.endpoint.Load() == nil:
+		case s.leaving[u]:
+			address := u.endpoint.Load().HostPort
+			isGone := func(earlier *Upstream) bool { return !s.leaving[earlier] }
+			removed[address] = append(removed[address], u)
+			removed[address] = append(removed[address], slices.DeleteFunc(slices.Clone(u.predecessors), isGone)...)
+			u.predecessors = nil
+		case !existed:
+			added = append(added, u)
 		}
+	}
+	for _, u := range added {
+		u.predecessors = removed[u.endpoint.Load().HostPort]
 	}
 }
 

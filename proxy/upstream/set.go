@@ -211,14 +211,6 @@ func (s *Set) Get(id string) *Upstream {
 	return s.byID[id]
 }
 
-// InFlight returns the number of this node's in-flight requests to a backend, even if the backend has been removed.
-func (s *Set) InFlight(id string) int64 {
-	if u := s.Get(id); u != nil {
-		return u.InFlight()
-	}
-	return 0
-}
-
 // SetLocal sets or clears this node's veto, which marks a backend as down on this node regardless of the cluster's
 // health verdict. It may be called before the backend appears in a view. The veto is dropped when the backend is
 // removed.

@@ -47,6 +47,7 @@ func (s *Set) update(v *state.View) int {
 		}
 		s.dropPoolIfUnused(s.pools[id])
 	}
+	s.linkPredecessors(backends)
 	for u := range s.leaving {
 		if u.InFlight() == 0 {
 			delete(s.leaving, u)
@@ -56,7 +57,6 @@ func (s *Set) update(v *state.View) int {
 			s.unused = append(s.unused, u.number)
 		}
 	}
-	s.indexLeaving()
 	s.listMembers(v)
 	s.sweep()
 	s.updateSamplers(v)

@@ -62,6 +62,8 @@ type Upstream struct {
 	veto    veto
 	expired bool // the backend's drain deadline has passed; see Set.Expire
 
+	predecessors []*Upstream // guarded by Set.mu; see Set.Predecessors
+
 	slot *stats.Slot
 }
 
