@@ -47,12 +47,17 @@ func hostSourcesOf(v *state.View, site string) []hostSource {
 	return sources
 }
 
+// loginHostSources returns the sources of a login, with only the fields that decide which host it names.
 func loginHostSources(a state.Auth) (sources []hostSource) {
 	if a.JWT != nil && slices.ContainsFunc(slices.Collect(maps.Keys(a.JWT.ClaimHeaders)), namesHost) {
-		sources = append(sources, hostSource{jwt: a.JWT})
+		signer := state.JWTAuth{JWKSURL: a.JWT.JWKSURL, CA: a.JWT.CA, Issuer: a.JWT.Issuer, ClaimHeaders: maps.Clone(a.JWT.ClaimHeaders)}
+		maps.DeleteFunc(signer.ClaimHeaders, func(header, _ string) bool { return !namesHost(header) })
+		sources = append(sources, hostSource{jwt: &signer})
 	}
 	if a.Forward != nil && slices.ContainsFunc(a.Forward.CopyHeaders, namesHost) {
-		sources = append(sources, hostSource{forward: a.Forward})
+		service := state.ForwardAuth{Pool: a.Forward.Pool, Path: a.Forward.Path, Headers: a.Forward.Headers}
+		service.CopyHeaders = slices.DeleteFunc(slices.Clone(a.Forward.CopyHeaders), func(header string) bool { return !namesHost(header) })
+		sources = append(sources, hostSource{forward: &service})
 	}
 	return sources
 }

@@ -67,3 +67,15 @@ func checkHeaderWriter(t *testing.T, target, patch string) {
 	h.do(http.MethodPatch, target, `{"access":{"deny":["192.0.2.9"]}}`, shop).want(http.StatusOK)
 	h.do(http.MethodPost, "/sites/shop.test%2Fupload", `{"route":{"max_body":1000}}`, shop).want(http.StatusOK)
 }
+
+func TestSiteToken_editsALoginThatNamesAHost(t *testing.T) {
+	t.Parallel()
+	const target = "/frontends/site-shop.test"
+	h, shop, admin := newTwoSites(t)
+	for _, field := range []string{"auth.jwt.claim_headers", "auth.forward.copy_headers"} {
+		h.do(http.MethodPatch, target, strings.Replace(headerWriters[field], "NAME", "X-Forwarded-Host", 1), admin).want(http.StatusOK)
+	}
+	h.do(http.MethodPatch, target, `{"auth":{"forward":{"timeout":"5s"},"jwt":{"cookie":"token"}}}`, shop).want(http.StatusOK)
+	h.do(http.MethodPatch, target, `{"auth":{"forward":{"path":"/other"}}}`, shop).want(http.StatusForbidden)
+	h.do(http.MethodPatch, target, `{"auth":{"jwt":{"claim_headers":{"X-Forwarded-Host":"name"}}}}`, shop).want(http.StatusForbidden)
+}
