@@ -58,6 +58,7 @@ func (l *lane) edit(s plan.Step) bool {
 		}
 		r := send()
 		l.checkPreview(o, predicted, r)
+		l.checkAccepted(s, e, r)
 		if way == plan.Command || way == plan.Expose || way == plan.Object {
 			r = l.checkFlagWarnings(s, e, r)
 		}
@@ -78,6 +79,16 @@ func (l *lane) edit(s plan.Step) bool {
 		}
 	}
 	return true
+}
+
+// checkAccepted applies rule 3 to an edit that can conflict with no setting of the site. Otherwise, a product that rejects
+// everything would pass.
+func (l *lane) checkAccepted(s plan.Step, e plan.Edit, r reply) {
+	mayBeRefused := s.As == plan.SiteToken || s.Safety != "" || l.lab.plan.Upgrade
+	isMalformed := r.code == exitUsage || r.code == exitInvalid && r.status <= http.StatusBadRequest
+	if isMalformed && !mayBeRefused && l.site.OnlyAdds(e) {
+		l.violate(violation{Rule: effective, Kind: "edit-rejected"}, "%s: %s", s, strings.Join(strings.Fields(r.text), " "))
+	}
 }
 
 // checkFlagWarnings applies rule 2 to flags that may not mean what the operator thinks. It returns the reply without

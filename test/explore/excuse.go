@@ -75,14 +75,6 @@ func (l *lab) oldestConfiguration(v *visit) time.Time {
 	return oldest
 }
 
-// oldProcessTime returns how long before a span the configuration of an old process may be from.
-func (l *lab) oldProcessTime(s span) time.Duration {
-	if l.troubles.any(s, nodeReloading|nodeStopping) {
-		return l.drainTimeout()
-	}
-	return 0
-}
-
 // excuse returns the reason why a mismatch is no fault, or "".
 func (c comparison) excuse(m *mismatch) string {
 	switch m.kind {

@@ -59,7 +59,16 @@ func (l *lane) judge(v *visit) {
 		}
 		texts = append(texts, one.text)
 	}
-	l.violate(violation{Rule: m.rule, Kind: m.kind, since: v.conn.opened}, "%s; %s", v, strings.Join(slices.Compact(texts), "; or "))
+	found := violation{Rule: m.rule, Kind: m.kind, since: v.start}
+	switch {
+	case m.kind == "guard-open", m.kind == "bytes-altered": // no stall explains these
+		found.since = time.Time{}
+	case v.err != nil:
+		found.since = v.conn.opened
+	case m.kind == "sticky-moved", m.kind == "hash-moved", m.kind == "backup-used":
+		found.since = v.start.Add(-longestVeto)
+	}
+	l.violate(found, "%s; %s", v, strings.Join(slices.Compact(texts), "; or "))
 	// The operator's idea of the site no longer holds, so all that follows would be noise.
 	if m.kind == "guard-open" || m.kind == "other-outcome" {
 		l.lost.Store(true)

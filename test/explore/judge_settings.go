@@ -139,8 +139,9 @@ func (c comparison) checkErrorPage(want plan.Outcome) *mismatch {
 
 // stuck holds the backend that a client has had on one host and pool.
 type stuck struct {
-	backend string
-	visited span
+	backend    string
+	visited    span
+	configured time.Time // see oldestConfiguration
 }
 
 // affinityFields lists the fields that decide whether and how a client stays on a backend.
@@ -157,13 +158,14 @@ func (c comparison) checkAffinity(want plan.Outcome) *mismatch {
 	if want.Result != plan.Forwarded || backend == "" || c.left() || !sticks {
 		return nil
 	}
-	before, overlaps := c.client.stick(c.Host+want.Prefix, stuck{backend, c.lasted()})
+	lab := c.lane.lab
+	configured := lab.oldestConfiguration(c.visit)
+	before, overlaps := c.client.stick(c.Host+want.Prefix, stuck{backend, c.lasted(), configured})
 	if before.backend == "" || before.backend == backend || overlaps || c.client.cookiesCrossed(before.visited.from) {
 		return nil
 	}
 	// A backend that was down or ejected loses its visitors (docs/guides/balancing.md), and a removed key ends the
 	// cookies (docs/runbooks/rotate-keys.md).
-	lab := c.lane.lab
 	between := span{before.visited.from.Add(-longestVeto), c.end}
 	if lab.troubles.any(between, nodeFault|rekeying) || lab.troubles.any(between, broken|restarting|gone, before.backend, backend) {
 		return nil
@@ -173,7 +175,13 @@ func (c comparison) checkAffinity(want plan.Outcome) *mismatch {
 	if byHash && algorithm == "consistent_hash" && avoidedBusy {
 		return nil
 	}
-	for _, site := range c.lane.timeline.during(span{before.visited.from.Add(-lab.oldProcessTime(between)), c.end}) {
+	if lab.plan.Upgrade && lab.troubles.any(between, nodeReloading) { // the previous release may have served either
+		return nil
+	}
+	if before.configured.Before(configured) {
+		configured = before.configured
+	}
+	for _, site := range c.lane.timeline.during(span{configured, c.end}) {
 		p := site.Paths[want.Prefix]
 		if p == nil || !maps.Equal(p.Fields.Under(affinityFields...), f.Under(affinityFields...)) || !slices.Contains(p.Regular(), before.backend) {
 			return nil

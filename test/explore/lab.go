@@ -66,6 +66,7 @@ func runLab(dir string) int {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(400)
 	until := os.Getenv(untilVariable)
+	l.stalled = func(v violation) bool { return !v.since.IsZero() && l.troubles.any(span{v.since, v.when}, stalled) }
 	l.found = func(v violation) {
 		isFirst := until == anyFault && !v.known()
 		if v.Kind == until || isFirst {
@@ -295,9 +296,7 @@ func (l *lab) must(err error) {
 func (l *lab) writeResult() error {
 	l.report.mu.Lock() // never unlocked, because the process ends
 	r := l.result
-	r.Violations = slices.DeleteFunc(r.Violations, func(v violation) bool {
-		return !v.since.IsZero() && l.troubles.any(span{v.since, v.when}, stalled)
-	})
+	r.Violations = slices.DeleteFunc(r.Violations, l.stalled)
 	r.Counts.Took = time.Since(l.began)
 	r.Counts.CPU = cpuTime()
 	for _, n := range l.nodes {

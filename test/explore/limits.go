@@ -5,9 +5,11 @@ package main
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/test/explore/plan"
 )
 
@@ -30,21 +32,41 @@ func (l *lane) checkRateLimit() {
 	c.user = ""
 	defer c.close()
 	began := time.Now()
-	admitted := 0
-	for range burst + 40 {
+	sent := burst + 40
+	var admitted, limited int
+	for range sent {
 		v := c.newVisit(l.site, pick(l.site.Hosts...), pageAt(pick(covered...)))
 		v.flood = true
 		v.size = 10
 		c.do(l.lab.ctx, v)
-		if v.status == http.StatusOK {
+		switch v.status {
+		case http.StatusOK:
 			admitted++
+		case http.StatusTooManyRequests:
+			limited++
 		}
+	}
+	if admitted < burst && admitted+limited == sent {
+		l.violate(violation{Rule: undisturbed, Kind: "limited-needlessly", since: began}, "the limit of %s has a burst of %d, but %d requests were served", l.site.Name(owner), burst, admitted)
 	}
 	allowed := burst + 2 + int(float64(rate)*time.Since(began).Seconds())
 	// Counts reset when a node restarts (docs/reference/actions.md, "Rate limits").
-	if admitted > allowed && !l.lab.troubles.any(since(began), nodeFault|nodeStopping|nodeReloading) {
+	if admitted > allowed && !l.countsApart() && !l.lab.troubles.any(since(began), nodeFault|nodeStopping|nodeReloading) {
 		l.violate(violation{Rule: effective, Kind: "rate-unlimited"}, "the limit of %s allows %d requests to %v, but %d were served", l.site.Name(owner), allowed, covered, admitted)
 	}
+}
+
+// countsApart reports whether status says that one of the lane's paths has its own counts (docs/runbooks/upgrade.md,
+// "Settle the guards of paths"). A path that this version has created, and nothing has brought back, has no such excuse.
+func (l *lane) countsApart() bool {
+	mayBeUnsettled := l.lab.plan.Upgrade || slices.ContainsFunc(l.lab.plan.Steps, func(s plan.Step) bool {
+		isTakenBack := s.Lane == l.name && s.Safety != "" && s.Safety != plan.FailOnWarning
+		return isTakenBack || s.Op == "restore" || s.Op == "rebuild-cluster"
+	})
+	status, _ := get[api.ServiceHealth](l.lab.calmNode(0), "/health")
+	return mayBeUnsettled && slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
+		return strings.HasPrefix(f.Code, "path_") && slices.Contains(l.lab.lanesNamed(f.Text), l)
+	})
 }
 
 // crowd sends many slow requests at once. All must be served, within the pool's limit if it has one.

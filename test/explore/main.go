@@ -151,7 +151,7 @@ func parseSeeds(text string) (seeds []uint64, err error) {
 		}
 		first, firstErr := strconv.ParseUint(from, 10, 64)
 		last, lastErr := strconv.ParseUint(to, 10, 64)
-		if firstErr != nil || lastErr != nil {
+		if firstErr != nil || lastErr != nil || last < first {
 			return nil, fmt.Errorf("-seeds: %q is neither a number nor a range such as 20-29", part)
 		}
 		for seed := first; seed <= last; seed++ {

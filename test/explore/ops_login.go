@@ -20,7 +20,7 @@ func (l *lane) tryClaims(s plan.Step) bool {
 	began := time.Now()
 	isCalm := func() bool {
 		t := &l.lab.troubles
-		return !t.any(since(began), nodeFault|nodeStopping|nodeReloading) && !t.any(since(began), broken, providerService, plan.SpareAddress)
+		return !t.any(since(began), nodeFault|nodeStopping|nodeReloading) && !t.any(ever(), broken, providerService, plan.SpareAddress)
 	}
 	if l.lab.mixed.Load() || !isCalm() {
 		return false

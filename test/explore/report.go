@@ -86,6 +86,8 @@ type result struct {
 type report struct {
 	began time.Time
 	found func(violation)
+	// stalled reports whether a stall of this machine can explain a violation.
+	stalled func(violation) bool
 
 	mu     sync.Mutex
 	result result
@@ -108,6 +110,7 @@ func (r *report) add(v violation) {
 	v.when = time.Now()
 	v.At = v.when.Sub(r.began)
 	r.mu.Lock()
+	r.result.Violations = slices.DeleteFunc(r.result.Violations, r.stalled)
 	repeated := slices.ContainsFunc(r.result.Violations, func(other violation) bool { return other.Kind == v.Kind && other.Lane == v.Lane })
 	if !repeated {
 		r.result.Violations = append(r.result.Violations, v)

@@ -263,9 +263,12 @@ func isRefusal(v *visit) bool {
 }
 
 // isNew reports whether a step has changed what is behind the URL of a visit, or whether its client gets that. The
-// earlier survey cannot tell if it lacks the URL, or if even the member did not get it.
+// earlier survey cannot tell if it lacks the URL, if a maintenance page has hidden it, or if even the member did not get it.
 func (l *lane) isNew(v *visit, before, after survey) bool {
 	key := surveyKey{insider.name, v.Host, v.Path}
+	if own := before[surveyKey{v.client.name, v.Host, v.Path}]; own != nil && own.status == http.StatusServiceUnavailable {
+		return false
+	}
 	if member := before[key]; member != nil {
 		return !isRefusal(member) && member.status != http.StatusServiceUnavailable
 	}

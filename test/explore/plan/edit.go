@@ -332,6 +332,16 @@ func setEdit(s Site, step Step, v Variant) (Edit, bool) {
 	return e, repairable || !s.StatesInherited(e)
 }
 
+// OnlyAdds reports whether an edit adds a path or settings, and uses no group of fields that the site has already.
+func (s Site) OnlyAdds(e Edit) bool {
+	for key := range e.fields() {
+		if s.HasAnywhere(group(key)) {
+			return false
+		}
+	}
+	return e.Create || len(e.Settings) > 0
+}
+
 // StatesInherited reports whether an edit gives a path a value that it inherits already.
 func (s Site) StatesInherited(e Edit) bool {
 	inherited := s.Effective(e.Path)

@@ -319,7 +319,7 @@ func (s Site) serveFile(r Request, f Fields, out Outcome) []Outcome {
 	if !slices.Contains(Prefixes, path.Clean(dir)) || !slices.Contains(FileNames, base) {
 		out.File = f.Text("files.root") + "/" + f.Text("files.fallback")
 		outcomes = []Outcome{{Result: Refused, Status: http.StatusNotFound}}
-		if f.Has("files.fallback") {
+		if f.Has("files.fallback") && path.Ext(base) != ".bin" { // a download is no page load
 			outcomes = []Outcome{out}
 		}
 	}

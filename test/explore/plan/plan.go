@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -164,6 +165,9 @@ func (p *Plan) parseLine(words []string) (err error) {
 	switch words[0] {
 	case "nodes":
 		p.Nodes, err = strconv.Atoi(words[1])
+		if p.Nodes != 1 && p.Nodes != 3 {
+			return fmt.Errorf("nodes must be 1 or 3, got %q", words[1])
+		}
 	case "vips":
 		p.VIPs, err = strconv.Atoi(words[1])
 	case "start":
@@ -205,20 +209,44 @@ func parseStep(words []string) (s Step, err error) {
 			return s, fmt.Errorf("unknown key %q", key)
 		}
 	}
+	return s, s.check()
+}
+
+// check returns an error for a step that could never run as it is written.
+func (s Step) check() error {
 	op := FindOp(s.Op)
 	if op == nil {
-		return s, fmt.Errorf("unknown operation %q", s.Op)
+		return fmt.Errorf("unknown operation %q; plan/ops.go lists them", s.Op)
 	}
 	if !op.Scope.allows(s.Lane) {
-		return s, fmt.Errorf("%s cannot run in the lane %q", s.Op, s.Lane)
+		return fmt.Errorf("%s cannot run in the lane %q", s.Op, s.Lane)
 	}
 	if _, ok := find(op.Variants, s.With); !ok {
-		return s, fmt.Errorf("%s has no variant %q", s.Op, s.With)
+		return fmt.Errorf("%s has no variant %q; plan/ops.go and plan/settings.go list them", s.Op, s.With)
 	}
 	if _, ok := find(Settings, s.And); !ok && s.And != "" {
-		return s, fmt.Errorf("unknown setting %q", s.And)
+		return fmt.Errorf("unknown setting %q; plan/settings.go lists them", s.And)
 	}
-	return s, nil
+	if s.Node < 0 {
+		return fmt.Errorf("node must be 0 or more, got %d", s.Node)
+	}
+	paths := []string{""}
+	if op.Paths != nil {
+		paths = append([]string{TCP, UDP}, Prefixes...)
+	}
+	return cmp.Or(
+		oneOf("path", s.Path, paths...),
+		oneOf("way", s.Way, "", Command, Expose, Object, File, API, Dashboard),
+		oneOf("as", s.As, "", OperatorToken, SiteToken, CompanyLogin),
+		oneOf("safety", s.Safety, "", UndoOnFailure, FailOnWarning, Confirmed, Unconfirmed),
+	)
+}
+
+func oneOf[T ~string](key string, value T, valid ...T) error {
+	if !slices.Contains(valid, value) {
+		return fmt.Errorf("%s must be one of %q, got %q", key, valid, value)
+	}
+	return nil
 }
 
 // Flags returns the flags of lbctl that ask for a safety.

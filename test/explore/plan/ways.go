@@ -212,6 +212,7 @@ func (s Site) Request(e Edit) (method, path, body string) {
 		return http.MethodDelete, "/sites/" + url.PathEscape(name), ""
 	case e.Create:
 		method = http.MethodPost
+		maps.DeleteFunc(in, func(_, value string) bool { return value == null }) // there is nothing to reset yet
 		name = after.Name(e.Path)
 	case e.OldHost != "":
 		name = e.OldHost
