@@ -14,10 +14,14 @@ type Doubt uint8
 
 // The doubts, from the least to the most serious.
 const (
-	MayHaveLost Doubt = iota + 1 // the path inherits a guard that may once have been its own
+	CountsApart Doubt = iota + 1 // the path inherits a rate limit, but has its own counts
+	MayHaveLost                  // the path inherits a guard that may once have been its own
 	AdmitsMore                   // the path admits clients that its parent rejects
 	LacksGuard                   // the path has no such guard at all, unlike its parent
 )
+
+// doubtfulGuards returns the guards about which there can be a doubt.
+func doubtfulGuards() []string { return append(clientGuards(), state.SettingRateLimit) }
 
 // DoubtfulPath is a path with the guards that share its most serious doubt. The others are listed once those are settled.
 type DoubtfulPath struct {
@@ -30,7 +34,7 @@ type DoubtfulPath struct {
 func DoubtfulPaths(v *state.View) (out []DoubtfulPath) {
 	var c comparer
 	for r := range v.Routes() {
-		if path := c.doubtsOf(v, r); path.Doubt != 0 && !v.CreatedInSite(r) {
+		if path := c.doubtsOf(v, r); path.Doubt != 0 {
 			out = append(out, path)
 		}
 	}
@@ -40,10 +44,11 @@ func DoubtfulPaths(v *state.View) (out []DoubtfulPath) {
 func (c *comparer) doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
 	path := DoubtfulPath{Route: r}
 	path.Parent, _ = v.Route(r.Parent)
-	for _, guard := range clientGuards() {
+	for _, guard := range doubtfulGuards() {
 		doubt := c.doubtOf(v, r, guard)
 		switch {
 		case doubt == 0 || slices.Contains(r.Settled, guard):
+		case doubt != CountsApart && v.CreatedInSite(r):
 		case doubt > path.Doubt:
 			path.Doubt = doubt
 			path.Guards = []string{guard}
@@ -56,6 +61,12 @@ func (c *comparer) doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
 
 // doubtOf returns the doubt that the values of a route raise about one of its guards.
 func (c *comparer) doubtOf(v *state.View, r *state.Route, guard string) Doubt {
+	if guard == state.SettingRateLimit {
+		if r.InheritsRateLimit() {
+			return CountsApart
+		}
+		return 0
+	}
 	parent, ok := v.Route(r.Parent)
 	isPublicOnPurpose := guard == state.SettingAuth && r.Auth.None
 	if !ok || !hasGuard(parent, guard) || isPublicOnPurpose {

@@ -84,7 +84,7 @@ func (c *Change) claimGuards() (changes bool) {
 			continue
 		}
 		claim := state.GuardClaim{Route: id, Own: statedGuards(r, written[id])}
-		for _, guard := range clientGuards() {
+		for _, guard := range doubtfulGuards() {
 			if !slices.Contains(r.Settled, guard) && compare.settles(before, c.next, r, guard, written[id]) {
 				claim.Settled = append(claim.Settled, guard)
 			}
@@ -123,7 +123,8 @@ func (c *comparer) settles(before, after *state.View, r *state.Route, guard stri
 	if !existed || was.Overridden(guard) && !r.Overridden(guard) {
 		return true
 	}
-	if doubt == MayHaveLost && c.doubtOf(before, was, guard) != MayHaveLost { // the parent's guard is new
+	inherits := doubt == MayHaveLost || doubt == CountsApart
+	if inherits && c.doubtOf(before, was, guard) != doubt { // the parent's guard is new
 		return true
 	}
 	return slices.ContainsFunc(ops, func(op state.Op) bool {

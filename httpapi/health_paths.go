@@ -45,6 +45,11 @@ func doubtFinding(p change.DoubtfulPath) status.Finding {
 	command := func(overrides []string) string {
 		return fmt.Sprintf("`lbctl set route %s -j '{\"overrides\":%s}'`", r.ID, document.MarshalOr(orEmptyList(overrides), nil))
 	}
+	if p.Doubt == change.CountsApart {
+		problem := fmt.Sprintf("%s inherits the rate limit of %s, but counts its requests separately, as in version 0.5.0", path, above)
+		fix := fmt.Sprintf("to make the limit the path's own, run %s; to share the counts, run %s", command(slices.Concat(r.Overrides, p.Guards)), command(r.Overrides))
+		return status.PathGuardUnclear.Finding("route", r.ID, problem, fix)
+	}
 	if p.Doubt == change.MayHaveLost {
 		problem := fmt.Sprintf("%s inherits the %s of %s, but may have stated its own before version 0.5.0, so check whom it admits", path, guards, above)
 		fix := fmt.Sprintf("to make it the path's own, run %s; to go on inheriting, run %s", command(slices.Concat(r.Overrides, p.Guards)), command(r.Overrides))

@@ -7,13 +7,14 @@ import (
 
 // The names in RouteSpec.Overrides of the settings that decide who may use a route.
 const (
-	SettingAccess = "access"
-	SettingAuth   = "auth"
+	SettingAccess    = "access"
+	SettingAuth      = "auth"
+	SettingRateLimit = "rate_limit"
 )
 
 // Guards returns the settings whose owner is never inferred from equal values. The list is part of the log format.
 func Guards() []string {
-	return []string{SettingAccess, SettingAuth, "error_pages", "listeners", "maintenance", "rate_limit"}
+	return []string{SettingAccess, SettingAuth, "error_pages", "listeners", "maintenance", SettingRateLimit}
 }
 
 // ActiveGuards returns the guards for which the route has other values than the defaults.
@@ -25,6 +26,11 @@ func (s *RouteSpec) ActiveGuards() (names []string) {
 		}
 	}
 	return names
+}
+
+// InheritsRateLimit reports whether the route has a rate limit from its parent.
+func (r *Route) InheritsRateLimit() bool {
+	return r.RateLimit.RequestsPerSecond > 0 && r.Parent != "" && !r.Overridden(SettingRateLimit)
 }
 
 // GuardClaim records what a command means for the guards of a path, where the values do not show it.

@@ -193,7 +193,7 @@ var (
 	})
 	PathGuardUnclear = declare(Code{
 		Name: "path_guard_unclear", Level: api.LevelNote, NoEvents: true,
-		Summary: "A [path from an older version](../runbooks/upgrade.md#settle-the-guards-of-paths) may have lost its own access list or login, or may have an outdated copy",
+		Summary: "A [path from an older version](../runbooks/upgrade.md#settle-the-guards-of-paths) may have lost its own access list, login or rate limit, or may have an outdated copy",
 	})
 	GuardBypassed = declare(Code{
 		Name: "guard_bypassed", Level: api.LevelWarning, NoEvents: true,

@@ -316,3 +316,29 @@ func TestWarnings_stricterGuardNamesPaths(t *testing.T) {
 		}
 	}
 }
+
+func TestGuards_onlyNewPathsShareALimit(t *testing.T) {
+	t.Parallel()
+	const limit = `"rate_limit":{"requests_per_second":1}`
+	wantShared := func(c *changetest.Cluster, want bool) {
+		t.Helper()
+		shared := slices.Contains(route(t, c, payID).Settled, state.SettingRateLimit)
+		listed := len(change.DoubtfulPaths(c.View())) > 0
+		if shared != want || listed == want {
+			t.Errorf("shared = %t and listed = %t, want %t and the opposite", shared, listed, want)
+		}
+	}
+	old := withCopies(t, staffSite(limit, limit), rootID, "")
+	migrate(t, old)
+	old.Patch(state.KindRoute, staffID, `{"max_body":1000}`).OK()
+	wantShared(old, false)
+	old.Patch(state.KindRoute, payID, `{"overrides":[]}`).OK()
+	wantShared(old, true)
+
+	for _, first := range []string{limit, ""} {
+		c := changetest.New(t)
+		c.Apply(staffSite(first, "")).OK()
+		c.Apply(staffSite(limit, "")).OK()
+		wantShared(c, true)
+	}
+}

@@ -6,14 +6,20 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// limitOwner returns the id of the route from which a route inherits its rate limit, or "" if it inherits none.
+// limitOwner returns the id of the route whose counts a route shares, or "" if it has its own.
 func limitOwner(v *state.View, id string) (owner string) {
 	r, ok := v.Route(id)
-	for ok && r.RateLimit.RequestsPerSecond > 0 && r.Parent != "" && !r.Overridden("rate_limit") {
+	for ok && sharesLimit(r) {
 		owner = r.Parent
 		r, ok = v.Route(owner)
 	}
 	return owner
+}
+
+// sharesLimit reports whether a route counts its requests with its parent's. A limit that version 0.5.0 stored as inherited
+// may have been stated by the path, so it keeps its own counts until it is settled.
+func sharesLimit(r *state.Route) bool {
+	return r.InheritsRateLimit() && slices.Contains(r.Settled, state.SettingRateLimit)
 }
 
 // updateLimitOwners records whose rate limit each route inherits, given the ids of the changed routes. It returns those

@@ -33,10 +33,14 @@ func TestCompile_pathsShareAnInheritedLimit(t *testing.T) {
 			t.Errorf("the routes %q serve a request, want %q", served, want)
 		}
 	}
+	wantServed("a", "ab", "abc") // as version 0.5.0 has stored them
+
+	b.Settle(state.SettingRateLimit, "ab", "abc")
+	b.Put(state.KindRoute, `{"id":"a","site":"s","match":{"path":"/a"},"rate_limit":{"requests_per_second":0.002,"burst":1}}`)
 	wantServed("a")
 
 	// This leaves the route abc as it is, but gives its limit another owner.
-	b.Put(state.KindRoute, `{"id":"ab","site":"s","match":{"path":"/a/b"},`+limit+`}`)
+	b.Put(state.KindRoute, `{"id":"ab","site":"s","match":{"path":"/a/b"},"rate_limit":{"requests_per_second":0.002,"burst":1}}`)
 	wantServed("ab")
 
 	b.Put(state.KindRoute, `{"id":"a","site":"s","match":{"path":"/a"},"rate_limit":{"requests_per_second":0.001,"burst":2}}`)

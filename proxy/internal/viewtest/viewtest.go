@@ -73,6 +73,16 @@ func (b *Builder) withConnectTimeout(route string) string {
 	return string(doc)
 }
 
+// Settle records that an operator has decided who owns a guard of some routes.
+func (b *Builder) Settle(guard string, routes ...string) *Builder {
+	b.t.Helper()
+	for _, id := range routes {
+		touch := state.Op{Verb: state.VerbPatch, Kind: state.KindRoute, ID: id, Value: json.RawMessage(`{}`)}
+		b.apply(state.Command{Type: state.TypeTxn, Ops: []state.Op{touch}, Claims: []state.GuardClaim{{Route: id, Settled: []string{guard}}}})
+	}
+	return b
+}
+
 // Delete force-deletes an object.
 func (b *Builder) Delete(k state.Kind, id string) *Builder {
 	b.t.Helper()
