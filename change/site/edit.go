@@ -209,7 +209,7 @@ func editPath(v *state.View, f *state.Frontend, path string, in api.SiteInput, o
 	if err != nil {
 		return nil, true, err
 	}
-	if string(membersOf(patch)["auth"]) == `{"none":true}` { // it replaces the inherited login
+	if guards, _ := decode[Guards](patch); guards.isPublic() { // it replaces the inherited login
 		patch = withMember(patch, "auth", difference(encode(old.Auth), membersOf(patch)["auth"]))
 	}
 	patch, removals, err := p.removeAccounts(patch, &old.Auth, routes[1:])

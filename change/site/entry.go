@@ -113,7 +113,7 @@ func (e *entry) read(raw json.RawMessage, pointer string, all any, p *Path) {
 	e.report(pointer, err)
 	e.report(pointer, json.Unmarshal(raw, all))
 	if access := membersOf(p.Access); len(access) == 1 && access["allow"] != nil {
-		if list, ok := decode[[]json.RawMessage](access["allow"]); isNull(access["allow"]) || ok && len(list) == 0 {
+		if isNull(access["allow"]) || isEmptyList(access["allow"]) {
 			e.bad(pointer+"/access/allow", "is empty; list the allowed clients, or remove the field to allow all")
 		}
 	}

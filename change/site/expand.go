@@ -107,7 +107,8 @@ func (p *listedPath) overrides() []string {
 
 // statedSettings returns the names of the settings in a route's JSON, or in the member of it that name specifies.
 func statedSettings(name string, value []byte) (names []string) {
-	if name != "" && !state.IsSettingGroup(name) || isNull(value) || string(value) == "[]" {
+	isSingle := name != "" && !state.IsSettingGroup(name)
+	if isSingle || isNull(value) || isEmptyList(value) {
 		switch {
 		case state.IsSetting(name):
 			return []string{name}

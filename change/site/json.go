@@ -28,6 +28,11 @@ const null = "null"
 
 func isNull(text []byte) bool { return string(text) == null }
 
+func isEmptyList(text []byte) bool {
+	list, ok := decode[[]json.RawMessage](text)
+	return ok && len(list) == 0
+}
+
 // encode returns the JSON of a value that holds only plain data and valid JSON, so it cannot fail.
 func encode[T any](value T) []byte {
 	text, _ := json.Marshal(value)
