@@ -72,11 +72,7 @@ func adviceFor(e api.FieldError, w manifest.Written, forms *document.Forms) stri
 		return fmt.Sprintf("; to fill in %s, start the document with variables: [%s]", m[0], m[1])
 	}
 	if strings.HasPrefix(e.Message, "unknown field") {
-		fields := forms.Fields(path.Dir(w.Pointer))
-		if len(fields) == 0 || strings.Contains(e.Message, "did you mean") {
-			return ""
-		}
-		return "; the fields are " + strings.Join(fields, ", ")
+		return adviceForUnknown(e, w.Pointer, forms)
 	}
 	if strings.Contains(e.Message, "PEM") && w.Text != "" && !strings.Contains(w.Text, "-----") {
 		return "; to read it from a file, write !file PATH"
@@ -88,6 +84,22 @@ func adviceFor(e api.FieldError, w manifest.Written, forms *document.Forms) stri
 		return "; write " + form
 	}
 	return ""
+}
+
+// adviceForUnknown returns the text to append to the error about the unknown key at a JSON pointer.
+func adviceForUnknown(e api.FieldError, pointer string, forms *document.Forms) string {
+	const maxListed = 24
+	fields := forms.Fields(path.Dir(pointer))
+	suggested := forms.Suggest(path.Dir(pointer), path.Base(pointer))
+	switch {
+	case len(fields) == 0, strings.Contains(e.Message, "did you mean"):
+		return ""
+	case len(fields) <= maxListed:
+		return "; the fields are " + strings.Join(fields, ", ")
+	case len(suggested) > 0:
+		return "; did you mean " + strings.Join(suggested, " or ") + "?"
+	}
+	return "; `lbctl example site` shows the common fields, and `lbctl schema` has all"
 }
 
 // withPlace starts a message with the keys that lead to the value, such as "sites: a.test: paths: /api: health".

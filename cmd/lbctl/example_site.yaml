@@ -8,7 +8,7 @@ sites:
     backends: [10.0.1.15:8080, 10.0.1.16:8080]
     health: /healthz
     compress: true
-    rate_limit: 100 # requests per second
+    rate_limit: {requests_per_second: 100, per: client_ip}
     response_headers: {X-Frame-Options: DENY}
     # A path behaves like the enclosing path in everything that it does not set.
     paths:
