@@ -184,9 +184,14 @@ func (c *call) exportSites(v *state.View, lbctl uint8) (map[string]json.RawMessa
 		}
 		return resourceOf(o.Kind()).export(shortForm(o))
 	}
-	related := lbctl == 0 || lbctl >= site.RelationProtocol
-	out, err := site.Export(v, render, site.Options{Now: c.now(), HealthSite: c.supportsProtocol(6), Related: related && c.supportsProtocol(site.RelationProtocol)})
-	if !related {
+	reads := func(protocol uint8) bool { return lbctl == 0 || lbctl >= protocol }
+	out, err := site.Export(v, render, site.Options{
+		Now:        c.now(),
+		HealthSite: c.supportsProtocol(6),
+		Related:    reads(site.RelationProtocol) && c.supportsProtocol(site.RelationProtocol),
+		AllFields:  reads(site.AllFieldsProtocol) && c.supportsProtocol(site.AllFieldsProtocol),
+	})
+	if !reads(site.RelationProtocol) {
 		listSitesWithGaps(v, out)
 	}
 	return out.Sites, func(o state.Object) bool { return out.Objects[key(o)] }, err

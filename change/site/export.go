@@ -14,6 +14,14 @@ import (
 // maxExported is the number of keys that lbctl reads in one mapping. Further sites and paths stay in the long form.
 const maxExported = 1000
 
+// AllFieldsProtocol is the command protocol of the first version whose files of sites accept laterFields.
+const AllFieldsProtocol = 8
+
+// laterFields returns the fields that version 0.5.0 accepts only in the lists of a file.
+func laterFields() []string {
+	return []string{"required_tags", "listeners", "priority", "answers", "request_buffer", "close_on_down", "expected_up"}
+}
+
 // Exported is the sites section of an export.
 type Exported struct {
 	Sites   map[string]json.RawMessage
@@ -77,10 +85,13 @@ func (x *exporter) fieldsOf(k state.Kind, id string) members {
 	return all
 }
 
-// fit decodes the fields of an exported object, and reports whether T has all of them.
-func fit[T any](all members) (out T, ok bool) {
+// fit decodes the fields of an exported object, and reports whether T has all of them for the export's readers.
+func fit[T any](all members, opt Options) (out T, ok bool) {
 	names := members{}
 	for name := range all {
+		if !opt.AllFields && slices.Contains(laterFields(), name) {
+			return out, false
+		}
 		names[name] = []byte(null)
 	}
 	if _, err := strictjson.Decode(encode(names), &out, strictjson.Options{Null: true}); err != nil {
@@ -91,7 +102,7 @@ func fit[T any](all members) (out T, ok bool) {
 
 // site returns the site's entry, or nil if its objects do not fit the short form.
 func (x *exporter) site(root *state.Route) json.RawMessage {
-	frontend, fits := fit[frontendObject](x.fieldsOf(state.KindFrontend, x.ID))
+	frontend, fits := fit[frontendObject](x.fieldsOf(state.KindFrontend, x.ID), x.opt)
 	path, ok := x.path(root)
 	if path.isPublic() && !frontend.Auth.given() {
 		frontend.Auth = path.Auth
@@ -103,7 +114,7 @@ func (x *exporter) site(root *state.Route) json.RawMessage {
 	x.given.Path = path
 	x.given.Guards = frontend.Guards
 	x.given.shortenLogin()
-	x.given.ClientAuth = frontend.ClientAuth
+	x.given.Entrance = frontend.Entrance
 	x.given.HTTPS = encode(false)
 	if x.https {
 		x.given.HTTPS = difference([]byte(redirectToHTTPS), withDefault(frontend.HTTPS, []string{"redirect"}, encode(false)))
@@ -175,7 +186,7 @@ func (x *exporter) parentOf(r *state.Route) *state.Route {
 // path returns the fields of a route, and of the pool and the backends with its ID. It reports whether they fit the
 // short form.
 func (x *exporter) path(r *state.Route) (Path, bool) {
-	route, ok := fit[routeObject](x.withResets(r))
+	route, ok := fit[routeObject](x.withResets(r), x.opt)
 	p := Path{Target: route.Target, Guards: route.Guards, Settings: route.Settings}
 	if stored, _ := x.stored.Route(r.ID); stored.Site == "" { // until a site is adopted, its export shows the stored copies
 		raw, err := x.render(stored)
@@ -198,7 +209,7 @@ func (x *exporter) path(r *state.Route) (Path, bool) {
 		return p, ok
 	}
 	var fits bool
-	p.PoolSettings, fits = fit[PoolSettings](x.poolFields(r.ID, encode(pool)))
+	p.PoolSettings, fits = fit[PoolSettings](x.poolFields(r.ID, encode(pool)), x.opt)
 	if backends := x.backends(r.ID); len(backends) > 0 || r.ID != x.ID {
 		p.Backends = encode(backends)
 	}
@@ -274,7 +285,7 @@ func (x *exporter) certificate() (own, covered bool) {
 	}
 	x.push(api.OpDelete, state.KindCertificate, x.ID, nil, "")
 	others, res := x.try() // a certificate that other objects refer to must exist before the sites are settled
-	_, fits := fit[certificateObject](x.fieldsOf(state.KindCertificate, x.ID))
+	_, fits := fit[certificateObject](x.fieldsOf(state.KindCertificate, x.ID), x.opt)
 	if !fits || res.Refusal != nil || len(c.Issuers) != 1 || len(c.Names) != len(names) || len(without(names, c.Names)) > 0 {
 		return false, true
 	}

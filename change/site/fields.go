@@ -34,6 +34,8 @@ type Path struct {
 type Entrance struct {
 	HTTPS      Value[api.HTTPSInput]      `json:"https,omitempty"`
 	ClientAuth Value[api.ClientAuthInput] `json:"client_auth,omitempty"`
+
+	RequiredTags Value[[]string] `json:"required_tags,omitempty"`
 }
 
 // Guards holds the fields of a site's frontend or of a path's route.
@@ -73,6 +75,8 @@ type Settings struct {
 	Rewrite         Value[api.RewriteInput]   `json:"rewrite,omitempty"`
 	SplitBy         Value[string]             `json:"split_by,omitempty"`
 	Mirror          Value[api.MirrorInput]    `json:"mirror,omitempty"`
+	Listeners       Value[[]string]           `json:"listeners,omitempty"`
+	Priority        Value[int]                `json:"priority,omitempty"`
 }
 
 // PoolSettings holds the fields of the pool of a site or a path.
@@ -94,6 +98,10 @@ type PoolSettings struct {
 	ProxyProtocol  Value[string]               `json:"proxy_protocol,omitempty"`
 	Fallback       Value[string]               `json:"fallback,omitempty"`
 	Discover       Value[api.Discover]         `json:"discover,omitempty"`
+	Answers        Value[string]               `json:"answers,omitempty"`
+	RequestBuffer  Value[api.RequestBuffer]    `json:"request_buffer,omitempty"`
+	CloseOnDown    Value[bool]                 `json:"close_on_down,omitempty"`
+	ExpectedUp     Value[int]                  `json:"expected_up,omitempty"`
 
 	OverloadProtection Value[string] `json:"overload_protection,omitempty"`
 }

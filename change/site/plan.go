@@ -27,6 +27,7 @@ type Options struct {
 	Force      bool // allow an update that drops the primary host
 	HealthSite bool // whether all nodes support health.site and omit_via
 	Related    bool // whether all nodes support RelationProtocol; otherwise, routes hold copies of hosts and settings
+	AllFields  bool // whether the readers of an export support AllFieldsProtocol
 
 	// Offline means that the view is empty because no cluster is asked, so unknown hosts may still be sites.
 	Offline bool

@@ -227,7 +227,7 @@ func TestExportSites_roundTrip(t *testing.T) {
 		t.Errorf("a path has max_body %d, want the site's", r.MaxBody)
 	}
 	for _, line := range []string{
-		"set route odd.test --priority 5", "set route site-rich.test_odd --method GET", "set certificate site-key.test --key-type rsa",
+		"set route odd.test --algorithm random", "set route site-rich.test_odd --method GET", "set certificate site-key.test --key-type rsa",
 		"add backend 10.0.9.9:80 --id extra --pool blog.test", "add route other --host blog.test --path /x --pool other", "disable backend 10.0.1.16:8080",
 	} {
 		w.must("lbctl " + line)

@@ -26,7 +26,7 @@ func (l *lane) planDocument(document string) (api.ApplyResult, reply) {
 
 // checkFile checks that applying the site's file would change nothing.
 func (l *lane) checkFile(s plan.Step) {
-	if !l.site.Exists() || !l.site.FitsFile() || l.site.HasUnlisted() {
+	if !l.site.Exists() || !l.site.FitsFile() {
 		return
 	}
 	result, r := l.planDocument(l.site.Document())

@@ -204,9 +204,6 @@ func (p *Path) replaceBackends(addresses []string) {
 func (s Site) Filed() Site {
 	s = s.Clone()
 	for _, prefix := range s.Prefixes() {
-		for _, g := range unlistedGroups {
-			s.Paths[prefix].Fields.remove(g)
-		}
 		for i, b := range s.Paths[prefix].Backends {
 			if b.Weightless && b.State == Draining && !b.Added {
 				s.Paths[prefix].Backends[i] = Backend{Address: b.Address, Tagged: b.Tagged}
@@ -215,9 +212,6 @@ func (s Site) Filed() Site {
 	}
 	return s
 }
-
-// HasUnlisted reports whether the site has settings that its file would reset.
-func (s Site) HasUnlisted() bool { return s.HasAnywhere(unlistedGroups...) }
 
 // HasAnywhere reports whether the site or one of its paths has one of the fields.
 func (s Site) HasAnywhere(fields ...string) bool {
@@ -328,7 +322,7 @@ func setEdit(s Site, step Step, v Variant) (Edit, bool) {
 		return e, false
 	}
 	// A known fault: a path does not keep a value that equals the inherited one. Only a file can show and repair that.
-	repairable := s.FitsFile() && !s.HasUnlisted() && !s.Paths[step.Path].ByHand
+	repairable := s.FitsFile() && !s.Paths[step.Path].ByHand
 	return e, repairable || !s.StatesInherited(e)
 }
 

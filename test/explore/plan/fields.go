@@ -153,8 +153,6 @@ var (
 	targetGroups = []string{"rewrite", "mirror"}
 	// These are alternatives to backends.
 	responseGroups = []string{"files", "respond"}
-	// A file of sites cannot state these, and resets them (docs/guides/sites.md).
-	unlistedGroups = []string{"answers", "request_buffer", "expected_up", "close_on_down"}
 )
 
 // objectOf returns the kind of object that holds a field in the body of PATCH /sites/{site}.

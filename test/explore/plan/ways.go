@@ -95,9 +95,6 @@ func (s Site) entry() Fields {
 
 func (p *Path) entry() Fields {
 	entry := maps.Clone(p.Fields)
-	for _, g := range unlistedGroups {
-		entry.remove(g)
-	}
 	if len(p.Backends) > 0 {
 		entry["backends"] = encode(append([]string{}, p.Listed()...))
 	}

@@ -1,0 +1,51 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+func TestApply_internalSite(t *testing.T) {
+	t.Parallel()
+	const file = `{"listeners": [{"id": "internal", "port": 8081}], "sites": {"wiki.test": {
+		"https": false, "backends": "h:1", "listeners": ["internal"], "priority": 5, "required_tags": ["blue"],
+		"answers": "strict", "request_buffer": {"size": 64}, "close_on_down": true, "expected_up": 1,
+		"paths": {"/api": "h:2", "/hook": {"listeners": null}}}}}`
+	h := newHarness(t)
+	h.do(http.MethodPost, "/apply", file).want(http.StatusOK)
+	h.wantSettled(file, false)
+
+	short := h.do(http.MethodGet, "/apply?sites=true", "").body
+	forOldLbctl := h.do(http.MethodGet, "/apply?sites=true", "", "User-Agent: lbctl/0.5.0").body
+	h.fake.ProtocolErr = state.ErrOldMember
+	forOldMember := h.do(http.MethodGet, "/apply?sites=true", "").body
+	for i, export := range []string{short, forOldLbctl, forOldMember} {
+		if usesLists := strings.Contains(export, "backend_pool"); usesLists != (i > 0) {
+			t.Errorf("export %d has the wrong form: %s", i, export)
+		}
+		copied := newHarness(t)
+		copied.do(http.MethodPost, "/apply", export).want(http.StatusOK)
+		copied.wantSettled(file, false)
+		for id, want := range map[string][]string{"site-wiki.test": {"internal"}, "site-wiki.test_api": {"internal"}, "site-wiki.test_hook": nil} {
+			if r, ok := copied.store.View().Route(id); !ok || !slices.Equal(r.Listeners, want) {
+				t.Errorf("after export %d, route %s is %+v, want the listeners %v", i, id, r, want)
+			}
+		}
+	}
+}
+
+func TestSites_ignoreWhiteSpace(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPost, "/apply", `{"sites": {"shop.test": {"backends": "h:1", "request_headers": {"remove": ["X-A"]},
+		"paths": {"/a": {"auth": {"forward": {"pool": "gate"}}}}}}}`).want(http.StatusOK)
+	h.do(http.MethodPatch, "/sites/shop.test%2Fa", `{"route": {"auth": {"none": true}}}`).want(http.StatusOK)
+	h.do(http.MethodPost, "/sites/shop.test%2Fb", `{"route": {"request_headers": {"remove": [ ]}}}`).want(http.StatusOK)
+	if r, _ := h.store.View().Route("site-shop.test_b"); len(r.RequestHeaders.Remove) > 0 {
+		t.Errorf("the path removes %v, although it has reset the list", r.RequestHeaders.Remove)
+	}
+}
