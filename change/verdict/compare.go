@@ -241,6 +241,7 @@ func (c *comparison) inherited(undone []episode) bool {
 type episode struct {
 	host     string
 	from, to uint64
+	ended    time.Time
 }
 
 func (e episode) covers(host string, tick visits.Tick) bool {

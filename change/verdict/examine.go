@@ -134,9 +134,20 @@ func (t *trial) blame(ctx context.Context, s *subject, later []*subject, worse [
 		setAllAside(suspects, c, fmt.Sprintf("requests to %s fail, but a rollout or a change of its backends began at the same time", c.host))
 	case slices.ContainsFunc(suspects, func(s *subject) bool { return visits.Matches(s.removed, c.host) }) && c.is4xx():
 		setAllAside(suspects, c, fmt.Sprintf("a route of %s was deleted, so its requests are expected to fail", c.host))
+	case !slices.ContainsFunc(suspects, (*subject).requested) && t.awaitsRecovery(s, later, c.host):
 	default:
 		t.convict(ctx, suspects, worse)
 	}
+}
+
+// awaitsRecovery reports whether a change after s was undone, and the host has yet to show whether that has helped. It
+// cannot while a further change, which may repeat the mistake, waits for its own verdict.
+func (t *trial) awaitsRecovery(s *subject, later []*subject, host string) bool {
+	mayBeRepeated := slices.ContainsFunc(later, func(l *subject) bool { return l.requested() && !l.done })
+	return slices.ContainsFunc(t.undone, func(e episode) bool {
+		isRecent := t.now.Sub(e.ended) < minTrouble
+		return e.host == host && e.to > s.index && (isRecent || mayBeRepeated)
+	})
 }
 
 func (c *comparison) is4xx() bool { return c.after.symptom(c.regulars).status/100 == 4 }
@@ -232,7 +243,7 @@ func (t *trial) undo(ctx context.Context, suspects []*subject, worse []*comparis
 		s.done = true
 	}
 	for _, c := range worse {
-		t.undone = append(t.undone, episode{host: c.host, from: f.Index, to: index})
+		t.undone = append(t.undone, episode{host: c.host, from: f.Index, to: index, ended: t.now})
 	}
 	t.undone = t.undone[max(len(t.undone)-maxHistories, 0):]
 	t.Log.Warn("undid a change that made requests fail", "index", f.Index, "problem", text)

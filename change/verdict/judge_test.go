@@ -64,6 +64,27 @@ func TestJudge_undoesRepeatedMistake(t *testing.T) {
 	})
 }
 
+func TestJudge_sparesChangesJustBeforeAnUndoneMistake(t *testing.T) {
+	for _, attempts := range []int{1, 3} {
+		runLab(t, func(l *lab) {
+			l.run(60)
+			l.write(false, put(state.KindListener, "a", `{"port":8081}`))
+			l.write(false, put(state.KindListener, "b", `{"port":8082}`))
+			for range attempts {
+				l.expect(l.write(true, route(mistake)), state.JudgmentUndone, "")
+			}
+			for range 30 {
+				for _, f := range l.leader.Failures() {
+					if !f.Undone {
+						l.t.Fatalf("after %d attempts: %s", attempts, f.Problem)
+					}
+				}
+				l.run(1)
+			}
+		})
+	}
+}
+
 func TestJudge_findingEnds(t *testing.T) {
 	for name, end := range map[string]func(*lab){
 		"rollback": func(l *lab) {
