@@ -75,7 +75,7 @@ func TestSiteToken_editsALoginThatNamesAHost(t *testing.T) {
 	for _, field := range []string{"auth.jwt.claim_headers", "auth.forward.copy_headers"} {
 		h.do(http.MethodPatch, target, strings.Replace(headerWriters[field], "NAME", "X-Forwarded-Host", 1), admin).want(http.StatusOK)
 	}
-	h.do(http.MethodPatch, target, `{"auth":{"forward":{"timeout":"5s"},"jwt":{"cookie":"token"}}}`, shop).want(http.StatusOK)
+	h.do(http.MethodPatch, target, `{"auth":{"forward":{"pool":"site-shop.test","timeout":"5s"},"jwt":{"jwks_url":"https://id.invalid/keys","cookie":"token"}}}`, shop).want(http.StatusOK)
 	h.do(http.MethodPatch, target, `{"auth":{"forward":{"path":"/other"}}}`, shop).want(http.StatusForbidden)
 	h.do(http.MethodPatch, target, `{"auth":{"jwt":{"claim_headers":{"X-Forwarded-Host":"name"}}}}`, shop).want(http.StatusForbidden)
 }
