@@ -280,6 +280,28 @@ func (l *lane) isNew(v *visit, before, after survey) bool {
 	return differs(v.Request) || after[key] == nil || differs(after[key].Request)
 }
 
+// hadUnsurveyedURL reports whether a visit's client could get the same resource before the step, at a URL that the
+// earlier survey lacks. Visiting all of those would take too long.
+func (l *lane) hadUnsurveyedURL(v *visit, before survey) bool {
+	if v.moveTo != "" || !l.surveyed.Exists() {
+		return false
+	}
+	is := l.site.Expect(v.Request)[0]
+	r := plan.Request{Client: v.Client, TLS: l.surveyed.HTTPS, Method: v.Method, Host: l.surveyed.Hosts[0]}
+	for _, outer := range l.surveyed.Prefixes() {
+		for _, inner := range plan.Prefixes {
+			r.Path = strings.TrimSuffix(outer, "/") + pageAt(inner)
+			was := l.surveyed.Expect(r)[0]
+			sameFile := was.Result == plan.SentFile && was.File == is.File
+			samePage := was.Result == plan.Forwarded && was.Prefix == is.Prefix && was.Path == is.Path
+			if (sameFile || samePage) && before[surveyKey{v.client.name, r.Host, r.Path}] == nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // guarded returns the resources that a guard keeps from a client at one of their URLs.
 func (l *lane) guarded(s survey, client string) map[string]*visit {
 	kept := map[string]*visit{}
@@ -321,10 +343,12 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 		was := before[surveyKey{client, v.Host, v.Path}]
 		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
 		exempted := l.site.Effective(v.Path).Has("auth.none") && !l.surveyed.Effective(v.Path).Has("auth.none")
-		opened := guardedBefore[resource] != nil && reachedBefore[resource] == nil && !(exempted && was != nil && guardedNow[resource] == nil)
+		hasGuard := guardedBefore[resource] != nil || guardedNow[resource] != nil
+		wasOutOfReach := hasGuard && reachedBefore[resource] == nil && !l.hadUnsurveyedURL(v, before)
+		opened := guardedBefore[resource] != nil && wasOutOfReach && !(exempted && was != nil && guardedNow[resource] == nil)
 		// A pair of URLs gets its warning when it is configured, even if nobody is served at that time.
 		newlyGuarded := guardedNow[resource] != nil && guardedBefore[resource] == nil && l.isNew(guardedNow[resource], before, after)
-		newlyReached := reachedBefore[resource] == nil && l.isNew(v, before, after)
+		newlyReached := wasOutOfReach && l.isNew(v, before, after)
 		bypassed := newlyGuarded || (guardedNow[resource] != nil && newlyReached)
 		wasRefused := was != nil && isRefusal(was)
 		isFile := strings.HasPrefix(resource, "the file")

@@ -12,6 +12,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+func TestParse_rejectsStepsThatCannotRun(t *testing.T) {
+	for _, line := range []string{"nodes 0", "s1 create with=backend", "s1 create path=/ with=backend way=comand", "c1 wait node=-1"} {
+		if _, err := Parse(line); err == nil {
+			t.Errorf("Parse accepts %q", line)
+		}
+	}
+}
+
 func TestGenerate_usesEveryVariant(t *testing.T) {
 	t.Parallel()
 	used := UsageOf(EnoughSeeds).Variants
