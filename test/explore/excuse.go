@@ -224,6 +224,7 @@ func (l *lane) excuseEnd(v *visit, open span) string {
 	// A client notices some ends only at its timeout.
 	lately := last(clientTimeout + 2*time.Second)
 	versions := l.timeline.during(lately)
+	wasDeleted := v.kind == connection && slices.ContainsFunc(l.timeline.begunSince(open.from), func(s plan.Site) bool { return s.Paths[v.Path] == nil })
 	switch {
 	case l.lab.pathHad(v.client, open, nodeFailing|nodeStopping):
 		return "its node failed or was stopped"
@@ -241,8 +242,10 @@ func (l *lane) excuseEnd(v *visit, open span) string {
 		return "its session was ended" // docs/guides/company-login.md, "End sessions"
 	case v.kind == connection && t.any(lately, nodeFailing) && versions[0].Paths[v.Path] != nil && versions[0].Paths[v.Path].Fields.Has("close_on_down"):
 		return "its backend may have been voted down"
-	case v.Path == plan.UDP && slices.ContainsFunc(l.timeline.during(open), func(s plan.Site) bool { return s.Paths[plan.UDP] == nil }):
+	case wasDeleted && v.Path == plan.UDP:
 		return "its port was closed"
+	case wasDeleted && len(l.lab.nodesOf(v.client, open)) > 1:
+		return "the new holder has closed its port" // docs/guides/virtual-ips.md, "Planned moves"
 	case v.Path == plan.UDP && t.any(lately, broken|restarting|closing|gone):
 		return "a UDP session may have moved to a failing backend"
 	}

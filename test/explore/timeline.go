@@ -60,3 +60,16 @@ func (t *timeline) during(s span) (sites []plan.Site) {
 	}
 	return sites
 }
+
+// begunSince returns the version that was the newest at a time, and all later ones.
+func (t *timeline) begunSince(from time.Time) (sites []plan.Site) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, v := range slices.Backward(t.versions) {
+		sites = append(sites, v.site)
+		if v.from.Before(from) {
+			break
+		}
+	}
+	return sites
+}
