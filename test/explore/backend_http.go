@@ -88,7 +88,9 @@ func (b *backend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serveProbe responds to lbnode's own requests.
 func (b *backend) serveProbe(w http.ResponseWriter, r *http.Request, seen sighting) {
-	if strings.HasPrefix(r.UserAgent(), "lbnode-health") && r.Header.Get("Accept") == "*/*" && r.URL.Path != "/lbnode-expose" {
+	// lbctl expose sends these to recognize the application (docs/applications.md).
+	isQuestion := r.URL.Path == "/lbnode-expose" || r.URL.Path == "/socket.io/" || r.Method == "PROPFIND"
+	if strings.HasPrefix(r.UserAgent(), "lbnode-health") && r.Header.Get("Accept") == "*/*" && !isQuestion {
 		b.mu.Lock()
 		b.probe = seen
 		b.mu.Unlock()

@@ -3,9 +3,12 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/lbnode/lbnode/test/explore/plan"
@@ -79,7 +82,7 @@ func (l *lab) oldestConfiguration(v *visit) time.Time {
 func (c comparison) excuse(m *mismatch) string {
 	switch m.kind {
 	case "request-failed":
-		if why := c.excuseByNode(); why != "" {
+		if why := cmp.Or(c.excuseByNode(), c.excuseByRelease()); why != "" {
 			return why
 		}
 		return c.excuseByTarget()
@@ -136,6 +139,26 @@ func (c comparison) excuseByNode() string {
 	return ""
 }
 
+// excuseByRelease knows the failures that the previous release causes by itself (CHANGELOG.md, "Fixed").
+func (c comparison) excuseByRelease() string {
+	const portRetry = 4 * time.Second
+	l := c.lane.lab
+	lately := last(portRetry)
+	isNew := slices.ContainsFunc(c.lane.timeline.during(lately), func(s plan.Site) bool { return s.Paths[c.Path] == nil })
+	switch {
+	case c.kind == connection && errors.Is(c.err, syscall.ECONNREFUSED) && isNew && l.ranPrevious(lately.from):
+		return "the previous release does not pass on a port that it has just opened"
+	case !l.ranPrevious(c.conn.opened):
+		return ""
+	case c.poolHas(c.lasted(), slices.Equal, restarting|broken|gone):
+		c.lane.outage.failed(c.visit)
+		return "the previous release does not wait for backends"
+	case len(c.versions) > 1 && c.err == nil && len(c.seen()) == 0 && !l.troubles.any(c.lasted(), nodeReloading):
+		return "the previous release has no backend while it replaces them"
+	}
+	return ""
+}
+
 // poolHas reports whether the regular backends of the visit's pool, in some version, relate to those with a trouble.
 func (c comparison) poolHas(s span, relate func(regular, troubled []string) bool, kinds troubleKind) bool {
 	for _, site := range c.versions {
@@ -173,9 +196,9 @@ func (c comparison) excuseByTarget() string {
 		return "a deadline closed it" // docs/guides/drain.md, "Set a deadline"
 	case t.any(span{c.start.Add(-afterFault), c.end}, broken, providerService) && c.status == http.StatusServiceUnavailable && len(reached) == 0:
 		return "the provider was down" // docs/reference/errors.md, auth_unavailable and login_unavailable
-	case len(reached) > 0 && t.any(c.lasted(), broken|restarting, reached...), c.lastSeen().behavior == plan.Fails:
+	case len(reached) > 0 && t.any(c.lasted(), broken|restarting, reached...), !c.lastSeen().behavior.IsGood():
 		why = "its backend failed"
-	case c.poolHas(c.lasted(), slices.Equal, broken|gone):
+	case c.poolHas(span{c.lane.lab.oldestConfiguration(c.visit), c.end}, slices.Equal, broken|gone):
 		why = "all backends failed"
 	case c.justCrashed():
 		// docs/reference/protocols.md, "Keep-alive connections to backends"; docs/reference/timeouts.md, "Restarts"

@@ -59,7 +59,7 @@ func (l *lane) judge(v *visit) {
 		}
 		texts = append(texts, one.text)
 	}
-	found := violation{Rule: m.rule, Kind: m.kind, since: v.start}
+	found := violation{Rule: m.rule, Kind: m.kind, since: v.start, origin: v.conn.opened}
 	switch {
 	case m.kind == "guard-open", m.kind == "bytes-altered": // no stall explains these
 		found.since = time.Time{}

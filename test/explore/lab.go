@@ -48,6 +48,8 @@ type lab struct {
 	serial   atomic.Int64
 	// mixed is set while a node runs the previous release. Its own faults are not this version's.
 	mixed atomic.Bool
+	// upgraded is when the last node was upgraded, or nil.
+	upgraded atomic.Pointer[time.Time]
 
 	mu         sync.Mutex
 	watchUntil time.Time // when the last timer that a step has started runs out
@@ -272,13 +274,19 @@ func (l *lab) watchMachine() {
 	}
 }
 
+// ranPrevious reports whether a node still ran the previous release at a time.
+func (l *lab) ranPrevious(at time.Time) bool {
+	upgraded := l.upgraded.Load()
+	return l.plan.Upgrade && (upgraded == nil || at.Before(*upgraded))
+}
+
 // violate records a violation, unless it may be the previous release's own fault.
 func (l *lab) violate(v violation, format string, args ...any) {
 	if l.ctx.Err() != nil { // the plan was ended early, and so is each wait
 		return
 	}
 	v.Text = fmt.Sprintf(format, args...)
-	if l.mixed.Load() && v.Rule != undisturbed && v.Rule != recovered {
+	if l.ranPrevious(cmp.Or(v.origin, time.Now())) && v.Rule != undisturbed && v.Rule != recovered {
 		l.logf(v.Lane, "ignored while the previous release runs: %s", v)
 		return
 	}

@@ -23,7 +23,8 @@ type lane struct {
 
 	addresses atomic.Int64 // the number of clients so far
 	restores  atomic.Int64
-	busy      atomic.Bool // it has steps to run
+	stepBegan atomic.Pointer[time.Time] // nil between the steps
+	busy      atomic.Bool               // it has steps to run
 	// changedForWorse is set once a change has refused a client that was served before.
 	changedForWorse atomic.Bool
 	// failedEarly is set once a connection has failed on a stream that was still being set up.
@@ -99,6 +100,8 @@ func (l *lane) run(s plan.Step) bool {
 	if l.lost.Load() || !hasPath {
 		return false
 	}
+	l.stepBegan.Store(new(time.Now()))
+	defer l.stepBegan.Store(nil)
 	l.applyFileIfNeeded()
 	l.checkProbes()
 	if op.Edit != nil {
@@ -112,6 +115,9 @@ func (l *lane) run(s plan.Step) bool {
 
 func (l *lane) violate(v violation, format string, args ...any) {
 	v.Lane = l.name
+	if began := l.stepBegan.Load(); began != nil && v.origin.IsZero() {
+		v.origin = *began
+	}
 	l.lab.violate(v, format, args...)
 }
 

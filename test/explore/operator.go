@@ -65,7 +65,8 @@ type apiCall struct {
 	note               string
 }
 
-var apiClient = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
+// apiClient closes an unused connection before the node does.
+var apiClient = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8, IdleConnTimeout: 2 * time.Second}}
 
 func (n *node) call(c apiCall) reply {
 	req, err := http.NewRequestWithContext(n.lab.ctx, c.method, "http://"+n.address+":9080"+c.path, strings.NewReader(c.body))

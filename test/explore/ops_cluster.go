@@ -143,6 +143,7 @@ func (l *lab) upgrade(s plan.Step) bool {
 		lane.needsFile.Store(true)
 	}
 	l.mixed.Store(false)
+	l.upgraded.Store(new(time.Now()))
 	return true
 }
 

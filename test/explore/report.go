@@ -36,6 +36,8 @@ type violation struct {
 	At    time.Duration // since the plan began
 	since time.Time     // the start of what it is about, if a stall of this machine could explain it
 	when  time.Time
+	// origin is when its step or its connection began, which decides the release that it is about.
+	origin time.Time
 }
 
 func (v violation) String() string {
