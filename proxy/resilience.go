@@ -120,6 +120,9 @@ func (x *Exchange) RetryStatus(status int, replayable bool) bool {
 func (x *Exchange) pick() (upstream.Attempt, bool) {
 	for range lostRaces {
 		u, mode := x.Group.Pick(x.key, &x.tried)
+		if u == nil && x.Refresh() { // the backends were replaced after the request was routed
+			continue
+		}
 		if (u == nil || mode == upstream.Panic) && x.Reserve() && x.Spill(&x.tried) {
 			continue
 		}

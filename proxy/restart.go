@@ -65,7 +65,7 @@ func (p *Proxy) Unpause(x *Exchange) {
 	x.tried = upstream.Tried{Lasting: x.tried.Lasting}
 	x.retriesLeft = x.Target.Retries
 	x.Rewind()
-	x.Refresh(p.table.Load())
+	x.Refresh()
 }
 
 // awaitRestart is like Pause and Unpause, but blocks. It reports whether the request should try again.

@@ -37,8 +37,9 @@ func (p *Proxy) UpdateLocal(stored, v *state.View) error {
 // update implements Update. The caller must hold p.mu.
 func (p *Proxy) update(v *state.View) {
 	compiled := p.compiled
-	p.compiled = 0 // if a step before the compilation panics, the next view is compiled in any case
-	p.set.Update(v)
+	p.compiled = 0        // if a step before the compilation panics, the next view is compiled in any case
+	defer p.set.Update(v) // it disables backends only once the new table has their replacements, or the compilation has failed
+	p.set.Prepare(v)
 	p.providers.Update(v)
 	p.updateBlocks(p.tokensView, v)
 	p.updateTrusted(p.tokensView, v)

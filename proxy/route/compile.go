@@ -35,7 +35,8 @@ type Compiler struct {
 	set *upstream.Set
 	reg *stats.Registry
 
-	env action.Env
+	env    action.Env
+	newest atomic.Pointer[Table] // see Match.Refresh
 
 	mu    sync.Mutex // guards the fields below
 	view  *state.View
@@ -86,7 +87,7 @@ func (c *Compiler) Reset() {
 	c.env.LimitOwners = map[string]string{}
 }
 
-// Compile returns the routing table for a view. The upstream.Set must already have been updated with this view or a
+// Compile returns the routing table for a view. The upstream.Set must already have been prepared for this view or a
 // newer one. Only what changed since the previous view is rebuilt; the rest is shared with the previous table.
 func (c *Compiler) Compile(v *state.View) *Table {
 	c.mu.Lock()
@@ -105,6 +106,8 @@ func (c *Compiler) Compile(v *state.View) *Table {
 		t.identity = c.table.identity
 	}
 	t.identity = updateIdentity(t.identity, v, routes)
+	t.newest = &c.newest
+	c.newest.Store(t)
 	c.view, c.keys, c.table = v, keys, t
 	return t
 }

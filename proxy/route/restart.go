@@ -11,17 +11,21 @@ func (m *Match) Rewind() {
 	m.Group = m.table.group(m.first, m.tags)
 }
 
-// Refresh makes the request choose among the backends that its pool has in a newer table. Its settings stay the same.
-func (m *Match) Refresh(t *Table) {
+// Refresh makes the request choose among the backends that its pool has in the newest table, and reports whether those
+// have changed. Its settings stay the same.
+func (m *Match) Refresh() bool {
+	t := m.table.newest.Load()
 	if t == m.table {
-		return
+		return false
 	}
 	was := m.table.balancers[m.Target.balancer]
 	slot := slices.IndexFunc(t.balancers, func(b *balancer) bool { return b.pool.spec.ID == m.Target.Pool && b.alg == was.alg })
 	tags := slices.Index(t.tags, m.table.tags[m.tags])
-	if slot >= 0 && tags >= 0 {
-		m.Group = t.balancers[slot].group(tags)
+	if slot < 0 || tags < 0 || t.balancers[slot].pool == m.Group.pool {
+		return false
 	}
+	m.Group = t.balancers[slot].group(tags)
+	return true
 }
 
 // ShortestOutage returns how long the backend that went down last has been down, among all that could serve the request.

@@ -134,6 +134,8 @@ type Table struct {
 	tags          []string            // the distinct sets of tags that frontends require, each joined by NUL
 	identity      map[string][]string // see Match.IdentityHeaders; keyed by pool id
 	logins        *logins             // nil without providers
+
+	newest *atomic.Pointer[Table] // the last table of the same Compiler
 }
 
 type frontend struct {

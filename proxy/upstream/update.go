@@ -9,6 +9,29 @@ import (
 // view older than the last view is ignored. Only changed backends and the backends of changed pools are examined.
 func (s *Set) Update(v *state.View) { s.update(v) }
 
+// Prepare applies the part of a view that adds or enables backends, which is enough to compile it. The backends that they
+// replace go on serving the previous routing table until Update is called.
+func (s *Set) Prepare(v *state.View) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v.Index < s.applied.Load() {
+		return
+	}
+	s.updatePools(v)
+	for _, id := range v.Changed(s.view, state.KindBackend) {
+		b, ok := v.Backend(id)
+		if !ok {
+			continue
+		}
+		_, existed := s.view.Backend(id)
+		serves := b.AdminState == state.AdminReady && b.Weight > 0
+		if serves || !existed {
+			s.updateBackend(v, id)
+		}
+	}
+	s.listMembers(v)
+}
+
 // update implements Update and returns the number of backends that it examined.
 func (s *Set) update(v *state.View) int {
 	s.mu.Lock()
@@ -23,15 +46,7 @@ func (s *Set) update(v *state.View) int {
 			s.updateBackend(v, id)
 		}
 	}
-	pools := v.Changed(s.view, state.KindPool)
-	for _, id := range pools {
-		if p, ok := v.Pool(id); ok {
-			s.pool(id).conf.Store(&p.PoolSpec)
-			s.pool(id).inView = true
-		} else if home := s.pools[id]; home != nil {
-			home.inView = false
-		}
-	}
+	pools := s.updatePools(v)
 	backends := v.Changed(s.view, state.KindBackend)
 	for _, id := range backends { // enable backends before disabling others, so that a swap never leaves a pool empty
 		if b, ok := v.Backend(id); ok && b.AdminState == state.AdminReady {
@@ -66,6 +81,20 @@ func (s *Set) update(v *state.View) int {
 	s.wakeStranded()
 	s.applied.Store(v.Index)
 	return len(seen)
+}
+
+// updatePools applies the settings of the changed pools, and returns their ids.
+func (s *Set) updatePools(v *state.View) []string {
+	pools := v.Changed(s.view, state.KindPool)
+	for _, id := range pools {
+		if p, ok := v.Pool(id); ok {
+			s.pool(id).conf.Store(&p.PoolSpec)
+			s.pool(id).inView = true
+		} else if home := s.pools[id]; home != nil {
+			home.inView = false
+		}
+	}
+	return pools
 }
 
 // updateBackend applies a view to one backend.
