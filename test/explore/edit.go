@@ -85,7 +85,8 @@ func (l *lane) edit(s plan.Step) bool {
 // everything would pass.
 func (l *lane) checkAccepted(s plan.Step, e plan.Edit, r reply) {
 	mayBeRefused := s.As == plan.SiteToken || s.Safety != "" || l.lab.plan.Upgrade
-	isMalformed := r.code == exitUsage || r.code == exitInvalid && r.status <= http.StatusBadRequest
+	isInvalid := r.code == exitInvalid && r.status <= http.StatusBadRequest
+	isMalformed := isInvalid || r.code == exitUsage
 	if isMalformed && !mayBeRefused && l.site.OnlyAdds(e) {
 		l.violate(violation{Rule: effective, Kind: "edit-rejected"}, "%s: %s", s, strings.Join(strings.Fields(r.text), " "))
 	}

@@ -172,7 +172,9 @@ func (c comparison) checkAffinity(want plan.Outcome) *mismatch {
 	}
 	// Either visit may have avoided a busy backend (docs/guides/balancing.md, consistent_hash).
 	avoidedBusy := lab.backends.get(before.backend).busySince(c.start) || lab.backends.get(backend).busySince(before.visited.from)
-	if byHash && algorithm == "consistent_hash" && avoidedBusy {
+	// Requests that pile up on their way count for the node before the backend sees them.
+	piledUp := max(c.end.Sub(c.start), before.visited.to.Sub(before.visited.from)) > 20*time.Millisecond
+	if byHash && algorithm == "consistent_hash" && (avoidedBusy || piledUp) {
 		return nil
 	}
 	if lab.plan.Upgrade && lab.troubles.any(between, nodeReloading) { // the previous release may have served either

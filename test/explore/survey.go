@@ -422,6 +422,10 @@ func (l *lane) checkExplanations() {
 		if !ok || len(e.Nodes) == 0 || l.lab.troubles.any(since(v.start), nodeFault|nodeStopping) {
 			continue
 		}
+		// The rest of the survey may have used up the client's burst.
+		if r := e.Nodes[0].Refusal; r != nil && r.Status == http.StatusTooManyRequests && l.site.HasAnywhere("rate_limit") {
+			continue
+		}
 		if want := unexplained(e.Nodes[0], v); want != "" {
 			l.violate(violation{Rule: foretold, Kind: "explain-differs", since: v.start}, "%s; explain says %s", v, want)
 		}
