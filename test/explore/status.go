@@ -134,6 +134,9 @@ func (l *lab) watchStatus(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause(ctx, every)
 		now := l.findings()
+		if l.troubles.any(last(0), nodeReloading|electing) { // two brief elections would look like one that lasts
+			now = slices.DeleteFunc(now, func(f api.Finding) bool { return f.Code == "no_leader" })
+		}
 		for _, f := range now {
 			if slices.ContainsFunc(before, func(earlier api.Finding) bool { return earlier.Code == f.Code && earlier.ID == f.ID }) {
 				l.checkFinding(f)
