@@ -10,7 +10,7 @@ import (
 func (s *Set) Update(v *state.View) { s.update(v) }
 
 // Prepare applies the part of a view that adds or enables backends, which is enough to compile it. The backends that they
-// replace go on serving the previous routing table until Update is called.
+// replace continue to serve the previous routing table until Update is called.
 func (s *Set) Prepare(v *state.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -139,7 +139,7 @@ func (c comparison) excuseByNode() string {
 	return ""
 }
 
-// excuseByRelease knows the failures that the previous release causes by itself (CHANGELOG.md, "Fixed").
+// excuseByRelease excuses the failures that the previous release causes by itself (CHANGELOG.md, "Fixed").
 func (c comparison) excuseByRelease() string {
 	const portRetry = 4 * time.Second
 	l := c.lane.lab
