@@ -37,7 +37,7 @@ func (a *adviser) checkLockout(o state.Object) {
 				covered = covered || ok && o == state.Object(f)
 			}
 			if covered && LeadsToAPI(a.after, r, m.API) {
-				a.add("%s %q serves the dashboard, so you cannot end its maintenance from there; set an end time, allow your address, or use lbctl on a node", o.Kind(), o.ObjectID())
+				a.add("%s %q serves the dashboard, so you cannot end its maintenance from there; set an end time, allow your address, or use lbctl on a node", o.Kind(), a.names.Object(o))
 				return
 			}
 		}

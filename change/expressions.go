@@ -110,7 +110,7 @@ func (a *adviser) adviseExpressions() {
 	for _, at := range a.refs {
 		if at.Kind == state.KindRoute {
 			for _, found := range expressionsOf(a.after, at.ID).costly() {
-				a.add("route %q: %s %s", at.ID, found.pointer, found.problem())
+				a.add("route %q: %s %s", a.names.Route(at.ID), found.pointer, found.problem())
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package change
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -28,8 +27,14 @@ func (c *Change) writesPaths() bool {
 			return false
 		}
 		r, exists := v.Route(op.ID)
-		return exists && r.Site != "" || bytes.Contains(op.Value, []byte(`"site"`))
+		return exists && r.Site != "" || statesSite(op)
 	})
+}
+
+// statesSite reports whether an operation assigns a route to a site.
+func statesSite(op state.Op) bool {
+	var given struct{ Site string }
+	return json.Unmarshal(op.Value, &given) == nil && given.Site != ""
 }
 
 // routeOp is the value of an operation on a route, by field.

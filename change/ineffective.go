@@ -1,7 +1,6 @@
 package change
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -155,18 +154,18 @@ func (a *adviser) adviseIneffective() {
 			found = slices.DeleteFunc(found, func(e state.FieldError) bool { return slices.Contains(old, e) })
 		}
 		for _, e := range found {
-			a.add("%s %q: %s %s", r.Kind, r.ID, strings.ReplaceAll(e.Pointer[1:], "/", "."), e.Message)
+			a.add("%s %q: %s %s", r.Kind, a.names.Of(r.Kind, r.ID), strings.ReplaceAll(e.Pointer[1:], "/", "."), e.Message)
 		}
 	}
 	for _, op := range a.change.Command.Ops { // normalizing removes a mode that has no CA
 		var given struct {
 			ClientAuth state.ClientAuth `json:"client_auth"`
 		}
-		if op.Kind != state.KindFrontend || !bytes.Contains(op.Value, []byte(`"client_auth"`)) || json.Unmarshal(op.Value, &given) != nil {
+		if op.Kind != state.KindFrontend || json.Unmarshal(op.Value, &given) != nil {
 			continue
 		}
 		if f, ok := a.after.Frontend(op.ID); ok && f.ClientAuth.CA == "" && given.ClientAuth.Mode != "" {
-			a.add("frontend %q: client_auth.ca %s", op.ID, MissingClientCA)
+			a.add("frontend %q: client_auth.ca %s", a.names.Frontend(op.ID), MissingClientCA)
 		}
 	}
 }

@@ -150,12 +150,12 @@ func (g *outageGuard) poolOutage(pool, users string) {
 	now := g.will(pool, nil)
 	effect := "fail"
 	if now.pool != "" {
-		effect = fmt.Sprintf("go to the fallback pool %q", now.pool)
+		effect = fmt.Sprintf("go to the fallback pool %q", g.names.Pool(now.pool))
 	}
 	if now.failed != nil {
 		effect += fmt.Sprintf("; the health check fails: %v", now.failed)
 	}
-	g.outage("pool %q loses its last working backend, %s, so %s %s", pool, quoteBackend(g.was(pool, nil).backend), users, effect)
+	g.outage("pool %q loses its last working backend, %s, so %s %s", g.names.Pool(pool), g.quoteBackend(g.was(pool, nil).backend), users, effect)
 }
 
 // checkLostNames warns about the names that lose their certificate although a route still matches them.
@@ -166,7 +166,7 @@ func (g *outageGuard) checkLostNames(old *state.Certificate) {
 			continue
 		}
 		if g.requests().StillServes(name) && !anyOf(g.after.Certificates(), covers) {
-			g.outage("%s loses its certificate %q, so HTTPS requests for it fail", name, old.ID)
+			g.outage("%s loses its certificate %q, so HTTPS requests for it fail", name, g.names.Certificate(old.ID))
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (g *outageGuard) checkRejectedProtocol(pool string) {
 		return
 	}
 	if status := g.statusOf(old, before); status != 0 && status != http.StatusBadRequest {
-		g.outage("with the new protocol of pool %q, its backend %s responds with status 400 instead of %d, so requests fail; change the backends first", pool, quoteBackend(old), status)
+		g.outage("with the new protocol of pool %q, its backend %s responds with status 400 instead of %d, so requests fail; change the backends first", g.names.Pool(pool), g.quoteBackend(old), status)
 	}
 }
 

@@ -172,7 +172,7 @@ func (g *outageGuard) reportRequests() {
 		if byPool[o.Pool] == nil {
 			pools = append(pools, o.Pool)
 		}
-		byPool[o.Pool] = append(byPool[o.Pool], fmt.Sprintf("%s (route %q)", o.Place, o.Was))
+		byPool[o.Pool] = append(byPool[o.Pool], fmt.Sprintf("%s (route %q)", o.Place, g.names.Route(o.Was)))
 	}
 	for _, pool := range pools {
 		places := byPool[pool]
@@ -203,24 +203,24 @@ func (g *outageGuard) describe(o exposure.Outage) string {
 	case o.Target != "" && o.Cause == exposure.NoRoute:
 		return text + redirected + ", which no route serves"
 	case o.Cause == exposure.NoRoute:
-		return text + fmt.Sprintf("route %q served them", o.Was)
+		return text + fmt.Sprintf("route %q served them", g.names.Route(o.Was))
 	}
 	problem := "responds with an error"
 	switch {
 	case o.Cause == exposure.OtherSite:
 		problem = "serves all hosts from another pool"
 	case o.Cause == exposure.NoBackend && len(o.Tags) > 0 && g.works(o.Pool, nil):
-		problem = fmt.Sprintf("has no working backend with the tags %s in pool %q", strings.Join(o.Tags, ","), o.Pool)
+		problem = fmt.Sprintf("has no working backend with the tags %s in pool %q", strings.Join(o.Tags, ","), g.names.Pool(o.Pool))
 	case o.Cause == exposure.NoBackend:
-		problem = fmt.Sprintf("has no working backend in pool %q", o.Pool)
+		problem = fmt.Sprintf("has no working backend in pool %q", g.names.Pool(o.Pool))
 	}
 	switch {
 	case o.Target != "":
-		return text + fmt.Sprintf("%s, where route %q %s", redirected, o.Is, problem)
+		return text + fmt.Sprintf("%s, where route %q %s", redirected, g.names.Route(o.Is), problem)
 	case o.Diverted:
-		return text + fmt.Sprintf("route %q takes them from route %q, and %s", o.Is, o.Was, problem)
+		return text + fmt.Sprintf("route %q takes them from route %q, and %s", g.names.Route(o.Is), g.names.Route(o.Was), problem)
 	case o.Is != o.Was:
-		return text + fmt.Sprintf("route %q served them, and route %q %s", o.Was, o.Is, problem)
+		return text + fmt.Sprintf("route %q served them, and route %q %s", g.names.Route(o.Was), g.names.Route(o.Is), problem)
 	}
-	return text + fmt.Sprintf("route %q %s", o.Is, problem)
+	return text + fmt.Sprintf("route %q %s", g.names.Route(o.Is), problem)
 }

@@ -3,6 +3,7 @@ package change
 import (
 	"fmt"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -28,10 +29,10 @@ func StrayBackend(v *state.View, pool string) string {
 
 // StrayBackendHint suggests moving a backend from the default pool to an empty pool. It returns "" if [StrayBackend]
 // finds no backend.
-func StrayBackendHint(v *state.View, pool string) string {
+func StrayBackendHint(v *state.View, pool string, names naming.Names) string {
 	name := StrayBackend(v, pool)
 	if name == "" {
 		return ""
 	}
-	return fmt.Sprintf("backend %q is in pool %q; to move it, run `lbctl set backend %s --pool %s`", name, state.DefaultPool, name, pool)
+	return fmt.Sprintf("backend %q is in pool %q; to move it, run `lbctl set backend %s --pool %s`", name, state.DefaultPool, name, names.PoolArg(pool))
 }

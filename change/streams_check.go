@@ -26,7 +26,7 @@ func (c *Change) checkPorts() error {
 func (a *adviser) advisePorts() {
 	for _, r := range a.refs {
 		for _, e := range a.after.PortConflicts(a.after.Get(r.Kind, r.ID)) {
-			a.add("%s %q has a port conflict: %s", r.Kind, r.ID, e.Message)
+			a.add("%s %q has a port conflict: %s", r.Kind, a.names.Of(r.Kind, r.ID), e.Message)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func (a *adviser) advisePorts() {
 func (a *adviser) stream(s *state.Stream) {
 	for _, id := range s.Pools() {
 		if !a.isUsable(id) {
-			a.add("stream %q forwards to pool %q, which has %s, so clients cannot be served", s.ID, id, unusableReason(a.after, id))
+			a.add("stream %q forwards to pool %q, which has %s, so clients cannot be served", s.ID, a.names.Pool(id), unusableReason(a.after, id))
 		}
 		if p, ok := a.after.Pool(id); ok {
 			a.streamPool(s, p)
@@ -78,7 +78,7 @@ func (a *adviser) streamOnProxyPort(s *state.Stream) {
 // streamPool warns about the settings of a pool that do not work with a stream that uses it.
 func (a *adviser) streamPool(s *state.Stream, p *state.Pool) {
 	if s.Protocol == state.StreamUDP && p.ProxyProtocol == state.ProxyProtocolV1 {
-		a.add("stream %q sends PROXY protocol v2 to pool %q, because v1 is not defined for UDP; set the pool's proxy_protocol to v2", s.ID, p.ID)
+		a.add("stream %q sends PROXY protocol v2 to pool %q, because v1 is not defined for UDP; set the pool's proxy_protocol to v2", s.ID, a.names.Pool(p.ID))
 	}
 	routed := false
 	for range a.after.PoolRoutes(p.ID) {
@@ -86,7 +86,7 @@ func (a *adviser) streamPool(s *state.Stream, p *state.Pool) {
 		break
 	}
 	if p.Sticky.Cookie != "" && !routed {
-		a.add("stream %q ignores the sticky cookie of pool %q; use the algorithm ip_hash to keep a client on one backend", s.ID, p.ID)
+		a.add("stream %q ignores the sticky cookie of pool %q; use the algorithm ip_hash to keep a client on one backend", s.ID, a.names.Pool(p.ID))
 	}
 }
 

@@ -21,10 +21,10 @@ func (a *adviser) checkStreamLoops(b *state.Backend) {
 func (a *adviser) checkStreamLoop(s *state.Stream, b *state.Backend) {
 	switch path := a.streamPath(s, b, s, map[string]bool{}); {
 	case len(path) == 1:
-		a.add("stream %q listens on the address of its backend %s, so it would forward to itself; use another port, or set the stream's address to a virtual IP", s.ID, quoteBackend(b))
+		a.add("stream %q listens on the address of its backend %s, so it would forward to itself; use another port, or set the stream's address to a virtual IP", s.ID, a.quoteBackend(b))
 	case len(path) > 1:
 		a.add("backend %s makes streams forward to each other (%s -> %s), so one client can use up a node's connections; change the address of the backend or the port of a stream",
-			quoteBackend(b), s.ID, strings.Join(path, " -> "))
+			a.quoteBackend(b), s.ID, strings.Join(path, " -> "))
 	}
 }
 

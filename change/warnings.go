@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/state"
 )
@@ -103,8 +104,9 @@ func (c *Change) advise(ctx context.Context, before, after *state.View) {
 		after = c.Visible(after)
 		a.after = after
 	}
+	a.names = naming.Names{after, a.before}
 	if c.Warnings != nil { // a source gets none
-		c.Warnings.views = []*state.View{after, a.before}
+		c.Warnings.views = a.names
 	}
 	if confirm := c.Command.Confirm; c.Command.Type == state.TypeRestore || confirm != nil && confirm.Revert {
 		a.refs = changedRefs(a.before, after)
@@ -208,7 +210,8 @@ type adviser struct {
 	ctx            context.Context // an adviser lasts for one call of advise
 	refs           []Ref           // the objects to warn about
 	before, after  *state.View
-	wholeBefore    *state.View // like before, but with the history and the objects that the writer cannot see
+	names          naming.Names // from after and before, so it reveals nothing that the writer cannot see
+	wholeBefore    *state.View  // like before, but with the history and the objects that the writer cannot see
 	wholeAfter     *state.View
 	committedAt    uint64 // the index of the change if before was rebuilt from the history, and otherwise 0
 	now            time.Time
@@ -235,14 +238,14 @@ func (a *adviser) route(r *state.Route) {
 		if id == "" || r.Redirect.Status != 0 || a.isUsable(id) {
 			continue
 		}
-		hint := StrayBackendHint(a.after, id)
+		hint := StrayBackendHint(a.after, id, a.names)
 		if hint != "" {
 			hint = "; " + hint
 		}
-		a.add("route %q sends requests to pool %q, which has %s, so they get 503%s", r.ID, id, unusableReason(a.after, id), hint)
+		a.add("route %q sends requests to pool %q, which has %s, so they get 503%s", a.names.Route(r.ID), a.names.Pool(id), unusableReason(a.after, id), hint)
 	}
 	if pool := r.Auth.Forward; pool != nil && !a.isUsable(pool.Pool) {
-		a.add("route %q uses pool %q for forward authentication, but that pool has %s, so requests get 503", r.ID, pool.Pool, unusableReason(a.after, pool.Pool))
+		a.add("route %q uses pool %q for forward authentication, but that pool has %s, so requests get 503", a.names.Route(r.ID), a.names.Pool(pool.Pool), unusableReason(a.after, pool.Pool))
 	}
 	a.looseJWT(r, r.Auth.JWT)
 	a.checkJWKSCA(r, r.Auth.JWT)
@@ -265,13 +268,13 @@ func (a *adviser) route(r *state.Route) {
 	for method := range strings.SplitSeq(r.Match.Method, ",") {
 		switch {
 		case method == "ANY" || method == "ALL" || method == "*":
-			a.add("route %q matches only requests whose method is literally %q; omit the method to match any method", r.ID, method)
+			a.add("route %q matches only requests whose method is literally %q; omit the method to match any method", a.names.Route(r.ID), method)
 		case strings.ContainsAny(method, "|+"):
-			a.add("route %q matches only requests whose method is literally %q; separate methods with commas, such as GET,POST", r.ID, method)
+			a.add("route %q matches only requests whose method is literally %q; separate methods with commas, such as GET,POST", a.names.Route(r.ID), method)
 		}
 	}
 	if hint := literalPath(r.Match); hint != "" {
-		a.add("route %q matches only paths with a literal %s", r.ID, hint)
+		a.add("route %q matches only paths with a literal %s", a.names.Route(r.ID), hint)
 	}
 }
 
@@ -301,33 +304,33 @@ func literalPath(m state.Match) string {
 }
 
 // quoteBackend returns a backend's quoted ID for a warning, followed by its address if the ID is generated.
-func quoteBackend(b *state.Backend) string {
-	return fmt.Sprintf("%q%s", b.ID, strings.TrimPrefix(state.BackendLabel(b.ID, b.Address), b.ID))
+func (a *adviser) quoteBackend(b *state.Backend) string {
+	return fmt.Sprintf("%q%s", a.names.Backend(b.ID), strings.TrimPrefix(state.BackendLabel(b.ID, b.Address), b.ID))
 }
 
 func (a *adviser) backend(b *state.Backend) {
 	if p, ok := a.after.Pool(b.Pool); b.AdminState != state.AdminStopped && b.AdminState != state.AdminDecommissioned && looksLikeBBB(b) && (!ok || !p.IsBBB()) {
-		a.add("backend %s looks like a BigBlueButton server, but pool %q is not of type bbb, so it gets no meetings; run `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", quoteBackend(b), b.Pool, b.ID)
+		a.add("backend %s looks like a BigBlueButton server, but pool %q is not of type bbb, so it gets no meetings; run `lbctl add pool bbb --type bbb`, then `lbctl set backend %s --pool bbb --secret SECRET`", a.quoteBackend(b), a.names.Pool(b.Pool), b.ID)
 	}
 	addr, err := state.ParseAddress(b.Address)
 	if err != nil {
 		return
 	}
 	if state.LooksLikeUnixSocket(b.Address) {
-		a.add("backend %s: lbnode does not support unix sockets and resolves \"unix\" as a host name; make the backend listen on a TCP port", quoteBackend(b))
+		a.add("backend %s: lbnode does not support unix sockets and resolves \"unix\" as a host name; make the backend listen on a TCP port", a.quoteBackend(b))
 	}
 	if _, err := netip.ParseAddr(addr.Host); err != nil && strings.Trim(addr.Host, "0123456789.") == "" {
-		a.add("backend %s: %s is not a valid IP address and is resolved as a host name", quoteBackend(b), addr.Host)
+		a.add("backend %s: %s is not a valid IP address and is resolved as a host name", a.quoteBackend(b), addr.Host)
 	}
 	if pool, ok := a.after.Pool(b.Pool); ok && b.Backup && pool.IsBBB() {
-		a.add("backend %s: backup has no effect on BigBlueButton servers, which get meetings according to their load; set weight to 0 to stop new meetings", quoteBackend(b))
+		a.add("backend %s: backup has no effect on BigBlueButton servers, which get meetings according to their load; set weight to 0 to stop new meetings", a.quoteBackend(b))
 	}
 	if old, ok := a.before.Backend(b.ID); ok && old != b && old.Address == b.Address && old.Pool == b.Pool {
 		return // the address and pool are unchanged, so do not delay the write with a DNS lookup
 	}
 	a.checkStreamLoops(b)
 	if node := a.proxyAt(addr); node != "" {
-		a.add("backend %s is the proxy address of node %s, so requests loop and fail with 508", quoteBackend(b), node)
+		a.add("backend %s is the proxy address of node %s, so requests loop and fail with 508", a.quoteBackend(b), node)
 	}
 }
 
@@ -368,28 +371,28 @@ func unusableReason(v *state.View, pool string) string {
 func (a *adviser) checkRediscovered(b *state.Backend) {
 	now, still := a.after.Backend(b.ID)
 	if b.Owner == nil && a.after.Managed(b, nil) && b.Source.Missing.IsZero() && b.AdminState != state.AdminDecommissioned && (!still || now.AdminState == state.AdminDecommissioned) {
-		a.add("backend %s will be added again because it is still in the DNS records of %s; disable it instead to stop its traffic", quoteBackend(b), b.Source.Name)
+		a.add("backend %s will be added again because it is still in the DNS records of %s; disable it instead to stop its traffic", a.quoteBackend(b), b.Source.Name)
 	}
 }
 
 func (a *adviser) pool(p *state.Pool) {
 	if p.Discover.HTTPS && p.TLS.ServerName == "" && !p.TLS.SkipVerify && !p.TLS.SNIFromHost {
-		a.add("pool %q connects to discovered backends by IP address, which certificates rarely include; set tls.server_name to the name in their certificates", p.ID)
+		a.add("pool %q connects to discovered backends by IP address, which certificates rarely include; set tls.server_name to the name in their certificates", a.names.Pool(p.ID))
 	}
 	if name := p.TLS.ServerName; strings.ContainsAny(name, "/{} ") || strings.Count(name, ":") == 1 {
-		a.add("pool %q: tls.server_name %q is not a valid host name%s", p.ID, name, serverNameHint(name))
+		a.add("pool %q: tls.server_name %q is not a valid host name%s", a.names.Pool(p.ID), name, serverNameHint(name))
 	}
 	if strings.Contains(p.Health.Path, " ") {
-		a.add("pool %q: health.path contains a space; write %q", p.ID, strings.ReplaceAll(p.Health.Path, " ", "%20"))
+		a.add("pool %q: health.path contains a space; write %q", a.names.Pool(p.ID), strings.ReplaceAll(p.Health.Path, " ", "%20"))
 	}
 	if p.Fallback != "" && !a.isUsable(p.Fallback) {
-		a.add("pool %q falls back to pool %q, which has %s, so requests would get 503", p.ID, p.Fallback, unusableReason(a.after, p.Fallback))
+		a.add("pool %q falls back to pool %q, which has %s, so requests would get 503", a.names.Pool(p.ID), a.names.Pool(p.Fallback), unusableReason(a.after, p.Fallback))
 	}
 	if f, ok := a.after.Pool(p.Fallback); ok && f.IsBBB() {
-		a.add("pool %q never falls back to pool %q, because BigBlueButton servers cannot be a fallback", p.ID, p.Fallback)
+		a.add("pool %q never falls back to pool %q, because BigBlueButton servers cannot be a fallback", a.names.Pool(p.ID), a.names.Pool(p.Fallback))
 	}
 	if cert, ok := a.after.Certificate(p.TLS.ClientCertificate); ok && !allowsClientAuth(cert) {
-		a.add("pool %q presents certificate %q to its backends, but it is valid only for servers; backends that check the key usage will reject it", p.ID, cert.ID)
+		a.add("pool %q presents certificate %q to its backends, but it is valid only for servers; backends that check the key usage will reject it", a.names.Pool(p.ID), a.names.Certificate(cert.ID))
 	}
 	found := strings.Count(p.TLS.CA, "-----BEGIN CERTIFICATE-----")
 	read := 0
@@ -399,7 +402,7 @@ func (a *adviser) pool(p *state.Pool) {
 		}
 	}
 	if read < found {
-		a.add("pool %q: %d of %d certificates in tls.ca cannot be parsed and are ignored", p.ID, found-read, found)
+		a.add("pool %q: %d of %d certificates in tls.ca cannot be parsed and are ignored", a.names.Pool(p.ID), found-read, found)
 	}
 }
 
@@ -428,7 +431,7 @@ func serverNameHint(address string) string {
 func (a *adviser) certificate(cert *state.Certificate) {
 	// Warn about a lost key_type: older clients drop the field when they read a certificate and write it back.
 	if old, ok := a.before.Certificate(cert.ID); ok && old.KeyType == state.KeyRSA && cert.KeyType == "" && len(cert.Issuers) > 0 {
-		a.add("certificate %q changes from RSA to ECDSA; if you did not intend that, run `lbctl set certificate %s --key-type rsa`", cert.ID, cert.ID)
+		a.add("certificate %q changes from RSA to ECDSA; if you did not intend that, run `lbctl set certificate %s --key-type rsa`", a.names.Certificate(cert.ID), cert.ID)
 	}
 	leaf, err := tlsstore.Leaf([]byte(cert.CertificateSpec.Certificate))
 	if err != nil {
@@ -436,18 +439,18 @@ func (a *adviser) certificate(cert *state.Certificate) {
 	}
 	switch now := a.now; {
 	case leaf.NotAfter.Before(now):
-		a.add("certificate %q expired on %s", cert.ID, leaf.NotAfter.UTC().Format("2006-01-02"))
+		a.add("certificate %q expired on %s", a.names.Certificate(cert.ID), leaf.NotAfter.UTC().Format("2006-01-02"))
 	case leaf.NotBefore.After(now):
-		a.add("certificate %q is not valid before %s", cert.ID, leaf.NotBefore.UTC().Format("2006-01-02 15:04 MST"))
+		a.add("certificate %q is not valid before %s", a.names.Certificate(cert.ID), leaf.NotBefore.UTC().Format("2006-01-02 15:04 MST"))
 	}
 	for _, id := range cert.Listeners {
 		if _, ok := a.after.Listener(id); !ok {
-			a.add("certificate %q is for the listener %q, which does not exist; add the listener, or change the certificate's listeners", cert.ID, id)
+			a.add("certificate %q is for the listener %q, which does not exist; add the listener, or change the certificate's listeners", a.names.Certificate(cert.ID), id)
 		}
 	}
 	forClients := len(leaf.ExtKeyUsage) > 0 && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny)
 	if len(tlsstore.Names(leaf, cert.Hosts)) == 0 && cert.ID != tlsstore.DefaultID && !cert.Fallback && !forClients {
-		a.add("certificate %q has no host names, so it is never served; set hosts, or use the id %q", cert.ID, tlsstore.DefaultID)
+		a.add("certificate %q has no host names, so it is never served; set hosts, or use the id %q", a.names.Certificate(cert.ID), tlsstore.DefaultID)
 	}
 }
 
@@ -465,6 +468,6 @@ func (a *adviser) checkLostLimit(r *state.Rollout) {
 	old, next := a.after.Versions(r)
 	i := slices.IndexFunc(old, func(b *state.Backend) bool { return b.MaxConnections > 0 })
 	if p, ok := a.after.Pool(r.Pool); ok && i >= 0 && p.MaxConnections == 0 && slices.ContainsFunc(next, func(b *state.Backend) bool { return b.MaxConnections == 0 }) {
-		a.add("the new backends do not inherit max_connections from backend %q; to limit every backend, run `lbctl set pool %s --max-connections %d`", old[i].ID, r.Pool, old[i].MaxConnections)
+		a.add("the new backends do not inherit max_connections from backend %q; to limit every backend, run `lbctl set pool %s --max-connections %d`", a.names.Backend(old[i].ID), a.names.PoolArg(r.Pool), old[i].MaxConnections)
 	}
 }

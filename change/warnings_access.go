@@ -1,7 +1,6 @@
 package change
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"net/netip"
@@ -37,7 +36,7 @@ func (a *adviser) checkEmptyAllowList(r *state.Route) {
 		}
 	}
 	if len(r.Access.Allow) > 0 {
-		a.add("route %q denies all clients because %s has no addresses", r.ID, strings.Join(r.Access.Allow, ", "))
+		a.add("route %q denies all clients because %s has no addresses", a.names.Route(r.ID), strings.Join(r.Access.Allow, ", "))
 	}
 }
 
@@ -55,7 +54,7 @@ func (a *adviser) weakHashes(o state.Object, auth *state.Auth) {
 		}
 	}
 	if n > 0 {
-		a.add("%s %q uses MD5 or SHA-1 password hashes, which are easy to crack (%d in total, starting with user %q); create stronger hashes with `lbctl hash NAME`", o.Kind(), o.ObjectID(), n, first)
+		a.add("%s %q uses MD5 or SHA-1 password hashes, which are easy to crack (%d in total, starting with user %q); create stronger hashes with `lbctl hash NAME`", o.Kind(), a.names.Object(o), n, first)
 	}
 }
 
@@ -65,17 +64,17 @@ func (a *adviser) looseJWT(o state.Object, j *state.JWTAuth) {
 		return
 	}
 	if j.Issuer == "" {
-		a.add("%s %q accepts tokens from any issuer, and providers such as Entra ID sign tokens for all their tenants with the same keys: set auth.jwt.issuer (--jwt-issuer)", o.Kind(), o.ObjectID())
+		a.add("%s %q accepts tokens from any issuer, and providers such as Entra ID sign tokens for all their tenants with the same keys: set auth.jwt.issuer (--jwt-issuer)", o.Kind(), a.names.Object(o))
 	}
 	if len(j.Audience)+len(j.Claims) == 0 {
-		a.add("%s %q accepts tokens that were issued for other services: set auth.jwt.audience (--jwt-audience)", o.Kind(), o.ObjectID())
+		a.add("%s %q accepts tokens that were issued for other services: set auth.jwt.audience (--jwt-audience)", o.Kind(), a.names.Object(o))
 	}
 }
 
 // checkJWKSCA warns about a CA that has no effect because the keys are fetched without TLS.
 func (a *adviser) checkJWKSCA(o state.Object, j *state.JWTAuth) {
 	if j != nil && j.CA != "" && strings.HasPrefix(j.JWKSURL, "http://") {
-		a.add("%s %q fetches its keys without TLS, so auth.jwt.ca has no effect; use an https URL in auth.jwt.jwks_url", o.Kind(), o.ObjectID())
+		a.add("%s %q fetches its keys without TLS, so auth.jwt.ca has no effect; use an https URL in auth.jwt.jwks_url", o.Kind(), a.names.Object(o))
 	}
 }
 
@@ -106,7 +105,7 @@ func (a *adviser) checkSignInLoop(r *state.Route) {
 			}
 		}
 	}
-	a.add("route %q also protects its sign-in page %s, which causes a redirect loop unless the authentication service allows that page; add a route without auth for it", r.ID, page)
+	a.add("route %q also protects its sign-in page %s, which causes a redirect loop unless the authentication service allows that page; add a route without auth for it", a.names.Route(r.ID), page)
 }
 
 // checkFrontendAuthPool warns if a frontend starts to ask a service whose pool cannot serve.
@@ -116,7 +115,7 @@ func (a *adviser) checkFrontendAuthPool(f *state.Frontend) {
 		return
 	}
 	if was, ok := a.before.Frontend(f.ID); !ok || was.Auth.Forward == nil || was.Auth.Forward.Pool != service.Pool {
-		a.add("frontend %q uses pool %q for forward authentication, but that pool has %s, so requests get 503", f.ID, service.Pool, unusableReason(a.after, service.Pool))
+		a.add("frontend %q uses pool %q for forward authentication, but that pool has %s, so requests get 503", a.names.Frontend(f.ID), a.names.Pool(service.Pool), unusableReason(a.after, service.Pool))
 	}
 }
 
@@ -133,7 +132,7 @@ func (a *adviser) checkFrontendSignInLoop(f *state.Frontend) {
 	page := path.Join("/", u.Path)
 	for _, host := range f.Hosts {
 		if (u.Host == "" || strings.EqualFold(u.Hostname(), host)) && !a.isExempt(host, page) {
-			a.add("frontend %q also protects its sign-in page %s%s, which causes a redirect loop unless the authentication service allows that page; give the page a route with auth.none (--auth-none)", f.ID, host, page)
+			a.add("frontend %q also protects its sign-in page %s%s, which causes a redirect loop unless the authentication service allows that page; give the page a route with auth.none (--auth-none)", a.names.Frontend(f.ID), host, page)
 			return
 		}
 	}
@@ -170,7 +169,7 @@ func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	old := a.storedMaintenance(o)
 	hasEnded := m != nil && old != nil && old.Until.Equal(m.Until)
 	if m != nil && m.On && m.Over(a.now) && !hasEnded {
-		a.add("%s %q is not in maintenance mode, because its end time (until: %s) has passed", o.Kind(), o.ObjectID(), m.Until.Format(time.RFC3339))
+		a.add("%s %q is not in maintenance mode, because its end time (until: %s) has passed", o.Kind(), a.names.Object(o), m.Until.Format(time.RFC3339))
 	}
 	if m != nil && m.On && m.Until.IsZero() && len(m.Allow) == 0 && o.Kind() != state.KindSettings {
 		a.checkLockout(o)
@@ -183,7 +182,7 @@ func (a *adviser) adviseMasks() {
 	for _, op := range a.change.Command.Ops {
 		for _, entry := range entriesOf(op) {
 			if p, err := netip.ParsePrefix(strings.TrimSpace(entry)); err == nil && p != p.Masked() {
-				a.add("%s %q: %s matches all of %s; for a single address, remove /%d", op.Kind, op.ID, entry, p.Masked(), p.Bits())
+				a.add("%s %q: %s matches all of %s; for a single address, remove /%d", op.Kind, a.names.Of(op.Kind, op.ID), entry, p.Masked(), p.Bits())
 			}
 		}
 	}
@@ -191,16 +190,10 @@ func (a *adviser) adviseMasks() {
 
 // entriesOf returns the IP addresses and CIDR ranges in an operation, exactly as the client wrote them.
 func entriesOf(op state.Op) []string {
-	switch {
-	case op.Kind == state.KindNetwork || op.Kind == state.KindSettings:
-	case bytes.Contains(op.Value, []byte(`"access"`)) || bytes.Contains(op.Value, []byte(`"maintenance"`)) || bytes.Contains(op.Value, []byte(`clients"`)):
-	default:
+	if op.Kind == state.KindBackend { // backends are numerous, and have no such lists
 		return nil
 	}
-	spec := state.NewSpec(op.Kind)
-	if spec == nil || json.Unmarshal(op.Value, spec) != nil { // skip operations without a decodable value, such as deletions
-		return nil
-	}
+	spec := state.GivenSpec(op)
 	if s, ok := spec.(*state.NetworkSpec); ok {
 		return slices.Concat(s.Addresses, s.Add)
 	}
@@ -212,11 +205,11 @@ func entriesOf(op state.Op) []string {
 func (a *adviser) adviseEmptyAllow() {
 	for _, op := range a.change.Command.Ops {
 		var given struct{ Access state.Access }
-		if op.Verb == state.VerbPatch || !bytes.Contains(op.Value, []byte(`"allow"`)) || json.Unmarshal(op.Value, &given) != nil {
+		if op.Verb == state.VerbPatch || json.Unmarshal(op.Value, &given) != nil {
 			continue
 		}
 		if list := given.Access; list.Allow != nil && len(list.Allow) == 0 && list.Deny == nil {
-			a.add("the empty access.allow of %s %q rejects no client; list the clients, or deny 0.0.0.0/0 and ::/0 to reject all", op.Kind, op.ID)
+			a.add("the empty access.allow of %s %q rejects no client; list the clients, or deny 0.0.0.0/0 and ::/0 to reject all", op.Kind, a.names.Of(op.Kind, op.ID))
 		}
 	}
 }
@@ -234,7 +227,7 @@ func (a *adviser) checkOpenRewrite(r *state.Route) {
 			continue
 		}
 		if f, ok := a.after.FrontendForHost(m.Host); to.Auth.Asks() || ok && f.Auth.Asks() {
-			a.add("route %q has auth.none, but rewrites requests to %s%s, which needs a login, so they get 403; remove the rewrite, or give that path auth.none too", r.ID, m.Host, m.Path)
+			a.add("route %q has auth.none, but rewrites requests to %s%s, which needs a login, so they get 403; remove the rewrite, or give that path auth.none too", a.names.Route(r.ID), m.Host, m.Path)
 			return
 		}
 	}

@@ -36,7 +36,7 @@ func (a *adviser) adviseAliases() {
 		}
 		if len(open) > 0 {
 			a.addFirst(fmt.Sprintf("route %q protects %s on %s, but that path is open on %s; run `lbctl set route %s --host '%s'`",
-				r.ID, r.Match.Path, r.Match.Host, strings.Join(open, ", "), r.ID, strings.Join(slices.Concat(r.Match.AllHosts(), open), ",")))
+				a.names.Route(r.ID), r.Match.Path, r.Match.Host, strings.Join(open, ", "), a.names.RouteArg(r.ID), strings.Join(slices.Concat(r.Match.AllHosts(), open), ",")))
 		}
 	}
 }

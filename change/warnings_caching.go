@@ -23,7 +23,7 @@ func (a *adviser) advisePublicCaching() {
 	}
 	if len(public) > 0 {
 		a.addFirst(fmt.Sprintf("a CDN or another shared cache can pass responses to anyone despite the new guard, because these routes set Cache-Control to public or s-maxage: %s; "+
-			"remove those directives and empty the cache, unless anyone may see that content", pathList(public)))
+			"remove those directives and empty the cache, unless anyone may see that content", a.pathList(public)))
 	}
 }
 

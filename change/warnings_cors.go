@@ -14,7 +14,7 @@ import (
 // checkPreflightMatch warns if a route has a CORS policy but does not match the preflight requests that browsers send.
 func (a *adviser) checkPreflightMatch(r *state.Route) {
 	if m := r.Match.Method; len(r.CORS.Origins) > 0 && m != "" && !slices.Contains(strings.Split(m, ","), http.MethodOptions) {
-		a.add("route %q has a CORS policy but does not match OPTIONS, so it gets no preflight requests; add OPTIONS to match.method", r.ID)
+		a.add("route %q has a CORS policy but does not match OPTIONS, so it gets no preflight requests; add OPTIONS to match.method", a.names.Route(r.ID))
 	}
 	if len(r.CORS.Origins) == 0 {
 		return
@@ -22,7 +22,7 @@ func (a *adviser) checkPreflightMatch(r *state.Route) {
 	if name := missingFromPreflight(r.Match); name != "" && !anyOf(a.after.RoutesOverlapping(r.Match), func(o *state.Route) bool {
 		return len(o.CORS.Origins) > 0 && missingFromPreflight(o.Match) == ""
 	}) {
-		a.add("route %q has a CORS policy but matches the header %s, which preflight requests lack; add a route for OPTIONS with the same path and policy", r.ID, name)
+		a.add("route %q has a CORS policy but matches the header %s, which preflight requests lack; add a route for OPTIONS with the same path and policy", a.names.Route(r.ID), name)
 	}
 }
 
@@ -48,7 +48,7 @@ func (a *adviser) checkWideOrigins(r *state.Route) {
 		// publicsuffix.PublicSuffix also treats top-level domains that are not on the Public Suffix List, such as
 		// "internal", as suffixes.
 		if suffix, icann := publicsuffix.PublicSuffix(domain); wildcard && suffix == domain && (icann || strings.Contains(suffix, ".")) {
-			a.add("route %q allows credentials from %s, but anyone can register such a domain and act as your users; list your own domains in cors.origins", r.ID, origin)
+			a.add("route %q allows credentials from %s, but anyone can register such a domain and act as your users; list your own domains in cors.origins", a.names.Route(r.ID), origin)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (a *adviser) adviseHiddenPaths() {
 				continue
 			}
 			a.addFirst(fmt.Sprintf("requests for %s%s no longer get the fixed status %d, and now reach the backends of route %q. If that is not intended, restore the response",
-				host, was.Match.Path, was.Respond.Status, now.ID))
+				host, was.Match.Path, was.Respond.Status, a.names.Route(now.ID)))
 			break
 		}
 	}

@@ -33,11 +33,11 @@ func (a *adviser) adviseInheritedGuards() {
 			}
 			if len(opened) > 0 {
 				a.addFirst(fmt.Sprintf("this change also lets more clients into the paths that inherit the %s: %s; to keep a path closed, give it its own",
-					guardName(guard), pathList(opened)))
+					guardName(guard), a.pathList(opened)))
 			}
 			if len(missed) > 0 {
 				a.addFirst(fmt.Sprintf("the stricter %s does not reach the paths that replace it: %s; restrict them too, unless they must stay open",
-					guardName(guard), pathList(missed)))
+					guardName(guard), a.pathList(missed)))
 			}
 		}
 	}
@@ -53,10 +53,10 @@ func guardName(guard string) string {
 	return "login"
 }
 
-func pathList(routes []*state.Route) string {
+func (a *adviser) pathList(routes []*state.Route) string {
 	var names []string
 	for _, r := range routes {
-		names = append(names, pathLabel(r))
+		names = append(names, a.pathLabel(r))
 	}
 	slices.Sort(names)
 	if more := len(names) - maxNamedPaths; more > 0 {

@@ -42,3 +42,19 @@ func TestAdviser_fetchesAddressesOnce(t *testing.T) {
 		t.Errorf("%d calls for 2 nodes", calls)
 	}
 }
+
+func TestOps_spellingOfJSON(t *testing.T) {
+	t.Parallel()
+	route := func(value string) state.Op {
+		return state.Op{Verb: state.VerbPut, Kind: state.KindRoute, Value: []byte(value)}
+	}
+	if !statesSite(route(`{"\u0073ite":"shop"}`)) {
+		t.Error("an escape hides the site")
+	}
+	if statesSite(route(`{"backend_pool":"site"}`)) {
+		t.Error("the ID of a pool counts as a site")
+	}
+	if got := entriesOf(route(`{"\u0061ccess":{"allow":["10.0.0.1/8"]}}`)); len(got) != 1 {
+		t.Errorf("entries = %q, want one", got)
+	}
+}

@@ -37,7 +37,7 @@ func (a *adviser) adviseProfileNames() {
 				continue
 			}
 			if slices.Contains(a.refs, Ref{state.KindIssuer, i.ID}) || slices.Contains(a.refs, Ref{state.KindCertificate, c.ID}) {
-				a.add("certificate %q has %d names, but Let's Encrypt allows %d with the profile %s; split it, or change the profile of issuer %q", c.ID, names, maxProfileNames, i.Profile, i.ID)
+				a.add("certificate %q has %d names, but Let's Encrypt allows %d with the profile %s; split it, or change the profile of issuer %q", a.names.Certificate(c.ID), names, maxProfileNames, i.Profile, i.ID)
 			}
 		}
 	}

@@ -29,14 +29,14 @@ func (a *adviser) adviseTLSListener(v *state.View, cert *state.Certificate) {
 			return
 		}
 	}
-	a.add("no node has an HTTPS port, so certificate %q is not served to clients; run `lbctl add listener https --port 443`", cert.ID)
+	a.add("no node has an HTTPS port, so certificate %q is not served to clients; run `lbctl add listener https --port 443`", a.names.Certificate(cert.ID))
 }
 
 // checkUnbound warns if a route has lost its listeners. Older clients drop the field when they read a route and write
 // it back.
 func (a *adviser) checkUnbound(r *state.Route) {
 	if old, ok := a.before.Route(r.ID); ok && len(old.Listeners) > 0 && len(r.Listeners) == 0 {
-		a.add("route %q now applies on every port; if you did not intend that, run `lbctl set route %s --listener %s`", r.ID, r.ID, strings.Join(old.Listeners, ","))
+		a.add("route %q now applies on every port; if you did not intend that, run `lbctl set route %s --listener %s`", a.names.Route(r.ID), a.names.RouteArg(r.ID), strings.Join(old.Listeners, ","))
 	}
 }
 

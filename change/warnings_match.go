@@ -19,21 +19,21 @@ func (a *adviser) checkLostConditions(r *state.Route) {
 		return
 	}
 	if hosts := old.Match.Hosts; len(hosts) > 0 && len(r.Match.Hosts) == 0 && r.Match.Host == hosts[0] && !a.siteLostHost(cmp.Or(r.Site, r.ID), hosts[len(hosts)-1]) {
-		a.add("route %q no longer matches %s; if you did not intend that, run `lbctl set route %s --host '%s'`", r.ID, strings.Join(hosts[1:], ", "), r.ID, strings.Join(hosts, ","))
+		a.add("route %q no longer matches %s; if you did not intend that, run `lbctl set route %s --host '%s'`", a.names.Route(r.ID), strings.Join(hosts[1:], ", "), a.names.RouteArg(r.ID), strings.Join(hosts, ","))
 	}
 	if clients := old.Match.Clients; len(clients) > 0 && len(r.Match.Clients) == 0 {
-		a.add("route %q matched only some clients and now matches all clients; if you did not intend that, run `lbctl set route %s --client %s`", r.ID, r.ID, strings.Join(clients, ","))
+		a.add("route %q matched only some clients and now matches all clients; if you did not intend that, run `lbctl set route %s --client %s`", a.names.Route(r.ID), a.names.RouteArg(r.ID), strings.Join(clients, ","))
 	}
 }
 
 // checkLostRedirect warns if a frontend no longer redirects to HTTPS, which exposes its logins to plain HTTP.
 func (a *adviser) checkLostRedirect(f *state.Frontend) {
 	if old, ok := a.before.Frontend(f.ID); ok && old.HTTPS.Redirect && !f.HTTPS.Redirect {
-		fix := "run `lbctl set frontend " + f.ID + " --https-redirect`"
+		fix := "run `lbctl set frontend " + a.names.Arg(state.KindFrontend, f.ID) + " --https-redirect`"
 		if a.before.Get(state.KindCertificate, f.ID) != nil && a.after.Get(state.KindCertificate, f.ID) == nil {
 			fix = "roll back this change" // a redirect without the certificate would make the site unreachable
 		}
-		a.add("frontend %q no longer redirects to HTTPS; if you did not intend that, %s", f.ID, fix)
+		a.add("frontend %q no longer redirects to HTTPS; if you did not intend that, %s", a.names.Frontend(f.ID), fix)
 	}
 }
 
@@ -72,9 +72,9 @@ func (a *adviser) checkAddedHosts(r *state.Route) {
 		}
 		const format = "route %q protects %s but does not match %s, where route %q now serves that path; run `lbctl set route %s --host '%s'`"
 		if everyHost {
-			a.addFirst(fmt.Sprintf(format, other.ID, other.Match.Path, "other hosts", r.ID, other.ID, ""))
+			a.addFirst(fmt.Sprintf(format, a.names.Route(other.ID), other.Match.Path, "other hosts", a.names.Route(r.ID), a.names.RouteArg(other.ID), ""))
 		} else if open := UnprotectedHosts(protecting, other, added); len(open) > 0 {
-			a.addFirst(fmt.Sprintf(format, other.ID, other.Match.Path, strings.Join(open, ", "), r.ID, other.ID, strings.Join(slices.Concat(hosts, open), ",")))
+			a.addFirst(fmt.Sprintf(format, a.names.Route(other.ID), other.Match.Path, strings.Join(open, ", "), a.names.Route(r.ID), a.names.RouteArg(other.ID), strings.Join(slices.Concat(hosts, open), ",")))
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package change
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -90,7 +89,7 @@ func (a *adviser) checkLeftSite(r *state.Route) {
 
 func (a *adviser) warnOwnHosts(r *state.Route, f *state.Frontend) {
 	a.add("route %q has its own hosts, so it does not share hosts or settings with the site %s; give it exactly the site's hosts in the file, or run `lbctl set route %s --site %s`",
-		r.ID, cmp.Or(f.MainHost, f.ID), r.ID, f.ID)
+		a.names.Route(r.ID), cmp.Or(f.MainHost, f.ID), a.names.RouteArg(r.ID), f.ID)
 }
 
 // checkStatedRoutes checks the routes that the change writes with all their values, as an export has them. Such values
@@ -107,7 +106,7 @@ func (a *adviser) checkStatedRoutes() {
 		if !ok {
 			continue
 		}
-		if r.Site == "" && !bytes.Contains(op.Value, []byte(`"site"`)) {
+		if r.Site == "" && !statesSite(op) {
 			continue
 		}
 		given, ok := state.GivenSpec(op).(*state.RouteSpec)
@@ -123,7 +122,7 @@ func (a *adviser) checkStatedRoutes() {
 		}
 		if kept := a.unlistedOverrides(given, r); len(kept) > 0 {
 			a.addFirst(fmt.Sprintf("%s%s (route %q) keeps the %s that it lists, and does not follow %s; make the same edit there, or edit the output of `lbctl export --sites` instead",
-				r.Match.Host, r.Match.Path, r.ID, strings.Join(kept, ", "), parent.Match.Path))
+				r.Match.Host, r.Match.Path, a.names.Route(r.ID), strings.Join(kept, ", "), parent.Match.Path))
 		}
 	}
 }
@@ -160,7 +159,7 @@ func (a *adviser) checkOverrides(r, parent *state.Route) {
 	}
 	for _, text := range found {
 		if !slices.Contains(known, text) {
-			a.warnPath(r, pathLabel(r), text)
+			a.warnPath(r, a.pathLabel(r), text)
 		}
 	}
 }
@@ -179,11 +178,11 @@ func (a *adviser) warnPath(r *state.Route, label, text string) {
 }
 
 // pathLabel returns the host and path of a site's route, and its ID unless that is derived from them.
-func pathLabel(r *state.Route) string {
+func (a *adviser) pathLabel(r *state.Route) string {
 	if r.ID == state.PathID(r.Site, r.Match.Path) {
 		return r.Match.Host + r.Match.Path
 	}
-	return fmt.Sprintf("%s%s (route %q)", r.Match.Host, r.Match.Path, r.ID)
+	return fmt.Sprintf("%s%s (route %q)", r.Match.Host, r.Match.Path, a.names.Route(r.ID))
 }
 
 // checkSiteAccounts warns about the routes whose own logins admit an account that was removed from their site's login.
@@ -196,7 +195,7 @@ func (a *adviser) checkSiteAccounts(id string) {
 	all := state.Match{Host: f.Hosts[0], Hosts: f.Hosts, Path: "/", PathType: state.PathPrefix}
 	for r := range a.after.GuardedRoutesOverlapping(all) {
 		for _, text := range keptAccounts(r, &was.Auth, &f.Auth, "the site") {
-			a.warnPath(r, fmt.Sprintf("%s%s (route %q)", r.Match.Host, r.Match.Path, r.ID), text)
+			a.warnPath(r, fmt.Sprintf("%s%s (route %q)", r.Match.Host, r.Match.Path, a.names.Route(r.ID)), text)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (a *adviser) adviseTrustedProxies() {
 	for _, r := range refs {
 		if allowsOnly(a.after, r, is) && !allowsOnly(a.before, r, was) {
 			a.add("%s %q allows only trusted proxies, so every visitor that they forward gets 403; "+
-				"access.allow checks the visitor's address, so list the visitors, and restrict direct connections with a firewall or client_auth", r.Kind, r.ID)
+				"access.allow checks the visitor's address, so list the visitors, and restrict direct connections with a firewall or client_auth", r.Kind, a.names.Of(r.Kind, r.ID))
 		}
 	}
 }

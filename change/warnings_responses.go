@@ -10,16 +10,16 @@ import (
 // or files.
 func (a *adviser) checkUnusedByRespond(r *state.Route) {
 	if r.ServesFiles() && r.Mirror.Pool != "" {
-		a.add("route %q serves files, so pool %q gets no mirrored requests; remove the route's mirror", r.ID, r.Mirror.Pool)
+		a.add("route %q serves files, so pool %q gets no mirrored requests; remove the route's mirror", a.names.Route(r.ID), a.names.Pool(r.Mirror.Pool))
 	}
 	if r.Respond.Status == 0 || len(r.Destinations()) > 0 {
 		return
 	}
 	if r.Mirror.Pool != "" {
-		a.add("route %q sends a fixed response, so pool %q gets no mirrored requests; remove the route's mirror", r.ID, r.Mirror.Pool)
+		a.add("route %q sends a fixed response, so pool %q gets no mirrored requests; remove the route's mirror", a.names.Route(r.ID), a.names.Pool(r.Mirror.Pool))
 	}
 	if len(r.Compress.Types) > 0 && !a.sharesCompress(r) {
-		a.add("route %q sends a fixed response, which is never compressed; remove the route's compress setting", r.ID)
+		a.add("route %q sends a fixed response, which is never compressed; remove the route's compress setting", a.names.Route(r.ID))
 	}
 }
 
@@ -47,6 +47,6 @@ func (a *adviser) checkDroppedFields(target Ref) {
 		}
 	}
 	if len(names) > 0 {
-		a.add("%s %q no longer has %s, because PUT replaces the whole object; if you did not intend that, roll the change back and use PATCH", target.Kind, target.ID, strings.Join(names, ", "))
+		a.add("%s %q no longer has %s, because PUT replaces the whole object; if you did not intend that, roll the change back and use PATCH", target.Kind, a.names.Of(target.Kind, target.ID), strings.Join(names, ", "))
 	}
 }

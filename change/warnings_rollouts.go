@@ -13,10 +13,10 @@ func (a *adviser) checkDeployToUnusedPool(r *state.Rollout) {
 	unused := !anyOf(a.after.PoolRoutes(r.Pool), func(*state.Route) bool { return true })
 	switch {
 	case route.ServesFiles():
-		a.add("route %q serves the files in %s, %s; replace the files on each node, or switch to backends with `lbctl expose HOST BACKEND`", route.ID, route.Files.Root, effect)
+		a.add("route %q serves the files in %s, %s; replace the files on each node, or switch to backends with `lbctl expose HOST BACKEND`", a.names.Route(route.ID), route.Files.Root, effect)
 	case unused && route.Redirect.Status != 0:
-		a.add("route %q redirects, %s; end the redirect with `lbctl set site HOST --redirect \"\"`", route.ID, effect)
+		a.add("route %q redirects, %s; end the redirect with `lbctl set site HOST --redirect \"\"`", a.names.Route(route.ID), effect)
 	case unused && route.Site != "":
-		a.add("route %q does not use its own pool, %s; switch to backends with `lbctl expose HOST BACKEND`", route.ID, effect)
+		a.add("route %q does not use its own pool, %s; switch to backends with `lbctl expose HOST BACKEND`", a.names.Route(route.ID), effect)
 	}
 }

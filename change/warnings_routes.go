@@ -19,7 +19,7 @@ func (a *adviser) checkEmptiedPool(pool string) {
 	}
 	for r := range a.after.PoolRoutes(pool) {
 		if r.Mirror.Pool != pool {
-			a.add("pool %q now has %s, so requests on route %q get 503", pool, unusableReason(a.after, pool), r.ID)
+			a.add("pool %q now has %s, so requests on route %q get 503", a.names.Pool(pool), unusableReason(a.after, pool), a.names.Route(r.ID))
 			return
 		}
 	}
@@ -40,7 +40,8 @@ func (a *adviser) checkDuplicateMatch(r *state.Route) {
 			if len(r.Match.Hosts)+len(o.Match.Hosts) > 0 {
 				where = " for " + m.Host
 			}
-			a.add("routes %q and %q match the same requests%s, so %q gets all of them and %q gets none; change a match or delete one route", min(r.ID, o.ID), max(r.ID, o.ID), where, first, second)
+			a.add("routes %q and %q match the same requests%s, so %q gets all of them and %q gets none; change a match or delete one route",
+				a.names.Route(min(r.ID, o.ID)), a.names.Route(max(r.ID, o.ID)), where, a.names.Route(first), a.names.Route(second))
 			return
 		}
 	}
@@ -49,7 +50,7 @@ func (a *adviser) checkDuplicateMatch(r *state.Route) {
 // checkEncodedSlash warns about a rewrite that inserts %2F, which the proxy rejects by default.
 func (a *adviser) checkEncodedSlash(r *state.Route) {
 	if w := r.Rewrite; !w.AllowEncodedSlashes && strings.Contains(strings.ToUpper(w.ReplacePrefix+" "+w.Replacement), "%2F") {
-		a.add("route %q rewrites paths to contain %%2F, so those requests get 400; set rewrite.allow_encoded_slashes", r.ID)
+		a.add("route %q rewrites paths to contain %%2F, so those requests get 400; set rewrite.allow_encoded_slashes", a.names.Route(r.ID))
 	}
 }
 
@@ -76,7 +77,7 @@ func (a *adviser) checkSpoofableIdentity(r *state.Route) {
 		}
 		for _, name := range authenticated.IdentityHeaders() {
 			if !slices.ContainsFunc(slices.AppendSeq(slices.Clone(open.RequestHeaders.Remove), maps.Keys(open.RequestHeaders.Set)), func(s string) bool { return strings.EqualFold(s, name) }) {
-				a.add("route %q reaches the backends of route %q without auth, so clients can forge the %s header; remove it with --remove-request-header", open.ID, authenticated.ID, name)
+				a.add("route %q reaches the backends of route %q without auth, so clients can forge the %s header; remove it with --remove-request-header", a.names.Route(open.ID), a.names.Route(authenticated.ID), name)
 				return
 			}
 		}

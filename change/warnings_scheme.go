@@ -7,7 +7,7 @@ func (a *adviser) checkScheme(r *state.Route) {
 	// Warn about a lost match.scheme: older clients drop the field when they read a route and write it back.
 	if old, ok := a.before.Route(r.ID); ok && old.Match.Scheme != "" && r.Match.Scheme == "" {
 		a.add("route %q matched only %s and now matches both http and https; if you did not intend that, run `lbctl set route %s --scheme %s`",
-			r.ID, old.Match.Scheme, r.ID, old.Match.Scheme)
+			a.names.Route(r.ID), old.Match.Scheme, a.names.RouteArg(r.ID), old.Match.Scheme)
 		return
 	}
 	to := r.Redirect.Scheme
@@ -20,5 +20,5 @@ func (a *adviser) checkScheme(r *state.Route) {
 	if to == "http" {
 		from = "https"
 	}
-	a.add("route %q redirects to %s and has no pool, so the %s requests that it matches get 503; run `lbctl set route %s --scheme %s`", r.ID, to, to, r.ID, from)
+	a.add("route %q redirects to %s and has no pool, so the %s requests that it matches get 503; run `lbctl set route %s --scheme %s`", a.names.Route(r.ID), to, to, a.names.RouteArg(r.ID), from)
 }

@@ -11,7 +11,7 @@ func (a *adviser) checkSources(o state.Object) {
 	a.checkHealthPorts(o)
 	for _, id := range state.PoolsOf(o.Spec()) {
 		if p, ok := a.after.Pool(id); ok && p.Owner != nil {
-			a.add("%s %q uses pool %q, which source %q controls; if that is not intended, use another pool", o.Kind(), o.ObjectID(), id, p.OwnedBy())
+			a.add("%s %q uses pool %q, which source %q controls; if that is not intended, use another pool", o.Kind(), a.names.Object(o), a.names.Pool(id), p.OwnedBy())
 		}
 	}
 	if o.Kind() == state.KindCertificate {
@@ -22,7 +22,7 @@ func (a *adviser) checkSources(o state.Object) {
 			continue // the frontend's settings apply to the route
 		}
 		a.add("%s %q shares a host with %s %q of source %q, which may take precedence; check the host with `lbctl explain`",
-			o.Kind(), o.ObjectID(), other.Kind(), other.ObjectID(), other.Stamps().OwnedBy())
+			o.Kind(), a.names.Object(o), other.Kind(), a.names.Object(other), other.Stamps().OwnedBy())
 		return
 	}
 }
@@ -55,7 +55,7 @@ func (a *adviser) checkHealthPort(p *state.Pool, b *state.Backend) {
 	at, _ := state.ParseAddress(b.Address) // the address has been validated
 	at.Port = uint16(p.Health.Port)
 	a.add("pool %q of source %q sends health checks to %s, which is outside the source's backend_addresses; move backend %s to another pool, or add its host to the source",
-		p.ID, s.ID, at.HostPort(), quoteBackend(b))
+		a.names.Pool(p.ID), s.ID, at.HostPort(), a.quoteBackend(b))
 }
 
 // checkRevokedTokens warns if the deletion of a source has also deleted its tokens. The warning omits the token IDs,

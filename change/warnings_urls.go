@@ -7,7 +7,7 @@ import "github.com/lbnode/lbnode/state"
 func (a *adviser) checkURLPorts(o state.Object) {
 	check := func(field, url string) {
 		if err := state.CheckURLPort(url); err != nil {
-			a.add("%s %q: %s %s", o.Kind(), o.ObjectID(), field, err)
+			a.add("%s %q: %s %s", o.Kind(), a.names.Object(o), field, err)
 		}
 	}
 	var jwt *state.JWTAuth

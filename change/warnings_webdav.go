@@ -9,10 +9,10 @@ func (a *adviser) checkWebDAV(r *state.Route) {
 			return
 		}
 		if !part.Rewrite.Destination {
-			a.add("route %q lacks the rewrite.destination of route %q, so COPY and MOVE in %s may fail; run `lbctl set route %s --rewrite-destination`", part.ID, whole.ID, part.Match.Path, part.ID)
+			a.add("route %q lacks the rewrite.destination of route %q, so COPY and MOVE in %s may fail; run `lbctl set route %s --rewrite-destination`", a.names.Route(part.ID), a.names.Route(whole.ID), part.Match.Path, a.names.RouteArg(part.ID))
 		}
 		if part.Guarded() {
-			a.add("clients of route %q can COPY and MOVE files into and out of %s, although route %q protects it; restrict that path in the WebDAV server", whole.ID, part.Match.Path, part.ID)
+			a.add("clients of route %q can COPY and MOVE files into and out of %s, although route %q protects it; restrict that path in the WebDAV server", a.names.Route(whole.ID), part.Match.Path, a.names.Route(part.ID))
 		}
 	}
 	if !a.servesWebDAV(r.BackendPool) {

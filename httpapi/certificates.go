@@ -70,7 +70,7 @@ func renewCertificate(c *call) (response, error) {
 	case !ok:
 		return response{}, res.notFound(id)
 	case cert.Issuance == nil:
-		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: fmt.Sprintf("certificate %q has no issuers; upload a new certificate, or set names and issuers", id)}
+		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: fmt.Sprintf("certificate %q has no issuers; upload a new certificate, or set names and issuers", c.names().Certificate(id))}
 	case cert.Issuance.Order != nil: // a renewal is already in progress
 		return c.object(c.s.cfg.Store.View(), cert), nil
 	}
@@ -88,7 +88,7 @@ func renewCertificate(c *call) (response, error) {
 		return response{}, res.notFound(id)
 	}
 	if now.Issuance == nil || now.Issuance.Epoch < r.Index {
-		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: fmt.Sprintf("certificate %q was changed concurrently; check its status and try again", id)}
+		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: fmt.Sprintf("certificate %q was changed concurrently; check its status and try again", c.names().Certificate(id))}
 	}
 	c.recordEvent(ctx, "asked for a new certificate "+id)
 	return c.object(v, now), nil

@@ -32,8 +32,9 @@ func (c *call) cluster() change.Cluster {
 }
 
 // newChange returns the change that a batch makes on behalf of the caller. base is the view from which the batch was
-// planned, or nil; see [change.Change.Base].
+// planned, or nil; see [change.Change.Base]. It also gives the batch the names for its errors.
 func (c *call) newChange(w change.Writer, b *document.Batch, base *state.View) *change.Change {
+	b.Names = c.names()
 	cmd := c.command(b.Ops)
 	cmd.ConfirmWithin, cmd.Confirm = state.Duration(b.ConfirmWithin), b.Confirm
 	cmd.UndoOnFailure = c.undoOnFailure(w, &cmd)
@@ -94,8 +95,7 @@ func (c *call) addWarnings(a *response) {
 	if a.header == nil {
 		a.header = http.Header{}
 	}
-	names := c.names()
 	for _, text := range texts {
-		api.AddWarning(a.header, names.In(text))
+		api.AddWarning(a.header, text)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -58,7 +59,7 @@ func (s *Server) pendingResponse(v *state.View) []api.Pending {
 	for p := range v.Pendings() {
 		ch := changeResponse(p.Change)
 		out = append(out, api.Pending{
-			Index: p.Index, Time: ch.Time, Actor: ch.Actor, Summary: ch.Summary, ConfirmBy: p.Deadline.UTC(),
+			Index: p.Index, Time: ch.Time, Actor: ch.Actor, Summary: summarize(p.Change, naming.Names{v}), ConfirmBy: p.Deadline.UTC(),
 			Remaining: max(p.Deadline.Sub(s.cfg.Now()), 0).Round(time.Millisecond).String(), Objects: ch.Objects,
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/status"
 )
@@ -440,8 +440,8 @@ func (m *rowMaker) changes() (rows []*row) {
 		r := &row{ID: strconv.FormatUint(ch.Index, 10), Number: int(ch.Index), Detail: ch.Actor, Time: ch.At}
 		_, r.Why = ch.Cause()
 		r.fillDetails = func() {
-			r.Text, r.fillDetails = changeWithObjects(m.c.caller.redactChange(ch), maxSummaryObjects).Summary, nil
-			r.Text = site.Names{m.v}.In(r.Text)
+			r.fillDetails = nil
+			r.Text = summarize(m.c.caller.redactChange(ch), naming.Names{m.v})
 			if ch.Judgment != nil {
 				r.Text += " (" + string(ch.Judgment.State) + ")"
 			}

@@ -316,7 +316,7 @@ func listSites(c *call) (response, error) {
 	for _, s := range m.siteIndex.all {
 		r := m.site(s)
 		r.complete()
-		one := api.Site{Hosts: s.hosts, URL: r.URL, Pools: orEmptyList(r.Pools), Backends: r.Number, Usable: r.Usable, State: r.State, Why: site.Names{v}.In(r.Why)}
+		one := api.Site{Hosts: s.hosts, URL: r.URL, Pools: orEmptyList(r.Pools), Backends: r.Number, Usable: r.Usable, State: r.State, Why: r.Why}
 		if s.exposed {
 			one.ID = s.frontend.ID
 		}

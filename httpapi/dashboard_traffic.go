@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/http"
@@ -67,7 +68,7 @@ func (t recentTraffic) addTo(kind string, rows []*row) {
 // markErrors sets a row's state to "errors" or "unanswered" if GET /health would report that. An existing state that is
 // at least as severe is kept, because it usually explains the errors.
 func (r *row) markErrors(kind string, t status.Traffic) {
-	f, found := t.Finding(kind, r.ID)
+	f, found := t.Finding(kind, r.ID, cmp.Or(r.Name, r.ID))
 	if !found || kind == "node" {
 		return
 	}

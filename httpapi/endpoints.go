@@ -165,7 +165,7 @@ func (s *Server) run(e endpoint, caller principal, w http.ResponseWriter, r *htt
 		c.addWarnings(&a)
 		c.addJudgedHeader(&a)
 	}
-	return a, c.withNames(err)
+	return a, err
 }
 
 // base returns the path prefix that the client used: "" or "/v1".

@@ -48,7 +48,7 @@ func getExplain(c *call) (response, error) {
 		nodes[i].Notes = append(slices.Clip(nodes[i].Notes), notes...)
 		c.describeGuardedFile(&nodes[i])
 		if p := nodes[i].Pool; p != nil && len(p.Backends) == 0 {
-			if hint := change.StrayBackendHint(c.s.cfg.Store.View(), p.ID); hint != "" {
+			if hint := change.StrayBackendHint(c.s.cfg.Store.View(), p.ID, c.names()); hint != "" {
 				nodes[i].Notes = append(nodes[i].Notes, hint)
 			}
 		}

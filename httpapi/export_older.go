@@ -53,7 +53,7 @@ func (c *call) adviseOlderExport(v *state.View, protocol uint8) {
 		c.warnings.add("the export has all settings, but omits which of them the paths of a site inherit; upgrade lbctl before you export for another cluster")
 	}
 	if newer != nil {
-		c.warnings.add("%s %q uses a feature that is newer than this lbctl, so `lbctl validate` rejects the export; upgrade lbctl, or check the file with `lbctl plan`", newer.Kind(), newer.ObjectID())
+		c.warnings.add("%s %q uses a feature that is newer than this lbctl, so `lbctl validate` rejects the export; upgrade lbctl, or check the file with `lbctl plan`", newer.Kind(), c.names().Object(newer))
 	}
 }
 

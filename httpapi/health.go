@@ -8,7 +8,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
-	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/status"
 )
@@ -48,7 +48,7 @@ func (s *Server) Facts(ctx context.Context, v *state.View) status.Facts {
 	f.Maintenance = status.MaintenanceNotes(v, f.Now)
 	f.Impaired = s.cfg.VIPs.Impaired()
 	f.Labels = backendLabels(v)
-	f.Named = site.Names{v}.In
+	f.Names = naming.Names{v}
 	f.Join = s.joinCommand(f)
 	f.AddNodes = s.howToAddNodes(f.Join)
 	return f
@@ -143,7 +143,7 @@ func backendLabels(v *state.View) map[string]string {
 	for b := range v.Backends() {
 		if state.IsGeneratedID(b.ID) {
 			labels[b.ID] = state.BackendLabel(b.ID, b.Address)
-		} else if name := (site.Names{v}).Of(state.KindBackend, b.ID); name != b.ID {
+		} else if name := (naming.Names{v}).Of(state.KindBackend, b.ID); name != b.ID {
 			labels[b.ID] = name
 		}
 	}

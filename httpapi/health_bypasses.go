@@ -6,6 +6,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/status"
 )
@@ -42,7 +43,7 @@ func findBypasses(v *state.View) (out []status.Finding) {
 		case !b.Bypass.Leak:
 			f.Level = api.LevelNote
 		case b.Bypass.CanBePublic:
-			f.Fix = b.Fix() + "; if the files are meant to be public there, say so with `lbctl set route " + b.By.ObjectID() + " --auth-none`"
+			f.Fix = b.Fix() + "; if the files are meant to be public there, say so with `lbctl set route " + naming.Names{v}.RouteArg(b.By.ObjectID()) + " --auth-none`"
 		default:
 			f.Fix = b.Fix() + "; if the files are public, remove the guard"
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/status"
@@ -27,7 +28,7 @@ func (s *Server) doubtfulPaths(v *state.View) (out []status.Finding) {
 	}
 	upgraded := len(last.paths) > 0 && s.supportsProtocol(change.GuardsProtocol)
 	for _, p := range last.paths {
-		f := doubtFinding(p)
+		f := doubtFinding(p, naming.Names{v})
 		if !upgraded { // the finding cannot be settled yet, and must not stop a rolling upgrade
 			f.Level = api.LevelNote
 			f.Fix = "upgrade all nodes first; then, " + f.Fix
@@ -37,13 +38,13 @@ func (s *Server) doubtfulPaths(v *state.View) (out []status.Finding) {
 	return out
 }
 
-func doubtFinding(p change.DoubtfulPath) status.Finding {
+func doubtFinding(p change.DoubtfulPath, names naming.Names) status.Finding {
 	r := p.Route
 	path := r.Match.Host + r.Match.Path
 	above := p.Parent.Match.Path
 	guards := strings.NewReplacer(state.SettingAccess, "access list", state.SettingAuth, "login").Replace(strings.Join(p.Guards, " and "))
 	command := func(overrides []string) string {
-		return fmt.Sprintf("`lbctl set route %s -j '{\"overrides\":%s}'`", r.ID, document.MarshalOr(orEmptyList(overrides), nil))
+		return fmt.Sprintf("`lbctl set route %s -j '{\"overrides\":%s}'`", names.RouteArg(r.ID), document.MarshalOr(orEmptyList(overrides), nil))
 	}
 	if p.Doubt == change.CountsApart {
 		problem := fmt.Sprintf("%s inherits the rate limit of %s, but counts its requests separately, as in version 0.5.0", path, above)

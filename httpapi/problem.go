@@ -136,7 +136,6 @@ func problemOf(err error, write bool) api.Problem {
 	for _, e := range fields.Truncated() {
 		p.Errors = append(p.Errors, api.FieldError(e))
 	}
-	nameObjects(&p, err)
 	return p
 }
 

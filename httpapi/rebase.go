@@ -30,11 +30,11 @@ func (c *call) rebase(ops []state.Op) (done func()) {
 		ops[i] = r.Op
 		if len(r.Kept) > 0 {
 			c.warnings.add("route %q keeps the %s that it has inherited since index %d; to undo that, read the route and write it again",
-				op.ID, strings.Join(r.Kept, ", "), op.IfMatch)
+				c.names().Route(op.ID), strings.Join(r.Kept, ", "), op.IfMatch)
 		}
 		if len(r.Replaced) > 0 {
 			c.warnings.add("the write replaces the %s that route %q has inherited since index %d; read the route and check it",
-				strings.Join(r.Replaced, ", "), op.ID, op.IfMatch)
+				strings.Join(r.Replaced, ", "), c.names().Route(op.ID), op.IfMatch)
 		}
 	}
 	return done

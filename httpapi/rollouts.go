@@ -13,6 +13,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -144,7 +145,7 @@ func (c *call) adviseAbort(r *state.Rollout) {
 	old, next := c.s.cfg.Store.View().Versions(r)
 	alive := func(b *state.Backend) bool { return b.Verdict != state.VerdictDown }
 	if i := slices.IndexFunc(next, alive); i >= 0 && len(old) > 0 && !slices.ContainsFunc(old, alive) {
-		c.warnings.add("all old backends of pool %q are down, so its requests fail after the abort; start the old version, or deploy the new one again, as in `lbctl deploy %s %s`", r.Pool, r.Pool, next[i].Address)
+		c.warnings.add("all old backends of pool %q are down, so its requests fail after the abort; start the old version, or deploy the new one again, as in `lbctl deploy %s %s`", c.names().Pool(r.Pool), c.names().PoolArg(r.Pool), next[i].Address)
 	}
 }
 
@@ -161,10 +162,10 @@ func rolloutResponse(r *state.Rollout) api.Rollout {
 }
 
 // describeRollouts summarizes a change by its effect on rollouts, or returns "" if it has no such effect.
-func describeRollouts(ch *state.Change) string {
+func describeRollouts(ch *state.Change, names naming.Names) string {
 	var did []string
 	for _, o := range ch.Objects {
-		if s := describeRollout(o); s != "" {
+		if s := describeRollout(o, names); s != "" {
 			did = append(did, s)
 		}
 	}
@@ -172,7 +173,7 @@ func describeRollouts(ch *state.Change) string {
 }
 
 // describeRollout summarizes the change to a rollout for the history, or returns "" if o is not such a change.
-func describeRollout(o state.ObjectChange) string {
+func describeRollout(o state.ObjectChange, names naming.Names) string {
 	if o.Kind != state.KindRollout || o.After == nil {
 		return ""
 	}
@@ -181,7 +182,7 @@ func describeRollout(o state.ObjectChange) string {
 	case !ok:
 		return ""
 	case o.Before == nil:
-		return fmt.Sprintf("started rollout %s in pool %s", r.ID, r.Pool)
+		return fmt.Sprintf("started rollout %s in pool %s", r.ID, names.Pool(r.Pool))
 	case r.State == state.RolloutRunning:
 		return fmt.Sprintf("rollout %s is at %d%%: %s", r.ID, r.Share(), r.Reason)
 	}

@@ -28,7 +28,7 @@ func (c *call) checkPoolRefs(ops []state.Op) (err error) {
 		for _, op := range ops {
 			if pool := c.caller.foreignPool(op, v.Get(op.Kind, op.ID)); pool != "" {
 				err = forbidden(fmt.Sprintf("the token may change only backends and routes of %s, so its %s cannot refer to pool %q; add that pool to the token",
-					strings.Join(c.caller.pools, ", "), op.Kind, pool))
+					strings.Join(c.caller.pools, ", "), op.Kind, c.names().Pool(pool)))
 				return false
 			}
 		}

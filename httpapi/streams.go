@@ -8,6 +8,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/status"
 )
@@ -67,7 +68,7 @@ func (s *Server) violations(v *state.View) (out []status.Finding) {
 	for p := range v.Pools() {
 		if pools, loops := v.Fallbacks(p.ID); loops && pools[len(pools)-1] == p.ID && slices.Min(pools) == p.ID {
 			problem := "fallback pools form a cycle, so a file that lists them is rejected: " + state.ChainText(pools)
-			out = append(out, status.FallbackCycle.Finding("pool", p.ID, problem, "run `lbctl set pool "+p.ID+" --fallback=`"))
+			out = append(out, status.FallbackCycle.Finding("pool", p.ID, problem, "run `lbctl set pool "+naming.Names{v}.PoolArg(p.ID)+" --fallback=`"))
 		}
 	}
 	s.conflicts.Store(&cachedViolations{v.ConfigGen, out})

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -21,18 +22,26 @@ import (
 // maxSummaryObjects is the number of objects that a summary lists.
 const maxSummaryObjects = 3
 
-// summaryOf returns a one-line description of a change. objects holds at least the first maxSummaryObjects of its
-// objects, in API form.
-func summaryOf(ch *state.Change, objects []api.ObjectChange) string {
+// summaryOf is like summarize, but shows IDs.
+func summaryOf(ch *state.Change, _ []api.ObjectChange) string { return summarize(ch, nil) }
+
+// summarize returns a one-line description of a change.
+func summarize(ch *state.Change, names naming.Names) string {
+	if slices.ContainsFunc(ch.Objects, isInherited) { // summarize the cause, and not its effects
+		cause := *ch
+		cause.Objects = slices.DeleteFunc(slices.Clone(ch.Objects), isInherited)
+		ch = &cause
+	}
+	objects := objectChanges(ch.Objects[:min(len(ch.Objects), maxSummaryObjects)])
 	if ch.Truncated || len(objects) == 0 {
 		return strings.TrimSpace(strings.ReplaceAll(ch.Summary, state.NoteSeparator, " "))
 	}
-	if s := describeRollouts(ch); s != "" {
+	if s := describeRollouts(ch, names); s != "" {
 		return s
 	}
 	var did []string
-	for _, o := range objects[:min(len(objects), maxSummaryObjects)] {
-		did = append(did, describeChange(o, len(objects) == 1))
+	for _, o := range objects {
+		did = append(did, describeChange(o, names, len(objects) == 1))
 	}
 	s := strings.Join(did, ", ")
 	if len(ch.Objects) == 1 {
@@ -65,8 +74,8 @@ func describeAccounts(o state.ObjectChange) string {
 
 // describeChange describes the change to one object. If values is set, it includes old and new field values that are
 // short enough.
-func describeChange(o api.ObjectChange, values bool) string {
-	name := o.Kind + " " + changeLabel(o)
+func describeChange(o api.ObjectChange, names naming.Names, values bool) string {
+	name := o.Kind + " " + changeLabel(o, names)
 	if o.Effect != api.EffectUpdated {
 		return o.Effect + " " + name
 	}
@@ -85,12 +94,13 @@ func describeChange(o api.ObjectChange, values bool) string {
 		text := strings.NewReplacer("/", ".", "~1", "/", "~0", "~").Replace(f[1:])
 		if o.Kind == string(state.KindRoute) && (f == "/split" || f == "/backend_pool") && slices.Contains(o.Fields, "/split") {
 			if f == "/split" { // the text for /split also describes any change to backend_pool
-				out = append(out, "split "+sharesText(o.Before)+" -> "+sharesText(o.After))
+				out = append(out, "split "+sharesText(o.Before, names)+" -> "+sharesText(o.After, names))
 			}
 			continue
 		}
 		if from, to := shortValue(was[f]), shortValue(is[f]); from != "" && to != "" {
-			text += " " + from + " -> " + to
+			kind := referredKind(f)
+			text += " " + names.Of(kind, from) + " -> " + names.Of(kind, to)
 		} else {
 			text += listChange(was[f], is[f])
 		}
@@ -103,10 +113,21 @@ func describeChange(o api.ObjectChange, values bool) string {
 	return s
 }
 
+// referredKind returns the kind of the object whose ID a field holds, or "" if that object cannot have a name.
+func referredKind(pointer string) state.Kind {
+	switch pointer {
+	case "/pool", "/backend_pool", "/fallback", "/mirror/pool", "/auth/forward/pool":
+		return state.KindPool
+	case "/site":
+		return state.KindFrontend
+	}
+	return ""
+}
+
 // changeLabel returns the name of a changed object. It includes the address of a backend with a generated ID.
-func changeLabel(o api.ObjectChange) string {
+func changeLabel(o api.ObjectChange, names naming.Names) string {
 	if o.Kind != string(state.KindBackend) || !state.IsGeneratedID(o.ID) {
-		return o.ID
+		return names.Of(state.Kind(o.Kind), o.ID)
 	}
 	doc := o.After
 	if doc == nil {
@@ -117,14 +138,14 @@ func changeLabel(o api.ObjectChange) string {
 }
 
 // sharesText returns the pools and weights of a route's split, or the route's only pool. route is the route's API JSON.
-func sharesText(route json.RawMessage) string {
+func sharesText(route json.RawMessage, names naming.Names) string {
 	var r api.Route
 	if json.Unmarshal(route, &r) != nil || len(r.Split) == 0 {
-		return cmp.Or(r.BackendPool, "none")
+		return cmp.Or(names.Pool(r.BackendPool), "none")
 	}
 	parts := make([]string, len(r.Split))
 	for i, s := range r.Split {
-		parts[i] = fmt.Sprintf("%s=%d", cmp.Or(s.Pool, "respond"), s.Weight)
+		parts[i] = fmt.Sprintf("%s=%d", cmp.Or(names.Pool(s.Pool), "respond"), s.Weight)
 	}
 	return strings.Join(parts, " ")
 }

@@ -54,7 +54,7 @@ func (res resource) put(c *call) (response, error) {
 	if pre.create && (isRefused(err, state.CodeExists) || err == nil && a.status != http.StatusCreated) {
 		return response{}, &failure{
 			status: http.StatusPreconditionFailed, code: api.CodeMismatch,
-			detail: fmt.Sprintf("%s %q already exists, but If-None-Match: * requires a new object", res.Kind, id),
+			detail: fmt.Sprintf("%s %q already exists, but If-None-Match: * requires a new object", res.Kind, c.names().Of(res.Kind, id)),
 		}
 	}
 	return a, err
@@ -190,7 +190,7 @@ func (res resource) commitRaw(c *call, op state.Op, doc map[string]json.RawMessa
 	if o == nil {
 		return response{}, &failure{
 			status: http.StatusNotFound, code: api.CodeNotFound,
-			detail: fmt.Sprintf("the change to %s %q was applied at index %d, but the object has since been deleted", res.Kind, op.ID, r.ModifyIndex),
+			detail: fmt.Sprintf("the change to %s %q was applied at index %d, but the object has since been deleted", res.Kind, c.names().Of(res.Kind, op.ID), r.ModifyIndex),
 		}
 	}
 	a, err := c.writeResult(v, o, r)

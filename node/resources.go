@@ -13,7 +13,7 @@ import (
 func (n *Node) watchResources() {
 	n.memory = &memoryGuard{engine: n.engine, fsm: n.fsm, total: n.requests.Total(), before: n.opts.Before, limits: memory.ReadLimits()}
 	n.cpu = degraded.WatchCPU(&n.conditions, n.engine)
-	degraded.WatchDescriptors(&n.conditions, n.engine)
+	degraded.WatchDescriptors(&n.conditions, n.engine, n.fsm.View)
 	degraded.WatchMemory(&n.conditions, n.engine, n.opts.Before, n.memory.last)
 }
 

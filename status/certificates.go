@@ -14,7 +14,7 @@ const renewalFraction = 5 // a certificate with less than 1/5 of its lifetime le
 func (f Facts) certificates() (out []Finding) {
 	for _, c := range f.Certificates {
 		if c.Status == api.CertificateFailing {
-			out = append(out, refusal(c))
+			out = append(out, f.refusal(c))
 		}
 		if c.NotAfter == nil || c.NotBefore == nil {
 			continue
@@ -24,7 +24,7 @@ func (f Facts) certificates() (out []Finding) {
 			fix = "run `lbctl show certificate " + c.ID + "` for details"
 		}
 		found := func(code *Code, text string) Finding {
-			return code.Finding("certificate", c.ID, "certificate "+c.ID+" "+text, fix)
+			return code.Finding("certificate", c.ID, "certificate "+f.Names.Certificate(c.ID)+" "+text, fix)
 		}
 		switch left := c.NotAfter.Sub(f.Now); {
 		case left <= 0 && f.replaced(c):
@@ -57,14 +57,14 @@ func (f Facts) nextCertificateChange() (next time.Time) {
 }
 
 // refusal returns the finding about a certificate whose last order failed.
-func refusal(c api.Certificate) Finding {
+func (f Facts) refusal(c api.Certificate) Finding {
 	why := c.LastError
 	fix := "run `lbctl show certificate " + c.ID + "` for details"
 	if what, advice, ok := splitOrderError(why); ok && len(c.Issuers) < 2 {
 		why = what
 		fix = advice + "; to retry now, run `lbctl renew certificate " + c.ID + "`"
 	}
-	return CertificateRefused.Finding("certificate", c.ID, fmt.Sprintf("certificate %s could not be issued: %s", c.ID, why), fix)
+	return CertificateRefused.Finding("certificate", c.ID, fmt.Sprintf("certificate %s could not be issued: %s", f.Names.Certificate(c.ID), why), fix)
 }
 
 // replaced reports whether other, valid certificates cover all the names of c, so that c is never presented to clients.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats/timeline"
 )
 
@@ -103,8 +104,8 @@ type symptom struct {
 }
 
 // Finding reports whether the clients of an object are not served.
-func (t Traffic) Finding(kind, id string) (api.Finding, bool) {
-	s, found := t.symptom(kind, id, id)
+func (t Traffic) Finding(kind, id, name string) (api.Finding, bool) {
+	s, found := t.symptom(kind, id, name)
 	return s.Finding.Finding, found
 }
 
@@ -144,9 +145,6 @@ func (t Traffic) symptom(kind, id, name string) (symptom, bool) {
 	s.Sparse = t.sparse
 	s.Quiet = time.Duration(t.quiet) * timeline.Step
 	s.oneClient = t.OneClient
-	if kind == "route" && s.Code == Unanswered.Name {
-		s.Fix = "check the backends; if the route uses long polling, say so with `lbctl set route " + id + " --timeout-first-byte 10m`"
-	}
 	return s, true
 }
 
@@ -157,9 +155,14 @@ func (f Facts) errors() (out []Finding) {
 	entrances := map[Object]symptom{}
 	for kind, all := range map[string]map[string]Traffic{"route": f.Routes, "stream": f.StreamTraffic} {
 		for id, t := range all {
-			if s, ok := t.symptom(kind, id, id); ok {
-				entrances[Object{kind, id}] = s
+			s, ok := t.symptom(kind, id, f.Names.Of(state.Kind(kind), id))
+			if !ok {
+				continue
 			}
+			if kind == "route" && s.Code == Unanswered.Name {
+				s.Fix = "check the backends; if the route uses long polling, say so with `lbctl set route " + f.Names.RouteArg(id) + " --timeout-first-byte 10m`"
+			}
+			entrances[Object{kind, id}] = s
 		}
 	}
 	for _, p := range f.Pools {
@@ -171,7 +174,7 @@ func (f Facts) errors() (out []Finding) {
 		}
 		causes := f.backendSymptoms(p)
 		unusable := p.Usable == 0 && p.Fallback == "" && p.Used() // pools reports that
-		whole, poolFails := p.Traffic.symptom("pool", p.ID, p.ID)
+		whole, poolFails := p.Traffic.symptom("pool", p.ID, f.Names.Pool(p.ID))
 		if len(affected) > 0 && !slices.ContainsFunc(affected, func(s symptom) bool { return !s.oneClient }) {
 			whole.Level = api.LevelWarning
 		}
@@ -194,7 +197,7 @@ func (f Facts) errors() (out []Finding) {
 			explained += c.requests
 		}
 		for _, s := range affected {
-			s.Finding = p.withOverloadAdvice(s.Finding)
+			s.Finding = p.withOverloadAdvice(s.Finding, f.Names)
 			entrances[s.Object()] = s
 			overloaded := p.Overload != nil && s.Code == Unanswered.Name
 			if unusable || overloaded || 2*explained >= s.requests {
@@ -206,7 +209,7 @@ func (f Facts) errors() (out []Finding) {
 			}
 		}
 		for _, c := range causes {
-			out = append(out, p.withOverloadAdvice(c.Finding))
+			out = append(out, p.withOverloadAdvice(c.Finding, f.Names))
 		}
 	}
 	var rest []Finding
@@ -259,11 +262,11 @@ func (f Facts) backendSymptoms(p Pool) (out []symptom) {
 			s.Code = BackendSlow.Name
 			s.Fix = "check the backend's load, or take it out with `lbctl disable backend " + id + "`"
 			s.Text = fmt.Sprintf("backend %s is very slow: 90 %% of its requests in the last minute took at least %s, compared with at most %s on another backend of pool %s",
-				f.label(id), t.Fast.Round(100*time.Millisecond), max(fastest.Round(time.Millisecond), time.Millisecond), p.ID)
+				f.label(id), t.Fast.Round(100*time.Millisecond), max(fastest.Round(time.Millisecond), time.Millisecond), f.Names.Pool(p.ID))
 		case anyCertain && t.Doubtful >= minFailures && t.Doubtful*10 >= n*9:
 			s.Code = BackendDiffers.Name
 			s.Fix = "compare its version and settings with the others', or take it out with `lbctl disable backend " + id + "`"
-			s.Text = fmt.Sprintf("backend %s gave a 4xx status or no response to %d of %d requests in the last minute, unlike others in pool %s", f.label(id), t.Doubtful, n, p.ID)
+			s.Text = fmt.Sprintf("backend %s gave a 4xx status or no response to %d of %d requests in the last minute, unlike others in pool %s", f.label(id), t.Doubtful, n, f.Names.Pool(p.ID))
 		default:
 			continue
 		}

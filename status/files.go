@@ -59,21 +59,21 @@ func (d servedDirectory) firstAffected(c Condition) string {
 // affectedRoutes returns a clause that names the sites and routes that a condition concerns, or "" if there are none.
 func (f Facts) affectedRoutes(c Condition) string {
 	const maxNamed = 10
-	var ids []string
+	var names []string
 	for _, d := range f.directories {
 		if id := d.firstAffected(c); id != "" {
-			ids = append(ids, id)
+			names = append(names, f.Names.Route(id))
 		}
 	}
 	switch {
-	case len(ids) == 0:
+	case len(names) == 0:
 		return ""
-	case len(ids) == 1:
-		return "; this affects route " + ids[0]
-	case len(ids) > maxNamed:
-		return "; this affects routes " + strings.Join(ids[:maxNamed], ", ") + " and others"
+	case len(names) == 1:
+		return "; this affects route " + names[0]
+	case len(names) > maxNamed:
+		return "; this affects routes " + strings.Join(names[:maxNamed], ", ") + " and others"
 	}
-	return "; this affects routes " + strings.Join(ids, ", ")
+	return "; this affects routes " + strings.Join(names, ", ")
 }
 
 // files returns the findings about directories. Each site has its own, so that each gets a notification.
@@ -103,7 +103,7 @@ func (f Facts) missingFiles(d servedDirectory) []Finding {
 	if len(nodes) > 1 {
 		where = "nodes " + strings.Join(nodes, ", ")
 	}
-	problem := "clients of route " + d.routes[0] + " get 403 or 404 on " + where + ", because " + cause
+	problem := "clients of route " + f.Names.Route(d.routes[0]) + " get 403 or 404 on " + where + ", because " + cause
 	o := FilesMissing.Finding("route", d.routes[0], problem, fix)
 	o.Nodes = nodes
 	return []Finding{o}
@@ -135,7 +135,7 @@ func (f Facts) differingReleases(d servedDirectory) []Finding {
 	for _, release := range slices.Sorted(maps.Keys(current)) {
 		parts = append(parts, cmp.Or(release, "none")+" on "+strings.Join(current[release], ", "))
 	}
-	problem := "the nodes serve different releases of " + d.root + " for route " + d.routes[0] + "; the ETag of the index page is " + strings.Join(parts, "; ")
+	problem := "the nodes serve different releases of " + d.root + " for route " + f.Names.Route(d.routes[0]) + "; the ETag of the index page is " + strings.Join(parts, "; ")
 	fix := "run `lbctl explain URL --all-nodes` to see each node's release, and deploy the same files on all nodes"
 	o := FilesDiffer.Finding("route", d.routes[0], problem, fix)
 	o.Nodes = reporting

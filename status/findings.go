@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 )
 
 // Facts is one node's view of the cluster, and the input to [Diagnose].
@@ -57,8 +58,7 @@ type Facts struct {
 	Violations  []Finding // stored port conflicts and cycles of fallback pools
 	Paths       []Finding // the paths whose guards are in doubt or bypassed
 
-	// Named returns a message with names instead of the IDs that are derived from the hosts of sites. It may be nil.
-	Named func(message string) string
+	Names naming.Names
 
 	routesByHost routesByHost
 	directories  []servedDirectory
@@ -93,10 +93,6 @@ func (f Facts) findings() []Finding {
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(order(a), order(b)) })
 	for i, o := range all {
 		all[i].Requests = cmp.Or(o.Requests, requestsQuery(o.Finding))
-		if f.Named != nil {
-			all[i].Text = f.Named(o.Text)
-			all[i].Fix = f.Named(o.Fix)
-		}
 	}
 	return all
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
 )
 
 // KeyFailure describes a JWT issuer whose keys a node failed to fetch. Nodes exchange it as JSON.
@@ -35,8 +36,8 @@ func (f Facts) issuerKeys() (out []Finding) {
 		if k.HasKeys {
 			level, effect = api.LevelWarning, "uses outdated keys"
 		}
-		problem := fmt.Sprintf("%s %s %s, because %s cannot fetch %s: %s", k.Kind, k.ID, effect, strings.Join(nodes[k], ", "), k.URL, k.Error)
-		fix := fmt.Sprintf("make that URL reachable, or correct it with `lbctl set %s %s --jwks-url URL`; a node tries again when it receives a token", k.Kind, k.ID)
+		problem := fmt.Sprintf("%s %s %s, because %s cannot fetch %s: %s", k.Kind, f.Names.Of(state.Kind(k.Kind), k.ID), effect, strings.Join(nodes[k], ", "), k.URL, k.Error)
+		fix := fmt.Sprintf("make that URL reachable, or correct it with `lbctl set %s %s --jwks-url URL`; a node tries again when it receives a token", k.Kind, f.Names.Arg(state.Kind(k.Kind), k.ID))
 		o := JWKSFailing.Finding(k.Kind, k.ID, problem, fix).WithLevel(level)
 		o.Nodes = nodes[k]
 		out = append(out, o)

@@ -63,6 +63,6 @@ func (f Facts) unservedCertificates() []Finding {
 		return nil
 	}
 	id := f.Certificates[i].ID
-	problem := fmt.Sprintf("certificate %s is not served, because no HTTPS port is open on %s", id, strings.Join(nodes, ", "))
+	problem := fmt.Sprintf("certificate %s is not served, because no HTTPS port is open on %s", f.Names.Certificate(id), strings.Join(nodes, ", "))
 	return []Finding{NoTLSListener.Finding("certificate", id, problem, "run `"+AddHTTPSListener+"`")}
 }

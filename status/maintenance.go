@@ -3,6 +3,7 @@ package status
 import (
 	"time"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -10,6 +11,7 @@ func isOn(m *state.Maintenance, now time.Time) bool { return m != nil && m.On &&
 
 // MaintenanceNotes returns a note for each object that is in maintenance.
 func MaintenanceNotes(v *state.View, now time.Time) (notes []Finding) {
+	names := naming.Names{v}
 	note := func(m *state.Maintenance, o Object, name, flag string) {
 		if isOn(m, now) {
 			notes = append(notes, Maintenance.Finding(o.Kind, o.ID, name+" is in maintenance: "+m.String(), "to end it, run `lbctl maintenance off "+flag+"`"))
@@ -17,10 +19,10 @@ func MaintenanceNotes(v *state.View, now time.Time) (notes []Finding) {
 	}
 	note(v.Settings().Maintenance, Object{}, "every route", "--all")
 	for o := range v.Frontends() {
-		note(o.Maintenance, Object{"frontend", o.ID}, "frontend "+o.ID, "--frontend "+o.ID)
+		note(o.Maintenance, Object{"frontend", o.ID}, "frontend "+names.Frontend(o.ID), "--frontend "+names.Arg(state.KindFrontend, o.ID))
 	}
 	for o := range v.Routes() {
-		note(o.Maintenance, Object{"route", o.ID}, "route "+o.ID, "--route "+o.ID)
+		note(o.Maintenance, Object{"route", o.ID}, "route "+names.Route(o.ID), "--route "+names.RouteArg(o.ID))
 	}
 	return notes
 }

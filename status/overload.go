@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -66,28 +67,28 @@ func (o *Overload) Describe() (level, text string) {
 }
 
 // finding returns the finding about an overloaded pool.
-func (o *Overload) finding(p Pool) Finding {
-	name := "pool " + p.ID
+func (o *Overload) finding(p Pool, names naming.Names) Finding {
+	name := "pool " + names.Pool(p.ID)
 	fix := "run `lbctl top` to see the traffic"
 	if p.Host != "" {
 		fix = "run `lbctl top " + strings.Replace(p.Host, "*", "www", 1) + "` to see who sends the requests"
 	}
 	if p.Host != "" && !strings.HasPrefix(p.ID, state.SitePrefix) { // a site's pool is already named after its host
-		name = p.Host + " (pool " + p.ID + ")"
+		name = p.Host + " (" + name + ")"
 	}
 	level, text := o.Describe()
 	problem := name + " is overloaded: " + text
 	if o.eased() {
 		problem = name + " was overloaded: " + text
 	}
-	fix += "; if the traffic is wanted, add capacity with `lbctl add backend ADDRESS --pool " + p.ID + "`"
+	fix += "; if the traffic is wanted, add capacity with `lbctl add backend ADDRESS --pool " + names.PoolArg(p.ID) + "`"
 	return PoolOverloaded.Finding("pool", p.ID, problem, fix).WithLevel(level).WithSince(o.Since)
 }
 
 // withOverloadAdvice adds the advice to protect the pool to a finding about its traffic, if that could help.
-func (p Pool) withOverloadAdvice(f Finding) Finding {
+func (p Pool) withOverloadAdvice(f Finding, names naming.Names) Finding {
 	if p.Unprotected && len(p.Routes) > 0 && (p.Traffic.Minute.oftenUnanswered() || p.Traffic.Overdue >= minFailures) {
-		f.Fix += "; if the backends are overloaded, run `lbctl set pool " + p.ID + " --overload-protection on`"
+		f.Fix += "; if the backends are overloaded, run `lbctl set pool " + names.PoolArg(p.ID) + " --overload-protection on`"
 	}
 	return f
 }

@@ -56,7 +56,7 @@ func TestOverload_findings(t *testing.T) {
 func TestOverload_namesTheHostOnce(t *testing.T) {
 	t.Parallel()
 	o := Overload{Arriving: 70, Answering: 20}
-	got := o.finding(Pool{ID: "site-shop.test", Host: "shop.test"})
+	got := o.finding(Pool{ID: "site-shop.test", Host: "shop.test"}, nil)
 	if strings.Count(got.Text, "shop.test") != 1 || !strings.Contains(got.Fix, "`lbctl top shop.test`") {
 		t.Errorf("the finding is %+v, want the host once in its text, and in its fix", got)
 	}

@@ -50,19 +50,19 @@ type Failing struct {
 func (f Facts) pools() (out []Finding) {
 	for _, p := range f.Pools {
 		if p.DiscoveryError != "" {
-			problem := fmt.Sprintf("DNS discovery for pool %s is failing, so its backends are not updated: %s", p.ID, p.DiscoveryError)
-			out = append(out, DiscoveryFailing.Finding("pool", p.ID, problem, "run `lbctl show pool "+p.ID+"` for details").WithSince(p.DiscoveryErrorSince))
+			problem := fmt.Sprintf("DNS discovery for pool %s is failing, so its backends are not updated: %s", f.Names.Pool(p.ID), p.DiscoveryError)
+			out = append(out, DiscoveryFailing.Finding("pool", p.ID, problem, "run `lbctl show pool "+f.Names.PoolArg(p.ID)+"` for details").WithSince(p.DiscoveryErrorSince))
 		}
 		if p.DiscoveryRemark != "" {
-			problem := fmt.Sprintf("DNS discovery for pool %s: %s", p.ID, p.DiscoveryRemark)
-			out = append(out, DiscoveryIncomplete.Finding("pool", p.ID, problem, "check the DNS records that `lbctl show pool "+p.ID+"` lists"))
+			problem := fmt.Sprintf("DNS discovery for pool %s: %s", f.Names.Pool(p.ID), p.DiscoveryRemark)
+			out = append(out, DiscoveryIncomplete.Finding("pool", p.ID, problem, "check the DNS records that `lbctl show pool "+f.Names.PoolArg(p.ID)+"` lists"))
 		}
 		if p.Overload != nil {
-			out = append(out, p.Overload.finding(p))
+			out = append(out, p.Overload.finding(p, f.Names))
 		}
 		if o, ok := f.availability(p); ok {
 			if p.Usable == 0 { // the health checks may be waiting behind a backlog
-				o = p.withOverloadAdvice(o)
+				o = p.withOverloadAdvice(o, f.Names)
 			}
 			if p.Maintenance { // stopping the backends is its purpose
 				o.Level = api.LevelNote
@@ -75,53 +75,53 @@ func (f Facts) pools() (out []Finding) {
 
 // availability returns the worst finding about the usable backends of a pool.
 func (f Facts) availability(p Pool) (Finding, bool) {
-	fix := "run `lbctl show backends --pool " + p.ID + " -o table`, then repair, enable or replace the backends that are out of service"
+	fix := "run `lbctl show backends --pool " + f.Names.PoolArg(p.ID) + " -o table`, then repair, enable or replace the backends that are out of service"
 	found := func(code *Code, format string, args ...any) Finding {
 		return code.Finding("pool", p.ID, fmt.Sprintf(format, args...), fix).WithSince(latestFailure(p.Failing))
 	}
 	scaledToZero := p.Source != "" && p.Usable == 0 && len(p.Failing) == 0 // the platform may have done that on purpose
 	switch {
 	case p.Usable == 0 && p.Fallback != "" && p.Used():
-		return found(PoolFallenBack, "pool %s has no usable backend, so its requests go to fallback pool %s", p.ID, p.Fallback), true
+		return found(PoolFallenBack, "pool %s has no usable backend, so its requests go to fallback pool %s", f.Names.Pool(p.ID), f.Names.Pool(p.Fallback)), true
 	case p.ExpectedUp > 0 && p.Usable > p.ExpectedUp:
-		problem := fmt.Sprintf("pool %s has %s up, but expects %d", p.ID, count(p.Usable, "backend"), p.ExpectedUp)
-		return PoolTooManyUp.Finding("pool", p.ID, problem, "run `lbctl show backends --pool "+p.ID+"`, and check whether several servers claim the same role"), true
+		problem := fmt.Sprintf("pool %s has %s up, but expects %d", f.Names.Pool(p.ID), count(p.Usable, "backend"), p.ExpectedUp)
+		return PoolTooManyUp.Finding("pool", p.ID, problem, "run `lbctl show backends --pool "+f.Names.PoolArg(p.ID)+"`, and check whether several servers claim the same role"), true
 	case !p.Used() && len(p.Failing) == 0:
 		return Finding{}, false
 	case scaledToZero && p.Backends > 0:
-		fix = fmt.Sprintf("run `lbctl show pool %s` to find disabled backends, or check the service on the platform of source %s", p.ID, p.Source)
-		return found(PoolUnusable, "pool %s has no usable backend; %s", p.ID, p.usage()).WithLevel(api.LevelWarning), true
+		fix = fmt.Sprintf("run `lbctl show pool %s` to find disabled backends, or check the service on the platform of source %s", f.Names.PoolArg(p.ID), p.Source)
+		return found(PoolUnusable, "pool %s has no usable backend; %s", f.Names.Pool(p.ID), p.usage()).WithLevel(api.LevelWarning), true
 	case scaledToZero:
 		fix = fmt.Sprintf("start the service on the platform of source %s, or remove the service there", p.Source)
-		return found(PoolEmpty, "pool %s has no backends, but %s", p.ID, p.usage()).WithLevel(api.LevelWarning), true
+		return found(PoolEmpty, "pool %s has no backends, but %s", f.Names.Pool(p.ID), p.usage()).WithLevel(api.LevelWarning), true
 	case p.Backends == 0:
 		fix = f.emptyPoolFix(p)
-		return found(PoolEmpty, "pool %s has no backends, but %s", p.ID, p.usage()), true
+		return found(PoolEmpty, "pool %s has no backends, but %s", f.Names.Pool(p.ID), p.usage()), true
 	case p.Usable == 0 && p.Panics && p.Used():
-		return found(PoolFailing, "all backends in pool %s are down, but lbnode still tries them (on_empty is panic)%s", p.ID, f.firstFailure(p.Failing)), true
+		return found(PoolFailing, "all backends in pool %s are down, but lbnode still tries them (on_empty is panic)%s", f.Names.Pool(p.ID), f.firstFailure(p.Failing)), true
 	case p.Usable == 0 && p.Used():
-		return found(PoolUnusable, "pool %s has no usable backend%s; %s", p.ID, f.firstFailure(p.Failing), p.usage()), true
+		return found(PoolUnusable, "pool %s has no usable backend%s; %s", f.Names.Pool(p.ID), f.firstFailure(p.Failing), p.usage()), true
 	case p.Usable < p.ExpectedUp:
-		return found(PoolTooFewUp, "pool %s has %s up, but expects %d%s", p.ID, count(p.Usable, "backend"), p.ExpectedUp, f.firstFailure(p.Failing)), true
+		return found(PoolTooFewUp, "pool %s has %s up, but expects %d%s", f.Names.Pool(p.ID), count(p.Usable, "backend"), p.ExpectedUp, f.firstFailure(p.Failing)), true
 	case len(p.Failing) > 0 && p.ExpectedUp == 0:
 		verb := "are down"
 		if len(p.Failing) == 1 {
 			verb = "is down"
 		}
-		return found(BackendsFailing, "%d of %s in pool %s %s%s", len(p.Failing), count(p.Backends, "backend"), p.ID, verb, f.firstFailure(p.Failing)), true
+		return found(BackendsFailing, "%d of %s in pool %s %s%s", len(p.Failing), count(p.Backends, "backend"), f.Names.Pool(p.ID), verb, f.firstFailure(p.Failing)), true
 	case p.Backups:
-		return found(PoolOnBackups, "pool %s has only backup backends left", p.ID), true
+		return found(PoolOnBackups, "pool %s has only backup backends left", f.Names.Pool(p.ID)), true
 	}
 	return Finding{}, false
 }
 
 func (f Facts) emptyPoolFix(p Pool) string {
-	add := "run `lbctl add backend ADDRESS --pool " + p.ID + "`"
+	add := "run `lbctl add backend ADDRESS --pool " + f.Names.PoolArg(p.ID) + "`"
 	switch {
 	case p.Discovers:
-		return "run `lbctl show pool " + p.ID + "` for details"
+		return "run `lbctl show pool " + f.Names.PoolArg(p.ID) + "` for details"
 	case p.StrayBackend != "":
-		return fmt.Sprintf("backend %s is in pool default; move it with `lbctl set backend %s --pool %s`, or %s", f.label(p.StrayBackend), p.StrayBackend, p.ID, add)
+		return fmt.Sprintf("backend %s is in pool default; move it with `lbctl set backend %s --pool %s`, or %s", f.label(p.StrayBackend), p.StrayBackend, f.Names.PoolArg(p.ID), add)
 	}
 	return add
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -18,6 +19,8 @@ type Batch struct {
 	At    []string // each operation's JSON pointer in the body
 	Value []string // the JSON pointer of each operation's value
 	lists []Lists  // the lists in each operation's value, in the client's order
+
+	Names naming.Names // the names that the writer may see in errors
 
 	ConfirmWithin time.Duration       // 0 if the change needs no confirmation
 	Confirm       *state.Confirmation // the pending change to confirm, if any
@@ -57,7 +60,8 @@ func (b *Batch) LocateRefusal(err error) error {
 	if len(fixed.Errors) == 0 {
 		fixed.Errors = []state.FieldError{{Pointer: b.At[i], Message: refusal.Message}}
 	}
-	fixed.Message = fmt.Sprintf("nothing was changed: %s %s %q: %s", b.Ops[i].Verb, b.Ops[i].Kind, b.Ops[i].ID, strings.TrimSpace(refusal.Message))
+	op := b.Ops[i]
+	fixed.Message = fmt.Sprintf("nothing was changed: %s %s %q: %s", op.Verb, op.Kind, b.Names.Of(op.Kind, op.ID), strings.TrimSpace(refusal.Message))
 	return &fixed
 }
 

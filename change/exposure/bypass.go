@@ -165,7 +165,7 @@ func (c *comparison) checkPair(t target, guarded, open *entry) (found bool) {
 			continue // the operator has chosen this one exception
 		}
 		found = true
-		f := &Finding{Guard: want.kind, Owner: want.owner, By: by, New: true, why: missing}
+		f := &Finding{Guard: want.kind, Owner: want.owner, By: by, New: true, names: c.names(), why: missing}
 		if want.owner.Kind() == state.KindRoute {
 			f.Owner = owner
 		}

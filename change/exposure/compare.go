@@ -400,7 +400,7 @@ func (c *comparison) judge(want guard, now outcome) *Finding {
 	if why == notWeaker || want.kind == Auth && want.owner.Kind() == state.KindFrontend && opensOnePath(now.route) {
 		return nil
 	}
-	f := newFinding(want, got, now, why)
+	f := c.newFinding(want, got, now, why)
 	f.New, f.deleted = want.config == c.after, c.after.view.Get(f.Owner.Kind(), f.Owner.ObjectID()) == nil
 	return c.record(f)
 }

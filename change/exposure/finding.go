@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -22,13 +23,16 @@ type Finding struct {
 	Requests []string // example requests
 	Bypass   *Bypass  // set if the requests get what another URL protects
 
+	names   naming.Names
 	why     weakness
 	deleted bool // the change deletes Owner
 	more    bool // there are more examples than Requests holds
 }
 
-func newFinding(want, got guard, now outcome, why weakness) *Finding {
-	f := &Finding{Guard: want.kind, Owner: want.owner, why: why}
+func (c *comparison) names() naming.Names { return naming.Names{c.after.view, c.before.view} }
+
+func (c *comparison) newFinding(want, got guard, now outcome, why weakness) *Finding {
+	f := &Finding{Guard: want.kind, Owner: want.owner, names: c.names(), why: why}
 	switch {
 	case want.owner.Kind() == state.KindRoute || sameObject(got.owner, now.route) || want.kind == Auth && now.route != nil && now.route.Auth.None:
 		f.By = now.route
@@ -49,11 +53,15 @@ type findingKey struct {
 
 func (f *Finding) key() findingKey { return findingKey{f.Guard, name(f.Owner), name(f.By), f.New} }
 
-func name(o state.Object) string {
+// name identifies an object, which may be nil, in the key of a map.
+func name(o state.Object) string { return label(nil, o) }
+
+// label returns the kind and the name of an object, which may be nil, for a message.
+func label(names naming.Names, o state.Object) string {
 	if o == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s %q", o.Kind(), o.ObjectID())
+	return fmt.Sprintf("%s %q", o.Kind(), names.Object(o))
 }
 
 // concernsHost reports whether f is about the frontend losing protection of kind g for a whole host.
@@ -90,7 +98,7 @@ func (f *Finding) Problem() string {
 		verb = "does not protect"
 	}
 	cause, _ := f.explain()
-	return fmt.Sprintf("the %s of %s %s requests such as %s: %s", f.noun(), name(f.Owner), verb, requests, cause)
+	return fmt.Sprintf("the %s of %s %s requests such as %s: %s", f.noun(), label(f.names, f.Owner), verb, requests, cause)
 }
 
 func (f *Finding) noun() string {
@@ -101,7 +109,7 @@ func (f *Finding) noun() string {
 }
 
 func (f *Finding) explain() (cause, fix string) {
-	by, noun := name(f.By), f.noun()
+	by, noun := label(f.names, f.By), f.noun()
 	r, byRoute := f.By.(*state.Route)
 	switch {
 	case f.Bypass != nil:
@@ -111,7 +119,7 @@ func (f *Finding) explain() (cause, fix string) {
 	case sameObject(f.Owner, f.By):
 		return f.explainEdit()
 	case f.why == httpsOnly:
-		return "it matches only HTTPS, and " + by + " serves HTTP requests unless they are redirected", "remove match.scheme from " + name(f.Owner)
+		return "it matches only HTTPS, and " + by + " serves HTTP requests unless they are redirected", "remove match.scheme from " + label(f.names, f.Owner)
 	case !byRoute:
 		return fmt.Sprintf("the host now belongs to %s, which inherits nothing from other frontends", by), fmt.Sprintf("give %s the same %s", by, noun)
 	case f.Owner.Kind() == state.KindFrontend && f.Guard == Access:
@@ -123,7 +131,7 @@ func (f *Finding) explain() (cause, fix string) {
 	case r.Redirect.Scheme == "https" && r.Match.Scheme == "":
 		return by + " now handles them, because it also matches HTTPS requests", "set match.scheme of " + by + " to http"
 	case f.New:
-		return by + " takes precedence", "give " + name(f.Owner) + " a higher priority, or the same host"
+		return by + " takes precedence", "give " + label(f.names, f.Owner) + " a higher priority, or the same host"
 	case r.IsBuiltIn():
 		return by + " now handles them", "add a route for them with the same " + noun
 	}
@@ -132,14 +140,14 @@ func (f *Finding) explain() (cause, fix string) {
 		cause = fmt.Sprintf("%s now handles them and admits other clients", by)
 	}
 	if f.deleted {
-		return cause, fmt.Sprintf("restore %s, or give %s the same %s", name(f.Owner), by, noun)
+		return cause, fmt.Sprintf("restore %s, or give %s the same %s", label(f.names, f.Owner), by, noun)
 	}
 	return cause, fmt.Sprintf("give %s the same %s, or add a protected route with a higher priority for these requests", by, noun)
 }
 
 // explainBypass returns the cause and the suggested fix for a bypass through the route r.
 func (f *Finding) explainBypass(r *state.Route) (cause, fix string) {
-	by := name(r)
+	by := label(f.names, r)
 	fix = fmt.Sprintf("give %s the same %s, or add a protected route for these requests", by, f.noun())
 	if f.Guard == ClientAuth {
 		fix = "require the same client certificates on that host"

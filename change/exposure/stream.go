@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -11,18 +12,25 @@ import (
 // in the view before. sharesHTTPS reports whether a stream shares its port with the cluster's own HTTPS.
 func CompareStreams(before, after *state.View, sharesHTTPS func(*state.Stream) bool) []string {
 	all := newRules()
-	warnings := newConfig(after, all).streamWarnings(sharesHTTPS)
+	names := naming.Names{after, before} // the same for both views, so that renaming a site repeats no warning
+	warnings := streamCheck{newConfig(after, all), names}.streamWarnings(sharesHTTPS)
 	if len(warnings) == 0 {
 		return nil
 	}
 	old := map[string]bool{}
-	for _, text := range newConfig(before, all).streamWarnings(sharesHTTPS) {
+	for _, text := range (streamCheck{newConfig(before, all), names}).streamWarnings(sharesHTTPS) {
 		old[text] = true
 	}
 	return slices.DeleteFunc(warnings, func(text string) bool { return old[text] })
 }
 
-func (c *config) streamWarnings(sharesHTTPS func(*state.Stream) bool) (out []string) {
+// streamCheck examines the streams of one configuration.
+type streamCheck struct {
+	*config
+	names naming.Names
+}
+
+func (c streamCheck) streamWarnings(sharesHTTPS func(*state.Stream) bool) (out []string) {
 	guarded := c.view.HasGuardedRoutes() || c.view.HasGuardedFrontends()
 	byPool := map[string][]guard{}
 	for s := range c.view.Streams() {
@@ -93,13 +101,13 @@ func (c *config) poolGuards(pool string) (out []guard) {
 
 // bypassWarning returns a warning if stream s admits clients to a pool that the protection g would reject, and ""
 // otherwise. A stream cannot authenticate clients, so its allow list is accepted as a replacement for a login.
-func (c *config) bypassWarning(s *state.Stream, sharesHTTPS bool, pool string, g guard) string {
+func (c streamCheck) bypassWarning(s *state.Stream, sharesHTTPS bool, pool string, g guard) string {
 	for _, own := range c.streamAccess(s, sharesHTTPS) {
 		switch noun := (&Finding{Guard: g.kind}).noun(); {
 		case g.kind == Access && own.filter().admitsMore(g.filter()):
-			return fmt.Sprintf("stream %q lets clients reach pool %q although the access list of %s rejects them. If that is not intended, give the stream the same access list", s.ID, pool, name(g.owner))
+			return fmt.Sprintf("stream %q lets clients reach pool %q although the access list of %s rejects them. If that is not intended, give the stream the same access list", s.ID, c.names.Pool(pool), label(c.names, g.owner))
 		case g.kind != Access && (own.owner == nil || own.allowsFamily(true) || own.allowsFamily(false)):
-			return fmt.Sprintf("stream %q lets clients reach pool %q without the %s of %s. If that is not intended, limit the stream's clients with access.allow", s.ID, pool, noun, name(g.owner))
+			return fmt.Sprintf("stream %q lets clients reach pool %q without the %s of %s. If that is not intended, limit the stream's clients with access.allow", s.ID, c.names.Pool(pool), noun, label(c.names, g.owner))
 		}
 	}
 	return ""
@@ -121,7 +129,7 @@ func (c *config) streamAccess(s *state.Stream, sharesHTTPS bool) (out []guard) {
 }
 
 // takenRoutes returns a warning for each server name of s that takes the HTTPS traffic of a route for the same host.
-func (c *config) takenRoutes(s *state.Stream) (out []string) {
+func (c streamCheck) takenRoutes(s *state.Stream) (out []string) {
 	if !s.CarriesHTTP() {
 		return nil
 	}
@@ -131,7 +139,7 @@ func (c *config) takenRoutes(s *state.Stream) (out []string) {
 		}
 		for r := range c.rules.eachHost(c.view.RoutesOverlapping(state.Match{Host: pattern, Path: "/", PathType: state.PathPrefix})) {
 			if sampleHost(r.Match.Host) == sampleHost(pattern) && r.Match.Scheme != "http" && r.Redirect.Status == 0 {
-				out = append(out, fmt.Sprintf("stream %q gets the HTTPS connections for %s, so route %q does not apply to them. If that is not intended, remove the name from the stream's sni", s.ID, pattern, r.ID))
+				out = append(out, fmt.Sprintf("stream %q gets the HTTPS connections for %s, so route %q does not apply to them. If that is not intended, remove the name from the stream's sni", s.ID, pattern, c.names.Route(r.ID)))
 				break
 			}
 		}

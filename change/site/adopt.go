@@ -5,8 +5,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -17,14 +17,7 @@ import (
 // RelationProtocol is the first command protocol in which routes refer to their sites.
 const RelationProtocol = 7
 
-// isUnadopted reports whether f is the frontend of a site without the relation. That is the case if its ID is derived
-// from one of its hosts, or if the ID has the prefix of sites and a route and a pool have the same ID.
-func isUnadopted(v *state.View, f *state.Frontend) bool {
-	if f.MainHost != "" || len(f.Hosts) == 0 || !strings.HasPrefix(f.ID, state.SitePrefix) {
-		return false
-	}
-	return siteID(PrimaryHost(f)) == f.ID || v.Get(state.KindRoute, f.ID) != nil && v.Get(state.KindPool, f.ID) != nil
-}
+func isUnadopted(v *state.View, f *state.Frontend) bool { return naming.IsUnadopted(v, f) }
 
 // mainHostOf returns the main host that a site has, or gets when it is adopted. A renamed site's route starts with the new
 // host.
@@ -95,18 +88,8 @@ func Changed(v *state.View, ops []state.Op) map[string]bool {
 // HasDerivedID reports whether r belongs to a site and has the ID that a file gives its path.
 func HasDerivedID(r *state.Route) bool { return r.Site != "" && r.ID == pathID(r.Site, r.Match.Path) }
 
-// Of returns the ID of the site that a route belongs to, even if the site is not yet adopted. It returns "" for any other
-// route.
-func Of(v *state.View, r *state.Route) string {
-	if r.Site != "" || !strings.HasPrefix(r.ID, state.SitePrefix) {
-		return r.Site
-	}
-	f := v.FrontendListing(r.Match.Host)
-	if f == nil || !isUnadopted(v, f) || r.ID != f.ID && r.ID != pathID(f.ID, r.Match.Path) {
-		return ""
-	}
-	return f.ID
-}
+// Of returns the ID of the site that a route belongs to, or "".
+func Of(v *state.View, r *state.Route) string { return naming.SiteOf(v, r) }
 
 // OnlyAdopts reports whether a route of the file differs from the stored one only in the guards that it inherits, while
 // the site is not yet adopted. Its paths then hold copies either way, so the route need not be written unless the site is.

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/state"
 )
@@ -23,11 +24,7 @@ import (
 // maxSiteID limits the length of a site's ID, which leaves room for the suffix of a backend's ID.
 const maxSiteID = state.MaxSiteID
 
-// siteID returns the ID of the site with the given primary host, such as site-shop.example.com.
-func siteID(host string) string {
-	name := strings.NewReplacer("*", "_", ":", "-", "[", "", "]", "").Replace(host)
-	return state.FitID(state.SitePrefix+name, host, maxSiteID)
-}
+func siteID(host string) string { return naming.SiteID(host) }
 
 // freeSiteID returns the ID for a new site. It adds a number if the usual ID belongs to a site that no longer has the host.
 func freeSiteID(v *state.View, host string) string {
@@ -54,7 +51,7 @@ func siteBackendID(site string, a state.Address) string {
 func shortHash(s string) string { return state.ShortHash(s) }
 
 // Is reports whether f is the frontend of a site.
-func Is(v *state.View, f *state.Frontend) bool { return f.MainHost != "" || isUnadopted(v, f) }
+func Is(v *state.View, f *state.Frontend) bool { return naming.IsSite(v, f) }
 
 // IsName reports whether a command that names host clearly means the whole site. That is the case for its main host, and
 // for the host that its ID is derived from.
@@ -62,28 +59,10 @@ func IsName(f *state.Frontend, host string) bool {
 	return host == PrimaryHost(f) || siteID(host) == f.ID
 }
 
-// PrimaryHost returns the main host of a site. For a site that is not yet adopted, that is the host that its ID is derived
-// from, or else its first host.
-func PrimaryHost(f *state.Frontend) string {
-	if f.MainHost != "" {
-		return f.MainHost
-	}
-	for _, host := range f.Hosts {
-		if siteID(host) == f.ID {
-			return host
-		}
-	}
-	if len(f.Hosts) == 0 {
-		return ""
-	}
-	return f.Hosts[0]
-}
+// PrimaryHost returns the main host of a site.
+func PrimaryHost(f *state.Frontend) string { return naming.PrimaryHost(f) }
 
-// ownsBackend reports whether b was added to the pool of a site or a path along with the site or by a deployment, as
-// opposed to by an operator or DNS discovery.
-func ownsBackend(pool string, b *state.Backend) bool {
-	return b.Pool == pool && (strings.HasPrefix(b.ID, pool+"_") || b.Source.Name == "" && b.ID == state.FoundID(pool, b.Address))
-}
+func ownsBackend(pool string, b *state.Backend) bool { return naming.OwnsBackend(pool, b) }
 
 func NormalizeHost(host string) string {
 	host = strings.TrimSuffix(strings.ToLower(hostname.ToASCII(strings.TrimSpace(host))), ".")

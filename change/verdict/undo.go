@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -71,6 +72,11 @@ func ownChanges(changes []*state.Change) (out []*state.Change) {
 
 func nameOf(k state.Kind, id string) string { return string(k) + " " + id }
 
+// label returns the kind and the name of an object for a message.
+func label(v *state.View, k state.Kind, id string) string {
+	return nameOf(k, naming.Names{v}.Of(k, id))
+}
+
 // changedSince names an object of the changes that something else has modified since the first of them, or returns "".
 func changedSince(v *state.View, changes []*state.Change) string {
 	latest := map[string]state.ObjectChange{}
@@ -78,7 +84,7 @@ func changedSince(v *state.View, changes []*state.Change) string {
 		for _, o := range change.Objects {
 			name := nameOf(o.Kind, o.ID)
 			if previous, ok := latest[name]; ok && !bytes.Equal(previous.After, o.Before) {
-				return name
+				return label(v, o.Kind, o.ID)
 			}
 			latest[name] = o
 		}
@@ -87,7 +93,7 @@ func changedSince(v *state.View, changes []*state.Change) string {
 		for _, o := range change.Objects {
 			name := nameOf(o.Kind, o.ID)
 			if !isAt(v, o, latest[name].After) {
-				return name
+				return label(v, o.Kind, o.ID)
 			}
 		}
 	}
@@ -132,7 +138,7 @@ func checkUndoable(v *state.View, objects []state.ObjectChange) error {
 	for _, o := range objects {
 		e := editOf(o)
 		if changesProtection(o.Kind, e) || movesProtectedPaths(v, e) {
-			return fmt.Errorf("it changes the protection or the maintenance mode of %s", nameOf(o.Kind, o.ID))
+			return fmt.Errorf("it changes the protection or the maintenance mode of %s", label(v, o.Kind, o.ID))
 		}
 		was := e.before != nil
 		is := e.after != nil
@@ -148,7 +154,7 @@ func checkUndoable(v *state.View, objects []state.ObjectChange) error {
 	}
 	for _, k := range state.Kinds() {
 		if id := removes[k]; id != "" && !adds[k] {
-			return fmt.Errorf("it takes %s out of service", nameOf(k, id))
+			return fmt.Errorf("it takes %s out of service", label(v, k, id))
 		}
 	}
 	return nil

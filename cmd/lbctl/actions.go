@@ -39,8 +39,8 @@ func shares(cmd *cobra.Command, flag string) (any, error) {
 
 // destination describes where a route sends requests: its pools, its redirect, or both. If a route has both, the pools
 // serve the requests that are not redirected.
-func destination(r api.Route) string {
-	pools := poolsText(r)
+func (a *app) destination(r api.Route) string {
+	pools := a.poolsText(r)
 	if pools == "" && r.Respond.Status != 0 {
 		pools = "respond " + strconv.Itoa(r.Respond.Status)
 	}
@@ -50,22 +50,22 @@ func destination(r api.Route) string {
 	if r.Redirect.Status == 0 {
 		return pools
 	}
-	for _, a := range actionsOf(r) {
-		if a.Name == "redirect" {
-			return strings.TrimPrefix(pools+", redirect "+a.Text, ", ")
+	for _, action := range actionsOf(r) {
+		if action.Name == "redirect" {
+			return strings.TrimPrefix(pools+", redirect "+action.Text, ", ")
 		}
 	}
 	return pools
 }
 
 // poolsText returns a route's pool, or the pools and weights of its split.
-func poolsText(r api.Route) string {
+func (a *app) poolsText(r api.Route) string {
 	if len(r.Split) == 0 {
-		return r.BackendPool
+		return a.nameOf(r.BackendPool)
 	}
 	parts := make([]string, len(r.Split))
 	for i, s := range r.Split {
-		parts[i] = fmt.Sprintf("%s=%d", firstOf(s.Pool, state.RespondShare), s.Weight)
+		parts[i] = fmt.Sprintf("%s=%d", firstOf(a.nameOf(s.Pool), state.RespondShare), s.Weight)
 	}
 	return strings.Join(parts, " ")
 }

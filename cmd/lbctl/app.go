@@ -72,7 +72,7 @@ type app struct {
 func (a *app) run(ctx context.Context, args []string) int {
 	root := a.root()
 	a.untimed = ctx
-	a.stdout.named = a.named
+	a.stdout.nameOf = a.nameOf
 	a.args = append([]string{}, arrange(root, args)...)
 	root.SetArgs(a.args) // pass a non-nil slice, or cobra would fall back to os.Args
 	if completing(args) {

@@ -108,7 +108,7 @@ func (a *app) renewCmd() *cobra.Command {
 	sub.RunE = func(cmd *cobra.Command, args []string) error {
 		resp, err := a.do(cmd.Context(), client.Request{Method: http.MethodPost, Path: client.Path(n.path, args[0], "renew")})
 		if err == nil {
-			err = a.result(n, resp.Body, "requested a new certificate: "+args[0])
+			err = a.result(n, resp.Body, "requested a new certificate: "+a.nameOf(args[0]))
 		}
 		return a.waitIfRequested(cmd, n, args[0], err)
 	}

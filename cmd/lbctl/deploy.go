@@ -106,15 +106,15 @@ func (a *app) deploy(cmd *cobra.Command, in api.RolloutInput, wait bool, deadlin
 	if err != nil {
 		return err
 	}
-	started := fmt.Sprintf("started rollout %s: %s for pool %s", r.ID, count(len(r.Backends), "new backend"), r.Pool)
+	started := fmt.Sprintf("started rollout %s: %s for pool %s", r.ID, count(len(r.Backends), "new backend"), a.nameOf(r.Pool))
 	if resp.Status == http.StatusOK && r.Finished() {
-		started = fmt.Sprintf("nothing to do: rollout %s has already deployed these backends to pool %s", r.ID, r.Pool)
+		started = fmt.Sprintf("nothing to do: rollout %s has already deployed these backends to pool %s", r.ID, a.nameOf(r.Pool))
 	}
 	if !wait {
 		return a.result(rolloutResource(), resp.Body, started)
 	}
 	if a.output == "" {
-		fmt.Fprintln(a.stdout, sanitize(a.named(started)))
+		fmt.Fprintln(a.stdout, sanitize(started))
 	}
 	return a.followRollout(ctx, r, deadline)
 }

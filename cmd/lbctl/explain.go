@@ -78,7 +78,7 @@ func (a *app) printExplanation(x api.Explanation) {
 				return n.Route.ID
 			}},
 		}
-		printTable(a.stdout, append(columns, outcomeColumns(x.Nodes)...), x.Nodes, a.output == formatWide)
+		printTable(a.stdout, append(columns, a.outcomeColumns(x.Nodes)...), x.Nodes, a.output == formatWide)
 	}
 	for i, n := range x.Nodes {
 		if i > 0 && x.Agree {
@@ -110,9 +110,9 @@ func agreementText(x api.Explanation) string {
 }
 
 // outcomeColumns returns the columns that show each node's backends, or its file.
-func outcomeColumns(nodes []api.NodeExplanation) []column[api.NodeExplanation] {
+func (a *app) outcomeColumns(nodes []api.NodeExplanation) []column[api.NodeExplanation] {
 	if !slices.ContainsFunc(nodes, sendsFile) {
-		return []column[api.NodeExplanation]{{head: "ELIGIBLE", cell: eligibleCount}, {head: "OUTCOME", cell: outcomeText}}
+		return []column[api.NodeExplanation]{{head: "ELIGIBLE", cell: eligibleCount}, {head: "OUTCOME", cell: a.outcomeText}}
 	}
 	return []column[api.NodeExplanation]{
 		{head: "ETAG", cell: func(n api.NodeExplanation) string {
@@ -121,14 +121,14 @@ func outcomeColumns(nodes []api.NodeExplanation) []column[api.NodeExplanation] {
 			}
 			return n.File.ETag
 		}},
-		{head: "OUTCOME", cell: fileOutcome},
+		{head: "OUTCOME", cell: a.fileOutcome},
 	}
 }
 
-func fileOutcome(n api.NodeExplanation) string {
+func (a *app) fileOutcome(n api.NodeExplanation) string {
 	switch {
 	case n.File == nil:
-		return outcomeText(n)
+		return a.outcomeText(n)
 	case n.File.Path == "":
 		return "has no file for admitted clients"
 	case n.Refusal == nil || n.Refusal.Status != http.StatusOK:
@@ -146,25 +146,25 @@ func (a *app) printNodeExplanation(q api.ExplainedRequest, n api.NodeExplanation
 			request += "?" + n.Read.Query
 		}
 	}
-	facts := []fact{{"Request", request + " from " + q.ClientIP}, {"Outcome", outcomeText(n)}}
+	facts := []fact{{"Request", request + " from " + q.ClientIP}, {"Outcome", a.outcomeText(n)}}
 	if n.Listener != "" {
 		facts = append(facts, fact{"Listener", n.Listener})
 	}
 	if explainsConnection(n) {
-		facts = connectionFacts(q, n)
+		facts = a.connectionFacts(q, n)
 	}
 	// A request with an ambiguous path or a blocked client is rejected before routing, so do not report that no route matches it.
 	unrouted := n.Route == nil && n.Refusal != nil && (n.Refusal.Code == "ambiguous_path" || n.Refusal.Code == "blocked")
 	if r := n.Route; r != nil {
-		facts = append(facts, fact{"Route", r.ID + ": " + clausesText(r.Clauses)})
+		facts = append(facts, fact{"Route", a.nameOf(r.ID) + ": " + clausesText(r.Clauses)})
 	} else if n.Read.Host != "" && !unrouted {
 		facts = append(facts, fact{"Route", "none matches"})
 	}
 	if f := n.Frontend; f != nil {
-		facts = append(facts, fact{"Frontend", f.ID + requires(f.RequiredTags)})
+		facts = append(facts, fact{"Frontend", a.nameOf(f.ID) + requires(f.RequiredTags)})
 	}
 	if p := n.Pool; p != nil {
-		facts = append(facts, fact{"Pool", poolText(p)})
+		facts = append(facts, fact{"Pool", a.poolText(p)})
 	}
 	if n.Route != nil {
 		facts = append(facts, routeFacts(n)...)
@@ -263,7 +263,7 @@ func (a *app) printCandidates(p *api.ExplainedPool) {
 	}
 }
 
-func outcomeText(n api.NodeExplanation) string {
+func (a *app) outcomeText(n api.NodeExplanation) string {
 	if r := n.Refusal; r != nil && r.Status == 0 {
 		return fmt.Sprintf("closed, %s: %s", r.Code, r.Detail)
 	}
@@ -274,16 +274,16 @@ func outcomeText(n api.NodeExplanation) string {
 		return fmt.Sprintf("redirected with %d to %s", r.Status, r.Location)
 	}
 	if n.Outcome == api.OutcomeQueued {
-		return fmt.Sprintf("waits in the queue of pool %s", n.Pool.ID)
+		return fmt.Sprintf("waits in the queue of pool %s", a.nameOf(n.Pool.ID))
 	}
 	if n.Pool != nil {
 		for _, b := range n.Pool.Backends {
 			if b.Picked {
-				return "forwarded to " + b.ID + " at " + b.Address
+				return "forwarded to " + a.nameOf(b.ID) + " at " + b.Address
 			}
 		}
 	}
-	return "forwarded to " + n.Pick
+	return "forwarded to " + a.nameOf(n.Pick)
 }
 
 func eligibleCount(n api.NodeExplanation) string {
@@ -332,8 +332,8 @@ func requires(tags []string) string {
 	return ", requires " + strings.Join(tags, ", ")
 }
 
-func poolText(p *api.ExplainedPool) string {
-	s := p.ID
+func (a *app) poolText(p *api.ExplainedPool) string {
+	s := a.nameOf(p.ID)
 	if p.Algorithm != "" {
 		s += ", " + p.Algorithm
 	}

@@ -14,8 +14,8 @@ func explainsConnection(n api.NodeExplanation) bool {
 }
 
 // connectionFacts returns the first output lines for a stream's connection.
-func connectionFacts(q api.ExplainedRequest, n api.NodeExplanation) []fact {
-	facts := []fact{{"Connection", q.URL + " from " + q.ClientIP}, {"Outcome", outcomeText(n)}}
+func (a *app) connectionFacts(q api.ExplainedRequest, n api.NodeExplanation) []fact {
+	facts := []fact{{"Connection", q.URL + " from " + q.ClientIP}, {"Outcome", a.outcomeText(n)}}
 	s := n.Stream
 	if s == nil {
 		return facts

@@ -11,10 +11,10 @@ import (
 // mistake.
 func TestPoolText_empty(t *testing.T) {
 	t.Parallel()
-	if got := poolText(&api.ExplainedPool{ID: "users"}); !strings.Contains(got, "`lbctl add backend ADDRESS --pool users`") {
+	if got := new(app).poolText(&api.ExplainedPool{ID: "users"}); !strings.Contains(got, "`lbctl add backend ADDRESS --pool users`") {
 		t.Errorf("poolText of an empty pool = %q, want how to add a backend", got)
 	}
-	if got := poolText(explained()[0].Pool); strings.Contains(got, "add backend") {
+	if got := new(app).poolText(explained()[0].Pool); strings.Contains(got, "add backend") {
 		t.Errorf("poolText of a pool with backends = %q", got)
 	}
 }

@@ -279,7 +279,7 @@ func (a *app) printSiteChange(out api.ExposeResult) error {
 		}
 	}
 	for _, ref := range out.Kept {
-		fmt.Fprintf(a.stdout, "kept %s: it was added by hand, or something else uses it\n", sanitize(a.named(strings.Replace(ref, "/", " ", 1))))
+		fmt.Fprintf(a.stdout, "kept %s: it was added by hand, or something else uses it\n", sanitize(a.refName(ref)))
 	}
 	switch {
 	case len(out.Objects) == 0:

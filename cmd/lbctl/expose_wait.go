@@ -69,7 +69,7 @@ func (a *app) printProgress(checks []api.SiteCheck, printed map[api.SiteCheck]bo
 
 func (a *app) printCheck(k api.SiteCheck) {
 	if !a.wantsDocument() {
-		fmt.Fprintf(a.stdout, "%-8s %s %s: %s\n", sanitize(k.State), sanitize(k.Kind), sanitize(a.named(k.Subject)), sanitize(k.Message))
+		fmt.Fprintf(a.stdout, "%-8s %s %s: %s\n", sanitize(k.State), sanitize(k.Kind), sanitize(a.nameOf(k.Subject)), sanitize(k.Message))
 	}
 }
 

@@ -339,7 +339,7 @@ func (a *app) printRollback(ctx context.Context, index string, out api.RollbackR
 		labels[o.Kind+"/"+o.ID] = changeLabel(o)
 	}
 	for _, o := range out.Ops {
-		label := sanitize(a.named(firstOf(labels[o.Kind+"/"+o.ID], o.ID)))
+		label := sanitize(a.nameOf(firstOf(labels[o.Kind+"/"+o.ID], o.ID)))
 		if draining[o.Kind+"/"+o.ID] {
 			fmt.Fprintf(a.stdout, "  backend %s drains, then is removed\n", label)
 			continue

@@ -159,7 +159,7 @@ func (a *app) maintainedName(kind, id string) string {
 	if kind == "everything" {
 		return kind
 	}
-	name := a.named(id)
+	name := a.nameOf(id)
 	isRoot := kind == "route" && !strings.Contains(name, "/")
 	if name == id || isRoot {
 		return kind + " " + name

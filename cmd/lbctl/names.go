@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,9 +16,6 @@ const (
 	namesMaxAge  = 5 * time.Second // after this time, an unknown id makes a long-running command ask again
 )
 
-// idWord matches a word that may be an id.
-var idWord = regexp.MustCompile(`[\w.-]*\w`)
-
 // nameCache holds the response of GET /names. It is safe for concurrent use.
 type nameCache struct {
 	mu      sync.Mutex
@@ -27,21 +23,10 @@ type nameCache struct {
 	fetched time.Time
 }
 
-// named returns a text in which the ids that are derived from a site's host are replaced with the names that the node
-// gives them. It leaves commands in backticks alone, and -o wide shows the ids.
-func (a *app) named(text string) string {
-	if a.client == nil || a.output == formatWide || !strings.Contains(text, state.SitePrefix) {
-		return text
-	}
-	parts := strings.Split(text, "`")
-	for i := 0; i < len(parts); i += 2 {
-		parts[i] = idWord.ReplaceAllStringFunc(parts[i], a.nameOf)
-	}
-	return strings.Join(parts, "`")
-}
-
+// nameOf returns the name that the node gives an id that is derived from a site's host. It returns any other id
+// unchanged, and all ids with -o wide.
 func (a *app) nameOf(id string) string {
-	if !strings.HasPrefix(id, state.SitePrefix) {
+	if a.client == nil || a.output == formatWide || !strings.HasPrefix(id, state.SitePrefix) {
 		return id
 	}
 	c := &a.names
@@ -60,25 +45,32 @@ func (a *app) nameOf(id string) string {
 	return firstOf(c.byID[id], id)
 }
 
-// holdsIDs reports whether the column or the fact with a label lists the ids of other objects.
-func holdsIDs(label string) bool {
+// namesOf returns the name of each id.
+func (a *app) namesOf(ids []string) []string {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = a.nameOf(id)
+	}
+	return names
+}
+
+// refName returns the kind and the name of an object that is given as kind/id.
+func (a *app) refName(ref string) string {
+	kind, id, _ := strings.Cut(ref, "/")
+	return kind + " " + a.nameOf(id)
+}
+
+// holdsID reports whether the column, the fact or the flag with a label can hold the id of an object.
+func holdsID(label string) bool {
 	return slices.Contains([]string{
-		"id", "site", "pool", "pools", "route", "other route", "frontend", "backend", "fallback", "inherits from", "first attempt", "outcome", "change",
+		"id", "site", "pool", "route", "other route", "frontend", "backend", "fallback", "inherits from",
 	}, strings.ToLower(label))
 }
 
-// withNames returns the value of a column or a fact, with names instead of derived ids.
-func (p *printer) withNames(label, value string) string {
-	if p.named == nil || !holdsIDs(label) {
+// withName returns the name of an object if the whole value of a column or a fact is its id, and otherwise the value.
+func (p *printer) withName(label, value string) string {
+	if p.nameOf == nil || !holdsID(label) {
 		return value
 	}
-	return p.named(value)
-}
-
-// namedCommand is like named for a command whose arguments accept names. It keeps the ids if a name would need quotes.
-func (a *app) namedCommand(command string) string {
-	if named := a.named(command); !strings.ContainsAny(named, "*[]?&;()$'\"\\<>|") {
-		return named
-	}
-	return command
+	return p.nameOf(value)
 }

@@ -38,7 +38,7 @@ func printFacts(w io.Writer, facts []fact) {
 	var rows [][]string
 	for i, f := range facts {
 		if p, ok := w.(*printer); ok && i > 0 {
-			f.value = p.withNames(f.name, f.value)
+			f.value = p.withName(f.name, f.value)
 		}
 		if f.value != "" {
 			rows = append(rows, []string{f.name + ":", sanitize(f.value)})

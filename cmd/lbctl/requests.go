@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/client"
 )
 
@@ -41,12 +42,15 @@ func (a *app) requestFilterFlags(cmd *cobra.Command) *client.RequestFilter {
 }
 
 // requestsCommand returns the lbctl command that is equivalent to a query string of GET /requests.
-func requestsCommand(query string) string {
+func (a *app) requestsCommand(query string) string {
 	command := "lbctl show requests"
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
 		if plain, err := url.QueryUnescape(value); err == nil {
 			value = plain
+		}
+		if holdsID(name) {
+			value = naming.Unquoted(a.nameOf(value), value)
 		}
 		command += " --" + strings.ReplaceAll(name, "_", "-") + " " + value
 	}

@@ -54,7 +54,7 @@ func TestShowRequests(t *testing.T) {
 			show requests --status 5x
 			show request unknown`))
 		w.fake.Update(func(f *apitest.Fake) { f.Nodes = append(f.Nodes, httpapi.Member{ID: "n2", Status: "dead"}) })
-		if got := w.must(requestsCommand("pool=web&min_duration=1s") + " -o name"); got.stdout != "slow\n" || !strings.Contains(got.stderr, "requests on n2 are missing: the node is down") {
+		if got := w.must(new(app).requestsCommand("pool=web&min_duration=1s") + " -o name"); got.stdout != "slow\n" || !strings.Contains(got.stderr, "requests on n2 are missing: the node is down") {
 			t.Errorf("with a dead node: %+v", got)
 		}
 	})
@@ -143,7 +143,7 @@ func TestSummarizeRequest_notCausedByPool(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"auth_unavailable", "fenced", "not_ready"} {
 		r := api.Request{Outcome: api.RequestFailed, Status: 503, Result: "no_backend", Reason: reason}
-		if summary, cause := summarizeRequest(r), requestCause(r); strings.Contains(summary, "pool") || cause != reason {
+		if summary, cause := new(app).summarizeRequest(r), requestCause(r); strings.Contains(summary, "pool") || cause != reason {
 			t.Errorf("%s has the summary %q and the cause %q", reason, summary, cause)
 		}
 	}

@@ -99,7 +99,7 @@ func requestCause(r api.Request) string {
 }
 
 func (a *app) describeRequest(r api.Request) {
-	fmt.Fprintf(a.stdout, "%s\n\n", sanitize(summarizeRequest(r)))
+	fmt.Fprintf(a.stdout, "%s\n\n", sanitize(a.summarizeRequest(r)))
 	facts := []fact{
 		{"ID", r.RequestID},
 		{"Time", r.Time.In(a.now().Location()).Format("2006-01-02 15:04:05.000 MST") + " (" + a.ago(r.Time) + ")"},
@@ -114,10 +114,10 @@ func (a *app) describeRequest(r api.Request) {
 		{"Pool", r.Pool},
 	}
 	if r.RetriedBackend != "" {
-		facts = append(facts, fact{"First attempt", r.RetriedBackend + ": " + r.RetriedError})
+		facts = append(facts, fact{"First attempt", a.nameOf(r.RetriedBackend) + ": " + r.RetriedError})
 	}
 	if r.Backend != "" {
-		facts = append(facts, fact{"Backend", fmt.Sprintf("%s at %s (attempt %d, %s)", r.Backend, r.BackendAddress, r.Attempts, requestDuration(r.UpstreamMS))})
+		facts = append(facts, fact{"Backend", fmt.Sprintf("%s at %s (attempt %d, %s)", a.nameOf(r.Backend), r.BackendAddress, r.Attempts, requestDuration(r.UpstreamMS))})
 	}
 	duration := requestDuration(r.DurationMS)
 	if r.FirstByteMS > 0 && r.Stream == "" {
@@ -135,8 +135,8 @@ func (a *app) describeRequest(r api.Request) {
 }
 
 // summarizeRequest returns a sentence that says how a request ended and which party caused the result.
-func summarizeRequest(r api.Request) string {
-	backend := "backend " + requestBackend(r)
+func (a *app) summarizeRequest(r api.Request) string {
+	backend := "backend " + a.nameOf(requestBackend(r))
 	cause := firstOf(r.Error, explainCause(r.Reason), explainCause(r.Result), r.Reason, r.Result)
 	switch {
 	case r.Outcome == api.RequestAborted:

@@ -173,7 +173,7 @@ func (n *resource) getByPath(ctx context.Context, a *app, ref string) (*client.R
 // result prints the outcome of a write: text by default, or the resulting object in the format selected by -o.
 func (a *app) result(n *resource, body []byte, text string) error {
 	if a.output == "" || len(body) == 0 {
-		fmt.Fprintln(a.stdout, sanitize(a.named(text)))
+		fmt.Fprintln(a.stdout, sanitize(text))
 		return nil
 	}
 	return a.emit(n, body)

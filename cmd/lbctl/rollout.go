@@ -103,7 +103,7 @@ func (a *app) checkOldVersionAlive(ctx context.Context, r api.Rollout) error {
 	}
 	return &localProblem{api.Problem{
 		Type: "about:blank", Title: http.StatusText(http.StatusConflict), Status: http.StatusConflict, Code: api.CodeInUse, Outcome: api.OutcomeNotApplied,
-		Detail: fmt.Sprintf("all old backends of pool %q are down (%s), so its requests would fail; start the old version first, or add --force", a.named(r.Pool), strings.Join(old, ", ")),
+		Detail: fmt.Sprintf("all old backends of pool %q are down (%s), so its requests would fail; start the old version first, or add --force", a.nameOf(r.Pool), strings.Join(old, ", ")),
 	}}
 }
 
@@ -118,7 +118,7 @@ func (a *app) controlRollout(action string) func(context.Context, api.Rollout) e
 		if err != nil {
 			return err
 		}
-		text := fmt.Sprintf("rollout %s is %s; the new version gets %d%% of pool %s", r.ID, r.State, r.Share, r.Pool)
+		text := fmt.Sprintf("rollout %s is %s; the new version gets %d%% of pool %s", r.ID, r.State, r.Share, a.nameOf(r.Pool))
 		if r.ModifyIndex == before.ModifyIndex {
 			return cmp.Or(a.result(rolloutResource(), resp.Body, "no change: "+text), errUnchanged)
 		}

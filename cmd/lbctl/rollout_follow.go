@@ -139,7 +139,7 @@ func (a *app) finishRollout(ctx context.Context, r api.Rollout, body []byte, dea
 	}
 	switch {
 	case r.State == api.RolloutAborted:
-		return fmt.Errorf("rollout %s was aborted, and pool %s still uses the old version", r.ID, a.named(r.Pool))
+		return fmt.Errorf("rollout %s was aborted, and pool %s still uses the old version", r.ID, a.nameOf(r.Pool))
 	case err != nil, len(draining) > 0 && (ctx.Err() != nil || draining[0].Drain.OnDeadline == api.DrainClose):
 		return errIncomplete
 	}
@@ -175,7 +175,7 @@ func (a *app) shutdownAdvice(ctx context.Context, r api.Rollout) string {
 	}
 	for _, b := range backends {
 		if replaced[b.Address] && b.AdminState == "ready" {
-			return sanitize(fmt.Sprintf(", but %s still serves pool %s", b.Address, a.named(b.Pool)))
+			return sanitize(fmt.Sprintf(", but %s still serves pool %s", b.Address, a.nameOf(b.Pool)))
 		}
 	}
 	return " and can be shut down"

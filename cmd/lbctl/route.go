@@ -114,14 +114,14 @@ func admissionFields() []field {
 	return append(fields, loginFields()...)
 }
 
-func routeColumns(*app) []column[api.Route] {
+func routeColumns(a *app) []column[api.Route] {
 	return []column[api.Route]{
 		{head: "ID", cell: func(r api.Route) string { return r.ID }},
 		{head: "PRIORITY", cell: func(r api.Route) string { return strconv.Itoa(r.Priority) }},
 		{head: "METHOD", cell: func(r api.Route) string { return firstOf(r.Match.Method, "*") }},
 		{head: "HOST", cell: hostText},
 		{head: "PATH", cell: pathText},
-		{head: "POOL", cell: destination},
+		{head: "POOL", cell: a.destination},
 		{head: "ALGORITHM", cell: func(r api.Route) string { return r.Algorithm + hashText(r.Algorithm, r.Hash) }},
 		{head: "HEADERS", cell: func(r api.Route) string { return pairsText(r.Match.Headers) }, wide: true},
 		{head: "QUERY", cell: func(r api.Route) string { return pairsText(r.Match.Query) }, wide: true},
@@ -177,7 +177,7 @@ func describeRoute(a *app, r api.Route) {
 		{"Path", r.Match.Path + " (" + r.Match.PathType + ")"},
 		{"Headers", pairsText(r.Match.Headers)},
 		{"Query", pairsText(r.Match.Query)},
-		{"Pool", firstOf(poolsText(r), "none")},
+		{"Pool", firstOf(a.poolsText(r), "none")},
 		{"Algorithm", firstOf(r.Algorithm+hashText(r.Algorithm, r.Hash), "inherited from the pool")},
 		{"Timeouts", fmt.Sprintf("connect %s, first byte %s, total %s", none(r.Timeouts.Connect), none(r.Timeouts.FirstByte), none(r.Timeouts.Total)) + otherTimeouts(r.Timeouts)},
 		{"Retries", strconv.Itoa(r.Retries)},

@@ -43,7 +43,7 @@ func (a *app) showSiteDetail(ctx context.Context, d api.SiteDetail, summary api.
 	fmt.Fprintln(a.stdout)
 	printTable(a.stdout, []column[api.SiteRoute]{
 		{head: "PATH", cell: pathWithConditions},
-		{head: "GOES TO", cell: func(p api.SiteRoute) string { return a.named(destination(p.Route)) }},
+		{head: "GOES TO", cell: func(p api.SiteRoute) string { return a.destination(p.Route) }},
 		{head: "GUARDS", cell: guardsText},
 		{head: "OWN SETTINGS", cell: func(p api.SiteRoute) string { return ownSettings(p.Route) }},
 	}, d.Paths, false)

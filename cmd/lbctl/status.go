@@ -61,7 +61,7 @@ func (a *app) printService(h api.ServiceHealth) {
 			fmt.Fprintf(a.stdout, "%-9s %s\n", "", sanitize(f.Fix))
 		}
 		if f.Requests != "" {
-			fmt.Fprintf(a.stdout, "%-9s to see the failed requests, run `%s`\n", "", sanitize(a.namedCommand(requestsCommand(f.Requests))))
+			fmt.Fprintf(a.stdout, "%-9s to see the failed requests, run `%s`\n", "", sanitize(a.requestsCommand(f.Requests)))
 		}
 	}
 	if j := h.Join; j != nil && j.Invite {

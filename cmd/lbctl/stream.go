@@ -42,13 +42,13 @@ func streamResource() *resource {
 	}
 }
 
-func streamColumns(*app) []column[api.Stream] {
+func streamColumns(a *app) []column[api.Stream] {
 	return []column[api.Stream]{
 		{head: "ID", cell: func(s api.Stream) string { return s.ID }},
 		{head: "PROTOCOL", cell: func(s api.Stream) string { return s.Protocol }},
 		{head: "ADDRESS", cell: api.Stream.HostPort},
 		{head: "MATCH", cell: func(s api.Stream) string { return listOrAll(slices.Concat(s.SNI, s.ALPN)) }},
-		{head: "POOL", cell: streamPools},
+		{head: "POOL", cell: a.streamPools},
 		{head: "STATE", cell: func(s api.Stream) string { return summarizePorts(s.NodeStates) }},
 		{head: "ALGORITHM", cell: func(s api.Stream) string { return s.Algorithm }, wide: true},
 		{head: "IDLE", cell: func(s api.Stream) string { return s.Timeouts.Idle }, wide: true},
@@ -56,8 +56,8 @@ func streamColumns(*app) []column[api.Stream] {
 	}
 }
 
-func streamPools(s api.Stream) string {
-	return poolsText(api.Route{BackendPool: s.BackendPool, Split: s.Split})
+func (a *app) streamPools(s api.Stream) string {
+	return a.poolsText(api.Route{BackendPool: s.BackendPool, Split: s.Split})
 }
 
 func describeStream(a *app, s api.Stream) {
@@ -72,7 +72,7 @@ func describeStream(a *app, s api.Stream) {
 	list("ALPN", s.ALPN)
 	add(s.StartTLS != "", "STARTTLS", s.StartTLS)
 	add(s.TerminateTLS, "TLS", "terminated by the nodes")
-	add(true, "Pool", streamPools(s))
+	add(true, "Pool", a.streamPools(s))
 	add(len(s.Split) > 0, "Split by", s.SplitBy)
 	add(s.SamePort, "Backend port", "same as the client used")
 	add(true, "Algorithm", firstOf(s.Algorithm, "the pool's"))

@@ -19,7 +19,7 @@ type printer struct {
 	sortBy    string   // column to sort by, case-insensitive; a "-" prefix reverses; "" keeps the server's order
 	heads     []string // names of all columns printed so far, as accepted by --sort-by
 
-	named func(text string) string // replaces derived ids with names; may be nil
+	nameOf func(id string) string // see app.nameOf; may be nil
 }
 
 // column is one column of a table.
@@ -51,7 +51,7 @@ func (p *printer) table(rows [][]string) {
 	p.recordColumns(heads...)
 	for _, row := range rows[1:] {
 		for i := range row {
-			row[i] = p.withNames(heads[i], row[i])
+			row[i] = p.withName(heads[i], row[i])
 		}
 	}
 	p.sort(heads, rows[1:])

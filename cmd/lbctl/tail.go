@@ -136,9 +136,9 @@ func (t *tailer) line(r api.Request) string {
 	case api.RequestFailed:
 		style = styleRed
 	}
-	text := fmt.Sprintf("%8s  %s  %s  %s", requestDuration(r.DurationMS), firstOf(r.Client, "-"), requestLine(r), t.named(firstOf(r.Route, r.Stream, r.Frontend, "-")))
+	text := fmt.Sprintf("%8s  %s  %s  %s", requestDuration(r.DurationMS), firstOf(r.Client, "-"), requestLine(r), t.nameOf(firstOf(r.Route, r.Stream, r.Frontend, "-")))
 	if r.Backend != "" {
-		text += " -> " + t.named(requestBackend(r))
+		text += " -> " + t.nameOf(requestBackend(r))
 	}
 	if cause := requestCause(r); cause != "" {
 		text += "  " + cause

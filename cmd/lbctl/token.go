@@ -109,7 +109,7 @@ func (a *app) whoamiCmd() *cobra.Command {
 				text += ", can change backends and routes of " + strings.Join(who.Pools, ", ")
 			}
 			if who.Site != "" {
-				text += ", only for the site " + a.named(who.Site)
+				text += ", only for the site " + a.nameOf(who.Site)
 			}
 			if who.Source != "" {
 				text = who.Actor + ", can write the groups of source " + who.Source
@@ -170,7 +170,7 @@ func (a *app) printTokenSecret(n *resource, resp *client.Response) error {
 		access = "for source " + t.Source
 	}
 	if t.Site != "" {
-		access += " of the site " + a.named(t.Site)
+		access += " of the site " + a.nameOf(t.Site)
 	}
 	a.notef("token %s, %s%s; its secret is shown only once:", t.ID, access, expiry(t.Token))
 	fmt.Fprintln(a.stdout, t.Text)
@@ -212,12 +212,12 @@ func siteText(id string) string {
 	return "site " + id
 }
 
-func tokenColumns(*app) []column[api.Token] {
+func tokenColumns(a *app) []column[api.Token] {
 	return []column[api.Token]{
 		{head: "ID", cell: func(t api.Token) string { return t.ID }},
 		{head: "ROLE", cell: roleText},
 		{head: "POOLS", cell: func(t api.Token) string {
-			return firstOf(strings.Join(t.Pools, ","), sourceText(t.Source), siteText(t.Site), "all")
+			return firstOf(strings.Join(a.namesOf(t.Pools), ","), sourceText(t.Source), siteText(a.nameOf(t.Site)), "all")
 		}},
 		{head: "EXPIRES", cell: expiryText},
 		{head: "DESCRIPTION", cell: func(t api.Token) string { return t.Description }},
@@ -229,7 +229,7 @@ func describeToken(a *app, t api.Token) {
 	printFacts(a.stdout, []fact{
 		{"Token", t.ID},
 		{"Role", roleText(t)},
-		{"Changes", a.named(firstOf(strings.Join(t.Pools, ", "), sourceText(t.Source), siteText(t.Site), "all pools"))},
+		{"Changes", firstOf(strings.Join(a.namesOf(t.Pools), ", "), sourceText(t.Source), siteText(a.nameOf(t.Site)), "all pools")},
 		{"Expires", expiryText(t)},
 		{"Description", t.Description},
 		{"Modified at", fmt.Sprint(t.ModifyIndex)},

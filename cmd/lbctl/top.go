@@ -216,7 +216,7 @@ func (t *top) lines(fr *frame, height int) []string {
 	}
 	wide := t.output == formatWide
 	var nodes, backends bytes.Buffer
-	p := &printer{Writer: &nodes, colour: t.stdout.colour, sortBy: t.sortBy, named: t.stdout.named}
+	p := &printer{Writer: &nodes, colour: t.stdout.colour, sortBy: t.sortBy, nameOf: t.stdout.nameOf}
 	printTable(p, t.nodeColumns(fr), fr.nodes, wide)
 	out = append(append(out, ""), linesOf(nodes.String())...)
 	slices.SortStableFunc(fr.backends, func(a, b api.Backend) int { return cmp.Compare(attentionRank(a), attentionRank(b)) })

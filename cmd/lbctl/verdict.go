@@ -76,7 +76,7 @@ func (a *app) awaitVerdicts(own error) error {
 			}
 			continue
 		}
-		a.notef("change %d: %s", index, sanitize(a.named(changeVerdictText(&verdict))))
+		a.notef("change %d: %s", index, sanitize(changeVerdictText(&verdict)))
 		if verdict.State == api.VerdictFailed || verdict.State == api.VerdictUndone {
 			outcome = errHarmful
 		}

@@ -69,7 +69,7 @@ func (v *view) render(cmd *cobra.Command, args []string) (text string, heads []s
 	var buf bytes.Buffer
 	stdout := v.stdout
 	defer func() { v.stdout = stdout }()
-	v.stdout = &printer{Writer: &buf, colour: stdout.colour, noHeaders: v.noHeaders, sortBy: v.sortBy, named: stdout.named}
+	v.stdout = &printer{Writer: &buf, colour: stdout.colour, noHeaders: v.noHeaders, sortBy: v.sortBy, nameOf: stdout.nameOf}
 	err = v.show(cmd, args)
 	if err := v.stdout.checkSort(); err != nil {
 		return "", nil, err

@@ -114,9 +114,9 @@ func (a *app) create(ctx context.Context, n *resource, doc map[string]any) error
 		return err
 	}
 	if resp.Status != http.StatusCreated {
-		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s already exists with these settings", n.name, h.label()))
+		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s already exists with these settings", n.name, a.nameOf(h.label())))
 	}
-	text := fmt.Sprintf("created %s: %s", n.name, h.ID)
+	text := fmt.Sprintf("created %s: %s", n.name, a.nameOf(h.ID))
 	if more := firstOf(h.Address, h.Key); more != "" && more != h.ID {
 		text += " " + more
 	}
@@ -212,10 +212,10 @@ func (a *app) patch(ctx context.Context, n *resource, before objectMeta, doc map
 		return err
 	}
 	if after.ModifyIndex == before.ModifyIndex {
-		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s", n.name, after.label()))
+		return a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s", n.name, a.nameOf(after.label())))
 	}
 	defer a.printConfirmHint(txn.Index, txn.ConfirmBy)
-	if err := a.result(n, resp.Body, fmt.Sprintf("updated %s: %s", n.name, after.label())); err != nil {
+	if err := a.result(n, resp.Body, fmt.Sprintf("updated %s: %s", n.name, a.nameOf(after.label()))); err != nil {
 		return err
 	}
 	return a.printShares(n, doc, resp)
@@ -293,7 +293,7 @@ func (a *app) removeOne(ctx context.Context, n *resource, ref string, query url.
 	if err != nil {
 		return target{}, err
 	}
-	label := a.named(before.label()) // a deleted object has no name
+	label := a.nameOf(before.label()) // a deleted object has no name
 	resp, err := a.do(ctx, client.Request{Method: http.MethodDelete, Path: client.Path(n.path, before.ID), Query: query})
 	if err != nil {
 		return target{}, err
@@ -303,7 +303,7 @@ func (a *app) removeOne(ctx context.Context, n *resource, ref string, query url.
 	case resp.Status != http.StatusAccepted:
 		return t, a.result(n, nil, fmt.Sprintf("deleted %s: %s", n.name, label))
 	case before.AdminState == "decommissioned" && len(query) == 0:
-		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s is already marked for decommissioning", n.name, before.label()))
+		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: %s %s is already marked for decommissioning", n.name, label))
 	}
 	return t, a.result(n, resp.Body, fmt.Sprintf("%s marked for decommissioning: %s (it is removed when its requests have finished)", n.name, label))
 }
@@ -397,11 +397,11 @@ func (a *app) switchOne(ctx context.Context, n *resource, ref string, goal goal,
 	if err != nil {
 		return target{}, err
 	}
-	t := target{id: after.ID, label: a.named(after.label()), index: resp.Index()}
+	t := target{id: after.ID, label: a.nameOf(after.label()), index: resp.Index()}
 	if after.ModifyIndex == before.ModifyIndex {
-		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: backend %s is already %sd", after.label(), verb))
+		return t, a.unchanged(n, resp.Body, fmt.Sprintf("no changes: backend %s is already %sd", t.label, verb))
 	}
-	text := fmt.Sprintf("%sd backend: %s", verb, after.label())
+	text := fmt.Sprintf("%sd backend: %s", verb, t.label)
 	if goal == goalIdle && after.InFlight > 0 {
 		text += fmt.Sprintf(" (%s in flight)", count(int(after.InFlight), "request"))
 	}

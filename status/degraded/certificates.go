@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/entry/acme"
 	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/hostname"
@@ -45,8 +46,9 @@ func (k Certificates) unusable() (status.Condition, bool) {
 		return status.Condition{}, false
 	}
 	ids := slices.Sorted(maps.Keys(errs))
+	names := naming.Names{k.View()}.Each(state.KindCertificate, ids)
 	return status.Condition{
-		Text: fmt.Sprintf("cannot use certificate %s: %s", someOf(ids), errs[ids[0]]),
+		Text: fmt.Sprintf("cannot use certificate %s: %s", someOf(names), errs[ids[0]]),
 		Fix:  "if the cluster key was replaced, restore the previous key; otherwise run `lbctl set certificate " + ids[0] + " --cert-file FILE --key-file FILE`",
 	}, true
 }

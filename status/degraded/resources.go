@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/internal/fdlimit"
 	"github.com/lbnode/lbnode/proxy/engine"
+	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats/telemetry"
 	"github.com/lbnode/lbnode/status"
 )
@@ -14,12 +16,12 @@ import (
 const ShortageMemory = time.Minute
 
 // WatchDescriptors registers the state in which a node lacks file descriptors.
-func WatchDescriptors(c *status.Conditions, e *engine.Engine) {
-	c.Watch(status.DescriptorsScarce, func() (status.Condition, bool) { return checkDescriptors(e) })
+func WatchDescriptors(c *status.Conditions, e *engine.Engine, view func() *state.View) {
+	c.Watch(status.DescriptorsScarce, func() (status.Condition, bool) { return checkDescriptors(e, naming.Names{view()}) })
 }
 
 // checkDescriptors reports whether the node is rejecting traffic for lack of file descriptors.
-func checkDescriptors(e *engine.Engine) (status.Condition, bool) {
+func checkDescriptors(e *engine.Engine, names naming.Names) (status.Condition, bool) {
 	at, pool := e.LastShortage()
 	if at.IsZero() || time.Since(at) > ShortageMemory {
 		return status.Condition{}, false
@@ -29,7 +31,7 @@ func checkDescriptors(e *engine.Engine) (status.Condition, bool) {
 		Fix:  "Raise the limit (LimitNOFILE or ulimit -n) and restart the node.",
 	}
 	if pool != "" {
-		c.Text = fmt.Sprintf("has rejected requests for pool %s in the last minute, because that pool holds too much of the open file limit of %d", pool, fdlimit.Current())
+		c.Text = fmt.Sprintf("has rejected requests for pool %s in the last minute, because that pool holds too much of the open file limit of %d", names.Pool(pool), fdlimit.Current())
 		c.Fix = "If the pool's backends hang, set a timeout with `lbctl set route ROUTE --timeout-first-byte 30s`. " +
 			"It applies to new requests, so end the others with `lbctl disable backend ID --deadline 1s --on-deadline close --wait`, and enable the backend again. " +
 			"Otherwise raise the limit (LimitNOFILE or ulimit -n) and restart the node."
