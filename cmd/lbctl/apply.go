@@ -119,7 +119,7 @@ func (a *app) applyManifest(cmd *cobra.Command, m *manifest.Manifest, q url.Valu
 	if !cmd.Flags().Changed("timeout") {
 		a.timeout = api.RestoreTime(len(body))
 	}
-	if err = a.applyDocument(cmd.Context(), body, q); !needsConsent(err, m.Sections()) {
+	if err = a.applyDocument(cmd.Context(), body, q, m.FilledHeaders()...); !needsConsent(err, m.Sections()) {
 		return err
 	}
 	if in, ok := a.stdin.(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
@@ -201,7 +201,7 @@ func (a *app) readManifest(paths []string) (*manifest.Manifest, error) {
 		return nil, invalidError(err.Error(), errs...)
 	}
 	for _, text := range m.Warnings() {
-		a.notef("warning: %s", sanitize(text))
+		a.warn(text)
 	}
 	expandShorthands(m.Sections(), append(a.resources(), settingsResource()))
 	return m, nil
@@ -254,9 +254,13 @@ func (a *app) inputsOf(document string) *manifest.Inputs {
 	}
 }
 
-// applyDocument sends a whole configuration to POST /apply and prints the result.
-func (a *app) applyDocument(ctx context.Context, body []byte, q url.Values) error {
+// applyDocument sends a whole configuration to POST /apply and prints the result, without the values of the hidden headers.
+func (a *app) applyDocument(ctx context.Context, body []byte, q url.Values, hidden ...manifest.Header) error {
 	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/apply", Query: q, Body: body})
+	if err != nil {
+		return err
+	}
+	resp.Body, err = hideHeaders(resp.Body, hidden)
 	if err != nil {
 		return err
 	}

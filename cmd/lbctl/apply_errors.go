@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -24,6 +25,7 @@ var (
 // addSourceLocations applies [app.locateErrors] to the validation errors for a merged document.
 func (a *app) addSourceLocations(err error, m *manifest.Manifest) error {
 	if remote, ok := errors.AsType[*client.Error](err); ok {
+		remote.Problem.Detail = headerRedactor(m.FilledHeaders()).Replace(remote.Problem.Detail)
 		a.locateErrors(remote.Problem.Errors, m)
 	}
 	return err
@@ -36,6 +38,7 @@ func (a *app) locateErrors(errs []api.FieldError, m *manifest.Manifest) {
 	if err != nil {
 		a.notef("warning: cannot show the expected forms: %v", err)
 	}
+	redactor := headerRedactor(m.FilledHeaders())
 	for i, e := range errs {
 		if e.Pointer == "" {
 			continue
@@ -45,7 +48,12 @@ func (a *app) locateErrors(errs []api.FieldError, m *manifest.Manifest) {
 		if !written.Scalar && len(written.Missing) > 0 && !slices.Contains(forms.Fields(written.Pointer), written.Missing[0]) {
 			written.Missing = nil // a field of a derived object
 		}
-		e.Message += adviceFor(e, written, forms)
+		e.Message = redactor.Replace(e.Message)
+		if advice := forms.Translate(written.Pointer); advice != "" && strings.HasPrefix(e.Message, "unknown field") {
+			e.Message = fmt.Sprintf("unknown field %q; %s", path.Base(written.Pointer), advice) // better than a similar spelling
+		} else {
+			e.Message += cmp.Or(adviceForMisplaced(written, m), adviceFor(e, written, forms))
+		}
 		if at := m.Locate(e.Pointer); at != "" {
 			e.Message += " (" + at + ")"
 		}
@@ -86,6 +94,20 @@ func adviceFor(e api.FieldError, w manifest.Written, forms *document.Forms) stri
 	return ""
 }
 
+// adviceForMisplaced returns the text to append to an error about a field of a site that has another meaning in other
+// proxies, or "".
+func adviceForMisplaced(w manifest.Written, m *manifest.Manifest) string {
+	owner, key := path.Split(w.Pointer)
+	switch {
+	case !w.Scalar || !strings.HasPrefix(owner, "/sites/"):
+	case key == "fallback" && len(m.Written(owner+"files").Missing) == 0:
+		return "; for a single-page app, write files: {root: DIRECTORY, fallback: index.html}"
+	case key == "tls" && path.Dir(path.Clean(owner)) == "/sites":
+		return "; tls is for connections to backends, as in tls: {ca: !file ca.pem}; a site has HTTPS by default, and issuer: local selects the cluster's own CA"
+	}
+	return ""
+}
+
 // adviceForUnknown returns the text to append to the error about the unknown key at a JSON pointer.
 func adviceForUnknown(e api.FieldError, pointer string, forms *document.Forms) string {
 	const maxListed = 24
@@ -94,10 +116,10 @@ func adviceForUnknown(e api.FieldError, pointer string, forms *document.Forms) s
 	switch {
 	case len(fields) == 0, strings.Contains(e.Message, "did you mean"):
 		return ""
-	case len(fields) <= maxListed:
-		return "; the fields are " + strings.Join(fields, ", ")
 	case len(suggested) > 0:
 		return "; did you mean " + strings.Join(suggested, " or ") + "?"
+	case len(fields) <= maxListed:
+		return "; the fields are " + strings.Join(fields, ", ")
 	}
 	return "; `lbctl example site` shows the common fields, and `lbctl schema` has all"
 }

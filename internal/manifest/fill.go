@@ -46,12 +46,20 @@ var (
 	reference = regexp.MustCompile(`\$?\$\{[A-Za-z_][^{}]*\}`)
 )
 
+// filling describes where the text of a scalar came from.
+type filling struct {
+	tag       string // tagFile or tagEnv, or "" for text with variables
+	file      string // the path of the file, which may be a variable's default
+	addsBrace bool   // a variable or the file contains a {
+}
+
 // filler replaces the variables and the files in one document. It works on the parsed nodes, so a value cannot add
 // structure, and it visits each node once, so a value is never expanded again.
 type filler struct {
 	inputs   *Inputs               // nil if the reader may not use variables or files
 	declared map[string]*yaml.Node // the default of each variable, or nil; the map is nil without a declaration
-	filled   map[*yaml.Node]bool
+	filled   map[*yaml.Node]filling
+	current  filling // of the scalar that is being filled in
 	size     int
 
 	errs, warnings []problem
@@ -59,7 +67,7 @@ type filler struct {
 
 // fill replaces the variables and the files in a document's root mapping, and removes the declaration.
 func fill(root *yaml.Node, inputs *Inputs) *filler {
-	f := &filler{inputs: inputs, filled: map[*yaml.Node]bool{}}
+	f := &filler{inputs: inputs, filled: map[*yaml.Node]filling{}}
 	var rest []*yaml.Node
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		if root.Content[i].Value == sectionVariables {
@@ -133,15 +141,19 @@ func (f *filler) walk(n *yaml.Node) {
 	case external && n.Kind != yaml.ScalarNode:
 		f.fail(n, "%s must be followed by one name, such as !file sorry.html or !env TOKEN", n.Tag)
 	case needsValue && n.Kind == yaml.ScalarNode && f.size <= maxFilled:
+		f.current = filling{}
 		text, err := f.valueOf(n, f.variable)
 		if err != nil {
 			f.fail(n, "%v", err)
 			return
 		}
+		if external {
+			f.current.tag = n.Tag
+		}
 		n.Tag = "!!str"
 		n.Style = yaml.DoubleQuotedStyle
 		n.Value = text
-		f.filled[n] = true
+		f.filled[n] = f.current
 	}
 }
 
@@ -155,6 +167,7 @@ func (f *filler) valueOf(n *yaml.Node, lookup func(name string) (string, error))
 	case err != nil:
 		return "", err
 	case n.Tag == tagFile:
+		f.current.file = text
 		return f.counted(f.contents(text))
 	case n.Tag == tagEnv:
 		return f.counted(f.environment(text))
@@ -182,6 +195,9 @@ func (f *filler) expand(text string, lookup func(name string) (string, error)) (
 // counted passes on a value unless the document has grown too much.
 func (f *filler) counted(value string, err error) (string, error) {
 	f.size += len(value)
+	if strings.Contains(value, "{") {
+		f.current.addsBrace = true
+	}
 	if err == nil && f.size > maxFilled {
 		err = fmt.Errorf("variables and files add more than %d MiB; split the document and apply each part separately", maxFilled>>20)
 	}
@@ -201,7 +217,7 @@ func (f *filler) variable(name string) (string, error) {
 	if err == nil || fallback == nil {
 		return value, err
 	}
-	if f.filled[fallback] {
+	if _, isFilled := f.filled[fallback]; isFilled {
 		return fallback.Value, nil
 	}
 	return f.valueOf(fallback, func(inner string) (string, error) {

@@ -7,7 +7,8 @@
 // errors back to a file and line.
 //
 // A document can refer to values outside it: with !file PATH, with !env NAME, and with ${NAME} if it declares NAME under
-// the key variables. Only a [Source] with [Inputs] gets these values.
+// the key variables. Only a [Source] with [Inputs] gets these values. Such a value is text, unless its field is a number, a
+// boolean, a list of addresses or users, or a fixed response.
 package manifest
 
 import (
@@ -46,6 +47,7 @@ type Manifest struct {
 	named    map[string]origin   // the objects of the sections that are mappings, by JSON Pointer
 	blank    []string            // names of the empty sources
 	warnings []string
+	headers  []Header
 }
 
 // origin holds the YAML nodes of a section or one of its objects. The key of an element of a list is the element itself.
@@ -94,7 +96,7 @@ func (p place) String() string { return fmt.Sprintf("%s line %d", p.source, p.li
 // Read merges the documents of all sources.
 func Read(sources []Source, schema Schema) (*Manifest, error) {
 	m := &merger{Manifest: Manifest{sections: map[string]any{}, places: map[string]origin{}, items: map[string][]origin{}, named: map[string]origin{}}, objects: map[string]place{}}
-	r := reader{schema: schema, limits: limiter{anchors: map[*yaml.Node]extent{}}}
+	r := reader{schema: schema, filled: map[*yaml.Node]filling{}, limits: limiter{anchors: map[*yaml.Node]extent{}}}
 	var unfilled Errors
 	for _, s := range sources {
 		r.inputs = s.Inputs
@@ -108,6 +110,7 @@ func Read(sources []Source, schema Schema) (*Manifest, error) {
 		for _, d := range docs {
 			unfilled = append(unfilled, d.describe(s.Name, d.errs)...)
 			m.warnings = append(m.warnings, d.describe(s.Name, d.warnings)...)
+			m.headers = append(m.headers, d.headers...)
 			if err := m.add(s.Name, d); err != nil {
 				return nil, err
 			}
@@ -129,7 +132,7 @@ func (m *Manifest) Empty() bool { return len(m.sections) == 0 }
 // a file.
 func (m *Manifest) Blank() []string { return m.blank }
 
-// Warnings returns the parts of the documents that are ignored, each with its source and line.
+// Warnings returns the parts of the documents that are ignored or put a secret at risk, each with its source and line.
 func (m *Manifest) Warnings() []string { return m.warnings }
 
 // JSON returns the merged document as JSON.
@@ -243,7 +246,16 @@ type document struct {
 	mappings map[string]*yaml.Node // the sections that are mappings of named objects
 	offset   int                   // number of source lines before the document
 
-	errs, warnings []problem // from filling in; a document with errors has no sections
+	errs, warnings []problem // a document with errors may have no sections
+	headers        []Header  // see Manifest.FilledHeaders
+}
+
+func (d *document) fail(n *yaml.Node, format string, args ...any) {
+	d.errs = append(d.errs, problem{n.Line, fmt.Sprintf(format, args...)})
+}
+
+func (d *document) warn(n *yaml.Node, format string, args ...any) {
+	d.warnings = append(d.warnings, problem{n.Line, fmt.Sprintf(format, args...)})
 }
 
 // describe returns the problems with their source and line.
@@ -264,7 +276,8 @@ func (d document) section(source, name string) origin {
 type reader struct {
 	schema Schema
 	limits limiter
-	inputs *Inputs // the inputs of the current source
+	inputs *Inputs                // the inputs of the current source
+	filled map[*yaml.Node]filling // of all documents, because an alias can refer to an earlier one
 }
 
 // documents parses text as YAML, which covers most JSON, and falls back to a sequence of JSON values.
@@ -315,7 +328,8 @@ func (r *reader) yamlDocuments(text string) ([]document, error) {
 				return nil, err
 			}
 		}
-		literal{seen: map[*yaml.Node]bool{}, filled: values.filled}.sections(n, r.schema, doc)
+		maps.Copy(r.filled, values.filled)
+		literal{seen: map[*yaml.Node]bool{}, filled: r.filled, doc: &doc}.sections(n, r.schema)
 		if err := n.Decode(&doc.sections); err != nil {
 			return nil, err
 		}
