@@ -50,6 +50,7 @@ func (n *Node) buildStatus() {
 		},
 	})
 	degraded.WatchSourcePorts(&n.conditions, n.proxy.Set().LastPortShortage)
+	degraded.WatchRateLimits(&n.conditions, n.proxy, n.fsm.View)
 	degraded.WatchNotifiers(&n.conditions, n.monitor.Notifiers)
 	degraded.Certificates{Store: n.certs, View: n.fsm.View, Sockets: n.ports.Sockets, Requests: n.recent, BehindProxy: len(n.cfg.TrustedProxies) > 0}.Watch(&n.conditions)
 }

@@ -228,6 +228,11 @@ func (p *Proxy) DebitsDue() <-chan struct{} { return p.compiler.Debits().News() 
 // Charge deducts the requests that another node has admitted from the local rate limits.
 func (p *Proxy) Charge(list []action.Debit) { p.compiler.Debits().Charge(list, time.Since(p.start)) }
 
+// Lockouts returns the rate limits in v that all clients share, and that have rejected many of them in the last minute.
+func (p *Proxy) Lockouts(v *state.View) []action.Lockout {
+	return p.compiler.Debits().Lockouts(v, time.Since(p.start))
+}
+
 // Set returns the runtime state of the backends.
 func (p *Proxy) Set() *upstream.Set { return p.set }
 

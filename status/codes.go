@@ -163,6 +163,10 @@ var (
 		Name: "backend_differs", Level: api.LevelWarning, Role: Symptom, Requests: AllRequests,
 		Summary: "A backend gives far more 4xx statuses than another in its pool",
 	})
+	RateLimitShared = declare(Code{
+		Name: "rate_limit_shared", Level: api.LevelWarning, Merged: true,
+		Summary: "A [rate limit](actions.md#rate-limits) that all clients share rejects many of them",
+	})
 	JWKSFailing = declare(Code{
 		Name: "jwks_failing", Level: api.LevelCritical, FromNodes: true, Requests: FailedRequests,
 		Summary: "Nodes cannot fetch a JWT issuer's keys. A warning while they have older keys",

@@ -37,7 +37,7 @@ func TestOf(t *testing.T) {
 		level, want string // the expected overall level and finding codes
 		text        string
 	}{
-		"empty":       {func(f *Facts) { f.Pools = nil }, "ok", "", "No backends yet: 3 of 3 voters alive; add one with `lbctl add backend HOST:PORT`"},
+		"empty":       {func(f *Facts) { f.Pools = nil }, "ok", "", "No backends yet: 3 of 3 voters alive; add a site with `lbctl expose HOST ADDRESS`"},
 		"no route":    {pool(Pool{Backends: 1, Usable: 1}), "ok", "", "No route to a backend: 3 of 3 voters alive; add one with `lbctl add route --pool POOL`"},
 		"all is well": {func(*Facts) {}, "ok", "", "All is well: 3 of 3 voters alive, 3 of 3 backends usable"},
 

@@ -57,7 +57,7 @@ func (f Facts) Calm() Calm {
 	case len(f.directories) > 0 && routes == 0:
 		return Calm{Headline: "All is well", Detail: voters + ", serving files", Serves: true}
 	case all == 0:
-		return Calm{Headline: "No backends yet", Detail: voters + "; add one with `lbctl add backend HOST:PORT`"}
+		return Calm{Headline: "No backends yet", Detail: voters + "; add a site with `lbctl expose HOST ADDRESS`"}
 	case routes == 0:
 		return Calm{Headline: "No route to a backend", Detail: voters + "; add one with `lbctl add route --pool POOL`"}
 	}

@@ -103,7 +103,7 @@ func admissionFields() []field {
 		{flag: "auth-timeout", path: "auth.forward.timeout", usage: "timeout for the forward authentication request (default 10s)"},
 		{flag: "auth-trusted-client", path: "auth.trusted_clients", typ: listField, usage: "address, network or @NAME that is exempt from authentication; repeatable, replaces the whole list"},
 		{flag: "auth-preflight", path: "auth.preflight", typ: toggleField, usage: "let CORS preflight requests through without authentication"},
-		{flag: "rate-limit", path: "rate_limit.requests_per_second", typ: decimalField, usage: "allowed requests per second; 0 means no limit"},
+		{flag: "rate-limit", path: "rate_limit.requests_per_second", typ: decimalField, usage: "allowed requests per second, shared by all clients unless --rate-per is set; 0 means no limit"},
 		{flag: "rate-burst", path: "rate_limit.burst", typ: numberField, usage: "maximum burst of requests (default: the value of --rate-limit)"},
 		{flag: "rate-per", path: "rate_limit.per", usage: "what the rate limit is counted per: route (default), client_ip, header:NAME, or user (the authenticated user)"},
 		{flag: "rate-status", path: "rate_limit.status", typ: numberField, usage: "status code for rejected requests (default 429)"},

@@ -2,6 +2,7 @@ package action
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 	"weak"
 )
@@ -22,6 +23,8 @@ type Debit struct {
 // briefly admits too many requests, it therefore admits fewer afterward.
 type Debits struct {
 	news chan struct{} // signals that there is usage to report; capacity 1
+
+	lockoutsUntil atomic.Int64 // no limit has a Lockout from this time on
 
 	mu     sync.Mutex // guards the fields below
 	limits map[string]weak.Pointer[Limit]
@@ -54,6 +57,7 @@ func (d *Debits) register(l *Limit) {
 		}
 		d.swept = len(d.limits)
 	}
+	l.registry = d
 	d.limits[l.id] = weak.Make(l)
 }
 

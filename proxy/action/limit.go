@@ -32,6 +32,9 @@ type Limit struct {
 	shared     *Debits // reports usage to the other nodes; nil for a per-node limit
 	batch      int32   // number of admitted requests that are reported to the other nodes at once
 	unreported atomic.Int32
+
+	registry *Debits // nil unless the limit is registered
+	rejected rejectedClients
 }
 
 const (
@@ -120,6 +123,7 @@ func (l *Limit) Do(q *Request) *reply.Refusal {
 	if wait <= 0 {
 		return nil
 	}
+	l.noteRejection(q)
 	return reply.New(l.spec.Status, "rate_limited", "the route's rate limit was exceeded", stats.RateLimited,
 		reply.Field{Name: "Retry-After", Value: strconv.FormatInt(int64((wait+time.Second-1)/time.Second), 10)})
 }

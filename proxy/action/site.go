@@ -42,7 +42,7 @@ func CompileSite(f *state.FrontendSpec, s *state.SettingsSpec, env *Env) *Site {
 		add(&out.Before, "maintenance", "", compileMaintenance(r, nil, env))
 		add(&out.Before, "access", "access", compileAccess(r, nil, env))
 		limited := *r
-		limited.ID = "frontend/" + r.ID // cannot collide with a route id, which has no slash
+		limited.ID = frontendLimitPrefix + r.ID
 		add(&out.Before, "rate_limit", "", compileLimit(&limited, nil, env))
 		if out.Clients = compileClientAuth(f.ClientAuth, f.Hosts); out.Clients != nil {
 			add(&out.Auth, "client_auth", "", out.Clients)
