@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/state"
 )
@@ -18,7 +19,8 @@ func (a *adviser) checkLostConditions(r *state.Route) {
 	if !ok {
 		return
 	}
-	if hosts := old.Match.Hosts; len(hosts) > 0 && len(r.Match.Hosts) == 0 && r.Match.Host == hosts[0] && !a.siteLostHost(cmp.Or(r.Site, r.ID), hosts[len(hosts)-1]) {
+	site := cmp.Or(r.Site, naming.SiteOf(a.before, old), r.ID)
+	if hosts := old.Match.Hosts; len(hosts) > 0 && len(r.Match.Hosts) == 0 && r.Match.Host == hosts[0] && !a.siteLostHost(site, hosts[len(hosts)-1]) {
 		a.add("route %q no longer matches %s; if you did not intend that, run `lbctl set route %s --host '%s'`", a.names.Route(r.ID), strings.Join(hosts[1:], ", "), a.names.RouteArg(r.ID), strings.Join(hosts, ","))
 	}
 	if clients := old.Match.Clients; len(clients) > 0 && len(r.Match.Clients) == 0 {
