@@ -179,7 +179,6 @@ func accessTable() map[string]access {
 		"GET /dashboard/path":      viewer,
 		"GET /dashboard/site":      viewer,
 		"GET /dashboard/names":     viewer,
-		"POST /dashboard/plan":     operator,
 		"POST /dashboard/preview":  bound,
 		"POST /dashboard/manifest": bound,
 		"POST /dashboard/hash":     bound,

@@ -130,9 +130,6 @@ func (h *harness) checkAlways(r reply) {
 	if strings.Contains(r.name, "/apply?sites=true") { // null resets a setting that a path would inherit
 		return
 	}
-	if strings.Contains(r.name, "/dashboard/plan") { // the response holds merge patches
-		return
-	}
 	if rest := nullable.ReplaceAllString(r.body, ""); nullValue.MatchString(rest) && !strings.Contains(r.body, "got null") && !strings.Contains(r.name, "openapi") && !strings.Contains(r.name, "/snapshot/schedule") {
 		h.t.Errorf("%s: null in the answer: %s", r.name, r.body)
 	}

@@ -42,7 +42,7 @@ func TestReleased(t *testing.T) {
 	for name, s := range doc.Components.Schemas {
 		lines = append(lines, schema(name, strings.HasSuffix(name, "Input"), s.Value)...)
 	}
-	released.Lines(t, "openapi.txt", lines)
+	released.Lines(t, "openapi.txt", lines, "POST /dashboard/plan") // the endpoints under /dashboard/ are not a stable API
 }
 
 func contents(name string, all openapi3.Content) []string {

@@ -17,7 +17,7 @@ func TestSession_worksLikeToken(t *testing.T) {
 	const site = `{"hosts":["shop.test"],"backends":["10.0.0.1:80"]}`
 	h.do(http.MethodPost, "/expose", site, h.root)
 	requests := map[string]string{
-		"POST /dashboard/plan?id=site-shop.test":                             `{"add_path":"/api","target":"inherit"}`,
+		"POST /sites/shop.test%2Fapi?dry_run=true":                           `{}`,
 		"POST /dashboard/preview?of=PATCH+/pools/{id}&id=site-shop.test":     `{"algorithm":"random"}`,
 		"POST /dashboard/preview?of=PATCH+/frontends/{id}&id=site-shop.test": `{"auth":{"login":{"provider":"company","everyone":true}}}`,
 		"POST /dashboard/preview?of=POST+/txn":                               `{"ops":[{"op":"delete","kind":"route","id":"site-shop.test"}]}`,

@@ -9,35 +9,42 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// Outline holds the settings of a site that an [OutlineEdit] can change.
+// Outline holds the settings of a site that its page in the dashboard shows.
 type Outline struct {
-	ID       string    `json:"id"`
-	Hosts    []string  `json:"hosts"` // the main host comes first
-	OldHosts []OldHost `json:"old_hosts"`
-	Site     Section   `json:"site"` // the guards of the whole site
-	Paths    []Section `json:"paths"`
+	ID          string    `json:"id"`
+	Version     uint64    `json:"version"`        // for If-Match; see [Version]
+	File        bool      `json:"file,omitempty"` // the site comes from a file
+	Hosts       []string  `json:"hosts"`          // the main host comes first
+	OldHosts    []OldHost `json:"old_hosts"`
+	Site        Section   `json:"site"` // the guards of the whole site
+	Paths       []Section `json:"paths"`
+	OtherRoutes []Section `json:"other_routes"` // see [OtherRoutes]
+	// Overload reports, for each pool of the site's paths, whether its overload protection is on.
+	Overload map[string]bool `json:"overload"`
 }
 
 // OldHost is another site that only redirects to this one.
 type OldHost struct {
 	ID   string `json:"id"`
 	Host string `json:"host"`
+	To   string `json:"to"` // the host of this site that it redirects to
 }
 
-// Section describes a path of a site, or the guards of the whole site.
+// Section describes a route that serves a site, or the guards of the whole site.
 type Section struct {
 	Route  string `json:"route,omitempty"`
 	Path   string `json:"path,omitempty"`
 	Parent string `json:"parent,omitempty"` // the parent's path
 	// Plain reports whether the route has no condition other than its path prefix.
 	Plain bool `json:"plain,omitempty"`
+	// Addressable reports whether HOST/PATH selects this route, and not another one with the same path.
+	Addressable bool     `json:"addressable,omitempty"`
+	Overrides   []string `json:"overrides,omitempty"`
+	Hosts       []string `json:"hosts,omitempty"` // only for a route outside the site
 
 	Target Destination `json:"target"`
 	Login  Login       `json:"login"`
 	Access AllowList   `json:"access"`
-
-	// Version changes with the other fields. See [OutlineEdit].
-	Version string `json:"version"`
 }
 
 // Destination describes where the requests of a path go. In this type, Login and AllowList, From is the path that a value
@@ -48,15 +55,18 @@ type Destination struct {
 	Redirect string   `json:"redirect,omitempty"`
 	Status   int      `json:"status,omitempty"` // of a fixed response
 	Files    string   `json:"files,omitempty"`  // the directory that is served
+	Fallback string   `json:"fallback,omitempty"`
 	Pools    []string `json:"pools,omitempty"`
 }
 
 // Login describes who may log in.
 type Login struct {
-	From   string   `json:"from,omitempty"`
-	Users  []string `json:"users,omitempty"`
-	Others []string `json:"others,omitempty"` // the other methods, such as "API keys"
-	Public bool     `json:"public,omitempty"` // the path is exempt from the site's login
+	From    string       `json:"from,omitempty"`
+	Users   []string     `json:"users,omitempty"`
+	Company *state.Login `json:"company,omitempty"`
+	Rule    string       `json:"rule,omitempty"`   // the rule of Company, in words
+	Others  []string     `json:"others,omitempty"` // the other methods, such as "API keys"
+	Public  bool         `json:"public,omitempty"` // the path is exempt from the site's login
 }
 
 // AllowList describes the addresses that may connect.
@@ -71,18 +81,48 @@ const FromSite = "site"
 
 // OutlineOf returns the outline of the site with the given ID, which must exist.
 func OutlineOf(v *state.View, id string) Outline {
-	v = Adopted(v, id)
 	f, _ := v.Frontend(id)
-	out := Outline{ID: id, Hosts: f.SiteHosts(), OldHosts: []OldHost{}, Site: siteSection(f), Paths: []Section{}}
-	for r := range v.SiteRoutes(id) {
-		out.Paths = append(out.Paths, pathSection(v, f, r))
+	out := Outline{ID: id, Version: Version(v, f), OldHosts: []OldHost{}, OtherRoutes: []Section{}, Overload: map[string]bool{}}
+	v = Adopted(v, id)
+	f, _ = v.Frontend(id)
+	out.Hosts = f.SiteHosts()
+	out.Site = siteSection(f)
+	out.Paths = pathSections(v, f)
+	for _, path := range out.Paths {
+		for _, poolID := range path.Target.Pools {
+			if pool, ok := v.Pool(poolID); ok {
+				out.Overload[poolID] = pool.OverloadProtection == state.OverloadProtectionOn
+			}
+		}
 	}
-	slices.SortStableFunc(out.Paths, func(a, b Section) int {
+	for _, r := range OtherRoutes(v, f) {
+		s := pathSection(v, f, r)
+		s.Hosts = r.Match.AllHosts()
+		out.OtherRoutes = append(out.OtherRoutes, s)
+	}
+	for _, r := range redirectsTo(v, f) {
+		out.OldHosts = append(out.OldHosts, OldHost{ID: r.ID, Host: r.Match.Host, To: redirectHost(r.Redirect.Host)})
+	}
+	return out
+}
+
+// pathSections returns the paths of a site, each before the paths that it encloses.
+func pathSections(v *state.View, f *state.Frontend) []Section {
+	routesAt := map[string]int{}
+	for r := range v.SiteRoutes(f.ID) {
+		routesAt[r.Match.Path]++
+	}
+	out := []Section{}
+	for r := range v.SiteRoutes(f.ID) {
+		s := pathSection(v, f, r)
+		isSelected := routesAt[s.Path] == 1 || r.ID == state.PathID(f.ID, s.Path)
+		s.Addressable = isSelected && ParseRef(f.ID+s.Path).Path == s.Path
+		s.Overrides = r.Overrides
+		out = append(out, s)
+	}
+	slices.SortStableFunc(out, func(a, b Section) int {
 		return slices.Compare(strings.Split(a.Path, "/"), strings.Split(b.Path, "/"))
 	})
-	for _, r := range redirectsTo(v, f) {
-		out.OldHosts = append(out.OldHosts, OldHost{ID: r.ID, Host: r.Match.Host})
-	}
 	return out
 }
 
@@ -100,9 +140,7 @@ func redirectsTo(v *state.View, f *state.Frontend) (out []*state.Route) {
 }
 
 func siteSection(f *state.Frontend) Section {
-	s := Section{Login: loginOf(&f.Auth), Access: AllowList{Allow: f.Access.Allow, Deny: f.Access.Deny}}
-	s.Version = shortHash(string(encode(s)))
-	return s
+	return Section{Login: loginOf(&f.Auth), Access: AllowList{Allow: f.Access.Allow, Deny: f.Access.Deny}}
 }
 
 func pathSection(v *state.View, f *state.Frontend, r *state.Route) Section {
@@ -122,7 +160,6 @@ func pathSection(v *state.View, f *state.Frontend, r *state.Route) Section {
 	if !r.Access.Restricts() {
 		s.Access = AllowList{From: FromSite, Allow: f.Access.Allow, Deny: f.Access.Deny}
 	}
-	s.Version = shortHash(string(encode(s)))
 	return s
 }
 
@@ -140,7 +177,7 @@ func inheritedFrom(v *state.View, r *state.Route, setting string) (path string) 
 }
 
 func destinationOf(v *state.View, r *state.Route) Destination {
-	d := Destination{Pools: r.Destinations(), Status: r.Respond.Status, Files: r.Files.Root}
+	d := Destination{Pools: r.Destinations(), Status: r.Respond.Status, Files: r.Files.Root, Fallback: r.Files.Fallback}
 	if len(d.Pools) == 0 && r.Redirect.Status != 0 {
 		d.Redirect = redirectURL(r.Redirect)
 	}
@@ -177,7 +214,8 @@ func loginOf(a *state.Auth) Login {
 		}
 	}
 	if a.Login != nil {
-		l.Others = append(l.Others, a.Login.Rule().String()+" at "+a.Login.Provider)
+		l.Company = a.Login
+		l.Rule = a.Login.Rule().String()
 	}
 	if a.Forward != nil {
 		l.Others = append(l.Others, "single sign-on")

@@ -44,6 +44,6 @@ func dashboardOutage(t *testing.T) {
 	n.must(2, http.MethodPatch, "/frontends/site-localhost", cdp{"auth": cdp{"forward": cdp{"pool": "site-localhost"}}})
 	p.visit("sites/localhost")
 	p.click("Edit")
-	p.see("dialog", "requires a login through single sign-on", "!Require a login")
+	p.see("dialog", "requires a login, and admits single sign-on", "!Require a login")
 	p.audit()
 }

@@ -4,28 +4,37 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
-
-	"github.com/lbnode/lbnode/api"
+	"strings"
 )
 
 // This file has the steps of TestOperator_sites that send the requests of a site's page in the dashboard.
 
-// editOnPage has the node plan an edit, and commits the plan.
-func (o *siteOperator) editOnPage(s *wantedSite, format string, args ...any) {
-	edit := fmt.Sprintf(format, args...)
-	o.t.Logf("POST /dashboard/plan %s", edit)
-	plan := o.n.must(http.StatusOK, http.MethodPost, "/dashboard/plan?id="+o.routeID(s, "/"), edit)
-	o.warnings = append(o.warnings, api.Warnings(plan.header)...)
-	var txn struct{ Ops json.RawMessage }
-	plan.decode(o.t, &txn)
-	o.send(http.MethodPost, "/txn", fmt.Sprintf(`{"ops": %s}`, txn.Ops))
+// editOnPage sends an edit of a site or one of its paths.
+func (o *siteOperator) editOnPage(method string, s *wantedSite, path, body string) {
+	o.send(method, "/sites/"+url.PathEscape(o.routeID(s, "/")+path), body)
+}
+
+// pageOutline is the response of GET /dashboard/site.
+type pageOutline struct {
+	URL      string
+	OldHosts []struct{ ID, To string } `json:"old_hosts"`
+	Paths    []struct {
+		Path      string
+		Overrides []string
+	}
+}
+
+func (o *siteOperator) readPage(s *wantedSite) (page pageOutline) {
+	o.n.read("/dashboard/site?id="+o.routeID(s, "/"), &page)
+	return page
 }
 
 // changeHostOnPage adds, removes or redirects a host.
 func (o *siteOperator) changeHostOnPage(s *wantedSite) bool {
 	if host := o.freeHost(); host != "" && o.oneIn(2) {
-		o.editOnPage(s, `{"add_host": %q}`, host)
+		o.editOnPage(http.MethodPatch, s, "", fmt.Sprintf(`{"aliases": [%q]}`, host))
 		s.hosts = append(s.hosts, host)
 		return true
 	}
@@ -33,10 +42,18 @@ func (o *siteOperator) changeHostOnPage(s *wantedSite) bool {
 		return false
 	}
 	host := o.pick(s.hosts[1:]...)
+	page := o.readPage(s)
+	origin := strings.TrimSuffix(page.URL, "/")
+	_, authority, _ := strings.Cut(origin, "://")
+	for _, old := range page.OldHosts {
+		if old.To == host {
+			o.send(http.MethodPatch, "/sites/"+old.ID, fmt.Sprintf(`{"route": {"redirect": {"host": %q}}}`, authority))
+		}
+	}
 	if o.oneIn(2) {
-		o.editOnPage(s, `{"remove_host": %q}`, host)
+		o.editOnPage(http.MethodPatch, s, "", fmt.Sprintf(`{"remove_aliases": [%q]}`, host))
 	} else {
-		o.editOnPage(s, `{"redirect_host": %q}`, host)
+		o.send(http.MethodPost, "/sites/"+host, fmt.Sprintf(`{"redirect": %q}`, origin))
 		o.sites = append(o.sites, redirectSite(host, s.hosts[0]))
 	}
 	s.hosts = slices.DeleteFunc(s.hosts, func(other string) bool { return other == host })
@@ -48,11 +65,10 @@ func (o *siteOperator) changePathOnPage(s *wantedSite) bool {
 	path := o.pick(sitePaths...)
 	own, exists := s.paths[path]
 	if !exists {
-		o.editOnPage(s, `{"add_path": %q, "add_users": [{"name": "olga", "password_hash": %q}]}`, path, o.hash)
+		o.editOnPage(http.MethodPost, s, path, fmt.Sprintf(`{"route": {"auth": {"basic": {"users": [{"name": "olga", "password_hash": %q}]}}}}`, o.hash))
 		s.paths[path] = rules{users: "olga"}
 		return true
 	}
-	selector := o.pathOnPage(s, path)
 	switch {
 	case own.lists("bob"):
 		for inner, r := range s.paths {
@@ -61,33 +77,34 @@ func (o *siteOperator) changePathOnPage(s *wantedSite) bool {
 				s.paths[inner] = r
 			}
 		}
-		o.editOnPage(s, `{%s, "remove_users": ["bob"]}`, selector)
+		o.editOnPage(http.MethodPatch, s, path, `{"route": {"auth": {"remove": {"users": ["bob"]}}}}`)
 	case own.users != "":
 		own.users = ""
 		s.paths[path] = own
-		o.editOnPage(s, `{%s, "login": "inherit"}`, selector)
+		o.inheritOnPage(s, path, "auth")
 	case own.allow != "":
 		own.allow = ""
 		s.paths[path] = own
-		o.editOnPage(s, `{%s, "allow": []}`, selector)
+		o.inheritOnPage(s, path, "access")
 	default:
 		delete(s.paths, path)
-		o.editOnPage(s, `{%s, "remove": true}`, selector)
+		o.editOnPage(http.MethodDelete, s, path, "")
 	}
 	return true
 }
 
-// pathOnPage returns the members of an edit that select a path, as the page shows it.
-func (o *siteOperator) pathOnPage(s *wantedSite, path string) string {
-	var outline struct {
-		Paths []struct{ Route, Path, Version string }
-	}
-	o.n.read("/dashboard/site?id="+o.routeID(s, "/"), &outline)
-	for _, p := range outline.Paths {
-		if p.Path == path {
-			return fmt.Sprintf(`"route": %q, "version": %q`, p.Route, p.Version)
+// inheritOnPage makes a path inherit a setting again.
+func (o *siteOperator) inheritOnPage(s *wantedSite, path, setting string) {
+	for _, p := range o.readPage(s).Paths {
+		if p.Path != path {
+			continue
 		}
+		overrides, err := json.Marshal(slices.DeleteFunc(p.Overrides, func(name string) bool { return name == setting }))
+		if err != nil {
+			o.t.Fatal(err)
+		}
+		o.editOnPage(http.MethodPatch, s, path, fmt.Sprintf(`{"route": {"overrides": %s}}`, overrides))
+		return
 	}
 	o.t.Fatalf("the page of %s lacks %s", s.hosts[0], path)
-	return ""
 }

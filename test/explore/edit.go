@@ -3,8 +3,9 @@
 package main
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -35,7 +36,9 @@ func (l *lane) edit(s plan.Step) bool {
 	if way == plan.File && !l.site.FitsFile() {
 		return false
 	}
-	e.Shortcut = way == plan.Dashboard
+	if way == plan.Dashboard && !l.redirectOldHosts(s, e) {
+		return true
+	}
 	after := l.site.Apply(e)
 	wouldBeUndone := s.Safety == plan.UndoOnFailure && refusesMore(l.site, after)
 	if way != s.Way || wouldBeUndone {
@@ -148,16 +151,31 @@ func (l *lane) writeDocument(s plan.Site) (file string) {
 	return file
 }
 
-// A siteOutline is the part of GET /dashboard/site that the forms send back.
-type siteOutline struct {
-	Site  siteSection   `json:"site"`
-	Paths []siteSection `json:"paths"`
+// redirectOldHosts points the old hosts at the main host before an edit takes their target from the site, as the
+// dashboard does. It reports whether the cluster has accepted that.
+func (l *lane) redirectOldHosts(s plan.Step, e plan.Edit) bool {
+	for _, host := range slices.Sorted(maps.Keys(l.site.Moved)) {
+		scheme, losesTarget := strings.CutSuffix(l.site.Moved[host], "://"+cmp.Or(e.OldHost, e.RemoveAlias))
+		if !losesTarget {
+			continue
+		}
+		mainHost := l.site.Apply(e).Hosts[0]
+		after := l.site.Clone()
+		after.Moved[host] = scheme + "://" + mainHost
+		body := plan.Fields{"route.redirect.host": strconv.Quote(mainHost)}.JSON()
+		o := l.operator(s)
+		o.logIn(l.site.Name("/"))
+		l.repeat = nil
+		if !l.change(o, after, func() reply { return o.send(http.MethodPatch, "/sites/"+host, body) }) {
+			return false
+		}
+	}
+	return true
 }
 
-type siteSection struct {
-	Route   string `json:"route"`
-	Path    string `json:"path"`
-	Version string `json:"version"`
+// A siteOutline is the part of GET /dashboard/site that the forms send back.
+type siteOutline struct {
+	Version uint64 `json:"version"`
 }
 
 // dashboardSender makes the calls of the dashboard's page for a site, or else those of the form for one object.
@@ -177,35 +195,21 @@ func (l *lane) dashboardSender(o *operator, e plan.Edit) (preview, send func() r
 		return func() reply { return o.ask(http.MethodPost, "/dashboard/preview?"+query.Encode(), patch) },
 			func() reply { return o.send(http.MethodPatch, "/"+kind+"s/"+id, patch) }
 	}
-	// The guards of the root are those of the whole site.
-	outline, _ := decodeReply[siteOutline](o.ask(http.MethodGet, "/dashboard/site?id="+detail.ID, ""))
-	section := outline.Site
-	for _, p := range outline.Paths {
-		if p.Path == e.Path && (e.Path != "/" || form.Has("backends")) {
-			section = p
-			form["route"] = strconv.Quote(p.Route)
-		}
+	page := o.ask(http.MethodGet, "/dashboard/site?id="+detail.ID, "")
+	if !page.accepted() {
+		rejected := func() reply { return page }
+		return rejected, rejected
 	}
-	if !e.Create && !form.Has("add_host", "remove_host", "redirect_host") {
-		form["version"] = strconv.Quote(section.Version)
+	call := apiCall{method: form.Method, path: form.Path, body: form.Body}
+	if outline, _ := decodeReply[siteOutline](page); form.Replaces {
+		call.ifMatch = outline.Version
 	}
-	var planned reply
-	var txn string
 	preview = func() reply {
-		planned = o.ask(http.MethodPost, "/dashboard/plan?id="+detail.ID, form.JSON())
-		if !planned.accepted() {
-			return planned
-		}
-		members, _ := decodeReply[map[string]json.RawMessage](planned)
-		txn = fmt.Sprintf(`{"ops": %s}`, members["ops"])
-		return planned.then(o.ask(http.MethodPost, "/dashboard/preview?of="+url.QueryEscape("POST /txn"), txn))
+		dry := call
+		dry.path += "?dry_run=true"
+		return o.insist(func() reply { return o.call(dry) })
 	}
-	send = func() reply {
-		if !planned.accepted() {
-			return planned
-		}
-		return planned.then(o.send(http.MethodPost, "/txn", txn))
-	}
+	send = func() reply { return o.sendCall(call) }
 	return preview, send
 }
 

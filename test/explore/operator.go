@@ -63,6 +63,7 @@ type apiCall struct {
 	method, path, body string
 	token              string // the default is the admin's
 	note               string
+	ifMatch            uint64
 }
 
 // apiClient closes an unused connection before the node does.
@@ -73,6 +74,9 @@ func (n *node) call(c apiCall) reply {
 	n.lab.must(err)
 	req.Header.Set("Authorization", "Bearer "+cmp.Or(c.token, n.lab.secrets.adminToken))
 	req.Header.Set("Content-Type", "application/json")
+	if c.ifMatch != 0 {
+		req.Header.Set("If-Match", fmt.Sprintf(`"%d"`, c.ifMatch))
+	}
 	if c.note != "" {
 		req.Header.Set(api.HeaderChangeNote, c.note)
 		req.Header.Set(api.HeaderIdempotencyKey, c.note)
@@ -190,8 +194,13 @@ func (o *operator) ask(method, path, body string) reply {
 
 // send makes an API call for a change, until its outcome is known.
 func (o *operator) send(method, path, body string) reply {
+	return o.sendCall(apiCall{method: method, path: path, body: body})
+}
+
+func (o *operator) sendCall(c apiCall) reply {
 	o.note = o.lab.newID(o.lane)
-	return o.insist(func() reply { return o.call(apiCall{method: method, path: path, body: body, note: o.note}) })
+	c.note = o.note
+	return o.insist(func() reply { return o.call(c) })
 }
 
 func (o *operator) call(c apiCall) reply {

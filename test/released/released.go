@@ -87,7 +87,9 @@ func Flags(command, help string) (lines []string) {
 
 // Lines checks that every line that a release recorded in file is still present in now. Each line has the form "name =
 // properties". New lines are allowed.
-func Lines(t testing.TB, file string, now []string) {
+//
+// It skips the lines that start with one of the unstable prefixes, for which no release made a promise.
+func Lines(t testing.TB, file string, now []string, unstable ...string) {
 	t.Helper()
 	slices.Sort(now)
 	now = slices.Compact(now)
@@ -115,6 +117,7 @@ func Lines(t testing.TB, file string, now []string) {
 		for line := range strings.Lines(string(b)) {
 			name, was, _ := strings.Cut(strings.TrimSpace(line), " = ")
 			switch is, ok := have[name]; {
+			case slices.ContainsFunc(unstable, func(prefix string) bool { return strings.HasPrefix(name, prefix) }):
 			case !ok:
 				t.Errorf("%s is gone. Release %s had it, and what uses it must go on working: keep it, beside its successor if there is one.", name, release)
 			case name == "api.Protocol": // a version number, which rises

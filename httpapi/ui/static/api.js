@@ -14,8 +14,7 @@ const endpoints = {
   events: 'GET /events?limit',
   standing: 'GET /dashboard/object?kind&id',
   path: 'GET /dashboard/path?kind&id',
-  site: 'GET /dashboard/site?id',
-  plan: 'POST /dashboard/plan?id&force',
+  site: 'GET /dashboard/site?id&all',
   names: 'GET /dashboard/names?of',
   defaults: 'GET /dashboard/defaults',
   preview: 'POST /dashboard/preview?of&id&force',
@@ -30,7 +29,10 @@ const endpoints = {
   remove: 'DELETE /{kinds}/{id}?force',
   txn: 'POST /txn?confirm_within',
   expose: 'POST /expose?dry_run&force',
-  unexpose: 'DELETE /expose/{host}?dry_run',
+  getSite: 'GET /sites/{site}',
+  createSite: 'POST /sites/{site}?dry_run&force',
+  patchSite: 'PATCH /sites/{site}?dry_run&force',
+  deleteSite: 'DELETE /sites/{site}?dry_run',
   siteStatus: 'GET /expose/{host}',
   top: 'GET /top?host',
   blocks: 'GET /blocks?limit',
@@ -164,7 +166,7 @@ export const ask = async (what, values, body) => (await call({ what, values, bod
 
 // dryRun returns the request that previews the given one, or null if it has no preview.
 export function dryRun({ what, values = {}, body, ifMatch }) {
-  if (['apply', 'restore', 'expose', 'unexpose'].includes(what)) return { what, body, values: { ...values, dry_run: true } };
+  if (['apply', 'restore', 'expose', 'createSite', 'patchSite', 'deleteSite'].includes(what)) return { what, body, ifMatch, values: { ...values, dry_run: true } };
   if (!['create', 'patch', 'remove', 'txn', 'patchSettings', 'block'].includes(what)) return null;
   return { what: 'preview', body, ifMatch, values: { of: endpoints[what].split('?')[0].replace('{kinds}', values.kinds), id: values.id, force: values.force } };
 }

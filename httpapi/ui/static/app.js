@@ -10,7 +10,7 @@ import { explain } from './explain.js';
 import { files } from './files.js';
 import { capital, clock, count, plural, when } from './format.js';
 import { helpFor } from './help.js';
-import { history, keep, undo, undoRequest } from './history.js';
+import { history, keep, undo, undoRequests } from './history.js';
 import { kinds } from './kinds.js';
 import { meetings } from './meetings.js';
 import { nodes } from './nodes.js';
@@ -27,8 +27,9 @@ import { data, draw, redraw, start } from './store.js';
 const view = (name, title, show, kind) => ({ name, title, show, kind });
 const ofKind = (kind) => view(`${kind}s`, kinds[kind].title, (id) => (id ? page(kind, id) : list(kind)), kind);
 const menu = {
-  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('route'), ofKind('pool'), ofKind('backend'), ofKind('frontend'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('events', 'Events', events), view('history', 'History', history), view('explain', 'Explain', explain),
+  '': [view('overview', 'Overview', overview), view('sites', 'Sites', sites, 'site'), ofKind('stream'), view('nodes', 'Nodes', nodes, 'node'), view('events', 'Events', events), view('history', 'History', history), view('explain', 'Explain', explain),
     view('requests', 'Requests', requests), view('rollouts', 'Rollouts', rollouts, 'rollout')],
+  'Parts of sites': [ofKind('frontend'), ofKind('route'), ofKind('pool'), ofKind('backend')],
   'TLS and network': [ofKind('listener'), ofKind('certificate'), ofKind('issuer'), ofKind('network'), view('blocks', 'Blocks', () => [blocks(), busiest('*')], 'block'), ofKind('vip'), ofKind('zone')],
   BigBlueButton: [view('meetings', 'Meetings', meetings), view('callbacks', 'Callbacks', () => list('callback'))],
   Cluster: [ofKind('source'), ofKind('notifier'), ofKind('provider'), ofKind('token'), view('settings', 'Settings', settings), view('files', 'Import and backup', files)],
@@ -56,7 +57,7 @@ function paint() {
   part('top', head(health, here));
   part('nav', data.status && navigation(here));
   part('banners', banners());
-  part('notices', data.status && notices(undoRequest));
+  part('notices', data.status && notices(undoRequests));
   if (data.denied) part('main', signIn());
   else if (!data.status) part('main', empty(data.broken ? 'Retrying every two seconds.' : 'Loading…'));
   else part('main', h('div', { 'data-key': `${here.name}/${id}`, class: 'view' }, here.show(id, query)));

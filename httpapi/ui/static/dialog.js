@@ -41,18 +41,20 @@ export function reveal(title, text, secret) {
 
 // propose opens a confirmation dialog with these options:
 //   title, text, action, danger  the dialog's text; objects is a diff to show if the API has no dry run
-//   request                      the argument for call, or a function that builds it from the choices; its warnings replace the response's
+//   request                      the argument for call, or a function that builds it from the choices; its list first has
+//                                requests that are previewed with it, and sent before it
 //   choices                      extra controls: a select with [text, values] options, or a named input
 //   unrecorded                   the action is not recorded in the history, so there is no note field
 //   editor                       draws the caller's own controls
 //   small, filled                the editor has few controls, so the preview is below them; it starts with enough input for a preview
 //   names                        labels for the fields that error messages name; the key list/* labels a list's entries
+//   messages                     texts that replace the API's, by error code
 //   insist                       overrides by error code: {action, and extra values to send or a function to run}; if replaces
 //                                is set, the override applies only to messages with that advice, and is named instead of it
 //   send, besides                send replaces call if several requests are needed; besides previews the extra ones
 //   done, undo, after            the success message, whether it offers Undo (either may be a function of the response), and a callback for the response
 export function propose(p) {
-  const d = { p, element: modal(p.editor && (p.small ? 'small' : 'editor')), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', key: newKey(), round: 0, max: p.editor ? 10 : 3, warnings: [] };
+  const d = { p, element: modal(p.editor && (p.small ? 'small' : 'editor')), chosen: (p.choices ?? []).map((c) => c.options?.[0][1]), forced: {}, note: '', key: newKey(), round: 0, max: p.editor ? 10 : 3, warnings: [], earlier: [] };
   d.draw = () => show(d.element, view(d));
   d.changed = () => {
     Object.assign(d, { edited: true, leaving: false, checking: true, sent: null, round: d.round + 1 });
@@ -86,7 +88,12 @@ async function check(d) {
     const request = await requestOf(d);
     const dry = dryRun(request);
     if (dry) ({ answer: found.plan, warnings: found.warnings } = await call({ ...dry, key: d.key })); // an omitted id is derived from the key
-    found.warnings = request.warnings ?? found.warnings;
+    for (const step of request.first ?? []) {
+      const { answer, warnings } = await call(dryRun(step));
+      found.plan.objects.push(...answer.objects);
+      found.plan.notes = [...found.plan.notes ?? [], ...answer.notes ?? []];
+      found.warnings.push(...warnings);
+    }
   } catch (e) {
     if (!(e instanceof Failure)) throw e;
     found.failure = e;
@@ -96,6 +103,22 @@ async function check(d) {
 
 // Block confirmation until the preview's warnings have arrived.
 const waits = (d) => d.busy || (d.checking && (!d.p.editor || d.p.danger));
+
+/**
+ * sendFirst sends the requests that precede a request, unless that request would be rejected. A retry continues where it stopped.
+ * @param {{note: string, first?: {key?: string}[]}} request
+ * @param {{key: string, warnings: string[]}[]} earlier collects the completed requests
+ */
+async function sendFirst(request, earlier) {
+  const steps = request.first ?? [];
+  if (steps.length > 0) await call(dryRun(request));
+  while (steps.length > 0) {
+    steps[0].key ??= newKey();
+    const { warnings } = await call({ ...steps[0], note: request.note });
+    earlier.push({ key: steps[0].key, warnings });
+    steps.shift();
+  }
+}
 
 async function submit(d) {
   const { p } = d;
@@ -108,10 +131,13 @@ async function submit(d) {
     if (!d.sent?.unknown) d.sent = { ...(await requestOf(d)), key: d.key, note: d.note };
     d.key = newKey();
     sent = d.sent;
+    await sendFirst(sent, d.earlier);
     const { answer, warnings } = await (p.send ?? call)(sent);
     d.element.close();
     d.element.remove();
-    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings: sent.warnings ?? warnings, request: (typeof p.undo === 'function' ? p.undo(answer) : p.undo) && sent.key, drains: p.drains, index: answer?.index });
+    const keys = [...d.earlier, sent].map((step) => step.key);
+    const allWarnings = d.earlier.flatMap((step) => step.warnings).concat(warnings ?? []);
+    notify({ text: typeof p.done === 'function' ? p.done(answer) : p.done, warnings: allWarnings, requests: (typeof p.undo === 'function' ? p.undo(answer) : p.undo) && keys, drains: p.drains, index: answer?.index });
     p.after?.(answer);
   } catch (e) {
     if (!(e instanceof Failure)) throw e;
@@ -142,12 +168,13 @@ function fieldName(names = {}, pointer) {
   return names[pointer] ?? (names[`${list}/*`] ? `${names[`${list}/*`]} ${Number(index) + 1}` : pointer.replaceAll('/', ' › '));
 }
 
-function failureText({ failure, sent, p }) {
+function failureText({ failure, sent, p, earlier }) {
   const way = overrideOf({ failure, p });
-  const message = way?.replaces ? failure.message.replace(way.replaces, `choose “${way.action}”`) : failure.message;
+  const message = way?.replaces ? failure.message.replace(way.replaces, `choose “${way.action}”`) : p.messages?.[failure.code] ?? failure.message;
   const why = message.replace(/^nothing was changed[:;] |[;:,] nothing was changed/gi, '').replace(/^the body is not valid; /, '')
     .replace(/(^|; )(?:\/ops\/\d+\/value)?\/(\S+)/g, (_, before, pointer) => before + fieldName(p.names, pointer));
   if (!sent) return why.replace(/[^?]$/, '$&.');
+  if (earlier.length > 0 && !sent.unknown) return `Only the first part was saved, as the history shows: ${why}.`;
   return sent.unknown ? `The outcome is unknown: ${why}. It is safe to try again, because the change is applied only once.` : `Nothing was changed: ${why}.`;
 }
 
@@ -191,7 +218,8 @@ function outcome(d) {
     way && button(way.action, insist, { class: 'danger' }),
     d.warnings.map((w) => alert('warn', w)),
     d.plan?.pools?.filter((r) => !d.warnings.some((w) => w.includes(`pool "${r.id}"`) || w.includes(`pool "${r.name}"`))).sort((a, b) => (a.usable ?? 0) - (b.usable ?? 0)).slice(0, 5).map((r) => alert(r.usable ? 'idle' : r.tone, `pool ${r.name ?? r.id} is left with ${plural(r.usable ?? 0, 'usable backend')}${r.why ? `: ${r.why}` : ''}.`)),
-    d.plan?.kept?.length > 0 && h('p', { class: 'sub' }, `Kept while backends drain: ${d.plan.kept.join(', ')}.`),
+    d.plan?.notes?.map((note) => alert('idle', note)),
+    d.plan?.kept?.length > 0 && h('p', { class: 'sub' }, `Kept while in use: ${d.plan.kept.join(', ')}.`),
     d.plan?.backup && h('p', { class: 'sub' }, `Written by ${d.plan.backup.node} on ${new Date(d.plan.backup.time).toLocaleString()}, with ${d.plan.backup.objects} objects.`),
     besides,
     objects && (objects.length > 0 ? differences(objects, d.max) : !besides && h('p', { class: 'sub' }, 'Nothing would change.')),

@@ -34,7 +34,7 @@ function stepsOf(sites) {
   return [
     {
       title: 'Add a site', done: sites.some((r) => counts.backend > 0 || servesFiles(r)),
-      show: () => body(h('p', {}, 'Enter a host name and the servers that run the site. lbnode balances the requests, checks the servers’ health and gets a certificate.'),
+      show: () => body(h('p', {}, 'Enter a host name and the site’s backends or directory. lbnode balances the requests, checks the backends’ health and gets a certificate.'),
         buttons(button('Add a site', addSite, primary), button('Add backend', () => add('backend')), button('Add route', () => add('route')), link('file', '', 'Import from nginx or HAProxy'))),
     },
     {

@@ -34,7 +34,7 @@ export function history(index) {
   ];
 }
 
-export const undo = (index) => attempt(async () => {
+export const undo = (index, after) => attempt(async () => {
   const c = await ask('change', { index });
   // A drained backend is deleted by a later change. Do not ask for a second confirmation just because of that.
   const leaving = c.objects.every((o) => o.after?.admin_state === 'decommissioned');
@@ -42,14 +42,14 @@ export const undo = (index) => attempt(async () => {
   const force = leaving && since.every((o) => o.effect === 'deleted');
   propose({
     title: `Undo change ${index}?`, text: `${capital(c.summary)}, by ${c.actor} at ${when(c.time)}.`, objects: c.objects.filter((o) => o.kind !== 'rollout').map(reversed),
-    action: 'Undo', done: `Undid change ${index}`, request: { what: 'rollback', values: { index, force } }, insist: { changed_since: { values: { force: true }, action: 'Continue anyway' } },
+    after, action: 'Undo', done: `Undid change ${index}`, request: { what: 'rollback', values: { index, force } }, insist: { changed_since: { values: { force: true }, action: 'Continue anyway' } },
   });
 });
 
-// undoRequest rolls back the change made by one of this page's requests.
-export const undoRequest = (id) => attempt(async () => {
-  const [change] = (await ask('rows', { kind: 'change', q: id, limit: 1 })).rows;
-  if (change) await undo(change.id);
+// undoRequests rolls back the changes made by this page's requests, starting with the last.
+export const undoRequests = (ids) => attempt(async () => {
+  const [change] = (await ask('rows', { kind: 'change', q: ids.at(-1), limit: 1 })).rows;
+  if (change) await undo(change.id, () => ids.length > 1 && undoRequests(ids.slice(0, -1)));
   else notify({ text: 'This change is not in the history, so there is nothing to undo' });
 });
 

@@ -16,7 +16,7 @@ function dismiss(notice) {
   redraw();
 }
 
-// notify shows a notice with text and warnings. request is the id of a change that can be undone, and drains lists backend ids.
+// notify shows a notice with text and warnings. requests has the ids of the changes that can be undone, and drains lists backend ids.
 export function notify(notice) {
   Object.assign(notice, { key: serial++, at: Date.now(), peak: 0 });
   list = [...list.filter((n) => n.drains && !n.over), notice].slice(-maxShown);
@@ -36,7 +36,7 @@ export async function attempt(work) {
 }
 
 export const notices = (undo) => list.map((n) => h('div', { class: 'notice', 'data-key': n.key },
-  h('div', { class: 'buttons' }, h('strong', {}, capital(n.text)), n.request && button('Undo', () => undo(n.request)), button('Dismiss', () => dismiss(n), { class: 'quiet' })),
+  h('div', { class: 'buttons' }, h('strong', {}, capital(n.text)), n.requests && button('Undo', () => undo(n.requests)), button('Dismiss', () => dismiss(n), { class: 'quiet' })),
   n.warnings?.map((w) => alert('warn', w)),
   n.drains && h('p', { class: 'progress' }, n.over ?? progress(n))));
 

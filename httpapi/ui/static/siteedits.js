@@ -1,41 +1,27 @@
-// The dialogs that change one host, one path or the guards of a site. The node turns each edit into a transaction.
+// The dialogs that change one host, one path or the guards of a site.
 
-import { Failure, ask, call } from './api.js';
-import { termsLink } from './addsite.js';
+import { asciiHost, termsLink } from './addsite.js';
 import { propose } from './dialog.js';
 import { h } from './dom.js';
-import { address, alert, field, words } from './parts.js';
+import { attempt } from './notices.js';
+import { address, alert } from './parts.js';
+import { Form, controls, fieldNames, filesControls, incomplete } from './siteform.js';
+import { companyValues, describeLogin, loginControls, readProviders } from './sitelogin.js';
+import {
+  addHostRequest, addPathRequest, allowListRequest, editPathRequest, endsLogin, loginRequest, ownLogin, parentOf, readOutline, redirectHostRequest, removeHostRequest, removePathRequest,
+} from './siterequests.js';
 
 /** @typedef {import('./dialog.js').Dialog} Dialog */
 /** @typedef {import('./sitesettings.js').Outline} Outline */
 /** @typedef {import('./sitesettings.js').Section} Section */
-
-/**
- * Edit is the body of POST /dashboard/plan.
- * @typedef {object} Edit
- * @property {string} [add_host]
- * @property {string} [remove_host]
- * @property {string} [redirect_host]
- * @property {boolean} [agree_tos]
- * @property {string} [add_path]
- * @property {string} [route]
- * @property {boolean} [remove]
- * @property {string} [version]
- * @property {string} [target]
- * @property {string[]} [backends]
- * @property {string} [redirect]
- * @property {string} [login]
- * @property {{name: string, password_hash: string}[]} [add_users]
- * @property {string[]} [remove_users]
- * @property {string[]} [allow]
- */
+/** @typedef {import('./siterequests.js').SiteRequest} SiteRequest */
 
 /**
  * @typedef {object} Proposal
  * @property {string} title
  * @property {string} action
  * @property {string | (() => string)} done
- * @property {() => Edit | Promise<Edit>} edit
+ * @property {() => SiteRequest | Promise<SiteRequest>} request
  * @property {(dialog: Dialog) => unknown} [editor]
  * @property {string} [text]
  * @property {boolean} [danger]
@@ -43,92 +29,57 @@ import { address, alert, field, words } from './parts.js';
  * @property {() => void} [after]
  */
 
-const fieldNames = {
-  add_host: 'the host', redirect_host: 'the domain', add_path: 'the path', redirect: 'the redirect', backends: 'servers', 'backends/*': 'server',
-  'frontend/access/allow/*': 'address', 'route/access/allow/*': 'address', agree_tos: 'your consent',
-};
-
-/** @param {string} detail */
-const incomplete = (detail) => new Failure(400, { detail });
-
 /**
- * proposeEdit plans the edit again for each preview and for the final request, so it builds on the changes of other users.
  * @param {Outline} site
  * @param {Proposal} proposal
  */
-function proposeEdit(site, { edit, editor, ...proposal }) {
-  let force = false;
+function proposeEdit(site, { editor, ...proposal }) {
   /** @param {Dialog} dialog */
   const draw = (dialog) => editor?.({
     ...dialog,
     changed() {
-      force = false; // the override applied only to the previous input
+      delete dialog.forced.force; // the override applied only to the previous input
       dialog.changed();
     },
   });
   propose({
     ...proposal,
     small: true,
-    undo: true,
-    names: { ...fieldNames, 'hosts/0': 'the host', [`hosts/${site.hosts.length}`]: 'the host' },
+    undo: (/** @type {{applied: boolean}} */ result) => result.applied,
+    names: { ...fieldNames, 'aliases/0': 'the host', 'hosts/0': 'the host', [`hosts/${site.hosts.length}`]: 'the host' },
+    messages: { mismatch: 'someone else has changed this site; cancel, and edit it again' },
     editor: editor && draw,
-    insist: { in_use: { action: 'Continue anyway', replaces: 'add --force', run: async () => (force = true) } },
-    async request() {
-      const { answer, warnings } = await call(/** @type {Parameters<typeof call>[0]} */ ({ what: 'plan', values: { id: site.id, force }, body: await edit() }));
-      return { what: 'txn', body: { ops: answer.ops }, warnings };
-    },
+    insist: { in_use: { action: 'Continue anyway', replaces: 'add --force', values: { force: true } } },
   });
 }
 
-/** Form holds the values of a dialog's controls. */
-class Form {
-  /** @type {Set<string>} the users to remove */
-  removed = new Set();
-  /** @type {Map<string, string>} password hashes, so that the same input always produces the same request */
-  hashes = new Map();
+/**
+ * withCurrent reads a site again before it opens a dialog, because the page's version may be older than the user's own last edit.
+ * @param {Outline} shown
+ * @param {(site: Outline, providers: string[]) => void} open
+ */
+const withCurrent = (shown, open) => attempt(async () => {
+  const [site, providers] = await Promise.all([readOutline(shown.id), readProviders()]);
+  if (!document.querySelector('dialog[open]')) open(site, providers); // a double click opens one dialog
+});
 
-  /** @param {Record<string, string>} values */
-  constructor(values) {
-    this.initial = values;
-    this.values = { ...values };
-  }
-
-  /** @param {string} name */
-  differs(name) {
-    return this.values[name] !== this.initial[name];
-  }
-
-  /**
-   * control returns a text input, or a select if it has options.
-   * @param {Dialog} dialog
-   * @param {{name: string, title: string, hint?: string, placeholder?: string, type?: string, wide?: boolean, options?: string[][]}} spec
-   */
-  control(dialog, { name, title, hint = '', placeholder, type, wide, options }) {
-    const value = this.values[name];
-    /** @param {{target: HTMLInputElement}} event */
-    const oninput = ({ target }) => {
-      this.values[name] = target.value;
-      dialog.changed();
-    };
-    const common = { id: `edit-${name}`, title, hint };
-    if (options) {
-      return field({ ...common, control: 'select', attributes: { oninput } }, options.map(([key, text]) => h('option', { value: key, selected: key === value }, text)));
-    }
-    if (wide) return field({ ...common, control: 'textarea', attributes: { oninput, placeholder, rows: 1 } }, value);
-    return field({ ...common, control: 'input', attributes: { oninput, placeholder, value, type, autocomplete: type ? 'new-password' : 'off' } });
-  }
+/**
+ * @param {Outline} site
+ * @param {string} [route]
+ */
+function findPath(site, route) {
+  const path = site.paths.find((p) => p.route === route && p.addressable);
+  if (!path) throw incomplete('the site no longer has this path');
+  return path;
 }
-
-/** @param {unknown[]} children */
-const controls = (...children) => h('div', { class: 'controls' }, children);
 
 /**
  * askForHost opens a dialog with one host name. It asks for consent if the host needs a new account with a CA.
  * @param {Outline} site
- * @param {'add_host' | 'redirect_host'} key
+ * @param {typeof addHostRequest | typeof redirectHostRequest} requestFor
  * @param {{title: string, text: string, action: string, host: string, placeholder: string, done: (host: string) => string}} about
  */
-function askForHost(site, key, { host, placeholder, done, ...about }) {
+function askForHost(site, requestFor, { host, placeholder, done, ...about }) {
   const form = new Form({ host });
   const typed = () => form.values.host.trim().replace(/^https?:\/\/([^/]+)\/?$/i, '$1');
   let terms = '';
@@ -137,10 +88,11 @@ function askForHost(site, key, { host, placeholder, done, ...about }) {
     ...about,
     filled: host !== '',
     done: () => done(typed()),
-    after: () => stayOnSite(site, key === 'redirect_host' ? typed() : ''),
-    edit() {
+    after: () => stayOnSite(site, asciiHost(typed())),
+    async request() {
       if (!typed()) throw incomplete('enter a host name');
-      return { [key]: typed(), agree_tos: agreed };
+      if (/[/\\?#@]|^[^:]*:\d*$/.test(typed())) throw incomplete('enter a host name without a port or a path');
+      return requestFor(await readOutline(site.id), asciiHost(typed()), agreed);
     },
     editor(dialog) {
       terms = dialog.failure?.errors.find((e) => e.pointer === '/agree_tos')?.message ?? terms;
@@ -162,11 +114,11 @@ function askForHost(site, key, { host, placeholder, done, ...about }) {
  * @param {string} lost
  */
 function stayOnSite(site, lost) {
-  location.hash = address('site', site.hosts.find((host) => host !== lost.toLowerCase()));
+  location.hash = address('site', site.hosts.find((host) => host !== lost));
 }
 
 /** @param {Outline} site */
-export const addHost = (site) => askForHost(site, 'add_host', {
+export const addHost = (site) => askForHost(site, addHostRequest, {
   title: 'Add a host', text: 'All paths and logins of the site apply to it.', action: 'Add', host: '', placeholder: `www.${site.hosts[0]}`, done: (host) => `Added ${host}`,
 });
 
@@ -174,7 +126,7 @@ export const addHost = (site) => askForHost(site, 'add_host', {
  * @param {Outline} site
  * @param {string} [host]
  */
-export const redirectHost = (site, host = '') => askForHost(site, 'redirect_host', {
+export const redirectHost = (site, host = '') => askForHost(site, redirectHostRequest, {
   title: 'Redirect an old domain', text: 'Its visitors get a permanent redirect to the same path on this site.', action: 'Redirect', host, placeholder: 'old.example.com', done: (old) => `Redirected ${old}`,
 });
 
@@ -184,110 +136,44 @@ export const redirectHost = (site, host = '') => askForHost(site, 'redirect_host
  */
 export const removeHost = (site, host) => proposeEdit(site, {
   title: `Remove ${host}?`, text: 'The site stops serving this host. To keep links working, redirect it instead.', action: 'Remove', danger: true, done: `Removed ${host}`,
-  edit: () => ({ remove_host: host }),
+  request: async () => removeHostRequest(await readOutline(site.id), host),
   after: () => stayOnSite(site, host),
 });
 
 /**
- * @param {Outline} site
- * @param {Section} path
+ * @param {Outline} shown
+ * @param {Section} section
  */
-export const removePath = (site, path) => proposeEdit(site, {
-  title: `Remove ${site.hosts[0]}${path.path}?`, text: path.parent && `Its requests then follow ${path.parent}.`, action: 'Remove', danger: true, done: `Removed ${path.path}`,
-  edit: () => ({ route: path.route, version: path.version, remove: true }),
+export const removePath = (shown, { route }) => withCurrent(shown, (site) => {
+  const path = findPath(site, route);
+  proposeEdit(site, {
+    title: `Remove ${site.hosts[0]}${path.path}?`, text: path.parent && `Its requests then follow ${path.parent}.`, action: 'Remove', danger: true, done: `Removed ${path.path}`,
+    request: () => removePathRequest(site, path),
+  });
 });
 
 /**
  * formOf returns the form for the current values of a path or of the whole site.
  * @param {Section} section
  */
-function formOf({ target, login, access }) {
+function formOf(section) {
+  const { target, login, access } = section;
   const own = target.from ? {} : target;
-  const ownKind = own.backends ? 'backends' : own.redirect ? 'redirect' : 'other';
-  const ownLogin = login.public ? 'public' : 'own';
+  const targetKind = ['backends', 'files', 'redirect'].find((kind) => kind in own) ?? 'other';
+  const loginKind = login.public ? 'public' : 'own';
   return new Form({
     path: '',
-    target: target.from ? 'inherit' : ownKind,
+    target: target.from ? 'inherit' : targetKind,
     backends: own.backends?.join(', ') ?? '',
     redirect: own.redirect ?? '',
-    login: login.from ? 'inherit' : ownLogin,
+    files: own.files ?? '',
+    fallback: own.fallback ?? '',
+    login: login.from ? 'inherit' : loginKind,
+    ...companyValues(ownLogin(section).company),
     user: '',
     password: '',
     allow: access.from ? '' : access.allow?.join(', ') ?? '',
   });
-}
-
-/**
- * @param {Form} form
- * @returns {Edit}
- */
-function targetEdit(form) {
-  const { target, backends, redirect } = form.values;
-  const unchanged = !form.differs('target') && !form.differs(target);
-  if (unchanged || target === 'other') return {};
-  if (target === 'backends') return { target, backends: words(backends) };
-  return { target, redirect: target === 'redirect' ? redirect.trim() : undefined };
-}
-
-/**
- * @param {Form} form
- * @returns {Edit}
- */
-const allowEdit = (form) => (form.differs('allow') ? { allow: words(form.values.allow) } : {});
-
-/** @param {Section} section */
-const ownUsers = ({ login }) => (login.from ? [] : login.users ?? []);
-
-/**
- * removesAll reports whether the form leaves no user.
- * @param {Form} form
- * @param {Section} section
- */
-const removesAll = (form, section) => form.removed.size > 0 && form.removed.size === ownUsers(section).length && !form.values.user.trim();
-
-/**
- * @param {Form} form
- * @returns {Promise<Edit>}
- */
-async function loginEdit(form) {
-  const { login, password } = form.values;
-  if (login !== 'own') return form.differs('login') ? { login } : {};
-  const name = form.values.user.trim();
-  const needsUser = form.differs('login') || password !== '';
-  if (!name && needsUser) throw incomplete('enter a user name');
-  const edit = { remove_users: [...form.removed].filter((user) => user !== name) };
-  if (!name) return edit;
-  if (!password) throw incomplete('enter a password');
-  const key = JSON.stringify([name, password]);
-  const hash = form.hashes.get(key) ?? (await ask('hash', {}, { text: password })).password_hash;
-  form.hashes.set(key, hash);
-  return { ...edit, add_users: [{ name, password_hash: hash }] };
-}
-
-/**
- * userControls lists a login's users, each with a box that removes it, and the fields for a new user.
- * @param {Dialog} dialog
- * @param {Form} form
- * @param {Section} section
- */
-function userControls(dialog, form, section) {
-  /** @param {string} name */
-  const user = (name) => {
-    const onchange = () => {
-      if (!form.removed.delete(name)) form.removed.add(name);
-      dialog.changed();
-    };
-    const removed = form.removed.has(name);
-    return h('li', { 'data-key': name }, h(removed ? 'del' : 'span', {}, name),
-      h('label', { class: 'tick' }, h('input', { type: 'checkbox', 'aria-label': `Remove ${name}`, checked: removed, onchange }), 'Remove'));
-  };
-  const users = ownUsers(section);
-  const exists = users.includes(form.values.user.trim());
-  return [
-    users.length > 0 && h('ul', { class: 'users field whole', 'data-key': 'users', 'aria-label': 'Users' }, users.map(user)),
-    form.control(dialog, { name: 'user', title: 'New user' }),
-    form.control(dialog, { name: 'password', title: 'Password', type: 'password', hint: exists ? 'Replaces the user’s password.' : '' }),
-  ];
 }
 
 /**
@@ -298,30 +184,41 @@ function userControls(dialog, form, section) {
 const allowControl = (dialog, form, placeholder) => form.control(dialog, { name: 'allow', title: 'Allowed addresses', placeholder, wide: true, hint: 'Such as 192.0.2.0/24, 198.51.100.7' });
 
 /**
- * editLogin adds and removes the users of the whole site.
- * @param {Outline} site
+ * editLogin changes the company login and the users of the whole site.
+ * @param {Outline} shown
  */
-export function editLogin(site) {
-  const section = site.site;
-  const form = formOf(section);
+export const editLogin = (shown) => withCurrent(shown, (site, providers) => {
+  const form = formOf(site.site);
   proposeEdit(site, {
     title: `Login of ${site.hosts[0]}`, action: 'Save', done: 'Saved the login',
-    edit: () => (removesAll(form, section) ? { login: 'public', version: section.version } : loginEdit(form)),
+    request: () => loginRequest(site, form),
     editor: (dialog) => [
-      controls(userControls(dialog, form, section)),
-      removesAll(form, section) && !section.login.others && alert('warn', 'without users, the site asks for no login.'),
+      controls(loginControls(dialog, form, site.site.login, providers)),
+      endsLogin(site, form) && alert('warn', 'without users or a company login, the site asks for no login.'),
     ],
   });
-}
+});
 
-/** @param {Outline} site */
-export function editAllowList(site) {
+/** @param {Outline} shown */
+export const editAllowList = (shown) => withCurrent(shown, (site) => {
   const form = formOf(site.site);
   proposeEdit(site, {
     title: `Allow list of ${site.hosts[0]}`, action: 'Save', done: 'Saved the allow list',
-    edit: () => ({ version: site.site.version, ...allowEdit(form) }),
+    request: () => allowListRequest(site, form),
     editor: (dialog) => allowControl(dialog, form, 'Everyone'),
   });
+});
+
+/**
+ * loginHint names the login that a path inherits, or that the form replaces.
+ * @param {Form} form
+ * @param {Section} path
+ */
+function loginHint(form, { login }) {
+  const current = describeLogin(login);
+  if (!current) return '';
+  if (form.differs('login')) return `Replaces the login for ${current}.`;
+  return login.from ? `Admits ${current}.` : '';
 }
 
 /**
@@ -329,54 +226,60 @@ export function editAllowList(site) {
  * @param {Dialog} dialog
  * @param {Form} form
  * @param {Section} path
- * @param {string} [parent]
+ * @param {string[]} providers
  */
-function pathControls(dialog, form, path, parent) {
+function pathControls(dialog, form, path, providers) {
   const { target, login } = form.values;
+  const { parent } = path;
   const inherited = `Same as ${parent && parent !== '/' ? parent : 'the site'}`;
-  const targets = [['backends', 'Its own servers'], ['redirect', 'A redirect']];
+  const targets = [['backends', 'Its own backends'], ['files', 'Files in a directory'], ['redirect', 'A redirect']];
   if (parent) targets.unshift(['inherit', inherited]);
   if (form.initial.target === 'other') targets.unshift(['other', 'Unchanged']);
-  return [
+  return controls(
     form.control(dialog, { name: 'target', title: 'Goes to', options: targets }),
-    target === 'backends' && form.control(dialog, { name: 'backends', title: 'Servers', placeholder: '10.0.1.20:9000, 10.0.1.21:9000' }),
+    target === 'backends' && form.control(dialog, { name: 'backends', title: 'Backends', placeholder: '10.0.1.20:9000, 10.0.1.21:9000' }),
+    target === 'files' && filesControls(dialog, form),
     target === 'redirect' && form.control(dialog, { name: 'redirect', title: 'Redirect to', placeholder: '/new or https://docs.example.com' }),
-    form.control(dialog, { name: 'login', title: 'Login', options: [['inherit', inherited], ['own', 'Its own users'], ['public', 'None']] }),
-    login === 'own' && userControls(dialog, form, path),
+    form.control(dialog, { name: 'login', title: 'Login', options: [['inherit', inherited], ['own', 'Its own login'], ['public', 'None']], hint: loginHint(form, path) }),
+    login === 'own' && loginControls(dialog, form, ownLogin(path), providers),
     allowControl(dialog, form, inherited),
-  ];
-}
-
-/** @param {Outline} site */
-export function addPath(site) {
-  /** @type {Section} */
-  const blank = { version: '', target: { from: '/' }, login: { from: 'site' }, access: { from: 'site' } };
-  const form = formOf(blank);
-  const typed = () => `/${form.values.path.trim().replace(/^\/+|\/+$/g, '')}`;
-  const parent = () => site.paths.findLast((p) => p.plain && typed().startsWith(`${p.path}/`))?.path ?? '/';
-  proposeEdit(site, {
-    title: 'Add a path', text: `It applies to ${site.hosts.join(', ')}.`, action: 'Add', done: () => `Added ${typed()}`,
-    async edit() {
-      if (!form.values.path.trim()) throw incomplete('enter a path');
-      return { add_path: typed(), ...targetEdit(form), ...await loginEdit(form), ...allowEdit(form) };
-    },
-    editor: (dialog) => [form.control(dialog, { name: 'path', title: 'Path', placeholder: '/admin' }), controls(pathControls(dialog, form, blank, parent()))],
-  });
+  );
 }
 
 /**
- * @param {Outline} site
- * @param {Section} path
+ * childOf returns a path that inherits everything.
+ * @param {Section} parent
+ * @returns {Section}
  */
-export function editPath(site, path) {
+const childOf = ({ path: from = '/', login }) => ({ parent: from, target: { from }, login: { ...login, from }, access: { from } });
+
+/** @param {Outline} shown */
+export const addPath = (shown) => withCurrent(shown, (site, providers) => {
+  const form = formOf(childOf(site.site));
+  const typed = () => `/${form.values.path.trim().replace(/^\/+|\/+$/g, '')}`;
+  proposeEdit(site, {
+    title: 'Add a path', text: `It applies to ${site.hosts.join(', ')}.`, action: 'Add', done: () => `Added ${typed()}`,
+    async request() {
+      if (!form.values.path.trim()) throw incomplete('enter a path');
+      return addPathRequest(await readOutline(site.id), typed(), form);
+    },
+    editor: (dialog) => [
+      form.control(dialog, { name: 'path', title: 'Path', placeholder: '/admin' }),
+      pathControls(dialog, form, childOf(parentOf(site, typed())), providers),
+    ],
+  });
+});
+
+/**
+ * @param {Outline} shown
+ * @param {Section} section
+ */
+export const editPath = (shown, { route }) => withCurrent(shown, (site, providers) => {
+  const path = findPath(site, route);
   const form = formOf(path);
   proposeEdit(site, {
     title: `Edit ${site.hosts[0]}${path.path}`, action: 'Save', done: `Saved ${path.path}`,
-    async edit() {
-      const lacksUsers = form.values.login === 'own' && removesAll(form, path) && !path.login.others;
-      if (lacksUsers) throw incomplete('add another user, or choose another login');
-      return { route: path.route, version: path.version, ...targetEdit(form), ...await loginEdit(form), ...allowEdit(form) };
-    },
-    editor: (dialog) => controls(pathControls(dialog, form, path, path.parent)),
+    request: () => editPathRequest(site, path, form),
+    editor: (dialog) => pathControls(dialog, form, path, providers),
   });
-}
+});

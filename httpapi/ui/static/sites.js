@@ -17,7 +17,7 @@ import { crumbs, problem } from './objects.js';
 import { aside, bar, button, card, command, download, link, may, outside, waiting, withCode, without } from './parts.js';
 import { cover, figures, picture } from './path.js';
 import { deployButton, poolRollouts } from './rollouts.js';
-import { removeSite, siteSettings } from './sitesettings.js';
+import { fileNotice, removeSite, siteSettings } from './sitesettings.js';
 import { data, use } from './store.js';
 
 const maxTiles = 8;
@@ -56,6 +56,7 @@ function site(host) {
       exposed && may() && button('Remove', () => removeSite(r.id, frontend.id), { class: 'danger' }),
       exposed && may() && button('Edit', () => editSite(frontend.id), { class: 'primary' })),
     r.why && problem('site', r),
+    exposed && fileNotice(frontend.id),
     !ready && checks,
     card('Path of a request', [without(path.missing), frontend && aside(h('span', { class: 'wrap' }, link('frontend', frontend.id, exposed ? 'All settings' : `Frontend ${frontend.id}`), !exposed && frontend.note && `: ${frontend.note}`))], picture(path)),
     exposed && siteSettings(frontend.id),

@@ -3,20 +3,23 @@
 import { propose } from './dialog.js';
 import { h } from './dom.js';
 import { count } from './format.js';
-import { address, aside, button, card, link, lock, may, simpleTable, waiting } from './parts.js';
+import { address, alert, aside, button, card, link, lock, may, simpleTable, waiting } from './parts.js';
 import { addHost, addPath, editAllowList, editLogin, editPath, redirectHost, removeHost, removePath } from './siteedits.js';
+import { describeLogin, someOf } from './sitelogin.js';
 import { use } from './store.js';
 
 /**
  * Section is a path, or the guards of the whole site. from is "site" or the path that a value is inherited from.
  * @typedef {object} Section
- * @property {string} version
  * @property {string} [route]
  * @property {string} [path]
  * @property {string} [parent]
  * @property {boolean} [plain]
- * @property {{from?: string, backends?: string[], redirect?: string, status?: number, files?: string, pools?: string[]}} target
- * @property {{from?: string, users?: string[], others?: string[], public?: boolean}} login
+ * @property {boolean} [addressable] whether HOST/PATH selects this route
+ * @property {string[]} [overrides]
+ * @property {string[]} [hosts] of a route outside the site
+ * @property {{from?: string, backends?: string[], redirect?: string, status?: number, files?: string, fallback?: string, pools?: string[]}} target
+ * @property {import('./sitelogin.js').Login} login
  * @property {{from?: string, allow?: string[], deny?: string[]}} access
  */
 
@@ -24,20 +27,38 @@ import { use } from './store.js';
  * Outline is the response of GET /dashboard/site.
  * @typedef {object} Outline
  * @property {string} id
+ * @property {number} version
+ * @property {boolean} [file]
+ * @property {string} url
  * @property {string[]} hosts
- * @property {{id: string, host: string}[]} old_hosts
+ * @property {{id: string, host: string, to: string}[]} old_hosts
  * @property {Section} site
  * @property {Section[]} paths
+ * @property {Section[]} other_routes
+ * @property {Record<string, boolean>} overload whether each pool's overload protection is on
  * @property {number} [more]
  * @property {boolean} related
  */
+
+/** @param {string} id */
+const useOutline = (id) => use(`outline ${id}`, 'site', { id });
+
+/**
+ * fileNotice warns if the site with the given ID comes from a file.
+ * @param {string} id
+ */
+export function fileNotice(id) {
+  /** @type {Outline | undefined} */
+  const site = useOutline(id).answer;
+  return site?.file && alert('idle', 'this site comes from a file. The next `lbctl apply` undoes the changes that you make here. `lbctl export --sites` shows the lines for the file.');
+}
 
 /**
  * siteSettings shows the settings of the site with the given ID.
  * @param {string} id
  */
 export function siteSettings(id) {
-  const slot = use(`outline ${id}`, 'site', { id });
+  const slot = useOutline(id);
   /** @type {Outline | undefined} */
   const site = slot.answer;
   if (!site) return h('div', { class: 'card' }, waiting(slot));
@@ -51,9 +72,6 @@ export function siteSettings(id) {
  */
 const rowButton = (text, about, onclick) => may() && button(text, onclick, { about, class: 'quiet' });
 
-/** @param {string[]} items */
-const someOf = (items) => (items.length > 3 ? `${items.slice(0, 2).join(', ')} and ${count(items.length - 2)} more` : items.join(', '));
-
 /**
  * marked shows a value, and its origin if it is inherited.
  * @param {string | undefined} from
@@ -65,25 +83,36 @@ function marked(from, ...value) {
 }
 
 /** @param {Section['target']} target */
-function targetOf({ backends, redirect, status, files, pools }) {
-  if (files) return `Files in ${files}`;
+function targetOf({ backends, redirect, status, files, fallback, pools }) {
+  if (files) return [`Files in ${files}`, fallback && `, or else ${fallback}`];
   if (backends) return someOf(backends);
   if (redirect) return `→ ${redirect}`;
   return pools?.map((id, i) => [i > 0 && ', ', link('pool', id)]) ?? `Status ${status}`;
 }
-
-/** @param {Section['login']} login */
-const usersOf = ({ users = [], others = [] }) => [someOf(users), ...others].filter(Boolean).join(', ');
 
 /** @param {Section['access']} access */
 const addressesOf = ({ allow, deny }) => [allow && someOf(allow), deny && `not ${someOf(deny)}`].filter(Boolean).join(', ');
 
 /** @param {Section} path */
 function guardsOf({ login, access }) {
-  const users = usersOf(login);
+  const users = describeLogin(login);
   const addresses = addressesOf(access);
   if (!users && !addresses) return login.public ? marked(login.from, 'No login') : h('span', { class: 'sub' }, 'Public');
   return [users && marked(login.from, lock(), users), addresses && marked(access.from, access.allow && lock(), addresses)];
+}
+
+/**
+ * otherRouteRow shows a route that serves the site's hosts but does not belong to the site.
+ * @param {Section} route
+ */
+function otherRouteRow(route) {
+  const hosts = route.hosts ? someOf(route.hosts) : 'all hosts';
+  return [
+    [h('strong', {}, link('route', route.route, route.path)), h('span', { class: 'sub' }, `separate route for ${hosts}`, !route.plain && ', with conditions')],
+    targetOf(route.target),
+    guardsOf(route),
+    h('a', { class: 'open', href: address('route', route.route), 'aria-label': `Open route ${route.route}` }, 'Open route'),
+  ];
 }
 
 /** @param {Outline} site */
@@ -94,11 +123,11 @@ function pathsCard(site) {
       [h('strong', {}, link('route', path.route, name)), !path.plain && h('span', { class: 'sub' }, 'with conditions')],
       path.target.from ? h('span', { class: 'origin' }, `same as ${path.target.from}`) : targetOf(path.target),
       guardsOf(path),
-      site.related && [path.parent && rowButton('Remove', name, () => removePath(site, path)), path.plain && rowButton('Edit', name, () => editPath(site, path))],
+      site.related && path.addressable && [path.parent && rowButton('Remove', name, () => removePath(site, path)), path.plain && rowButton('Edit', name, () => editPath(site, path))],
     ];
   });
   return card('Paths', may() && site.related && aside(button('Add path', () => addPath(site))),
-    simpleTable('Paths', ['Path', 'Goes to', 'Access', '#'], rows),
+    simpleTable('Paths', ['Path', 'Goes to', 'Access', '#'], [...rows, ...site.other_routes.map(otherRouteRow)]),
     site.more && h('div', { class: 'foot' }, link('route', '', `${count(site.more)} more`)));
 }
 
@@ -130,29 +159,33 @@ function protectionCard(site) {
    */
   const setting = (title, value, otherwise) => [h('span', { class: 'term' }, title), h('span', {}, value || otherwise)];
   return card('Protection', null, h('ul', { class: 'list' },
-    item('login', setting('Login', usersOf(site.site.login), 'None'), rowButton('Edit', 'login', () => editLogin(site))),
+    item('login', setting('Login', describeLogin(site.site.login), 'None'), rowButton('Edit', 'login', () => editLogin(site))),
     item('allow', setting('Allow list', addressesOf(site.site.access), 'Everyone'), rowButton('Edit', 'allow list', () => editAllowList(site))),
     overloadSwitch(site)));
 }
 
 /**
- * overloadSwitch shows the overload protection of the site's first pool, and switches it for all of its pools.
+ * overloadSwitch switches the overload protection of all pools of a site. If they differ, it offers both directions.
  * @param {Outline} site
  */
-function overloadSwitch(site) {
-  const pools = [...new Set(site.paths.flatMap((path) => path.target.pools ?? []))];
-  /** @type {{overload_protection?: string} | undefined} */
-  const pool = pools.length > 0 ? use(`overload ${pools[0]}`, 'get', { kinds: 'pools', id: pools[0] }).answer : undefined;
-  if (!pool) return null;
-  const on = pool.overload_protection === 'on';
-  const next = on ? 'off' : 'on';
-  const toggle = () => propose({
+function overloadSwitch({ overload }) {
+  const pools = Object.keys(overload);
+  if (pools.length === 0) return null;
+  /** @param {'on' | 'off'} next */
+  const turn = (next) => () => propose({
     title: `Turn overload protection ${next}?`, text: 'While the backends are overloaded, it limits their requests and serves established visitors first.',
     action: `Turn ${next}`, done: `Turned overload protection ${next}`, undo: true,
     request: { what: 'txn', body: { ops: pools.map((id) => ({ op: 'patch', kind: 'pool', id, value: { overload_protection: next } })) } },
   });
-  return item('overload', [h('span', { class: 'term' }, 'Overload protection'), on ? 'On' : 'Off'],
-    may() && button('', toggle, { class: 'switch', role: 'switch', 'aria-checked': String(on), 'aria-label': 'Overload protection' }));
+  const term = h('span', { class: 'term' }, 'Overload protection');
+  const enabled = pools.filter((id) => overload[id]).length;
+  const on = enabled === pools.length;
+  if (enabled > 0 && !on) {
+    return item('overload', [term, `On for ${enabled} of ${pools.length} pools`],
+      rowButton('Turn on', 'overload protection', turn('on')), rowButton('Turn off', 'overload protection', turn('off')));
+  }
+  return item('overload', [term, on ? 'On' : 'Off'],
+    may() && button('', turn(on ? 'off' : 'on'), { class: 'switch', role: 'switch', 'aria-checked': String(on), 'aria-label': 'Overload protection' }));
 }
 
 /**
@@ -164,6 +197,6 @@ function overloadSwitch(site) {
 export function removeSite(host, id, next = address('site', '')) {
   propose({
     title: `Remove site ${host}?`, text: 'You can undo this from the history.', action: 'Remove', danger: true, done: `Removed site ${host}`, undo: true,
-    request: { what: 'unexpose', values: { host: id } }, after: () => (location.hash = next),
+    request: { what: 'deleteSite', values: { site: id } }, after: () => (location.hash = next),
   });
 }

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -22,8 +21,6 @@ type Edit struct {
 	Redirect                     *string // a URL, or empty to return to the backends
 	HTTPS                        *bool
 	Second                       *string // see Site.Second
-	// Shortcut makes the hosts that redirect to OldHost or RemoveAlias go straight to the main host, as the dashboard does.
-	Shortcut bool
 	// Rebuild is the host of a new site with the same backends and no guards. The old host starts to redirect to it.
 	Rebuild string
 
@@ -123,11 +120,6 @@ func (s *Site) applyHosts(e Edit) {
 	}
 	if e.OldHost != "" {
 		s.Moved[e.OldHost] = s.Scheme() + "://" + s.Hosts[0]
-	}
-	for host, target := range s.Moved {
-		if scheme, ok := strings.CutSuffix(target, "://"+cmp.Or(e.OldHost, e.RemoveAlias)); ok && e.Shortcut {
-			s.Moved[host] = scheme + "://" + s.Hosts[0]
-		}
 	}
 	if e.Second != nil {
 		s.Second = *e.Second

@@ -239,37 +239,51 @@ func (s Site) Request(e Edit) (method, path, body string) {
 	return method, "/sites/" + url.PathEscape(name), in.JSON()
 }
 
-// Form returns what the dashboard's page for a site sends for an edit, without the route's ID and version.
-// It reports false if the page has no such form.
-func (s Site) Form(e Edit) (Fields, bool) {
-	form := Fields{}
+// A Form is the request that the dashboard's page for a site sends for an edit.
+type Form struct {
+	Method, Path, Body string
+	Replaces           bool // the request has the site's version in If-Match
+}
+
+// Form returns the dashboard's request for an edit. It reports false if the site's page has no such form.
+func (s Site) Form(e Edit) (Form, bool) {
+	guards := "route."
+	if e.Path == "/" {
+		guards = "frontend."
+	}
+	in := Fields{}
 	patch := e.fields()
 	if allow := patch["access.allow"]; allow != "" && !s.Effective(e.Path).Has("access.deny") {
-		form["allow"] = allow
+		in[guards+"access.allow"] = allow
 		delete(patch, "access.allow")
 	}
 	if len(e.Backends) > 0 {
-		form["target"] = encode("backends")
-		form["backends"] = encode(e.Backends)
+		in["backends"] = encode(e.Backends)
 	}
+	if len(patch) > 0 || e.Path == "/" && (e.Create || e.Delete) {
+		return Form{}, false
+	}
+	form := Form{Method: http.MethodPatch, Path: "/sites/" + url.PathEscape(s.Name(e.Path)), Replaces: len(in) > 0}
 	_, a := e.account()
 	switch {
-	case len(patch) > 0, e.Path == "/" && (e.Create || e.Delete):
-		return nil, false
 	case e.Create:
-		form["add_path"] = encode(e.Path)
+		form.Method = http.MethodPost
+		form.Replaces = in.Has("route.access")
 	case e.Delete:
-		form["remove"] = "true"
+		return Form{Method: http.MethodDelete, Path: form.Path, Replaces: true}, true
 	case e.Alias != "":
-		form["add_host"] = encode(e.Alias)
+		in["aliases"] = encode([]string{e.Alias})
 	case e.RemoveAlias != "":
-		form["remove_host"] = encode(e.RemoveAlias)
+		in["remove_aliases"] = encode([]string{e.RemoveAlias})
 	case e.OldHost != "":
-		form["redirect_host"] = encode(e.OldHost)
+		form.Method = http.MethodPost
+		form.Path = "/sites/" + e.OldHost
+		in["redirect"] = encode(s.Apply(e).Moved[e.OldHost])
 	case e.Account == "add-user":
-		form["add_users"] = encode([]account{a})
+		in[guards+"auth.add.users"] = encode([]account{a})
 	case e.Account == "remove-user":
-		form["remove_users"] = encode([]string{a.Name})
+		in[guards+"auth.remove.users"] = encode([]string{a.Name})
 	}
-	return form, len(form) > 0
+	form.Body = in.JSON()
+	return form, e.Create || len(in) > 0
 }

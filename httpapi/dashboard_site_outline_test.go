@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -45,34 +46,10 @@ func (p sitePage) path(path string) siteplan.Section {
 	return siteplan.Section{}
 }
 
-func (p sitePage) plan(e siteplan.OutlineEdit) reply {
+// write sends an edit of HOST or HOST/PATH.
+func (p sitePage) write(method, name, body string) reply {
 	p.t.Helper()
-	body, err := json.Marshal(e)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	return p.h.do(http.MethodPost, "/dashboard/plan?id=site-shop.test&force=true", string(body))
-}
-
-// transaction returns the body of POST /txn for an edit.
-func (p sitePage) transaction(e siteplan.OutlineEdit) string {
-	p.t.Helper()
-	var txn struct{ Ops json.RawMessage }
-	lenient(p.t, p.plan(e).want(http.StatusOK), &txn)
-	return `{"ops":` + string(txn.Ops) + `}`
-}
-
-func (p sitePage) edit(e siteplan.OutlineEdit) {
-	p.t.Helper()
-	p.h.do(http.MethodPost, "/txn", p.transaction(e)).want(http.StatusOK)
-}
-
-func (p sitePage) editPath(path string, e siteplan.OutlineEdit) {
-	p.t.Helper()
-	s := p.path(path)
-	e.Route = s.Route
-	e.Version = s.Version
-	p.edit(e)
+	return p.h.do(method, "/sites/"+url.PathEscape(name)+"?force=true", body).want(http.StatusOK)
 }
 
 // want compares the JSON of a value, without its quotes.
@@ -99,74 +76,65 @@ func (p sitePage) row() (row struct {
 	return row
 }
 
-func (p sitePage) user(name string) []api.UserInput {
+// login returns the patch that adds a user.
+func (p sitePage) login(name string) string {
 	p.t.Helper()
 	hash, err := password.New(name)
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	return []api.UserInput{{Name: name, PasswordHash: hash}}
+	return fmt.Sprintf(`{"add":{"users":[{"name":%q,"password_hash":%q}]}}`, name, hash)
 }
 
 func TestDashboard_pathsInherit(t *testing.T) {
 	t.Parallel()
 	p := newSitePage(t)
 	p.want(p.row().Protection, "null")
-	p.h.do(http.MethodPatch, "/frontends/site-shop.test", `{"access":{"deny":["192.0.2.9"]}}`).want(http.StatusOK)
-	p.edit(siteplan.OutlineEdit{AddPath: "admin/", AddUsers: p.user("alice"), Allow: &[]string{"192.0.2.0/24"}})
-	p.edit(siteplan.OutlineEdit{AddPath: "/admin/upload", Target: "backends", Backends: []string{"10.0.0.2:80"}})
-	p.plan(siteplan.OutlineEdit{AddPath: "/admin"}).at("/add_path", "already exists")
+	p.write(http.MethodPost, "shop.test/admin", `{"route":{"auth":`+p.login("alice")+`,"access":{"allow":["192.0.2.0/24"],"deny":["192.0.2.9"]}}}`)
+	p.write(http.MethodPost, "shop.test/admin/upload", `{"backends":["10.0.0.2:80"],"pool":{"overload_protection":"on"}}`)
 	p.want(p.row().Protection, "{guards:[allow list,login],paths:[/admin]}")
 	p.want(p.path("/admin").Target, "{from:/,backends:[10.0.0.1:80],pools:[site-shop.test]}")
+	p.want(p.path("/admin").Overrides, "[access,auth]")
 	p.want(p.path("/admin/upload").Login, "{from:/admin,users:[alice]}")
 	p.want(p.path("/admin/upload").Access, "{from:/admin,allow:[192.0.2.0/24],deny:[192.0.2.9]}")
+	p.want(p.outline().Overload, "{site-shop.test:false,site-shop.test_admin.upload:true}")
 
-	p.editPath("/admin/upload", siteplan.OutlineEdit{AddUsers: p.user("bob"), Target: "redirect", Redirect: "/admin"})
-	p.want(p.path("/admin/upload").Login, "{users:[bob]}")
-	p.want(p.path("/admin/upload").Target, "{redirect:/admin}")
-	p.editPath("/admin/upload", siteplan.OutlineEdit{Login: "public"})
-	p.want(p.path("/admin/upload").Login, "{public:true}")
-	p.editPath("/admin/upload", siteplan.OutlineEdit{Login: "inherit", Target: "inherit"})
-	p.want(p.path("/admin/upload").Login, "{from:/admin,users:[alice]}")
-	p.want(p.path("/admin/upload").Target.From, "/")
-
-	p.edit(siteplan.OutlineEdit{AddUsers: p.user("carol")})
+	seen := p.outline().Version
+	p.write(http.MethodPatch, "shop.test", `{"frontend":{"auth":`+p.login("carol")+`}}`)
+	if p.outline().Version == seen {
+		t.Errorf("the version is still %d after an edit", seen)
+	}
 	p.want(p.row().Protection, "{guards:[allow list,login]}")
-	p.editPath("/", siteplan.OutlineEdit{Login: "public"})
+	p.write(http.MethodPatch, "shop.test", `{"route":{"auth":{"none":true}}}`)
+	p.want(p.path("/").Login, "{public:true}")
 	p.want(p.row().Protection, "{guards:[allow list,login],paths:[/admin]}")
-	p.editPath("/", siteplan.OutlineEdit{Login: "inherit"})
-	p.editPath("/admin", siteplan.OutlineEdit{Remove: true})
+	p.write(http.MethodPatch, "shop.test", `{"route":{"auth":null}}`)
+	p.h.do(http.MethodDelete, "/sites/shop.test%2Fadmin", "").want(http.StatusOK)
 	p.want(p.path("/admin/upload").Login, "{from:site,users:[carol]}")
 	p.want(p.row().Protection, "{guards:[login]}")
 }
 
-func TestDashboard_concurrentSiteEdits(t *testing.T) {
+func TestDashboard_allRoutesOfSite(t *testing.T) {
 	t.Parallel()
 	p := newSitePage(t)
-	p.edit(siteplan.OutlineEdit{AddPath: "/api", Target: "backends", Backends: []string{"10.0.0.2:80"}})
-	seen := p.path("/api")
-	p.editPath("/api", siteplan.OutlineEdit{Target: "backends", Backends: []string{"10.0.0.2:80", "10.0.0.3:80"}})
-	p.plan(siteplan.OutlineEdit{Route: seen.Route, Version: seen.Version, Target: "backends", Backends: []string{"10.0.0.4:80"}}).
-		problem(http.StatusPreconditionFailed, api.CodeMismatch)
-
-	late := p.transaction(siteplan.OutlineEdit{AddHost: "a.shop.test"})
-	p.edit(siteplan.OutlineEdit{AddHost: "b.shop.test"})
-	p.h.do(http.MethodPost, "/txn", late).problem(http.StatusPreconditionFailed, api.CodeMismatch)
-	p.edit(siteplan.OutlineEdit{AddHost: "a.shop.test"})
-	p.want(p.outline().Hosts, "[shop.test,a.shop.test,b.shop.test,www.shop.test]")
+	p.write(http.MethodPost, "shop.test/api", `{}`)
+	p.h.do(http.MethodPost, "/routes", `{"id":"posts","site":"site-shop.test","match":{"path":"/api","method":"POST"}}`).want(http.StatusCreated)
+	p.h.do(http.MethodPost, "/routes", `{"id":"admin","match":{"host":"www.shop.test","path":"/admin"},"respond":{"status":204},"auth":`+p.login("alice")+`}`).want(http.StatusCreated)
+	addressable := map[string]bool{}
+	for _, s := range p.outline().Paths {
+		addressable[s.Route] = s.Addressable
+	}
+	p.want(addressable, "{posts:false,site-shop.test:true,site-shop.test_api:true}")
+	p.want(p.outline().OtherRoutes, "[{route:admin,path:/admin,plain:true,hosts:[www.shop.test],target:{status:204},login:{users:[alice]},access:{from:site}}]")
 }
 
 func TestDashboard_oldDomains(t *testing.T) {
 	t.Parallel()
 	p := newSitePage(t)
-	p.h.do(http.MethodPost, "/expose", `{"hosts":["blog.test"],"backends":["10.0.0.9:80"]}`).want(http.StatusOK)
-	p.plan(siteplan.OutlineEdit{RedirectHost: "blog.test"}).problem(http.StatusConflict, api.CodeInUse)
-	p.edit(siteplan.OutlineEdit{RedirectHost: "older.test"})
-	p.edit(siteplan.OutlineEdit{RedirectHost: "shop.test"})
+	p.write(http.MethodPost, "shop.test", `{"redirect":"https://www.shop.test:8443"}`)
 	p.want(p.outline().Hosts, "[www.shop.test]")
-	p.want(p.outline().OldHosts, "[{id:site-older.test,host:older.test},{id:site-shop.test-2,host:shop.test}]")
+	p.want(p.outline().OldHosts, "[{id:site-shop.test-2,host:shop.test,to:www.shop.test}]")
 	p.want(p.path("/").Target.Backends, "[10.0.0.1:80]")
-	p.plan(siteplan.OutlineEdit{RemoveHost: "www.shop.test"}).problem(http.StatusConflict, api.CodeInUse)
 
 	var names map[string]string
 	lenient(t, p.h.do(http.MethodGet, "/dashboard/names?of=pool/site-shop.test,backend/site-shop.test_10.0.0.1-80,pool/none,what", ""), &names)
@@ -183,8 +151,8 @@ func TestDashboard_siteOfRemovedAlias(t *testing.T) {
 		}
 	})
 	before := p.row().State
-	var removal api.TxnResult
-	p.h.do(http.MethodPost, "/txn", p.transaction(siteplan.OutlineEdit{RemoveHost: "www.shop.test"})).want(http.StatusOK).into(&removal)
+	var removal api.ExposeResult
+	p.write(http.MethodPatch, "shop.test", `{"remove_aliases":["www.shop.test"]}`).into(&removal)
 	blame := func(code, host string) string {
 		conditions = []status.Condition{{Code: code, Level: api.LevelCritical, Blame: &status.Blame{Index: removal.Index, Affected: []string{host}}}}
 		row := p.row()
