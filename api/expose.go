@@ -1,6 +1,9 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"time"
+)
 
 // ExposeInput is the body of POST /expose. It describes a site: a frontend, a route, a pool and a certificate that share
 // one ID. If the site exists, omitted fields keep their values.
@@ -39,6 +42,8 @@ type ExposeResult struct {
 	Objects []ObjectChange `json:"objects"`
 	// Objects that were not removed because they were added by hand or other objects use them, as kind/id.
 	Kept []string `json:"kept"`
+	// The time at which the change is undone unless it is confirmed. Present only with confirm_within.
+	ConfirmBy *time.Time `json:"confirm_by,omitempty"`
 }
 
 // SiteStatus is the response of GET /expose/{host}. It reports whether a site works, and what is missing.
@@ -89,4 +94,6 @@ type Site struct {
 	State string `json:"state"`
 	// The cause of that state, or empty if all is well.
 	Why string `json:"why"`
+	// The number in the ETag of GET /sites/{site}. It changes with any part of the site.
+	Version uint64 `json:"version,omitempty"`
 }

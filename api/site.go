@@ -32,6 +32,8 @@ type SiteInput struct {
 	Route json.RawMessage `json:"route,omitempty"`
 	// A merge patch for the pool of the site or the path.
 	Pool json.RawMessage `json:"pool,omitempty"`
+	// A merge patch with the keys of the site or the path in a file, except for paths. aliases replaces all aliases.
+	Entry json.RawMessage `json:"entry,omitempty"`
 }
 
 // SiteDetail is the response of GET /sites/{site}.
@@ -44,6 +46,10 @@ type SiteDetail struct {
 	Frontend Frontend `json:"frontend"`
 	// The site's routes, sorted by path. If the request names a path, they are that path and the ones that inherit from it.
 	Paths []SiteRoute `json:"paths"`
+	// The routes outside the site that can get requests for its hosts.
+	OtherRoutes []Route `json:"other_routes,omitempty"`
+	// Whether a file has listed the site. Applying that file again undoes other changes.
+	File bool `json:"file,omitempty"`
 	// The backends of the pools to which those routes forward requests, and of their own pools.
 	Backends []Backend `json:"backends"`
 	// The state of the certificates for the site's hosts. Empty for a site without HTTPS.

@@ -44,6 +44,7 @@ func rules() []rule {
 		{rejects: Source, check: (*Change).checkNoFiles},
 
 		{warns: operators, warn: (*adviser).adviseExposure},
+		{warns: Document, warn: (*adviser).adviseUndone},
 		{warns: operators, warn: (*adviser).adviseWaysIntoCluster},
 		{warns: operators, warn: (*adviser).adviseHiddenPaths},
 		{warns: edits | Rollback, warn: (*adviser).advisePaths},

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -52,7 +54,7 @@ func applyDocument(c *call) (response, error) {
 	}
 	v := c.latestView()
 	caller := &document.Caller{
-		DryRun: dry, Prune: prune, Pools: c.caller.pools, Warnings: &c.warnings.Warnings, Progress: c.progress(len(body)), Now: c.now, Room: c.s.cfg.Room,
+		DryRun: dry, Prune: prune, Pools: c.caller.pools, SiteToken: c.caller.siteToken, Warnings: &c.warnings.Warnings, Progress: c.progress(len(body)), Now: c.now, Room: c.s.cfg.Room,
 		SealSecrets: c.sealSecrets, ProbesSecret: c.caller.probesSecret,
 		SiteOptions: c.siteOptions, AddSiteOps: c.addSiteOps, AdvisePlainHTTP: c.advisePlainHTTP,
 		SealKey: func(id string, in *state.CertificateSpec, doc map[string]json.RawMessage, old state.Object) error {
@@ -66,7 +68,12 @@ func applyDocument(c *call) (response, error) {
 	if missing, ok := errors.AsType[document.MissingSecretsError](err); ok {
 		err = invalid(missing.Error(), missing...)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, document.ErrBeyondSite):
+		return response{}, c.s.outsideSite(c.caller, "prune, or apply anything but its entry under sites")
+	case errors.Is(err, site.ErrOtherHosts):
+		return response{}, c.s.outsideSite(c.caller, otherHosts)
+	case err != nil:
 		return response{}, err
 	}
 	d.ConfirmWithin = within
@@ -89,7 +96,11 @@ func (c *call) execute(d *document.Planner, v *state.View, out api.ApplyResult, 
 	if err := c.check(write); err != nil {
 		return response{}, d.LocateRefusal(err)
 	}
+	if !out.DryRun && len(c.caller.pools) == 0 && c.supportsProtocol(change.AppliedProtocol) {
+		write.Command.Applied = change.AppliedFile(v, d.Sites(), d.Ops)
+	}
 	if len(d.Ops) == 0 {
+		c.recordApplied(write.Command.Applied)
 		if ch, ok := c.priorChange(v); ok && !out.DryRun { // this request is a retry, and its first attempt made the change
 			out.Applied, out.Index, changes, out.ConfirmBy = true, ch.Index, ch.Names().Objects, c.confirmBy(ch.Index)
 		}
@@ -104,7 +115,7 @@ func (c *call) execute(d *document.Planner, v *state.View, out api.ApplyResult, 
 		}
 	}
 	progress("replicating the change of %d objects", len(d.Ops))
-	res, err := c.submit(write, "apply")
+	res, err := c.submit(write, change.PartApply)
 	if err = d.LocateRefusal(err); isRefused(err, state.CodeNotFound) {
 		err = &failure{status: http.StatusPreconditionFailed, code: api.CodeMismatch, detail: "an object was deleted while the document was being applied; nothing was changed, apply the document again"}
 	}
@@ -116,6 +127,23 @@ func (c *call) execute(d *document.Planner, v *state.View, out api.ApplyResult, 
 	}
 	out.Applied, out.Index, out.ConfirmBy = true, res.Index, c.confirmBy(res.Index)
 	return response{body: withChanges(out, changes, c.names())}, nil
+}
+
+// recordApplied records that the sites of a file, which may be nil, match it already. That needs a leader, unlike the rest
+// of an apply that changes nothing, so a failure is only a warning.
+func (c *call) recordApplied(file *state.AppliedFile) {
+	if file == nil {
+		return
+	}
+	const patience = 2 * time.Second
+	ctx, cancel := context.WithTimeout(c.r.Context(), patience)
+	defer cancel()
+	cmd := c.command(nil)
+	cmd.RequestID = ""
+	cmd.Applied = file
+	if _, err := c.s.cfg.Store.Do(ctx, cmd); err != nil {
+		c.warnings.add("the sites match the file, but that may not have been recorded: %v; apply the file again later", err)
+	}
 }
 
 // progress returns a function that sends interim 102 Processing responses. The function does nothing unless the request

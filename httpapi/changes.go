@@ -68,7 +68,11 @@ func (c *call) submit(ch *change.Change, part string) (state.Result, error) {
 		part = strings.TrimPrefix(part+", to be confirmed by "+cmd.At.Add(time.Duration(cmd.ConfirmWithin)).Format(time.RFC3339), ", ")
 	}
 	cmd.Note = changeNote(c.r, part)
-	return ch.Commit(ctx)
+	res, err := ch.Commit(ctx)
+	if err == nil && ch.Writer&(change.Object|change.Txn) != 0 && cmd.Confirm == nil {
+		c.noteFiles(c.s.cfg.Store.View(), res.Index)
+	}
+	return res, err
 }
 
 // propose checks and submits a batch.

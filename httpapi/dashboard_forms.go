@@ -13,7 +13,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
-	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/internal/auth"
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/internal/password"
@@ -89,7 +89,7 @@ func dashboardPreview(c *call) (response, error) {
 	if ch, ok := store.view.Change(before.Index + 1); ok {
 		forms := defaultForms{}
 		for _, o := range ch.Objects {
-			out.Objects = append(out.Objects, namedChange(forms, o, site.Names{before, store.view}))
+			out.Objects = append(out.Objects, namedChange(forms, o, naming.Names{before, store.view}))
 		}
 	}
 	return response{body: out, view: before}, nil

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"strings"
 
-	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -23,7 +23,7 @@ func dashboardNames(c *call) (response, error) {
 
 // displayName returns an object's ID if its user chose it, and otherwise a name such as shop.example.com/api.
 func displayName(v *state.View, kind state.Kind, id string) string {
-	name := site.Names{v}.Of(kind, id)
+	name := naming.Names{v}.Of(kind, id)
 	if kind != state.KindBackend {
 		return name
 	}

@@ -26,6 +26,9 @@ func exportDocument(c *call) (response, error) {
 	}
 	related := lbctl == 0 || lbctl >= site.RelationProtocol
 	v := c.s.cfg.Store.View()
+	if c.caller.site != "" {
+		return c.exportOwnSite(v, short, lbctl)
+	}
 	if lbctl != 0 {
 		c.adviseOlderExport(v, lbctl)
 	}
@@ -57,6 +60,20 @@ func exportDocument(c *call) (response, error) {
 			yield(sectionUploaded, uploaded)
 		}
 	})}, nil
+}
+
+// exportOwnSite returns the entry of the caller's site, which is all that its token may apply.
+func (c *call) exportOwnSite(v *state.View, short bool, lbctl uint8) (response, error) {
+	if !short {
+		return response{}, c.s.outsideSite(c.caller, "export more than `lbctl export --sites` shows")
+	}
+	sites, inSite, err := c.exportSites(v, lbctl)
+	for _, o := range v.SiteObjects(c.caller.site) {
+		if r, ok := o.(*state.Route); ok && site.HasDerivedID(r) && !inSite(r) {
+			return response{}, c.s.outsideSite(c.caller, fmt.Sprintf("export it, because its path %s does not fit the short form", r.Match.Path))
+		}
+	}
+	return response{view: v, verbatim: true, body: api.ApplyInput{Sites: sites}}, err
 }
 
 // shortenAddedRoutes puts the routes that were added to a site into the short form, so that they follow an edit of the
@@ -187,6 +204,7 @@ func (c *call) exportSites(v *state.View, lbctl uint8) (map[string]json.RawMessa
 	reads := func(protocol uint8) bool { return lbctl == 0 || lbctl >= protocol }
 	out, err := site.Export(v, render, site.Options{
 		Now:        c.now(),
+		Site:       c.caller.site,
 		HealthSite: c.supportsProtocol(6),
 		Related:    reads(site.RelationProtocol) && c.supportsProtocol(site.RelationProtocol),
 		AllFields:  reads(site.AllFieldsProtocol) && c.supportsProtocol(site.AllFieldsProtocol),

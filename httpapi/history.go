@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -44,11 +45,12 @@ func listHistory(c *call) (response, error) {
 	}
 	v := c.s.cfg.Store.View()
 	kind, id := c.params.get(paramKind), c.params.get(paramID)
+	named := site.Concerns(v, id)
 	var out []*state.Change
 	header := http.Header{}
 	for ch := range v.ChangesBefore(before) {
 		touches := kind == "" && id == "" || slices.ContainsFunc(ch.Objects, func(o state.ObjectChange) bool {
-			return (kind == "" || string(o.Kind) == kind) && (id == "" || o.ID == id)
+			return (kind == "" || string(o.Kind) == kind) && (id == "" || o.ID == id || named(o))
 		})
 		if !touches {
 			continue

@@ -34,6 +34,7 @@
       "200":
         description: The site's hosts, paths, backends and certificates
         headers:
+          ETag: {required: true, schema: {type: string}, description: The version of the whole site. It does not change with health.}
           X-Request-Id: {$ref: "#/components/headers/RequestId"}
           X-Lbnode-Index: {$ref: "#/components/headers/Index"}
           X-Lbnode-Node: {$ref: "#/components/headers/Node"}
@@ -55,6 +56,8 @@
     parameters:
       - {name: force, in: query, schema: {type: boolean}, description: "Allow replacing healthy backends with backends that fail their health check."}
       - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/ConfirmWithin"}
+      - {$ref: "#/components/parameters/IfMatch"}
       - {$ref: "#/components/parameters/IdempotencyKey"}
     requestBody:
       required: true
@@ -92,6 +95,8 @@
     parameters:
       - {name: force, in: query, schema: {type: boolean}, description: "Allow replacing healthy backends with backends that fail their health check."}
       - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/ConfirmWithin"}
+      - {$ref: "#/components/parameters/IfMatch"}
       - {$ref: "#/components/parameters/IdempotencyKey"}
     requestBody:
       required: true
@@ -128,6 +133,8 @@
     description: The paths below a removed path stay, and follow the next enclosing path.
     parameters:
       - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/ConfirmWithin"}
+      - {$ref: "#/components/parameters/IfMatch"}
       - {$ref: "#/components/parameters/IdempotencyKey"}
     responses:
       "200":
@@ -185,6 +192,8 @@
     parameters:
       - {name: force, in: query, schema: {type: boolean}, description: "Allow an update that removes the site's first host, or that replaces its healthy backends with backends that fail their health check."}
       - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/ConfirmWithin"}
+      - {$ref: "#/components/parameters/IfMatch"}
       - {$ref: "#/components/parameters/IdempotencyKey"}
     requestBody:
       required: true
@@ -250,6 +259,8 @@
       another route serves one of the site's hosts.
     parameters:
       - {$ref: "#/components/parameters/DryRun"}
+      - {$ref: "#/components/parameters/ConfirmWithin"}
+      - {$ref: "#/components/parameters/IfMatch"}
       - {$ref: "#/components/parameters/IdempotencyKey"}
     responses:
       "200":

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/proxy/recent"
 	"github.com/lbnode/lbnode/state"
@@ -22,7 +23,7 @@ func admitSites(table map[string]access) {
 	for _, e := range []string{
 		"GET /whoami", "GET /openapi.json", "GET /names",
 		"GET /sites", "GET /sites/{site}", "POST /sites/{site}", "PATCH /sites/{site}", "DELETE /sites/{site}",
-		"POST /expose", "GET /expose/{host}", "DELETE /expose/{host}",
+		"GET /apply", "POST /apply", "POST /expose", "GET /expose/{host}", "DELETE /expose/{host}",
 		"GET /frontends", "GET /frontends/{id}", "PATCH /frontends/{id}",
 		"GET /routes", "POST /routes", "GET /routes/{id}", "PUT /routes/{id}", "PATCH /routes/{id}", "DELETE /routes/{id}",
 		"GET /pools", "GET /pools/{id}", "PATCH /pools/{id}",
@@ -50,7 +51,7 @@ func sitePrincipal(v *state.View, t *state.Token) (principal, denial) {
 // outsideSite returns the error for a request that a site's token may not make.
 func (s *Server) outsideSite(p principal, what string) error {
 	s.countDenial(deniedPool)
-	name := site.Names{s.cfg.Store.View()}.Of(state.KindFrontend, p.site)
+	name := naming.Names{s.cfg.Store.View()}.Of(state.KindFrontend, p.site)
 	return forbidden(fmt.Sprintf("%s is for the site %s, and cannot %s; use a token without a site", p.actor, name, what))
 }
 
@@ -116,43 +117,29 @@ func (c *call) checkSiteScope(ch *change.Change) error {
 	return nil
 }
 
-// authorizeSiteEdit rejects a request by a site's token whose planning would look at other hosts.
-func (c *call) authorizeSiteEdit(v *state.View, in api.SiteInput) error {
+// authorizeEdit rejects a request by a site's token whose planning would look at other hosts.
+func (c *call) authorizeEdit(v *state.View, e site.Edit) error {
 	if c.caller.site == "" {
 		return nil
 	}
-	f, err := c.targetSite(v)
-	if err != nil {
-		return c.s.outsideSite(c.caller, "add or change another site")
+	host := e.Ref.Host
+	if e.Verb == site.Expose {
+		host = c.caller.site
 	}
-	ref := c.siteRef()
-	splitsOff := !ref.IsPath() && site.SplitsOff(f, ref.Host, in)
-	if splitsOff || site.ChangesEntrance(f, in) {
-		return c.s.outsideSite(c.caller, "change its hosts or its certificate")
+	switch f, err := site.Find(c.readable(v), host); {
+	case e.Verb == site.Delete && !e.Ref.IsPath():
+		return c.s.outsideSite(c.caller, "delete a site")
+	case e.Verb == site.Delete:
+		return err
+	case err != nil:
+		return c.s.outsideSite(c.caller, "add or change another site")
+	case !e.KeepsEntrance(v, f):
+		return c.s.outsideSite(c.caller, otherHosts)
 	}
 	return nil
 }
 
-// authorizeExpose is like authorizeSiteEdit for POST /expose.
-func (c *call) authorizeExpose(v *state.View, in api.ExposeInput) error {
-	if c.caller.site == "" {
-		return nil
-	}
-	var hosts []string
-	for _, host := range in.Hosts {
-		hosts = append(hosts, site.NormalizeHost(host))
-	}
-	slices.Sort(hosts)
-	f, ok := v.Frontend(c.caller.site)
-	if !ok || !slices.Equal(slices.Compact(hosts), f.Hosts) {
-		return c.s.outsideSite(c.caller, "expose other hosts than exactly those of the site")
-	}
-	switchesHTTPS := in.HTTPS != nil && *in.HTTPS != site.UsesHTTPS(v, f)
-	if in.Issuer != "" || switchesHTTPS {
-		return c.s.outsideSite(c.caller, "change its certificate")
-	}
-	return nil
-}
+const otherHosts = "change its hosts or its certificate, or list other hosts than exactly those of the site"
 
 // withoutOtherSites removes the requests that routes outside the caller's site have served. A site's frontend also covers
 // the hosts below its wildcards, which can have routes of their own.
@@ -177,6 +164,9 @@ func (c *call) checkSiteParams() error {
 	undo, _ := c.params.flag(paramUndoOnFailure) // an invalid value is rejected elsewhere
 	if c.caller.site != "" && undo && c.r.Method != http.MethodGet {
 		return c.s.outsideSite(c.caller, "wait for the verdict on a change")
+	}
+	if c.caller.site != "" && c.params.get(paramConfirmWithin) != "" {
+		return c.s.outsideSite(c.caller, "confirm a change")
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
-	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -22,7 +22,7 @@ func objectChanges(in []state.ObjectChange) []api.ObjectChange {
 
 // withChanges streams base as a JSON object whose "objects" member lists the given changes. Streaming keeps memory use
 // independent of the number of changes.
-func withChanges(base any, in []state.ObjectChange, names site.Names) streamed {
+func withChanges(base any, in []state.ObjectChange, names naming.Names) streamed {
 	forms := defaultForms{}
 	return withMembers(base, map[string]streamed{"objects": listOf(in, func(o state.ObjectChange) any { return namedChange(forms, o, names) })})
 }

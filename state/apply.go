@@ -74,6 +74,7 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 		if res.Refusal == nil {
 			a.claim(c.Claims, res.Ops)
 			res.Refusal = a.checkSiteResult()
+			a.noteApplied(c.Applied)
 		}
 		if res.Refusal == nil && c.Confirm != nil {
 			c.Note, res.Refusal = a.confirm(*c.Confirm, c)

@@ -43,6 +43,8 @@ type Command struct {
 	KeepGuards bool `json:"keep_guards,omitempty" since:"8"`
 	// Claims take effect after the operations of a TypeTxn command.
 	Claims []GuardClaim `json:"claims,omitempty" since:"8"`
+	// Applied takes effect after the operations of a TypeTxn command, which may have none.
+	Applied *AppliedFile `json:"applied,omitempty" since:"8"`
 
 	// SiteToken is the id of the token that sent a TypeTxn command, if that token is bound to a site. Apply restricts the
 	// command to the site that the token has then.

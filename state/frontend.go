@@ -100,6 +100,8 @@ func (s *FrontendSpec) keepHashes(old Object) {
 type Frontend struct {
 	FrontendSpec
 	Stamp
+
+	Applied *Applied `json:"applied,omitempty"` // nil unless a file has listed the site
 }
 
 // Kind implements [Spec] and [Object].
@@ -187,8 +189,11 @@ func (s *FrontendSpec) Validate() []FieldError {
 	return c.errs
 }
 
-func (s *FrontendSpec) stored(a *applier, stamp Stamp, _ Object) Object {
+func (s *FrontendSpec) stored(a *applier, stamp Stamp, old Object) Object {
 	out := &Frontend{FrontendSpec: *s, Stamp: stamp}
+	if f, ok := old.(*Frontend); ok {
+		out.Applied = f.Applied
+	}
 	out.Maintenance = s.Maintenance.resolved(a.at)
 	return out
 }

@@ -214,7 +214,11 @@ func (c *Cluster) Expose(body string) Outcome {
 	if err != nil {
 		return Outcome{t: c.t, Err: err}
 	}
-	return c.commitSite(site.Expose(c.view, in, opt))
+	edit, err := site.ExposeEdit(in)
+	if err != nil {
+		return Outcome{t: c.t, Err: err}
+	}
+	return c.commitSite(edit.Plan(c.view, opt))
 }
 
 // Unexpose removes the site that has the host.
@@ -223,7 +227,7 @@ func (c *Cluster) Unexpose(host string) Outcome {
 	if f == nil {
 		return Outcome{t: c.t, Err: fmt.Errorf("no frontend has the host %s", host)}
 	}
-	return c.commitSite(site.Remove(c.view, f))
+	return c.commitSite(site.Edit{Verb: site.Delete, Ref: site.Ref{Host: f.ID, Path: "/"}}.Plan(c.view, site.Options{}))
 }
 
 func (c *Cluster) commitSite(plan *site.Plan, err error) Outcome {

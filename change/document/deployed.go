@@ -90,7 +90,7 @@ func (d *Planner) postpone(o Checked, at string) bool {
 	p.listed, d.pools[s.Pool], d.postponed = true, true, append(d.postponed, listedBackend{o, at})
 	if s.AdminState == state.AdminReady && p.withheld[addressOf(s.Address)] && !p.outdated {
 		p.outdated = true
-		d.c.Warnings.Add(fmt.Sprintf("the file lists %s, which a deployment keeps out of pool %q, so the pool keeps its serving backends; list their addresses instead, or run `lbctl deploy %s %s` to switch", s.Address, s.Pool, s.Pool, s.Address))
+		d.c.Warnings.Add(fmt.Sprintf("the file lists %s, which a deployment keeps out of pool %q, so the pool keeps its serving backends; list their addresses instead, or run `lbctl deploy %s %s` to switch", s.Address, d.names().Pool(s.Pool), d.names().PoolArg(s.Pool), s.Address))
 	}
 	return true
 }
@@ -106,7 +106,7 @@ func (d *Planner) addPostponed(res Resource) {
 		current := p.current[address]
 		p.enables = p.enables || current == nil || current.AdminState != state.AdminStopped || doc["admin_state"] != nil
 		if p.unrecorded && current == nil && !p.outdated {
-			d.c.Warnings.Add(fmt.Sprintf("the file adds %s to pool %q, which was deployed with an older version of lbnode; if a deployment has replaced that address, remove it from the file", s.Address, s.Pool))
+			d.c.Warnings.Add(fmt.Sprintf("the file adds %s to pool %q, which was deployed with an older version of lbnode; if a deployment has replaced that address, remove it from the file", s.Address, d.names().Pool(s.Pool)))
 		}
 		if b := current; b != nil && !d.wanted["backend/"+b.ID] {
 			d.wanted["backend/"+s.ID], d.wanted["backend/"+b.ID] = false, true
@@ -138,7 +138,7 @@ func (d *Planner) keepsDeployed(b *state.Backend) bool {
 	}
 	if b.AdminState == state.AdminReady && p.listed && (p.outdated || !p.enables) {
 		if !p.outdated { // a restore or a rollback may have recreated the pool without its deployments
-			d.c.Warnings.Add(fmt.Sprintf("the file lists only disabled backends for pool %q, so %s stays in service; list that address, or enable the others", b.Pool, b.Address))
+			d.c.Warnings.Add(fmt.Sprintf("the file lists only disabled backends for pool %q, so %s stays in service; list that address, or enable the others", d.names().Pool(b.Pool), b.Address))
 		}
 		d.Kept = append(d.Kept, "backend/"+b.ID)
 		return true

@@ -12,7 +12,9 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -21,6 +23,7 @@ import (
 type Caller struct {
 	DryRun, Prune bool
 	Pools         []string // the pools that the caller is restricted to, if any
+	SiteToken     string   // see state.Command
 	Warnings      *change.Warnings
 	Progress      func(format string, args ...any)
 	Now           func() time.Time
@@ -40,6 +43,9 @@ func Plan(c *Caller, v *state.View, body []byte) (_ *Planner, err error) {
 	var in api.ApplyInput
 	d := newPlanner(c, v, c.Progress)
 	if doc, err := strictjson.Decode(body, &in, strictjson.Options{}); err != nil && (doc == nil || !errors.As(err, &d.errs)) { // go on to find all errors
+		return nil, err
+	}
+	if err := c.checkSender(in); err != nil {
 		return nil, err
 	}
 	d.secrets.given = in.Secrets
@@ -112,6 +118,8 @@ func newPlanner(c *Caller, v *state.View, progress func(string, ...any)) *Planne
 		wanted: map[string]bool{}, pools: map[string]bool{}, specs: map[string]*state.PoolSpec{}, Kept: []string{},
 	}
 }
+
+func (d *Planner) names() naming.Names { return naming.Names{d.v} }
 
 // section holds a document's objects of one kind.
 type section struct {
@@ -224,7 +232,7 @@ func (d *Planner) addObject(s Resource, raw json.RawMessage, at string) {
 	d.wanted[name] = true
 	guarded := s.Kind == state.KindRoute || s.Kind == state.KindFrontend || s.Kind == state.KindStream
 	if guarded && !strings.HasPrefix(at, "/sites/") { // see adviseSiteGuards
-		d.adviseGuards(fmt.Sprintf("%s %q", s.Kind, id), readGuards(raw))
+		d.adviseGuards(fmt.Sprintf("%s %q", s.Kind, d.names().Of(s.Kind, id)), jsontree.Parse(raw))
 	}
 	d.Refs = append(d.Refs, change.Ref{Kind: s.Kind, ID: id})
 	if len(errs) == 0 && complete && !d.postpone(o, at) {

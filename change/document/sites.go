@@ -1,6 +1,7 @@
 package document
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,13 +10,18 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/site"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
 
 // addSites adds the objects that a document's sites stand for to its sections.
 func (d *Planner) addSites(in api.ApplyInput, opt site.Options, sections []section) error {
-	file, errs, err := site.Read(d.v, in.Sites, opt)
+	entries := map[string]jsontree.Value{}
+	for host, raw := range in.Sites {
+		entries[host] = jsontree.Parse(raw)
+	}
+	file, errs, err := site.Read(d.v, entries, opt)
 	if err != nil {
 		return err
 	}
@@ -32,7 +38,7 @@ func (d *Planner) addSites(in api.ApplyInput, opt site.Options, sections []secti
 	d.v = file.View()
 	d.errs = append(d.errs, errs...)
 	for _, host := range slices.Sorted(maps.Keys(in.Sites)) {
-		d.adviseSiteGuards(host, in.Sites[host])
+		d.adviseSiteGuards(host, entries[host])
 	}
 	for _, o := range d.sites.Objects {
 		s := &sections[slices.IndexFunc(sections, func(s section) bool { return s.Kind == o.Kind })]
@@ -86,7 +92,7 @@ func (d *Planner) settleSites() error {
 			released[op.ID] = true
 		}
 	}
-	next, res := change.Try(d.v, state.Command{Type: state.TypeTxn, At: d.c.Now(), Ops: d.Ops, Undelete: true})
+	next, res := change.Try(d.v, state.Command{Type: state.TypeTxn, At: d.c.Now(), Ops: d.Ops, Undelete: true, SiteToken: d.c.SiteToken})
 	if res.Refusal != nil {
 		return d.LocateRefusal(res.Refusal)
 	}
@@ -94,7 +100,7 @@ func (d *Planner) settleSites() error {
 	if len(errs) > 0 {
 		return errs
 	}
-	if len(d.c.Pools) == 0 { // a restricted token cannot prune sites
+	if len(d.c.Pools) == 0 && d.c.SiteToken == "" { // a restricted token cannot prune sites
 		d.UnlistedSites = d.sites.Unlisted(next)
 	}
 	d.Kept = slices.DeleteFunc(d.Kept, func(ref string) bool {
@@ -108,4 +114,30 @@ func (d *Planner) settleSites() error {
 		}
 	}
 	return d.c.AddSiteOps(&d.Batch, d.v, ops)
+}
+
+// Sites returns the IDs of the sites that the document states in full, in either form.
+func (d *Planner) Sites() (ids []string) {
+	for _, r := range d.Refs {
+		if r.Kind != state.KindFrontend || !d.wanted["frontend/"+r.ID] || !d.wanted["route/"+r.ID] {
+			continue
+		}
+		f, exists := d.v.Frontend(r.ID)
+		if exists && site.Is(d.v, f) || !exists && d.sites != nil {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
+}
+
+// ErrBeyondSite means that a site's token has sent a document with more than sites and their secrets, or wants to prune.
+var ErrBeyondSite = errors.New("the document reaches beyond the token's site")
+
+// checkSender rejects a document that a site's token may not plan. Package site checks the entries.
+func (c *Caller) checkSender(in api.ApplyInput) error {
+	hasLists := len(in.UploadedCertificates) > 0 || slices.ContainsFunc(sections(in), func(s section) bool { return len(s.objects) > 0 })
+	if c.SiteToken != "" && (hasLists || c.Prune) {
+		return ErrBeyondSite
+	}
+	return nil
 }

@@ -1,12 +1,13 @@
 package site
 
 import (
-	"bytes"
+	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
 
 	"github.com/lbnode/lbnode/change/naming"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -67,7 +68,7 @@ func adoptionsOf(v *state.View, ids []string) (out []state.Adoption) {
 func Changed(v *state.View, ops []state.Op) map[string]bool {
 	sites := map[string]bool{}
 	for _, op := range ops {
-		if op.Kind == state.KindFrontend && (op.Verb != state.VerbPatch || bytes.Contains(op.Value, []byte("host"))) {
+		if op.Kind == state.KindFrontend && (op.Verb != state.VerbPatch || jsontree.Parse(op.Value).Only("hosts", "main_host").Len() > 0) {
 			sites[op.ID] = true
 		}
 		if op.Kind != state.KindRoute && op.Kind != state.KindToken {
@@ -76,10 +77,9 @@ func Changed(v *state.View, ops []state.Op) map[string]bool {
 		if old, ok := v.Get(op.Kind, op.ID).(*state.Route); ok {
 			sites[Of(v, old)] = true
 		}
-		if bytes.Contains(op.Value, []byte(`"site"`)) {
-			id, _ := decode[string](membersOf(op.Value)["site"])
-			sites[id] = true
-		}
+		var fields struct{ Site string }
+		_ = json.Unmarshal(op.Value, &fields) // a deletion has no value, and state.Apply rejects an invalid one
+		sites[fields.Site] = true
 	}
 	delete(sites, "")
 	return sites
@@ -112,13 +112,13 @@ func onlyOwnersDiffer(v *state.View, spec *state.RouteSpec) bool {
 }
 
 // noteUnadopted records a site that v holds without the relation, if the file lists all of its paths.
-func (f *File) noteUnadopted(v *state.View, e *entry) {
+func (f *File) noteUnadopted(v *state.View, e *Plan) {
 	if old, ok := v.Frontend(e.ID); !ok || !isUnadopted(v, old) {
 		return
 	}
 	listed := map[string]bool{}
-	for _, p := range e.paths {
-		listed[pathID(e.ID, p.prefix)] = true
+	for _, p := range e.entry.Paths {
+		listed[pathID(e.ID, p.Prefix)] = true
 	}
 	f.unadopted[e.ID] = !slices.ContainsFunc(pathsOf(v, e.ID), func(id string) bool { return !listed[id] })
 }

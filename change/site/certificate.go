@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/hostname"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -19,8 +21,9 @@ const (
 	letsEncryptTerms   = "https://letsencrypt.org/repository/"
 )
 
-func issuerError(format string, args ...any) error {
-	return strictjson.Errors{{Pointer: "/issuer", Message: fmt.Sprintf(format, args...)}}
+type certificateObject struct {
+	Names   []string `json:"names"`
+	Issuers []string `json:"issuers,omitempty"`
 }
 
 // CertificateNames returns hosts in the form that certificates use, in which IPv6 addresses have no brackets.
@@ -34,29 +37,29 @@ func CertificateNames(hosts []string) []string {
 
 // planCertificate makes sure that a certificate covers the site's hosts. It reports whether the CA will connect to port
 // 80.
-func (p *Plan) planCertificate(now time.Time) (needsPort80 bool, _ error) {
+func (p *Plan) planCertificate() (needsPort80 bool, _ error) {
 	old, exists := p.View.Certificate(p.ID)
-	names := CertificateNames(p.in.Hosts)
+	names := CertificateNames(p.entry.Hosts)
 	if exists && len(old.Issuers) > 0 {
 		unused := slices.DeleteFunc(CertificateNames(p.Removed), p.neededByOthers)
 		names = append(without(old.Names, unused), without(names, old.Names)...)
 	}
 	switch {
-	case exists && len(old.Issuers) == 0 && p.in.Issuer != "":
-		return false, inUse("certificate/"+p.ID, "certificate %q was uploaded; delete it first to get one from an issuer", p.ID)
+	case exists && len(old.Issuers) == 0 && p.entry.Issuer != "":
+		return false, inUse("certificate/"+p.ID, "certificate %q was uploaded; delete it first to get one from an issuer", naming.Names{p.View}.Certificate(p.ID))
 	case exists && len(old.Issuers) == 0:
 		return false, nil
-	case exists && (p.in.Issuer == "" || p.in.Issuer == old.Issuers[0]):
-		if issuer, ok := p.View.Issuer(old.Issuers[0]); ok && !issuer.IsLocal() && p.in.Issuer == "" {
+	case exists && (p.entry.Issuer == "" || p.entry.Issuer == old.Issuers[0]):
+		if issuer, ok := p.View.Issuer(old.Issuers[0]); ok && !issuer.IsLocal() && p.entry.Issuer == "" {
 			if i := slices.IndexFunc(p.added, hostname.IsPrivate); i >= 0 {
-				return false, issuerError("must be chosen explicitly, because public CAs cannot issue a certificate for %s; expose that name as a separate site", p.added[i])
+				return false, invalidAt("/issuer", "must be chosen explicitly, because public CAs cannot issue a certificate for %s; expose that name as a separate site", p.added[i])
 			}
 		}
 		if !slices.Equal(names, old.Names) {
-			p.push(api.OpPatch, state.KindCertificate, p.ID, encode(certificateObject{Names: names}), "/hosts")
+			p.push(api.OpPatch, state.KindCertificate, p.ID, jsontree.Of(certificateObject{Names: names}), "/hosts")
 		}
 		return false, nil
-	case p.in.Issuer == "" && !slices.ContainsFunc(names, func(n string) bool { return CertificateFor(p.View, n, now) == nil }):
+	case p.entry.Issuer == "" && p.certified(p.View, names):
 		return false, nil
 	}
 	issuer, err := p.planIssuer()
@@ -67,34 +70,71 @@ func (p *Plan) planCertificate(now time.Time) (needsPort80 bool, _ error) {
 	if exists {
 		verb = api.OpPatch
 	}
-	p.push(verb, state.KindCertificate, p.ID, encode(certificateObject{Names: names, Issuers: []string{issuer.ID}}), "/hosts")
+	p.push(verb, state.KindCertificate, p.ID, jsontree.Of(certificateObject{Names: names, Issuers: []string{issuer.ID}}), "/hosts")
 	return !issuer.IsLocal() && issuer.Challenge == state.ChallengeHTTP, nil
 }
 
 // CertificateFor returns a certificate for name that is renewed by an issuer or is still valid, or nil.
 func CertificateFor(v *state.View, name string, now time.Time) *state.Certificate {
 	for c := range v.Certificates() {
-		names := c.Names
-		if len(c.Issuers) == 0 {
-			leaf, err := tlsstore.Leaf([]byte(c.CertificateSpec.Certificate))
-			if err != nil || leaf.NotAfter.Before(now) {
-				continue
-			}
-			names = tlsstore.ServedNames(leaf, &c.CertificateSpec)
-		}
-		if hostname.Certified(names, name) {
+		if hostname.Certified(validNames(c, now), name) {
 			return c
 		}
 	}
 	return nil
 }
 
+func validNames(c *state.Certificate, now time.Time) []string {
+	if len(c.Issuers) > 0 {
+		return c.Names
+	}
+	leaf, err := tlsstore.Leaf([]byte(c.CertificateSpec.Certificate))
+	if err != nil || leaf.NotAfter.Before(now) {
+		return nil
+	}
+	return tlsstore.ServedNames(leaf, &c.CertificateSpec)
+}
+
+// certificateIndex holds the IDs of the certificates that have or had a name, so that many sites need not each search all.
+type certificateIndex map[string][]string
+
+func indexCertificates(v *state.View, now time.Time) certificateIndex {
+	index := certificateIndex{}
+	for c := range v.Certificates() {
+		index.add(c, now)
+	}
+	return index
+}
+
+func (x certificateIndex) add(c *state.Certificate, now time.Time) {
+	for _, name := range validNames(c, now) {
+		x[name] = append(x[name], c.ID)
+	}
+}
+
+// certified reports whether [CertificateFor] finds a certificate for each name.
+func (p *Plan) certified(v *state.View, names []string) bool {
+	if p.certificates == nil {
+		p.certificates = indexCertificates(v, p.opt.Now)
+	}
+	for _, name := range names {
+		covers := func(id string) bool {
+			c, ok := v.Certificate(id)
+			return ok && hostname.Certified(validNames(c, p.opt.Now), name)
+		}
+		if !slices.ContainsFunc(slices.Concat(p.certificates[name], p.certificates[hostname.Wildcard(name)]), covers) {
+			return false
+		}
+	}
+	return true
+}
+
 // planIssuer returns the issuer for the site's certificate, and creates the issuer if necessary.
 func (p *Plan) planIssuer() (*state.IssuerSpec, error) {
-	id := p.in.Issuer
+	id := p.entry.Issuer
 	if id == "" {
 		var err error
-		if id, err = defaultIssuer(p.View, p.in.Hosts); err != nil {
+		if id, err = defaultIssuer(p.View, p.entry.Hosts); err != nil {
 			return nil, err
 		}
 	}
@@ -103,19 +143,19 @@ func (p *Plan) planIssuer() (*state.IssuerSpec, error) {
 	if exists {
 		spec = &old.IssuerSpec
 	} else if id != state.DirectoryLocal && id != letsEncrypt && id != letsEncryptStaging {
-		return nil, issuerError("there is no issuer %q; use local or letsencrypt, or run `lbctl add issuer` first", id)
+		return nil, invalidAt("/issuer", "there is no issuer %q; use local or letsencrypt, or run `lbctl add issuer` first", id)
 	}
-	if problem := cannotIssue(spec, p.in.Hosts); problem != "" {
-		return nil, issuerError("%s", problem)
+	if problem := cannotIssue(spec, p.entry.Hosts); problem != "" {
+		return nil, invalidAt("/issuer", "%s", problem)
 	}
 	switch {
 	case exists:
 	case spec.IsLocal():
-		p.push(api.OpCreate, state.KindIssuer, id, encode(api.IssuerInput{Directory: id}), "/issuer")
-	case !p.in.AgreeTOS:
+		p.push(api.OpCreate, state.KindIssuer, id, jsontree.Of(api.IssuerInput{Directory: id}), "/issuer")
+	case !p.opt.AgreeTOS:
 		return nil, strictjson.Errors{{Pointer: "/agree_tos", Message: "is required to get certificates from Let's Encrypt; read its terms of service at " + letsEncryptTerms}}
 	default:
-		p.push(api.OpCreate, state.KindIssuer, id, encode(api.IssuerInput{Directory: id, Email: p.in.Email}), "/email")
+		p.push(api.OpCreate, state.KindIssuer, id, jsontree.Of(api.IssuerInput{Directory: id, Email: p.opt.Email}), "/email")
 	}
 	return spec, nil
 }
@@ -141,7 +181,7 @@ func cannotIssue(s *state.IssuerSpec, hosts []string) string {
 func defaultIssuer(v *state.View, hosts []string) (string, error) {
 	private := hostname.IsPrivate(hosts[0])
 	if i := slices.IndexFunc(hosts, func(h string) bool { return hostname.IsPrivate(h) != private }); i >= 0 {
-		return "", issuerError("is required, because %s and %s are a mix of public and private names; expose them as separate sites, or use the issuer \"local\"", hosts[0], hosts[i])
+		return "", invalidAt("/issuer", "is required, because %s and %s are a mix of public and private names; expose them as separate sites, or use the issuer \"local\"", hosts[0], hosts[i])
 	}
 	usual := letsEncrypt
 	if private {
@@ -163,7 +203,7 @@ func defaultIssuer(v *state.View, hosts []string) (string, error) {
 	case 1:
 		return candidates[0], nil
 	}
-	return "", issuerError("is required, because there are several issuers; choose one of %s", strings.Join(candidates, ", "))
+	return "", invalidAt("/issuer", "is required, because there are several issuers; choose one of %s", strings.Join(candidates, ", "))
 }
 
 // neededByOthers reports whether a name in the site's certificate, usually a wildcard, covers a host of another frontend
@@ -185,7 +225,7 @@ func (p *Plan) removeCertificate() {
 		return
 	}
 	shared := len(c.Issuers) == 0 || len(without(c.Names, CertificateNames(p.Frontend.Hosts))) > 0 || slices.ContainsFunc(c.Names, p.neededByOthers)
-	if shared || !p.optional(func() { p.push(api.OpDelete, state.KindCertificate, p.ID, nil, "/https") }) {
+	if shared || !p.optional(func() { p.delete(state.KindCertificate, p.ID, "/https") }) {
 		p.Kept = append(p.Kept, "certificate/"+p.ID)
 	}
 }

@@ -1,10 +1,10 @@
 package site
 
 import (
-	"encoding/json"
 	"slices"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -12,15 +12,12 @@ import (
 func hasOwn(r *state.Route, setting string) bool { return r.Parent == "" || r.Overridden(setting) }
 
 // removeAccounts extends the removal of users and keys in a patch to the routes below the patched object that have their
-// own logins. auth is the object's login. It returns the patch without the accounts that only those routes have, and the
-// operations for the routes.
-func (p *Plan) removeAccounts(patch json.RawMessage, auth *state.Auth, below []*state.Route) (json.RawMessage, []Op, error) {
-	authPatch := membersOf(patch)["auth"]
-	names, ok := decode[state.AccountNames](membersOf(authPatch)["remove"])
+// own logins. auth is the object's login. It returns the patch without the accounts that only those routes have.
+func (p *Plan) removeAccounts(patch value, auth *state.Auth, below []*state.Route) value {
+	names, ok := jsontree.As[state.AccountNames](patch.Get("auth", "remove"))
 	if !ok {
-		return patch, nil, nil
+		return patch
 	}
-	var ops []Op
 	var elsewhere state.AccountNames
 	for _, r := range below {
 		has := accountsOf(&r.Auth)
@@ -31,17 +28,17 @@ func (p *Plan) removeAccounts(patch json.RawMessage, auth *state.Auth, below []*
 			continue
 		}
 		if count == len(has.Users)+len(has.Keys) && r.Auth.JWT == nil && r.Auth.Forward == nil && r.Auth.Login == nil {
-			return nil, nil, invalidAt("", "this would remove the last account of %s; add another account there first, or delete that path", Ref{p.in.Hosts[0], r.Match.Path})
+			p.bad("", "this would remove the last account of %s; add another account there first, or delete that path", Ref{p.entry.Hosts[0], r.Match.Path})
 		}
 		elsewhere.Users = append(elsewhere.Users, found.Users...)
 		elsewhere.Keys = append(elsewhere.Keys, found.Keys...)
-		value := withDefault(nil, []string{"auth", "remove"}, encode(found))
-		ops = append(ops, Op{api.TxnOp{Op: api.OpPatch, Kind: string(state.KindRoute), ID: r.ID, Value: value}, "/route"})
+		removal := jsontree.Object().WithDefault(jsontree.Of(found), "auth", "remove")
+		p.removals = append(p.removals, Op{api.TxnOp{Op: api.OpPatch, Kind: string(state.KindRoute), ID: r.ID, Value: removal.JSON()}, "/route"})
 	}
 	has := accountsOf(auth)
 	names.Users = without(names.Users, without(elsewhere.Users, has.Users))
 	names.Keys = without(names.Keys, without(elsewhere.Keys, has.Keys))
-	return withMember(patch, "auth", withMember(authPatch, "remove", encode(names))), ops, nil
+	return patch.With("auth", patch.Get("auth").With("remove", jsontree.Of(names)))
 }
 
 func accountsOf(auth *state.Auth) (names state.AccountNames) {

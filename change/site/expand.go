@@ -1,13 +1,13 @@
 package site
 
 import (
+	"cmp"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"github.com/lbnode/lbnode/internal/hostname"
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -20,189 +20,153 @@ type Object struct {
 	Pointer string // the JSON pointer of the site, path or backend in the document
 }
 
-// expand derives the site's objects. The site's ID must be known.
-func (e *entry) expand() {
-	var defaults frontendObject
-	if e.https {
-		defaults.HTTPS = []byte(redirectToHTTPS)
+// The fields that a plan derives.
+type (
+	frontendObject struct {
+		Hosts    []string `json:"hosts"`
+		MainHost string   `json:"main_host,omitempty"`
+		HTTPS    value    `json:"https,omitzero"`
 	}
-	frontend := frontendObject{Hosts: e.in.Hosts, Entrance: e.given.Entrance, Guards: e.given.Guards}
-	if e.opt.Related {
-		frontend.MainHost = e.in.Hosts[0]
+	routeObject struct {
+		Site      string      `json:"site,omitempty"`
+		Match     matchObject `json:"match,omitzero"`
+		Overrides []string    `json:"overrides,omitempty"`
+		OmitVia   bool        `json:"omit_via,omitempty"`
 	}
-	e.add(state.KindFrontend, e.ID, merged(encode(defaults), encode(frontend)), e.pointer)
-	for _, p := range e.paths {
-		e.addRoute(p)
+	matchObject struct {
+		Host  value    `json:"host,omitzero"`
+		Hosts []string `json:"hosts,omitempty"`
+		Path  string   `json:"path,omitempty"`
 	}
-}
+)
 
-// add adds an object. Null members of value count as omitted.
-func (e *entry) add(k state.Kind, id string, value []byte, pointer string) {
-	e.objects = append(e.objects, Object{k, id, merged(encode(members{"id": encode(id)}), value), pointer})
-}
-
-// addRoute adds the route of a path, and its pool and backends if it has any.
-func (e *entry) addRoute(p *listedPath) {
-	id := pathID(e.ID, p.prefix)
-	route := routeObject{Site: e.ID, Match: matchObject{Path: p.prefix}, Target: p.Target, Guards: p.Guards}
-	if p.parent != nil {
-		route.Overrides = p.overrides()
-		route.Overrides = append(route.Overrides, e.keptSettings(p, route.Overrides)...)
-		p.Compress = mergedInto(p.parent.Compress, p.Compress)
-		p.CORS = mergedInto(p.parent.CORS, p.CORS)
-	} else if p.OmitVia == nil && e.omitsVia() {
-		p.OmitVia = encode(true)
-	}
-	route.Settings = p.own(route.Overrides)
-	poolFields := slices.Sorted(maps.Keys(membersOf(encode(p.PoolSettings))))
-	response, _ := decode[state.Respond](p.Respond)
-	files, _ := decode[state.Files](p.Files)
-	onlyResponds := response.Status != 0 && !p.Split.given() && !p.BackendPool.given()
-	switch {
-	case onlyResponds && p.Backends.given():
-		e.bad(p.pointer+"/backends", "cannot be combined with respond; remove one of them")
-		return
-	case files.Root != "" && p.Backends.given():
-		e.bad(p.pointer+"/backends", "cannot be combined with files; remove one of them, or list the backends under a path such as /api")
-		return
-	case p.hasPool():
-		e.addPool(id, p)
-		if !p.Split.given() && !p.BackendPool.given() { // validation rejects backends with a fixed response
-			route.BackendPool = encode(id)
+// expand derives the objects of the entry and of the given paths, for a file and for an edit alike.
+func (p *Plan) expand(paths []*Path) {
+	for _, path := range paths {
+		if path.ownPool {
+			p.expandPool(path)
 		}
-	case len(poolFields) > 0:
-		e.bad(p.pointer+"/"+poolFields[0], "applies to backends, so it needs the field backends")
+	}
+	if p.Path == "" {
+		p.expandFrontend()
+	}
+	for _, path := range paths {
+		p.expandRoute(path)
+	}
+}
+
+// write adds an object with the derived fields, to which the given ones are applied as a merge patch. A file replaces a
+// stored object. An edit leaves the merging to state.Apply, so the object keeps its other fields and its secrets.
+func (p *Plan) write(k state.Kind, id string, derived, given value, pointer string) {
+	part := "/" + string(k)
+	switch {
+	case p.whole:
+		fields := jsontree.Object().Merge(derived).Merge(given).With("id", jsontree.Of(id))
+		p.objects = append(p.objects, Object{k, id, fields.JSON(), pointer})
+	case p.View.Get(k, id) == nil:
+		p.push(api.OpCreate, k, id, derived.Merge(given), part)
+	case derived.Len() == 0 || given.Len() == 0:
+		p.push(api.OpPatch, k, id, derived.Overlay(given), part)
+	default:
+		p.push(api.OpPatch, k, id, derived, part)
+		p.patchAgain(k, id, given)
+	}
+}
+
+// redirectToHTTPS returns the https field of a site with HTTPS.
+func redirectToHTTPS() value { return jsontree.Object().With("redirect", jsontree.Of(true)) }
+
+func (p *Plan) expandFrontend() {
+	e := &p.entry
+	derived := frontendObject{Hosts: e.Hosts}
+	keepsName := !p.whole && p.Frontend != nil && !slices.Contains(p.Removed, p.Frontend.MainHost)
+	if p.opt.Related && !keepsName {
+		derived.MainHost = e.Hosts[0]
+	}
+	switch was := p.hadHTTPS(); {
+	case p.https && (!was || e.HTTPS != nil):
+		derived.HTTPS = redirectToHTTPS()
+	case was && !p.https:
+		derived.HTTPS = jsontree.Null()
+	}
+	p.write(state.KindFrontend, p.ID, jsontree.Of(derived), e.Frontend, e.pointer)
+}
+
+func (p *Plan) expandRoute(path *Path) {
+	id := cmp.Or(path.routeID, pathID(p.ID, path.Prefix))
+	old, exists := p.View.Route(id)
+	given := path.Route
+	if exists && !p.whole {
+		derived := jsontree.Object()
+		if old.Site == "" && len(p.added)+len(p.Removed) > 0 {
+			derived = p.hostsPatch(old)
+		}
+		p.write(state.KindRoute, id, derived, given, path.pointer)
 		return
 	}
-	if e.opt.Related {
-		e.add(state.KindRoute, id, encode(route), p.pointer)
-	} else {
-		e.add(state.KindRoute, id, e.copyOf(p, route), p.pointer)
+	route := routeObject{Site: p.ID, Match: matchObject{Path: path.Prefix}}
+	switch {
+	case !path.isRoot(): // a null becomes an override with the default value
+		route.Overrides = append(statedSettings("", given), path.kept...)
+		given = given.WithoutNulls()
+		if p.whole { // a null within a guard or a target is likely a missing value, which validation reports
+			given = given.Overlay(path.Route.Only(keys().guards...)).Overlay(path.Route.Only(keys().targets...))
+		}
+	case exists: // its backends may depend on the header
+		route.OmitVia = old.OmitVia
+	default: // nginx does not compress for requests with Via
+		route.OmitVia = p.opt.HealthSite
 	}
+	fields := jsontree.Of(route).Merge(given)
+	if !p.opt.Related && p.Path == "" {
+		fields = p.copyOf(path, fields)
+	}
+	p.write(state.KindRoute, id, fields, value{}, path.pointer)
 }
 
-// mergedInto returns a path's value for a setting that a route overrides as a whole, but a file merges.
-func mergedInto[T any](inherited, own Value[T]) Value[T] { return merged(inherited, own) }
-
-// own returns the settings that the path's route stores. overrides is nil for /, whose route stores all of them.
-func (p *listedPath) own(overrides []string) Settings {
-	s := p.Settings
-	if p.parent == nil {
-		return s
-	}
-	if !slices.Contains(overrides, "compress") {
-		s.Compress = nil
-	}
-	if !slices.Contains(overrides, "cors") {
-		s.CORS = nil
-	}
-	s, _ = decode[Settings](withoutNulls(encode(s)))
-	return s
-}
-
-// overrides returns the settings that the path states, including those that it resets.
-func (p *listedPath) overrides() []string {
-	return statedSettings("", encode(routeObject{Guards: p.Guards, Settings: p.Settings}))
-}
-
-// statedSettings returns the names of the settings in a route's JSON, or in the member of it that name specifies.
-func statedSettings(name string, value []byte) (names []string) {
+// statedSettings returns the names of the settings in the fields of a route, or in the member that name specifies.
+func statedSettings(name string, v value) (names []string) {
 	isSingle := name != "" && !state.IsSettingGroup(name)
-	if isSingle || isNull(value) || isEmptyList(value) {
+	if isSingle || v.IsNull() || v.IsEmptyList() {
 		switch {
 		case state.IsSetting(name):
 			return []string{name}
 		case strings.HasPrefix(name, "rewrite."):
 			return []string{state.SettingRewritePath}
 		}
-		return nil // validation reports the unknown field
+		return nil // it is a target, or validation reports the unknown field
 	}
-	all := membersOf(value)
-	for _, member := range slices.Sorted(maps.Keys(all)) {
-		names = append(names, statedSettings(strings.TrimPrefix(name+"."+member, "."), all[member])...)
+	for _, member := range v.Names() {
+		names = append(names, statedSettings(strings.TrimPrefix(name+"."+member, "."), v.Get(member))...)
 	}
 	return names
 }
 
 // copyOf returns a route with copies of the site's hosts and of the inherited settings, for a cluster whose members do not
 // all support the relation.
-func (e *entry) copyOf(p *listedPath, route routeObject) []byte {
+func (p *Plan) copyOf(path *Path, route value) value {
 	spec, _ := state.NewSpec(state.KindRoute).(*state.RouteSpec)
-	_, err := strictjson.Decode(merged([]byte("{}"), encode(route)), spec, strictjson.Options{})
+	_, err := strictjson.Decode(route.JSON(), spec, strictjson.Options{})
 	spec.Normalize()
 	var parent *state.RouteSpec
-	if p.parent != nil {
-		parent = p.parent.effective
+	if path.parent != nil {
+		parent = path.parent.effective
 	}
-	p.effective = new(spec.Resolve(e.in.Hosts, parent))
-
-	route.Site = ""
-	route.Overrides = nil
-	route.Match = matchHosts(e.in.Hosts)
-	route.Match.Path = p.prefix
+	path.effective = new(spec.Resolve(p.entry.Hosts, parent))
 	if parent == nil || err != nil { // validation reports the error
-		return encode(route)
+		match := matchObject{Hosts: p.entry.Hosts, Path: path.Prefix}
+		if len(match.Hosts) == 1 {
+			match = matchObject{Host: jsontree.Of(match.Hosts[0]), Path: path.Prefix}
+		}
+		return route.Without("site", "overrides").With("match", jsontree.Of(match))
 	}
-	effective := *p.effective
-	effective.Site = ""
-	effective.Overrides = nil
-	out := membersOf(encode(effective))
-	delete(out, "id")
-	maps.Copy(out, membersOf(encode(p.Guards))) // as written, because normalizing drops the end of a maintenance
-	return encode(out)
+	guards := path.Route.Only(keys().guards...) // as written, because normalizing drops the end of a maintenance
+	return jsontree.Of(path.effective).Without("site", "overrides").Without(guards.Names()...).Merge(guards)
 }
 
-// addPool adds the pool of a path, and its backends.
-func (e *entry) addPool(id string, p *listedPath) {
-	settings := p.PoolSettings
-	settings.Sticky = stickyOf(settings.Sticky, id)
-	defaults := e.poolDefaults(encode(settings))
-	namesSite := Value[string](membersOf(settings.Health)["site"]).given()
-	if old, ok := e.View.Pool(id); ok && old.Health.Site == "" && !namesSite {
-		defaults.Health = nil // as with expose, an older pool keeps its check
-	}
-	if old, ok := e.View.Pool(id); ok {
-		defaults.OverloadProtection = old.OverloadProtection
-	}
-	e.add(state.KindPool, id, merged(encode(defaults), encode(settings)), p.pointer)
-
-	list, isList := decode[[]json.RawMessage](p.Backends)
-	if !isList && p.Backends.given() {
-		list = []json.RawMessage{json.RawMessage(p.Backends)}
-	}
-	if len(list) > 0 {
-		e.filled = append(e.filled, id)
-	}
-	for i, item := range list {
-		e.addBackend(id, item, fmt.Sprintf("%s/backends/%d", p.pointer, i))
-	}
-}
-
-// addBackend adds a backend that is given as an address or an object.
-func (e *entry) addBackend(pool string, item json.RawMessage, pointer string) {
-	given := membersOf(item)
-	if given == nil {
-		given = members{"address": item}
-	}
-	text, ok := decode[string](given["address"])
-	a, err := state.ParseAddress(hostname.ToASCII(strings.TrimSpace(text)))
-	switch {
-	case !ok:
-		e.bad(pointer, "must be an address such as 10.0.1.15:8080, or an object with an address")
-	case err != nil:
-		e.bad(pointer, "%v", err)
-	case Value[string](given["id"]).given() || Value[string](given["pool"]).given():
-		e.bad(pointer, "must not have an id or a pool, because both are derived from the site")
-	default:
-		id := siteBackendID(pool, a)
-		given["id"] = encode(id)
-		given["pool"] = encode(pool)
-		e.objects = append(e.objects, Object{state.KindBackend, id, encode(given), pointer})
-	}
-}
-
-// poolDefaults returns the fields in which the pool of a new site differs from other pools. given holds the user's fields.
-func (e *entry) poolDefaults(given json.RawMessage) poolObject {
-	e.in.Pool = given
-	return e.newPool(e.https)
+// hostsPatch returns the merge patch with which a route follows the site's hosts. It keeps the route's other hosts.
+func (p *Plan) hostsPatch(r *state.Route) value {
+	old := r.Match.AllHosts()
+	hosts := append(without(old, p.Removed), without(p.entry.Hosts, old)...)
+	return jsontree.Of(routeObject{Match: matchObject{Host: jsontree.Null(), Hosts: hosts}})
 }

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/internal/strictjson"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -34,27 +33,29 @@ func Export(v *state.View, render func(state.Object) (json.RawMessage, error), o
 	out := Exported{Sites: map[string]json.RawMessage{}, Objects: map[string]bool{}}
 	mayStateID := opt.Related // an older member would reject the field
 	opt.Related = true
+	certificates := indexCertificates(v, opt.Now)
 	for f := range v.Frontends() {
-		if !Is(v, f) || len(out.Sites) == maxExported {
+		if !Is(v, f) || cmp.Or(opt.Site, f.ID) != f.ID || len(out.Sites) == maxExported {
 			continue
 		}
 		x := exporter{stored: v, render: render, covered: out.Objects}
-		x.Plan = Plan{View: Adopted(v, f.ID), ID: f.ID, opt: opt}
+		x.Plan = Plan{View: Adopted(v, f.ID), ID: f.ID, opt: opt, certificates: certificates}
 		x.Frontend, _ = x.View.Frontend(f.ID)
 		x.https = UsesHTTPS(v, f)
+		x.entry.HTTPS = &x.https
 		root, ok := x.View.Route(f.ID)
 		if !ok || root.Site != f.ID {
 			continue
 		}
-		x.in.Hosts = root.Match.AllHosts()
-		if siteID(x.in.Hosts[0]) != f.ID {
-			x.given.ID = encode(f.ID)
+		x.entry.Hosts = root.Match.AllHosts()
+		if siteID(x.entry.Hosts[0]) != f.ID {
+			x.given = x.given.With("id", jsontree.Of(f.ID))
 		}
-		if x.given.ID != nil && !mayStateID {
+		if x.given.Has("id") && !mayStateID {
 			continue
 		}
 		if raw := x.site(root); raw != nil {
-			out.Sites[x.in.Hosts[0]] = raw
+			out.Sites[x.entry.Hosts[0]] = raw
 		}
 		if x.err != nil {
 			return out, x.err
@@ -65,85 +66,81 @@ func Export(v *state.View, render func(state.Object) (json.RawMessage, error), o
 
 // exporter writes one site. Its view has the site in the adopted form.
 type exporter struct {
-	entry
+	Plan
+	given   value // the entry so far, without its paths
 	stored  *state.View
 	render  func(state.Object) (json.RawMessage, error)
 	covered map[string]bool
 	err     error // the first error from render
 }
 
-// fieldsOf returns the exported fields of an object without its ID, or nil if it is not exported.
-func (x *exporter) fieldsOf(k state.Kind, id string) members {
+// fieldsOf returns the exported fields of an object without its ID, or an absent value if it is not exported.
+func (x *exporter) fieldsOf(k state.Kind, id string) value {
 	o := x.View.Get(k, id)
 	if o == nil {
-		return nil
+		return value{}
 	}
-	raw, err := x.render(o)
-	x.err = cmp.Or(x.err, err)
-	all := membersOf(raw)
-	delete(all, "id")
-	return all
+	return x.rendered(o)
 }
 
-// fit decodes the fields of an exported object, and reports whether T has all of them for the export's readers.
-func fit[T any](all members, opt Options) (out T, ok bool) {
-	names := members{}
-	for name := range all {
-		if !opt.AllFields && slices.Contains(laterFields(), name) {
-			return out, false
-		}
-		names[name] = []byte(null)
+func (x *exporter) rendered(o state.Object) value {
+	raw, err := x.render(o)
+	x.err = cmp.Or(x.err, err)
+	if raw == nil {
+		return value{}
 	}
-	if _, err := strictjson.Decode(encode(names), &out, strictjson.Options{Null: true}); err != nil {
-		return out, false
+	return jsontree.Parse(raw).Without("id")
+}
+
+// fits reports whether an object is exported, and the export's readers know all of its fields as keys.
+func (x *exporter) fits(fields value, keys []string, derived ...string) bool {
+	if !x.opt.AllFields {
+		keys = without(keys, laterFields())
 	}
-	return decode[T](encode(all))
+	return fields.Present() && fields.Without(keys...).Without(derived...).Len() == 0
 }
 
 // site returns the site's entry, or nil if its objects do not fit the short form.
 func (x *exporter) site(root *state.Route) json.RawMessage {
-	frontend, fits := fit[frontendObject](x.fieldsOf(state.KindFrontend, x.ID), x.opt)
+	frontend := x.fieldsOf(state.KindFrontend, x.ID)
 	path, ok := x.path(root)
-	if path.isPublic() && !frontend.Auth.given() {
-		frontend.Auth = path.Auth
-		path.Auth = nil
+	guards := path.Only(keys().guards...)
+	if isPublic(guards.Get("auth")) && !frontend.Has("auth") {
+		guards = guards.Without("auth")
 	}
-	if !fits || !ok || string(encode(path.Guards)) != "{}" {
+	if !ok || guards.Len() > 0 || !x.fits(frontend, keys().frontend, "hosts", "main_host") {
 		return nil
 	}
-	x.given.Path = path
-	x.given.Guards = frontend.Guards
-	x.given.shortenLogin()
-	x.given.Entrance = frontend.Entrance
-	x.given.HTTPS = encode(false)
-	if x.https {
-		x.given.HTTPS = difference([]byte(redirectToHTTPS), withDefault(frontend.HTTPS, []string{"redirect"}, encode(false)))
+	x.given = x.given.Overlay(path).Overlay(frontend.Only(keys().frontend...).Without("https"))
+	https := jsontree.Difference(redirectToHTTPS(), frontend.Get("https").WithDefault(jsontree.Of(false), "redirect"))
+	if !x.https {
+		x.given = x.given.With("https", jsontree.Of(false))
+	} else if https.Len() > 0 {
+		x.given = x.given.With("https", https)
 	}
-	if string(x.given.HTTPS) == "{}" {
-		x.given.HTTPS = nil
-	}
-	if len(x.in.Hosts) > 1 {
-		x.given.Aliases = encode(x.in.Hosts[1:])
+	if len(x.entry.Hosts) > 1 {
+		x.given = x.given.With("aliases", jsontree.Of(x.entry.Hosts[1:]))
 	}
 	ownCertificate, covered := x.certificate()
-	if !covered || x.verify(nil) == nil {
+	objects := x.verify(nil)
+	if !covered || objects == nil {
 		return nil
 	}
-	paths := x.paths()
-	for _, o := range x.verify(paths) {
+	if paths := x.paths(); len(paths) > 0 {
+		objects = x.verify(paths)
+		x.given = x.given.With("paths", jsontree.Of(paths))
+	}
+	for _, o := range objects {
 		x.covered[string(o.Kind)+"/"+o.ID] = true
 	}
 	if ownCertificate {
 		x.covered["certificate/"+x.ID] = true
 	}
-	if len(paths) > 0 {
-		x.given.Paths = encode(paths)
-	}
-	return shortest(encode(x.given))
+	return shortest(x.given).JSON()
 }
 
 // paths returns the paths that fit the short form, by prefix.
-func (x *exporter) paths() members {
+func (x *exporter) paths() map[string]value {
 	var routes []*state.Route
 	for r := range x.View.SiteRoutes(x.ID) {
 		if r.ID != x.ID && r.ID == pathID(x.ID, r.Match.Path) {
@@ -151,12 +148,11 @@ func (x *exporter) paths() members {
 		}
 	}
 	slices.SortFunc(routes, func(a, b *state.Route) int { return strings.Compare(a.Match.Path, b.Match.Path) })
-	paths := members{}
+	paths := map[string]value{}
 	for _, r := range routes {
 		path, ok := x.path(r)
-		path.shortenLogin()
 		related, complete := x.enclosing(r, paths)
-		related[r.Match.Path] = shortest(encode(path))
+		related[r.Match.Path] = shortest(path)
 		if ok && complete && len(paths) < maxExported && x.verify(related) != nil {
 			paths[r.Match.Path] = related[r.Match.Path]
 		}
@@ -166,10 +162,10 @@ func (x *exporter) paths() members {
 
 // enclosing returns the entries of paths that r inherits from. It reports whether r would have the same parents in a new
 // cluster, which is not the case if the export lists one of them without the relation.
-func (x *exporter) enclosing(r *state.Route, paths members) (_ members, complete bool) {
-	out := members{}
+func (x *exporter) enclosing(r *state.Route, paths map[string]value) (_ map[string]value, complete bool) {
+	out := map[string]value{}
 	for r = x.parentOf(r); r != nil && r.ID != x.ID; r = x.parentOf(r) {
-		if paths[r.Match.Path] != nil {
+		if paths[r.Match.Path].Present() {
 			out[r.Match.Path] = paths[r.Match.Path]
 		} else if stored, _ := x.stored.Route(r.ID); stored.Site == "" {
 			return out, false
@@ -183,70 +179,66 @@ func (x *exporter) parentOf(r *state.Route) *state.Route {
 	return parent
 }
 
-// path returns the fields of a route, and of the pool and the backends with its ID. It reports whether they fit the
+// path returns the keys for a route, and for the pool and the backends with its ID. It reports whether they fit the
 // short form.
-func (x *exporter) path(r *state.Route) (Path, bool) {
-	route, ok := fit[routeObject](x.withResets(r), x.opt)
-	p := Path{Target: route.Target, Guards: route.Guards, Settings: route.Settings}
+func (x *exporter) path(r *state.Route) (value, bool) {
+	route := x.withResets(r)
+	ok := x.fits(route, keys().route, "site", "match", "overrides")
+	p := route.Only(keys().route...).Without("omit_via")
 	if stored, _ := x.stored.Route(r.ID); stored.Site == "" { // until a site is adopted, its export shows the stored copies
-		raw, err := x.render(stored)
-		x.err = cmp.Or(x.err, err)
-		x.err = cmp.Or(x.err, json.Unmarshal(encode(raw), &p.Guards)) // keeps the null of a guard that the path resets
+		p = p.Overlay(x.rendered(stored).Only(keys().guards...))
 	}
 	if r.BackendPool == r.ID {
-		p.BackendPool = nil
+		p = p.Without("backend_pool")
 	}
-	p.OmitVia = nil
 	if r.ID == x.ID && r.OmitVia != x.opt.HealthSite || r.Overridden("omit_via") {
-		p.OmitVia = encode(r.OmitVia)
+		p = p.With("omit_via", jsontree.Of(r.OmitVia))
 	}
-	if parent := x.parentOf(r); parent != nil && (p.Compress.given() || p.CORS.given()) {
-		p.Compress = difference(x.effectiveField(parent, "compress"), p.Compress)
-		p.CORS = difference(x.effectiveField(parent, "cors"), p.CORS)
+	for _, name := range mergedKeys() {
+		if parent := x.parentOf(r); parent != nil && p.Has(name) {
+			p = p.With(name, jsontree.Difference(x.effectiveField(parent, name), p.Get(name)))
+		}
 	}
 	pool := x.fieldsOf(state.KindPool, r.ID)
-	if pool == nil {
+	if !pool.Present() {
 		return p, ok
 	}
-	var fits bool
-	p.PoolSettings, fits = fit[PoolSettings](x.poolFields(r.ID, encode(pool)), x.opt)
 	if backends := x.backends(r.ID); len(backends) > 0 || r.ID != x.ID {
-		p.Backends = encode(backends)
+		p = p.With("backends", jsontree.Of(backends))
 	}
-	return p, ok && fits
+	return p.Overlay(x.poolFields(r.ID, pool)), ok && x.fits(pool, keys().pool)
 }
 
 // withResets returns the exported fields of a route, with null for each setting that it overrides with the default value.
-func (x *exporter) withResets(r *state.Route) members {
-	all := x.fieldsOf(state.KindRoute, r.ID)
-	if all == nil {
-		return nil
+func (x *exporter) withResets(r *state.Route) value {
+	fields := x.fieldsOf(state.KindRoute, r.ID)
+	if !fields.Present() {
+		return fields
 	}
-	text := encode(all)
 	own, _ := r.Spec().(*state.RouteSpec)
 	for _, name := range own.Resets() {
 		path := strings.SplitN(name, ".", 3)
 		if name == state.SettingRewritePath {
 			path = []string{"rewrite", "strip_prefix"}
 		}
-		text = withDefault(text, path, []byte(null))
+		fields = fields.WithDefault(jsontree.Null(), path...)
 	}
-	return membersOf(text)
+	return fields
 }
 
 // effectiveField returns the exported value of a setting that r has or inherits.
-func (x *exporter) effectiveField(r *state.Route, name string) []byte {
+func (x *exporter) effectiveField(r *state.Route, name string) value {
 	for r.Parent != "" && !r.Overridden(name) {
 		r = x.parentOf(r)
 	}
-	return x.fieldsOf(state.KindRoute, r.ID)[name]
+	return x.fieldsOf(state.KindRoute, r.ID).Get(name)
 }
 
 // poolFields returns the fields that the short form needs for an exported pool. An export omits an object's defaults,
 // which the short form must state where a site's defaults differ.
-func (x *exporter) poolFields(id string, exported []byte) members {
+func (x *exporter) poolFields(id string, exported value) value {
 	stored, _ := x.View.Pool(id)
-	defaults := x.poolDefaults(exported)
+	defaults := x.newPool(id, exported)
 	stated := poolObject{Algorithm: stored.Algorithm, Initial: stored.Initial}
 	if defaults.Health != nil {
 		stated.Health = &healthObject{}
@@ -254,22 +246,21 @@ func (x *exporter) poolFields(id string, exported []byte) members {
 			stated.Health.Statuses = new("")
 		}
 	}
-	return membersOf(difference(encode(defaults), merged(encode(stated), exported)))
+	return jsontree.Difference(jsontree.Of(defaults), jsontree.Of(stated).Merge(exported))
 }
 
 // backends returns the backends of a pool that the site stands for, each as an address or an object.
-func (x *exporter) backends(pool string) []json.RawMessage {
-	out := []json.RawMessage{}
+func (x *exporter) backends(pool string) []value {
+	out := []value{}
 	for b := range x.View.PoolBackends(pool) {
 		a, _ := state.ParseAddress(b.Address) // a stored address is valid
-		backend := x.fieldsOf(state.KindBackend, b.ID)
-		delete(backend, "pool")
+		backend := x.fieldsOf(state.KindBackend, b.ID).Without("pool")
 		switch {
-		case backend == nil || b.ID != siteBackendID(pool, a):
-		case len(backend) == 1:
-			out = append(out, encode(b.Address))
+		case backend.Len() == 0 || b.ID != siteBackendID(pool, a):
+		case backend.Len() == 1:
+			out = append(out, jsontree.Of(b.Address))
 		default:
-			out = append(out, encode(backend))
+			out = append(out, backend)
 		}
 	}
 	return out
@@ -278,36 +269,34 @@ func (x *exporter) backends(pool string) []json.RawMessage {
 // certificate reports whether the site's entry can stand for its certificate, and whether the site has the certificates
 // that applying the entry would otherwise add. It names the issuer unless Read would choose the same one.
 func (x *exporter) certificate() (own, covered bool) {
-	names := CertificateNames(x.in.Hosts)
+	names := CertificateNames(x.entry.Hosts)
 	c, ok := x.View.Certificate(x.ID)
 	if !ok {
-		return false, !x.https || !slices.ContainsFunc(names, func(n string) bool { return CertificateFor(x.View, n, x.opt.Now) == nil })
+		return false, !x.https || x.certified(x.View, names)
 	}
-	x.push(api.OpDelete, state.KindCertificate, x.ID, nil, "")
+	x.delete(state.KindCertificate, x.ID, "")
 	others, res := x.try() // a certificate that other objects refer to must exist before the sites are settled
-	_, fits := fit[certificateObject](x.fieldsOf(state.KindCertificate, x.ID), x.opt)
+	fits := x.fits(x.fieldsOf(state.KindCertificate, x.ID), nil, "names", "issuers")
 	if !fits || res.Refusal != nil || len(c.Issuers) != 1 || len(c.Names) != len(names) || len(without(names, c.Names)) > 0 {
 		return false, true
 	}
-	if issuer, ok := x.View.Issuer(c.Issuers[0]); !ok || cannotIssue(&issuer.IssuerSpec, x.in.Hosts) != "" {
+	if issuer, ok := x.View.Issuer(c.Issuers[0]); !ok || cannotIssue(&issuer.IssuerSpec, x.entry.Hosts) != "" {
 		return false, true
 	}
-	if usual, _ := defaultIssuer(x.View, x.in.Hosts); usual != c.Issuers[0] || CertificateFor(others, names[0], x.opt.Now) != nil {
-		x.given.Issuer = encode(c.Issuers[0])
+	if usual, _ := defaultIssuer(x.View, x.entry.Hosts); usual != c.Issuers[0] || x.certified(others, names[:1]) {
+		x.given = x.given.With("issuer", jsontree.Of(c.Issuers[0]))
 	}
 	return true, true
 }
 
 // verify returns the objects that the entry stands for with the given paths, or nil unless all of them equal the stored
 // objects.
-func (x *exporter) verify(paths members) []Object {
-	given := x.given
-	given.Paths = encode(paths)
-	e := readEntry(x.View, x.in.Hosts[0], encode(given), x.opt)
+func (x *exporter) verify(paths map[string]value) []Object {
+	e := readSite(x.View, x.entry.Hosts[0], x.given.With("paths", jsontree.Of(paths)), x.opt)
 	e.ID = x.ID
 	e.errs = append(e.errs, e.ineffective()...) // version 0.5.0 accepts such a setting only in the lists
 	if len(e.errs) == 0 {
-		e.expand()
+		e.expandWhole()
 	}
 	differs := func(o Object) bool {
 		old := x.View.Get(o.Kind, o.ID)
@@ -332,15 +321,20 @@ func (x *exporter) isCopy(id string) bool {
 	return stored.Site == ""
 }
 
-// shortest replaces a site or a path that has nothing but backends with its list of backends, or its only address.
-func shortest(text []byte) []byte {
-	all := membersOf(text)
-	backends, _ := decode[[]json.RawMessage](all["backends"])
-	if len(all) > 1 || len(backends) == 0 {
-		return text
-	}
-	if _, isAddress := decode[string](backends[0]); isAddress && len(backends) == 1 {
+// shortest returns a site or a path with the short form of its login. One that has nothing but backends becomes its list of
+// backends, or its only address.
+func shortest(given value) value {
+	auth := given.Get("auth")
+	backends := given.Get("backends").Items()
+	switch login := auth.Get("login"); {
+	case login.IsObject() && auth.Len() == 1:
+		return given.With("login", login).Without("auth")
+	case login.IsObject():
+		return given.With("login", login).With("auth", auth.Without("login"))
+	case given.Len() > 1 || len(backends) == 0:
+		return given
+	case len(backends) == 1 && !backends[0].IsObject():
 		return backends[0]
 	}
-	return all["backends"]
+	return given.Get("backends")
 }

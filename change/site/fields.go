@@ -1,213 +1,101 @@
 package site
 
 import (
-	"encoding/json"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
 )
 
-// Entry is a site in a file. Its [Path] applies to /, except that the guards go to the frontend.
-type Entry struct {
-	ID      Value[string]   `json:"id,omitempty"`
-	Aliases Value[[]string] `json:"aliases,omitempty"`
-	Issuer  Value[string]   `json:"issuer,omitempty"`
-	Entrance
-	Path
-	Paths Value[map[string]Path] `json:"paths,omitempty"`
+// The keys of a site are the fields of its frontend, route and pool in package api, so a new field needs no line here.
+
+// fieldSet holds the fields of a struct by their JSON names.
+type fieldSet map[string]reflect.StructField
+
+func fieldsOf[T any](except ...string) fieldSet {
+	set := fieldSet{}
+	for f := range reflect.TypeFor[T]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if f.Type.Kind() == reflect.Pointer {
+			f.Type = f.Type.Elem()
+		}
+		if !slices.Contains(except, name) {
+			set[name] = reflect.StructField{Name: f.Name, Type: f.Type, Tag: f.Tag}
+		}
+	}
+	return set
 }
 
-// Path is a path of a site in a file.
-type Path struct {
-	Backends Value[[]api.BackendInput] `json:"backends,omitempty"`
-	PoolSettings
-	Target
-	Guards
-	Login Value[api.Login] `json:"login,omitempty"` // short for auth.login
-	Settings
+func (s fieldSet) names() []string { return slices.Sorted(maps.Keys(s)) }
+
+// structOf returns a struct type with the fields of all sets.
+func structOf(sets ...fieldSet) reflect.Type {
+	all := fieldSet{}
+	for _, set := range sets {
+		maps.Copy(all, set)
+	}
+	var fields []reflect.StructField
+	for _, name := range all.names() {
+		fields = append(fields, all[name])
+	}
+	return reflect.StructOf(fields)
 }
 
-// Entrance holds the fields that only a site's frontend has.
-type Entrance struct {
-	HTTPS      Value[api.HTTPSInput]      `json:"https,omitempty"`
-	ClientAuth Value[api.ClientAuthInput] `json:"client_auth,omitempty"`
-
-	RequiredTags Value[[]string] `json:"required_tags,omitempty"`
-}
-
-// Guards holds the fields of a site's frontend or of a path's route.
-type Guards struct {
-	Access      Value[api.AccessInput]      `json:"access,omitempty"`
-	Auth        Value[api.AuthInput]        `json:"auth,omitempty"`
-	RateLimit   Value[api.RateLimitInput]   `json:"rate_limit,omitempty"`
-	ErrorPages  Value[api.ErrorPagesInput]  `json:"error_pages,omitempty"`
-	Maintenance Value[api.MaintenanceInput] `json:"maintenance,omitempty"`
-}
-
-// isPublic reports whether auth has nothing but none.
-func (g Guards) isPublic() bool {
-	auth := membersOf(g.Auth)
-	return len(auth) == 1 && string(auth["none"]) == "true"
-}
-
-// Target holds the fields of a route that replace its own pool.
-type Target struct {
-	Redirect    Value[api.RedirectInput] `json:"redirect,omitempty"`
-	Respond     Value[api.RespondInput]  `json:"respond,omitempty"`
-	Files       Value[api.FilesInput]    `json:"files,omitempty"`
-	Split       Value[[]api.Share]       `json:"split,omitempty"`
-	BackendPool Value[string]            `json:"backend_pool,omitempty"`
-}
-
-// Settings holds the other fields of a route.
-type Settings struct {
-	Timeouts        Value[api.TimeoutsInput]  `json:"timeouts,omitempty"`
-	Retries         Value[int]                `json:"retries,omitempty"`
-	RequestHeaders  Value[api.HeaderOpsInput] `json:"request_headers,omitempty"`
-	ResponseHeaders Value[api.HeaderOpsInput] `json:"response_headers,omitempty"`
-	Compress        Value[api.CompressInput]  `json:"compress,omitempty"`
-	MaxBody         Value[int64]              `json:"max_body,omitempty"`
-	CORS            Value[api.CORSInput]      `json:"cors,omitempty"`
-	OmitVia         Value[bool]               `json:"omit_via,omitempty"`
-	Rewrite         Value[api.RewriteInput]   `json:"rewrite,omitempty"`
-	SplitBy         Value[string]             `json:"split_by,omitempty"`
-	Mirror          Value[api.MirrorInput]    `json:"mirror,omitempty"`
-	Listeners       Value[[]string]           `json:"listeners,omitempty"`
-	Priority        Value[int]                `json:"priority,omitempty"`
-}
-
-// PoolSettings holds the fields of the pool of a site or a path.
-type PoolSettings struct {
-	Algorithm      Value[string]               `json:"algorithm,omitempty"`
-	Hash           Value[api.HashKey]          `json:"hash,omitempty"`
-	Protocol       Value[string]               `json:"protocol,omitempty"`
-	Health         Value[api.HealthCheckInput] `json:"health,omitempty"`
-	Sticky         Value[api.StickyInput]      `json:"sticky,omitempty"`
-	TLS            Value[api.BackendTLS]       `json:"tls,omitempty"`
-	Initial        Value[string]               `json:"initial,omitempty"`
-	OnEmpty        Value[string]               `json:"on_empty,omitempty"`
-	SlowStart      Value[string]               `json:"slow_start,omitempty"`
-	MaxConnections Value[int]                  `json:"max_connections,omitempty"`
-	Queue          Value[api.QueueInput]       `json:"queue,omitempty"`
-	Retry          Value[api.RetryInput]       `json:"retry,omitempty"`
-	Outlier        Value[api.OutlierInput]     `json:"outlier,omitempty"`
-	KeepAlive      Value[api.KeepAliveInput]   `json:"keep_alive,omitempty"`
-	ProxyProtocol  Value[string]               `json:"proxy_protocol,omitempty"`
-	Fallback       Value[string]               `json:"fallback,omitempty"`
-	Discover       Value[api.Discover]         `json:"discover,omitempty"`
-	Answers        Value[string]               `json:"answers,omitempty"`
-	RequestBuffer  Value[api.RequestBuffer]    `json:"request_buffer,omitempty"`
-	CloseOnDown    Value[bool]                 `json:"close_on_down,omitempty"`
-	ExpectedUp     Value[int]                  `json:"expected_up,omitempty"`
-
-	OverloadProtection Value[string] `json:"overload_protection,omitempty"`
-}
-
-// given reports whether any field replaces the pool.
-func (t Target) given() bool {
-	return t.Redirect.given() || t.Respond.given() || t.Files.given() || t.Split.given() || t.BackendPool.given()
-}
-
-// The objects, and the merge patches, that plans write.
+// The keys that are no fields of an object.
 type (
-	frontendObject struct {
-		Hosts    []string `json:"hosts"`
-		MainHost string   `json:"main_host,omitempty"`
-		Entrance
-		Guards
+	pathKeys struct {
+		Backends []api.BackendInput `json:"backends,omitempty"`
+		Login    api.Login          `json:"login,omitzero"` // short for auth.login
 	}
-	routeObject struct {
-		Site      string      `json:"site,omitempty"`
-		Match     matchObject `json:"match,omitzero"`
-		Overrides []string    `json:"overrides,omitempty"`
-		Target
-		Guards
-		Settings
-	}
-	matchObject struct {
-		Host  Value[string] `json:"host,omitempty"`
-		Hosts []string      `json:"hosts,omitempty"`
-		Path  string        `json:"path,omitempty"`
-	}
-	poolObject struct {
-		Initial   state.Initial   `json:"initial,omitempty"`
-		Algorithm state.Algorithm `json:"algorithm,omitempty"`
-		Health    *healthObject   `json:"health,omitempty"`
-
-		OverloadProtection state.OverloadProtection `json:"overload_protection,omitempty"`
-	}
-	healthObject struct {
-		Site     string  `json:"site"`
-		Statuses *string `json:"statuses,omitempty"`
-	}
-	certificateObject struct {
-		Names   []string `json:"names"`
-		Issuers []string `json:"issuers,omitempty"`
-	}
-	backendObject struct {
-		Address    string           `json:"address,omitempty"`
-		Pool       string           `json:"pool,omitempty"`
-		AdminState state.AdminState `json:"admin_state,omitempty"`
+	siteKeys struct {
+		ID      string   `json:"id,omitempty"`
+		Aliases []string `json:"aliases,omitempty"`
+		Issuer  string   `json:"issuer,omitempty"`
 	}
 )
 
-// redirectToHTTPS is the https field of a site with HTTPS.
-const redirectToHTTPS = `{"redirect":true}`
-
-// matchHosts returns the match of a route that lists its hosts.
-func matchHosts(hosts []string) matchObject {
-	if len(hosts) == 1 {
-		return matchObject{Host: encode(hosts[0])}
-	}
-	return matchObject{Hosts: hosts}
+// keyTable says which object gets which key.
+type keyTable struct {
+	frontend, route, pool []string
+	guards                []string // these go to the frontend of a site, but to the route of a path
+	targets               []string // these replace a route's own pool
+	site, path            reflect.Type
 }
 
-// hostsPatch returns the merge patch that replaces the hosts of a route.
-func hostsPatch(hosts []string) json.RawMessage {
-	return encode(routeObject{Match: matchObject{Host: []byte(null), Hosts: hosts}})
-}
+var keys = sync.OnceValue(func() *keyTable {
+	frontend := fieldsOf[api.FrontendInput]("id", "hosts", "main_host", "key", "secret", "bbb")
+	route := fieldsOf[api.RouteInput]("id", "match", "site", "overrides", "algorithm", "hash")
+	pool := fieldsOf[api.PoolInput]("id", "type", "bbb")
+	t := &keyTable{frontend: frontend.names(), route: route.names(), pool: pool.names()}
+	t.guards = common(t.route, t.frontend)
+	t.targets = []string{"backend_pool", "split", "redirect", "respond", "files"}
+	t.path = structOf(route, pool, fieldsOf[pathKeys]())
+	paths := fieldSet{"paths": {Name: "Paths", Type: reflect.MapOf(reflect.TypeFor[string](), t.path), Tag: `json:"paths,omitempty"`}}
+	t.site = structOf(frontend, route, pool, fieldsOf[pathKeys](), fieldsOf[siteKeys](), paths)
+	return t
+})
+
+// mergedKeys returns the settings that a route overrides as a whole, but that a file merges into the inherited ones.
+func mergedKeys() []string { return []string{"compress", "cors"} }
 
 // FieldsOf returns the names of the fields that a site, or one of its paths, shares with objects of kind k.
 func FieldsOf(k state.Kind, path bool) []string {
 	switch {
 	case k == state.KindPool:
-		return namesOf[PoolSettings]()
+		return slices.Clone(keys().pool)
 	case k == state.KindRoute && path:
-		return slices.Concat(namesOf[Target](), namesOf[Settings](), namesOf[Guards]())
+		return slices.Clone(keys().route)
 	case k == state.KindRoute:
-		return slices.Concat(namesOf[Target](), namesOf[Settings]())
+		return without(keys().route, keys().guards)
 	case k == state.KindFrontend && !path:
-		return slices.Concat(namesOf[Guards](), namesOf[Entrance]())
+		return slices.Clone(keys().frontend)
 	}
 	return nil
 }
 
-func namesOf[T any]() (names []string) {
-	for f := range reflect.TypeFor[T]().Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		names = append(names, name)
-	}
-	return names
-}
-
-// EntryType returns a struct type with the long forms of the fields of [Entry].
-func EntryType() reflect.Type { return longForms(reflect.TypeFor[Entry]()) }
-
-func longForms(t reflect.Type) reflect.Type {
-	var out []reflect.StructField
-	for _, f := range reflect.VisibleFields(t) {
-		value, ok := reflect.Zero(f.Type).Interface().(interface{ longForm() reflect.Type })
-		if !ok {
-			continue
-		}
-		long := value.longForm()
-		if long == reflect.TypeFor[map[string]Path]() {
-			long = reflect.MapOf(long.Key(), longForms(long.Elem()))
-		}
-		out = append(out, reflect.StructField{Name: f.Name, Type: long, Tag: f.Tag})
-	}
-	return reflect.StructOf(out)
-}
+// EntryType returns a struct type with the long forms of the keys of a site in a file.
+func EntryType() reflect.Type { return keys().site }

@@ -55,7 +55,7 @@ func (p *Plan) checkOtherRoutes() error {
 				}
 				return inUse("route/"+r.ID, "route %q already serves %s; delete that route first, or keep managing the host with `lbctl set`", r.ID, host)
 			}
-			if !hostname.Matches(p.Removed, host) || hostname.Matches(p.in.Hosts, host) {
+			if !hostname.Matches(p.Removed, host) || hostname.Matches(p.entry.Hosts, host) {
 				continue
 			}
 			if f := p.View.FrontendListing(host); f == nil || f.ID == p.ID {
@@ -66,11 +66,11 @@ func (p *Plan) checkOtherRoutes() error {
 	return nil
 }
 
-// checkSources rejects a site if a source owns an object with the site's ID, because the source would get the site's traffic.
-func (p *Plan) checkSources() error {
+// checkSources rejects a site if a source owns an object with the ID of the site or a path, because the source would get the site's traffic.
+func (p *Plan) checkSources(id string) error {
 	for _, k := range []state.Kind{state.KindFrontend, state.KindRoute, state.KindPool, state.KindCertificate} {
-		if o := p.View.Get(k, p.ID); o != nil && o.Stamps().Owner != nil {
-			return inUse(string(k)+"/"+p.ID, "the site needs %s %q, which belongs to source %q; remove it on the source's platform first", k, p.ID, o.Stamps().OwnedBy())
+		if o := p.View.Get(k, id); o != nil && o.Stamps().Owner != nil {
+			return inUse(string(k)+"/"+id, "the site needs %s %q, which belongs to source %q; remove it on the source's platform first", k, id, o.Stamps().OwnedBy())
 		}
 	}
 	return nil

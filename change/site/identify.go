@@ -3,7 +3,6 @@ package site
 import (
 	"slices"
 
-	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -11,7 +10,7 @@ import (
 // change. Each stored site goes to the first entry that the earliest rule selects.
 func (f *File) identify() {
 	taken := map[string]bool{}
-	for _, candidates := range []func(*entry) []*state.Frontend{f.withID, f.namedForwarding, f.movedTo, f.named, f.sharingHosts} {
+	for _, candidates := range []func(*Plan) []*state.Frontend{f.withID, f.namedForwarding, f.movedTo, f.named, f.sharingHosts} {
 		for _, e := range f.entries {
 			if e.ID != "" {
 				continue
@@ -24,20 +23,14 @@ func (f *File) identify() {
 					f.checkKeepsName(e)
 				}
 			}
-			if e.givenID != "" {
-				e.ID = e.givenID
+			if e.entry.ID != "" {
+				e.ID = e.entry.ID
 			}
 		}
 	}
 	for _, e := range f.entries {
-		if e.ID == "" {
-			e.ID = freeSiteID(f.v, e.in.Hosts[0])
-		}
-		e.added = e.in.Hosts
-		if e.Frontend != nil {
-			e.added = without(e.in.Hosts, e.Frontend.Hosts)
-			e.Removed = without(e.Frontend.Hosts, e.in.Hosts)
-		}
+		e.View = f.v
+		e.become(e.Frontend)
 		for _, host := range e.added {
 			if old := f.v.FrontendListing(host); old != nil && (taken[old.ID] || f.opt.Force && Is(f.v, old)) {
 				f.moves[old.ID] = append(f.moves[old.ID], host)
@@ -47,32 +40,32 @@ func (f *File) identify() {
 }
 
 // checkKeepsName rejects an entry that would drop the main host of its stored site, unless the file clearly means that.
-func (f *File) checkKeepsName(e *entry) {
+func (f *File) checkKeepsName(e *Plan) {
 	main := mainHostOf(f.v, e.Frontend)
-	shared := without(e.in.Hosts, without(e.in.Hosts, e.Frontend.Hosts))
+	shared := without(e.entry.Hosts, without(e.entry.Hosts, e.Frontend.Hosts))
 	keepsName := f.byHost[main] != nil || slices.ContainsFunc(shared, func(h string) bool { return IsName(e.Frontend, h) })
-	if keepsName || f.opt.Force || e.givenID != "" {
+	if keepsName || f.opt.Force || e.entry.ID != "" {
 		return
 	}
-	e.bad(e.pointer, "%s belongs to the site %s; list %s as an alias, or add --prune to remove it", shared[0], main, main)
+	e.bad(e.entry.pointer, "%s belongs to the site %s; list %s as an alias, or add --prune to remove it", shared[0], main, main)
 }
 
 // withID returns the site with the ID that the entry states.
-func (f *File) withID(e *entry) []*state.Frontend {
-	old, ok := f.v.Frontend(e.givenID)
+func (f *File) withID(e *Plan) []*state.Frontend {
+	old, ok := f.v.Frontend(e.entry.ID)
 	if !ok {
 		return nil
 	}
 	if !Is(f.v, old) {
-		e.bad(e.pointer+"/id", "belongs to a frontend that is not a site; choose another ID")
+		e.bad(e.entry.pointer+"/id", "belongs to a frontend that is not a site; choose another ID")
 		return nil
 	}
 	return []*state.Frontend{old}
 }
 
 // sharingHosts returns the sites that have one of the entry's hosts.
-func (f *File) sharingHosts(e *entry) (out []*state.Frontend) {
-	for _, host := range e.in.Hosts {
+func (f *File) sharingHosts(e *Plan) (out []*state.Frontend) {
+	for _, host := range e.entry.Hosts {
 		if old := f.v.FrontendListing(host); old != nil && Is(f.v, old) {
 			out = append(out, old)
 		}
@@ -81,13 +74,13 @@ func (f *File) sharingHosts(e *entry) (out []*state.Frontend) {
 }
 
 // named returns the site whose main host is the entry's key.
-func (f *File) named(e *entry) []*state.Frontend {
-	return slices.DeleteFunc(f.sharingHosts(e), func(old *state.Frontend) bool { return mainHostOf(f.v, old) != e.in.Hosts[0] })
+func (f *File) named(e *Plan) []*state.Frontend {
+	return slices.DeleteFunc(f.sharingHosts(e), func(old *state.Frontend) bool { return mainHostOf(f.v, old) != e.entry.Hosts[0] })
 }
 
 // namedForwarding is like named, but lets an entry that only redirects or responds yield to movedTo.
-func (f *File) namedForwarding(e *entry) []*state.Frontend {
-	if !e.forwards() {
+func (f *File) namedForwarding(e *Plan) []*state.Frontend {
+	if !e.entry.forwards() {
 		return nil
 	}
 	return f.named(e)
@@ -96,27 +89,27 @@ func (f *File) namedForwarding(e *entry) []*state.Frontend {
 // movedTo returns the sites whose main host the file turns into a redirect or a fixed response, and whose backends e
 // takes over. That is the case if e has one of their other hosts, or if e is a new site without backends and the
 // redirect leads to it.
-func (f *File) movedTo(e *entry) []*state.Frontend {
-	if !e.forwards() {
+func (f *File) movedTo(e *Plan) []*state.Frontend {
+	if !e.entry.forwards() {
 		return nil
 	}
 	candidates := f.sharingHosts(e)
-	if len(candidates) == 0 && !e.given.Backends.given() && !e.given.Discover.given() {
+	if len(candidates) == 0 && !e.entry.Paths[0].namesBackends() {
 		for _, from := range f.redirects[e] {
 			candidates = append(candidates, f.named(from)...)
 		}
 	}
 	return slices.DeleteFunc(candidates, func(old *state.Frontend) bool {
 		other := f.byHost[mainHostOf(f.v, old)]
-		return other == nil || other.forwards() || f.v.Get(state.KindPool, old.ID) == nil
+		return other == nil || other.entry.forwards() || f.v.Get(state.KindPool, old.ID) == nil
 	})
 }
 
 // noteRedirects records which entries redirect to which.
 func (f *File) noteRedirects() {
 	for _, e := range f.entries {
-		redirect, _ := decode[api.RedirectInput](e.given.Redirect)
-		if to := f.byHost[NormalizeHost(redirect.Host)]; to != nil {
+		host := e.entry.Paths[0].Route.Get("redirect", "host").Text()
+		if to := f.byHost[NormalizeHost(host)]; to != nil {
 			f.redirects[to] = append(f.redirects[to], e)
 		}
 	}

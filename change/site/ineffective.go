@@ -6,6 +6,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
 )
@@ -19,43 +20,43 @@ func (f *File) Ineffective() (out strictjson.Errors) {
 	return out
 }
 
-func (e *entry) ineffective() (out strictjson.Errors) {
-	check := func(k state.Kind, value []byte, pointer string) {
+func (p *Plan) ineffective() (out strictjson.Errors) {
+	check := func(k state.Kind, fields value, pointer string) {
 		spec := state.NewSpec(k)
-		_ = json.Unmarshal(value, spec) // validation reports the invalid fields
+		_ = json.Unmarshal(fields.JSON(), spec) // validation reports the invalid fields
 		for _, found := range change.Ineffective(spec) {
 			out = append(out, strictjson.Error{Pointer: pointer + found.Pointer, Message: found.Message})
 		}
 	}
-	check(state.KindFrontend, encode(e.given.Guards), e.pointer)
-	for _, p := range e.paths {
-		check(state.KindRoute, encode(routeObject{Target: p.Target, Guards: p.Guards, Settings: p.Settings}), p.pointer)
-		if p.Health.given() {
-			check(state.KindPool, encode(PoolSettings{Health: p.Health}), p.pointer)
+	check(state.KindFrontend, p.entry.Frontend.Only(keys().guards...), p.entry.pointer)
+	for _, path := range p.entry.Paths {
+		check(state.KindRoute, path.Route, path.pointer)
+		if path.Pool.Has("health") {
+			check(state.KindPool, path.Pool.Only("health"), path.pointer)
 		}
 	}
-	if e.lacksClientCA() {
-		out = append(out, strictjson.Error{Pointer: e.pointer + "/client_auth/ca", Message: change.MissingClientCA})
+	if p.lacksClientCA() {
+		out = append(out, strictjson.Error{Pointer: p.entry.pointer + "/client_auth/ca", Message: change.MissingClientCA})
 	}
 	return out
 }
 
 // lacksClientCA reports whether the site seems to require client certificates, but admits every client.
-func (e *entry) lacksClientCA() bool {
-	auth, ok := decode[api.ClientAuthInput](e.given.ClientAuth)
+func (p *Plan) lacksClientCA() bool {
+	auth, ok := jsontree.As[api.ClientAuthInput](p.entry.Frontend.Get("client_auth"))
 	isRequired := auth.Mode == "" || auth.Mode == string(state.CertificateRequired) // validation rejects the other modes
 	return ok && isRequired && strings.TrimSpace(auth.CA) == ""
 }
 
 // adviseClientCA warns about a missing CA even if the file changes nothing, because the stored site has no trace of it.
 // It rejects a file that would remove the site's CA, and so admit all clients.
-func (e *entry) adviseClientCA() {
-	if !e.lacksClientCA() {
+func (p *Plan) adviseClientCA() {
+	if !p.lacksClientCA() {
 		return
 	}
-	if stored, ok := e.View.Frontend(e.ID); ok && stored.ClientAuth.CA != "" {
-		e.bad(e.pointer+"/client_auth/ca", "%s", change.MissingClientCA)
+	if stored, ok := p.View.Frontend(p.ID); ok && stored.ClientAuth.CA != "" {
+		p.bad(p.entry.pointer+"/client_auth/ca", "%s", change.MissingClientCA)
 		return
 	}
-	e.warn("frontend %q: client_auth.ca %s", e.ID, change.MissingClientCA)
+	p.warn("frontend %q: client_auth.ca %s", p.entry.Hosts[0], change.MissingClientCA)
 }

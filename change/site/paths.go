@@ -31,7 +31,7 @@ func (p *Plan) followHosts() {
 	}
 	for _, r := range paths {
 		if !taken[r.Match.Path] {
-			p.push(api.OpPatch, state.KindRoute, r.ID, hostsPatch(p.withHostChanges(r.Match.AllHosts())), "/hosts")
+			p.push(api.OpPatch, state.KindRoute, r.ID, p.hostsPatch(r), "/hosts")
 		}
 	}
 }
@@ -39,29 +39,4 @@ func (p *Plan) followHosts() {
 // handles reports whether the plan changes an object, or the document that is being applied lists it.
 func (p *Plan) handles(k state.Kind, id string) bool {
 	return p.listed[string(k)+"/"+id] || slices.ContainsFunc(p.Ops, func(op Op) bool { return op.Kind == string(k) && op.ID == id })
-}
-
-// removeRoutes deletes the routes and the pools with the given IDs, unless the document lists them. It keeps a pool
-// that something else uses.
-func (p *Plan) removeRoutes(ids []string) {
-	remains := func(k state.Kind, id string) bool { return p.View.Get(k, id) != nil && !p.handles(k, id) }
-	for _, id := range ids {
-		if remains(state.KindRoute, id) {
-			p.push(api.OpDelete, state.KindRoute, id, nil, "")
-		}
-	}
-	for _, id := range ids {
-		removePool := func() {
-			for b := range p.View.PoolBackends(id) {
-				if ownsBackend(id, b) && !p.handles(state.KindBackend, b.ID) { // a draining backend would keep the pool from being deleted; in-flight requests finish either way
-					p.push(api.OpDelete, state.KindBackend, b.ID, nil, "")
-					p.Ops[len(p.Ops)-1].Force = true
-				}
-			}
-			p.push(api.OpDelete, state.KindPool, id, nil, "")
-		}
-		if remains(state.KindPool, id) && !p.optional(removePool) {
-			p.Kept = append(p.Kept, "pool/"+id)
-		}
-	}
 }

@@ -1,13 +1,13 @@
 package site
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -27,64 +27,61 @@ func poolFields() [][]string {
 	return [][]string{{"backend_pool"}, {"fallback"}, {"mirror", "pool"}, {"auth", "forward", "pool"}, {"split", "*", "pool"}}
 }
 
-// ReplacePools returns an object's JSON in which each name of a pool is replaced with the result of resolve. resolve also
-// gets the name's JSON pointer within the object.
-func ReplacePools(object []byte, resolve func(name, pointer string) string) []byte {
+// ReplacePools returns an object in which each name of a pool is replaced with the result of resolve. resolve also gets the
+// name's JSON pointer within the object.
+func ReplacePools(object jsontree.Value, resolve func(name, pointer string) string) jsontree.Value {
 	for _, path := range poolFields() {
 		object = replacedAt(object, path, "", resolve)
 	}
 	return object
 }
 
-func replacedAt(text []byte, path []string, pointer string, resolve func(name, pointer string) string) []byte {
-	if len(path) == 0 {
-		if name, ok := decode[string](text); ok {
-			return encode(resolve(name, pointer))
-		}
-		return text
-	}
-	if list, ok := decode[[]json.RawMessage](text); ok && path[0] == "*" {
+func replacedAt(v value, path []string, pointer string, resolve func(name, pointer string) string) value {
+	switch {
+	case len(path) == 0 && v.Text() != "":
+		return jsontree.Of(resolve(v.Text(), pointer))
+	case len(path) == 0:
+	case path[0] == "*" && v.IsList():
+		list := v.Items()
 		for i := range list {
 			list[i] = replacedAt(list[i], path[1:], pointer+"/"+strconv.Itoa(i), resolve)
 		}
-		return encode(list)
+		return jsontree.Of(list)
+	case v.Has(path[0]):
+		return v.With(path[0], replacedAt(v.Get(path[0]), path[1:], pointer+"/"+path[0], resolve))
 	}
-	all := membersOf(text)
-	if all[path[0]] == nil {
-		return text
-	}
-	all[path[0]] = replacedAt(all[path[0]], path[1:], pointer+"/"+path[0], resolve)
-	return encode(all)
+	return v
 }
 
 // resolvePools replaces the hosts in the fields of a site that name pools. It warns about a host that has no pool.
-func (f *File) resolvePools(e *entry) {
-	resolved := func(p Path, at string) Path {
-		fields := Path{Target: p.Target, Guards: Guards{Auth: p.Auth}, Settings: Settings{Mirror: p.Mirror}, PoolSettings: PoolSettings{Fallback: p.Fallback}}
-		fields, _ = decode[Path](ReplacePools(encode(fields), func(name, pointer string) string {
+func (f *File) resolvePools(e *Plan) {
+	resolved := func(fields value, at string) value {
+		return ReplacePools(fields, func(name, pointer string) string {
 			id, warning, err := f.PoolOf(name)
 			if err != nil {
 				e.bad(at+pointer, "%v", err)
 				return unknownPool
 			}
-			if warning == "" && id == name && domainName.MatchString(name) && !f.hasPool(name) {
+			if warning == "" && id == name && name != e.Pool() && domainName.MatchString(name) && !f.hasPool(name) {
 				warning = fmt.Sprintf("%s is neither a site nor a pool, so it becomes an empty pool; add that site, or list a pool with that ID under pools", name)
 			}
 			if warning != "" {
 				e.warn("%s", warning)
 			}
 			return id
-		}))
-		p.Target = fields.Target
-		p.Auth = fields.Auth
-		p.Mirror = fields.Mirror
-		p.Fallback = fields.Fallback
-		return p
+		})
 	}
-	e.given.Auth = resolved(Path{Guards: e.given.Guards}, e.pointer).Auth
-	for _, p := range e.paths {
-		p.Path = resolved(p.Path, p.pointer)
+	e.entry.Frontend = resolved(e.entry.Frontend, e.entry.pointer)
+	for _, p := range e.entry.Paths {
+		p.Route = resolved(p.Route, p.pointer)
+		p.Pool = resolved(p.Pool, p.pointer)
 	}
+}
+
+// hides reports whether a site's token must not learn that name stands for the pool with the given ID, or for none.
+func (f *File) hides(name, id string) bool {
+	host, _, _ := strings.Cut(name, "/")
+	return f.opt.Site != "" && f.opt.Visible.FrontendListing(NormalizeHost(host)) == nil && f.opt.Visible.Get(state.KindPool, id) == nil
 }
 
 // hasPool reports whether the cluster or the document has a pool with the given ID.
@@ -92,8 +89,8 @@ func (f *File) hasPool(id string) bool {
 	if f.derivedPools == nil {
 		f.derivedPools = map[string]bool{}
 		for _, e := range f.entries {
-			for _, p := range e.paths {
-				f.derivedPools[pathID(e.ID, p.prefix)] = p.hasPool()
+			for _, p := range e.entry.Paths {
+				f.derivedPools[pathID(e.ID, p.Prefix)] = p.hasPool()
 			}
 		}
 	}
@@ -101,12 +98,6 @@ func (f *File) hasPool(id string) bool {
 		return true
 	}
 	return f.opt.ListsPool != nil && f.opt.ListsPool(id)
-}
-
-// hasPool reports whether the path has its own pool.
-func (p *listedPath) hasPool() bool {
-	servesRoot := p.parent == nil && !p.Target.given()
-	return p.Backends.given() || p.Discover.given() || servesRoot
 }
 
 // HasSite reports whether host belongs to a site of the document or of the cluster.
@@ -122,6 +113,9 @@ func (f *File) HasSite(host string) bool {
 // continues a sentence about the field.
 func (f *File) PoolOf(name string) (id, warning string, err error) {
 	id, err = f.poolOf(name, maxPoolHops)
+	if f.hides(name, id) {
+		return name, "", nil
+	}
 	if err != nil && state.CheckID(name) == "" {
 		return name, fmt.Sprintf("the site %s has no backends of its own, so its host becomes the ID of an empty pool; name a site with backends, or list a pool with that ID under pools", name), nil
 	}
@@ -147,17 +141,17 @@ func (f *File) poolOf(name string, hops int) (string, error) {
 	if e == nil {
 		return f.storedPool(f.v.FrontendListing(NormalizeHost(host)).ID, prefix, name)
 	}
-	for _, p := range e.paths {
-		if !samePrefix(p.prefix, prefix) {
+	for _, p := range e.entry.Paths {
+		if !samePrefix(p.Prefix, prefix) {
 			continue
 		}
-		for !p.hasPool() && !p.Target.given() {
+		for !p.hasPool() && !p.namesTarget() {
 			p = p.parent
 		}
 		if p.hasPool() {
-			return pathID(e.ID, p.prefix), nil
+			return pathID(e.ID, p.Prefix), nil
 		}
-		if other, ok := decode[string](p.BackendPool); ok {
+		if other, ok := jsontree.As[string](p.Route.Get("backend_pool")); ok {
 			return f.poolOf(other, hops-1)
 		}
 		return "", noBackends(name)

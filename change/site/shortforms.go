@@ -1,106 +1,98 @@
 package site
 
 import (
-	"bytes"
+	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
-// toggle returns the value of true, false, or one of YAML's other words for them, and reports whether text is such a value.
-func toggle(text []byte) (on, ok bool) {
-	switch strings.ToLower(string(text)) {
-	case "true", `"true"`, `"yes"`, `"on"`:
+// toggle returns the value of true, false, or one of YAML's other words for them, and reports whether v is such a value.
+func toggle(v value) (on, ok bool) {
+	switch strings.ToLower(v.Text()) {
+	case "true", "yes", "on":
 		return true, true
-	case "false", `"false"`, `"no"`, `"off"`:
+	case "false", "no", "off":
 		return false, true
 	}
-	return false, false
+	return jsontree.As[bool](v)
 }
 
-// switched returns long for true, null for false, and any other value unchanged.
-func switched[T any](v Value[T], long T) Value[T] {
-	switch on, ok := toggle(v); {
+// switched returns on for true, off for false, and any other value unchanged.
+func switched[T any](v value, on T, off value) value {
+	switch isOn, ok := toggle(v); {
 	case !ok:
 		return v
-	case on:
-		return encode(long)
+	case isOn:
+		return jsontree.Of(on)
 	}
-	return Value[T](null)
+	return off
 }
 
 // expandShortForms replaces the short forms of a site or a path with long forms. sticky is left to the pool, because the
 // cookie is named after it.
-func (e *entry) expandShortForms(p *Path, pointer string) {
-	if path, ok := decode[string](p.Health); ok {
-		p.Health = encode(api.HealthCheckInput{Path: path})
+func (r *reader) expandShortForms(given value, pointer string) value {
+	for _, name := range given.Only(slices.Concat(keys().route, keys().pool)...).Names() {
+		given = given.With(name, r.longValue(name, given.Get(name), pointer+"/"+name))
 	}
-	if rate, ok := decode[float64](bytes.Trim(p.RateLimit, `"`)); ok { // the value of a variable is a string
-		p.RateLimit = encode(api.RateLimitInput{RequestsPerSecond: rate})
+	switch login, auth := given.Get("login"), given.Get("auth"); {
+	case !login.Present():
+	case !login.IsObject():
+		r.bad(pointer+"/login", "must name a provider and a rule, such as {provider: company, groups: [staff]}; to exempt a path from the site's login, use auth: {none: true}")
+	case auth.Get("login").Present():
+		r.bad(pointer+"/login", "is short for auth.login; remove one of them")
+	case auth.IsObject() || !auth.Given(): // validation rejects any other auth
+		given = given.WithDefault(login, "auth", "login")
 	}
-	if body, ok := decode[string](p.Respond); ok {
-		p.Respond = encode(api.RespondInput{Status: http.StatusOK, Body: body})
-	}
-	if status, ok := decode[int](p.Respond); ok {
-		p.Respond = encode(api.RespondInput{Status: status})
-	}
-	if root, ok := decode[string](p.Files); ok {
-		if root == "" {
-			e.bad(pointer+"/files", "must be a directory, such as /srv/app")
-		}
-		p.Files = encode(api.FilesInput{Root: root})
-	}
-	if url, ok := decode[string](p.Redirect); ok {
-		if url == "" || strings.ContainsAny(url, "?#") {
-			e.bad(pointer+"/redirect", "must be a URL without a query or fragment, such as https://shop.example.com, got %q", url)
-			url = "/"
-		}
-		p.Redirect = encode(redirectTo(url))
-	}
-	if on, ok := toggle(p.OverloadProtection); ok && on {
-		p.OverloadProtection = encode(state.OverloadProtectionOn)
-	} else if ok {
-		p.OverloadProtection = encode(state.OverloadProtectionOff)
-	}
-	p.Compress = switched(p.Compress, api.CompressInput{Types: []string{
-		"application/javascript", "application/json", "application/xml", "image/svg+xml", "text/*",
-	}})
-	e.expandLogin(p, pointer)
-	p.ErrorPages = errorPages(p.ErrorPages)
-	p.RequestHeaders = headerOps(p.RequestHeaders)
-	p.ResponseHeaders = headerOps(p.ResponseHeaders)
+	return given
 }
 
-// expandLogin moves the field login into auth.
-func (e *entry) expandLogin(p *Path, pointer string) {
-	login := p.Login
-	p.Login = nil
+func (r *reader) longValue(key string, v value, pointer string) value {
+	text, isText := jsontree.As[string](v)
+	number, isNumber := jsontree.As[json.Number](v) // it may be quoted, because the value of a variable is a string
 	switch {
-	case login == nil:
-	case membersOf(login) == nil:
-		e.bad(pointer+"/login", "must name a provider and a rule, such as {provider: company, groups: [staff]}; to exempt a path from the site's login, use auth: {none: true}")
-	case membersOf(p.Auth)["login"] != nil:
-		e.bad(pointer+"/login", "is short for auth.login; remove one of them")
-	case p.Auth.given() && membersOf(p.Auth) == nil: // validation rejects that auth
-	default:
-		p.Auth = withDefault(p.Auth, []string{"login"}, login)
+	case key == "health" && isText:
+		return jsontree.Of(api.HealthCheckInput{Path: text})
+	case key == "rate_limit" && isNumber:
+		return jsontree.Object().With("requests_per_second", jsontree.Of(number))
+	case key == "respond" && isText:
+		return jsontree.Of(api.RespondInput{Status: http.StatusOK, Body: text})
+	case key == "respond" && isNumber:
+		return jsontree.Object().With("status", v)
+	case key == "files" && isText:
+		if text == "" {
+			r.bad(pointer, "must be a directory, such as /srv/app")
+		}
+		return jsontree.Of(api.FilesInput{Root: text})
+	case key == "redirect" && isText:
+		if text == "" || strings.ContainsAny(text, "?#") {
+			r.bad(pointer, "must be a URL without a query or fragment, such as https://shop.example.com, got %q", text)
+			text = "/"
+		}
+		return jsontree.Of(redirectTo(text))
+	case key == "overload_protection":
+		return switched(v, state.OverloadProtectionOn, jsontree.Of(state.OverloadProtectionOff))
+	case key == "compress":
+		types := []string{"application/javascript", "application/json", "application/xml", "image/svg+xml", "text/*"}
+		return switched(v, api.CompressInput{Types: types}, jsontree.Null())
+	case key == "error_pages":
+		return nested(v, "pages", func(name string) bool { return strings.IndexAny(name, "0123456789") == 0 || name == "maintenance" })
+	case key == "request_headers" || key == "response_headers": // a misspelled set, add or remove must not become a header
+		return nested(v, "set", func(name string) bool { return name != strings.ToLower(name) || strings.Contains(name, "-") })
 	}
+	return v
 }
 
-// shortenLogin reverses expandLogin.
-func (p *Path) shortenLogin() {
-	auth := membersOf(p.Auth)
-	if membersOf(auth["login"]) == nil {
-		return
+// nested moves a plain map into the field of its long form, if all of its keys belong there.
+func nested(v value, field string, belongs func(key string) bool) value {
+	if v.Len() == 0 || len(slices.DeleteFunc(v.Names(), belongs)) > 0 {
+		return v
 	}
-	p.Login = Value[api.Login](auth["login"])
-	delete(auth, "login")
-	p.Auth = nil
-	if len(auth) > 0 {
-		p.Auth = encode(auth)
-	}
+	return jsontree.Object().With(field, v)
 }
 
 // redirectTo returns a permanent redirect to a URL, a host or a path. A URL without a path keeps the request's path.
@@ -121,36 +113,7 @@ func redirectTo(url string) api.RedirectInput {
 	return r
 }
 
-// headerOps treats a plain map of headers as the headers to set. Each name must have a capital letter or a hyphen, so
-// that a misspelled set, add or remove does not become a header.
-func headerOps(v Value[api.HeaderOpsInput]) Value[api.HeaderOpsInput] {
-	headers := membersOf(v)
-	for name := range headers {
-		if name == strings.ToLower(name) && !strings.Contains(name, "-") {
-			return v
-		}
-	}
-	if len(headers) == 0 {
-		return v
-	}
-	return withDefault(nil, []string{"set"}, v)
-}
-
-// errorPages treats a plain map whose keys are statuses or "maintenance" as the pages.
-func errorPages(v Value[api.ErrorPagesInput]) Value[api.ErrorPagesInput] {
-	pages := membersOf(v)
-	for name := range pages {
-		if strings.IndexAny(name, "0123456789") != 0 && name != "maintenance" {
-			return v
-		}
-	}
-	if len(pages) == 0 {
-		return v
-	}
-	return withDefault(nil, []string{"pages"}, v)
-}
-
 // stickyOf expands sticky: true. Each pool gets its own cookie, because the paths of a site share their cookies.
-func stickyOf(v Value[api.StickyInput], pool string) Value[api.StickyInput] {
-	return switched(v, api.StickyInput{Cookie: "lb_" + shortHash(pool)})
+func stickyOf(v value, pool string) value {
+	return switched(v, api.StickyInput{Cookie: "lb_" + shortHash(pool)}, jsontree.Null())
 }

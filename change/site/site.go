@@ -1,8 +1,11 @@
-// Package site defines what a site is, and plans its changes for POST /expose and for the sites section of a document.
+// Package site defines what a site is, and plans its changes.
 //
 // A site is a frontend with a main host, and the routes that refer to that frontend; see "Sites" in
 // docs/architecture.md. The frontend's ID identifies the site. It is chosen once, from the first host, and the site's
 // route, pool and certificate share it. The IDs of paths and backends are derived from it, in a way that must never change.
+//
+// An [Entry] is the model of a site. A [File] holds whole entries, and an [Edit] holds a part of one. Both are expanded to
+// objects by the same code.
 //
 // Planning reads only a view and has no side effects.
 package site

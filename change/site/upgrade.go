@@ -1,10 +1,11 @@
 package site
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/change/naming"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -12,43 +13,43 @@ import (
 // remove replaced the parent's. A stored path that lacks those settings may depend on that.
 
 // keptSettings returns the settings that the stored route of a path must not start to inherit, although the file does not
-// state them. stated holds the settings that the file states.
-func (e *entry) keptSettings(p *listedPath, stated []string) (kept []string) {
-	stored, parent := e.storedPath(p)
+// state them.
+func (p *Plan) keptSettings(path *Path) (kept []string) {
+	stored, parent := p.storedPath(path)
 	if parent == nil {
 		return nil
 	}
-	file := state.RouteSpec{Overrides: stated}
-	sharesBackends := !p.Backends.given() && !p.Discover.given() && !p.Target.given() && !stored.Overridden(state.SettingTarget)
+	file := state.RouteSpec{Overrides: statedSettings("", path.Route)}
+	sharesBackends := !path.namesBackends() && !path.namesTarget() && !stored.Overridden(state.SettingTarget)
 	differing := stored.Differences(&parent.RouteSpec)
-	place := e.in.Hosts[0] + p.prefix
+	place := p.entry.Hosts[0] + path.Prefix
 	for _, name := range stored.Resets() {
 		if file.Overridden(name) || !slices.Contains(differing, name) {
 			continue
 		}
 		if side, header, ok := strings.Cut(name, ".remove."); ok {
-			if outer := p.replacedRemoval(side, header); outer != nil {
+			if outer := path.replacedRemoval(side, header); outer != nil {
 				kept = append(kept, name)
-				e.warn("%s does not remove the header %s like %s, although a new path would; add it to the path's %s.remove, or list the path's route as `lbctl export --sites` does to keep that",
-					place, header, outer.prefix, side)
+				p.warn("%s does not remove the header %s like %s, although a new path would; add it to the path's %s.remove, or list the path's route as `lbctl export --sites` does to keep that",
+					place, header, outer.Prefix, side)
 			}
 			continue
 		}
-		reset := p.resetOf(name)
+		reset := path.resetOf(name)
 		if reset == "" || !sharesBackends {
 			continue
 		}
 		kept = append(kept, name)
 		others := without(stored.Overrides, []string{name})
-		e.warn("%s stays without the %s of %s, which a new path would inherit; write `%s` in the path to keep that, or run `lbctl set route %s -j '{\"overrides\":%s}'` to inherit it",
-			place, strings.TrimSuffix(name, ".path"), parent.Match.Path, reset, stored.ID, encode(append([]string{}, others...)))
+		p.warn("%s stays without the %s of %s, which a new path would inherit; write `%s` in the path to keep that, or run `lbctl set route %s -j '{\"overrides\":%s}'` to inherit it",
+			place, strings.TrimSuffix(name, ".path"), parent.Match.Path, reset, naming.Names{p.View}.RouteArg(stored.ID), jsontree.Of(append([]string{}, others...)).JSON())
 	}
 	return kept
 }
 
 // replacedRemoval returns the enclosing path that removes a header, if p has a list of its own that used to replace that
 // path's list. Otherwise it returns nil. side is request_headers or response_headers.
-func (p *listedPath) replacedRemoval(side, header string) *listedPath {
+func (p *Path) replacedRemoval(side, header string) *Path {
 	isHeader := func(name string) bool { return strings.EqualFold(name, header) }
 	if own := p.removedHeaders(side); len(own) == 0 || slices.ContainsFunc(own, isHeader) {
 		return nil
@@ -62,57 +63,49 @@ func (p *listedPath) replacedRemoval(side, header string) *listedPath {
 }
 
 // removedHeaders returns the path's own list of headers to remove.
-func (p *listedPath) removedHeaders(side string) []string {
-	ops := p.RequestHeaders
-	if side == "response_headers" {
-		ops = p.ResponseHeaders
-	}
-	names, _ := decode[[]string](membersOf(ops)["remove"])
+func (p *Path) removedHeaders(side string) []string {
+	names, _ := jsontree.As[[]string](p.Route.Get(side, "remove"))
 	return names
 }
 
 // storedPath returns the stored route of a path and its parent, both in the adopted form. The parent is nil if either does
 // not exist.
-func (e *entry) storedPath(p *listedPath) (stored, parent *state.Route) {
-	if e.Frontend == nil {
+func (p *Plan) storedPath(path *Path) (stored, parent *state.Route) {
+	if p.Frontend == nil {
 		return nil, nil
 	}
-	if e.adopted == nil {
-		e.adopted = Adopted(e.View, e.ID)
+	if p.adopted == nil {
+		p.adopted = Adopted(p.View, p.ID)
 	}
-	stored, ok := e.adopted.Route(pathID(e.ID, p.prefix))
-	if !ok || stored.Site != e.ID {
+	stored, ok := p.adopted.Route(pathID(p.ID, path.Prefix))
+	if !ok || stored.Site != p.ID {
 		return nil, nil
 	}
-	parent, _ = e.adopted.Route(stored.Parent)
+	parent, _ = p.adopted.Route(stored.Parent)
 	return stored, parent
 }
 
 // resetOf returns the YAML with which p can reject a setting that older versions did not pass on. It returns "" for other
 // settings, and if no enclosing path has such a field.
-func (p *listedPath) resetOf(name string) string {
+func (p *Path) resetOf(name string) string {
 	for outer := p.parent; outer != nil; outer = outer.parent {
 		switch {
-		case name == "mirror" && outer.Mirror.given():
+		case name == "mirror" && outer.Route.Has("mirror"):
 			return "mirror: null"
-		case name == state.SettingRewritePath && outer.Rewrite.given():
+		case name == state.SettingRewritePath && outer.Route.Has("rewrite"):
 			return "rewrite: {strip_prefix: null}"
-		case name == "rewrite.allow_encoded_slashes" && outer.Rewrite.given():
+		case name == "rewrite.allow_encoded_slashes" && outer.Route.Has("rewrite"):
 			return "rewrite: {allow_encoded_slashes: false}"
 		}
 	}
 	return ""
 }
 
-func (e *entry) warn(format string, args ...any) {
-	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
-}
-
 // Warnings returns the warnings about the sites that their objects do not reveal, such as a stored path that inherits less
 // than a new path would.
 func (f *File) Warnings() (out []string) {
 	for _, e := range f.entries {
-		out = append(out, e.warnings...)
+		out = append(out, e.Warnings...)
 	}
 	return out
 }

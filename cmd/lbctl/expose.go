@@ -73,7 +73,7 @@ missing, or an HTTP site gives a 5xx status or no response, it says so and exits
 		Args: wantArgs(1, -1, "HOST"),
 	}
 	n := exposeResource()
-	o := registerSiteFlags(cmd, "expose", n, "allow removing the site's first host, and replacing healthy backends with unhealthy ones",
+	o := a.registerSiteFlags(cmd, "expose", n, "allow removing the site's first host, and replacing healthy backends with unhealthy ones",
 		"dry-run wait force issuer agree-tos email https health-path users-file allow rate-limit max-body")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		doc, _, err := a.document(cmd, n)
@@ -153,7 +153,10 @@ func (a *app) expose(ctx context.Context, r client.Request, doc map[string]any, 
 	if r.Body, err = json.Marshal(doc); err != nil {
 		return api.ExposeResult{}, fmt.Errorf("encode the request: %w", err)
 	}
-	r.Query = dryRunQuery(o.dry)
+	if err := a.checkSiteVersions(ctx); err != nil {
+		return api.ExposeResult{}, err
+	}
+	r.Query = a.siteQuery(o.dry)
 	if o.force {
 		r.Query.Set("force", "true")
 	}
@@ -221,6 +224,7 @@ with --remove-alias.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	dry := cmd.Flags().Bool("dry-run", false, "show the changes without making them")
+	a.siteConditionFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ref := site.ParseRef(args[0])
 		ref.Host, _, _ = strings.Cut(ref.Host, ",") // accept the same comma-separated hosts as "lbctl expose"
@@ -231,7 +235,10 @@ with --remove-alias.`,
 
 // unexpose removes a site or a path.
 func (a *app) unexpose(ctx context.Context, ref string, dry bool) error {
-	resp, err := a.do(ctx, client.Request{Method: http.MethodDelete, Path: client.Path("expose", ref), Query: dryRunQuery(dry)})
+	if err := a.checkSiteVersions(ctx); err != nil {
+		return err
+	}
+	resp, err := a.do(ctx, client.Request{Method: http.MethodDelete, Path: client.Path("expose", ref), Query: a.siteQuery(dry)})
 	if err != nil {
 		return withUpgradeHint(err)
 	}
@@ -239,6 +246,7 @@ func (a *app) unexpose(ctx context.Context, ref string, dry bool) error {
 	if err != nil {
 		return err
 	}
+	defer a.printConfirmHint(out.Index, out.ConfirmBy)
 	return errors.Join(a.printSiteChange(out), a.emitSite(out, nil))
 }
 

@@ -23,7 +23,7 @@ func (a *app) historyCmd() *cobra.Command {
 	f.Int("limit", 20, "maximum number of changes to show")
 	f.Uint64("before", 0, "show only changes before this index")
 	f.String("kind", "", "filter by kind of object: "+strings.Join(changedKinds(), ", "))
-	f.String("id", "", "filter by object id")
+	f.String("id", "", "filter by object id, by a site's HOST[/PATH], or by a backend's address")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return requireSubcommand(cmd, args)

@@ -185,6 +185,9 @@ func formatFieldError(cmd *cobra.Command, e api.FieldError) string {
 	if name, ok := exposeArgument(cmd, e.Pointer); ok && predicate {
 		return name + " " + e.Message
 	}
+	if key, ok := strings.CutPrefix(e.Pointer, "/entry"); ok && cmd.Flags().Changed("set") {
+		return keyError(key, e.Message)
+	}
 	inJSON := cmd.Flags().Changed("opts")
 	var best *pflag.Flag
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -27,6 +27,9 @@ func (a *app) showSiteDetail(ctx context.Context, d api.SiteDetail, summary api.
 		{"Hosts", strings.Join(d.Hosts, ", ")},
 		{"State", strings.TrimSuffix(summary.State+": "+summary.Why, ": ")},
 	}
+	if d.File {
+		facts = append(facts, fact{"Origin", "a file; applying it again undoes other changes"})
+	}
 	for _, action := range d.Frontend.Actions {
 		facts = append(facts, actionFact(action.Name, action.Text))
 	}
@@ -41,6 +44,9 @@ func (a *app) showSiteDetail(ctx context.Context, d api.SiteDetail, summary api.
 	}
 	printFacts(a.stdout, append(facts, fact{"Traffic", a.siteTrafficText(ctx, d.Hosts[0])}))
 	fmt.Fprintln(a.stdout)
+	for _, r := range d.OtherRoutes {
+		d.Paths = append(d.Paths, api.SiteRoute{Route: r})
+	}
 	printTable(a.stdout, []column[api.SiteRoute]{
 		{head: "PATH", cell: pathWithConditions},
 		{head: "GOES TO", cell: func(p api.SiteRoute) string { return a.destination(p.Route) }},
@@ -79,6 +85,9 @@ func guardsText(p api.SiteRoute) string {
 
 // pathWithConditions returns a route's path, and its id if the route matches only some of the requests for that path.
 func pathWithConditions(p api.SiteRoute) string {
+	if p.Name == "" {
+		return fmt.Sprintf("%s (route %s, outside the site)", pathText(p.Route), p.Route.ID)
+	}
 	m := p.Route.Match
 	if m.Method+m.Scheme != "" || len(m.Headers)+len(m.Query)+len(m.Clients) > 0 {
 		return fmt.Sprintf("%s (if route %s matches)", pathText(p.Route), p.Route.ID)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -43,11 +44,12 @@ func siteResource() *resource {
 type siteFlags struct{ dry, wait, force bool }
 
 // registerSiteFlags adds the flags of n and of siteFlags to cmd, and lists the common ones first.
-func registerSiteFlags(cmd *cobra.Command, verb string, n *resource, forceUsage, commonNames string) *siteFlags {
+func (a *app) registerSiteFlags(cmd *cobra.Command, verb string, n *resource, forceUsage, commonNames string) *siteFlags {
 	var o siteFlags
 	cmd.Flags().BoolVar(&o.dry, "dry-run", false, "show the changes without making them")
 	cmd.Flags().BoolVar(&o.wait, "wait", true, "wait until the backends are healthy and the certificate is issued")
 	cmd.Flags().BoolVar(&o.force, "force", false, forceUsage)
+	a.siteConditionFlags(cmd)
 	common := strings.Fields(commonNames)
 	rank := func(f field) int { return slices.Index(append(common, f.flag), f.flag) }
 	register(cmd, verb, slices.SortedStableFunc(slices.Values(n.fields), func(x, y field) int { return rank(x) - rank(y) }))
@@ -59,6 +61,33 @@ func registerSiteFlags(cmd *cobra.Command, verb string, n *resource, forceUsage,
 	return &o
 }
 
+// siteConditionFlags adds the flags that make the change of a site depend on its version, or on a confirmation.
+func (a *app) siteConditionFlags(cmd *cobra.Command) {
+	confirmFlag(cmd, &a.confirmWithin)
+	cmd.Flags().Uint64Var(&a.ifMatch, "if-match", 0, "write only if the site still has this version, as shown by \"lbctl show site -o json\"; 0 means any")
+}
+
+// siteQuery returns the parameters of a request that changes a site.
+func (a *app) siteQuery(dry bool) url.Values {
+	q := dryRunQuery(dry)
+	if a.confirmWithin != 0 {
+		q.Set("confirm_within", a.confirmWithin.String())
+	}
+	return q
+}
+
+// checkSiteVersions rejects --if-match for a node before version 0.6.0, which would ignore it.
+func (a *app) checkSiteVersions(ctx context.Context) error {
+	if a.ifMatch == 0 || a.dry {
+		return nil
+	}
+	all, err := fetch[[]api.Site](ctx, a, "/sites", nil)
+	if slices.ContainsFunc(all, func(s api.Site) bool { return s.ID != "" && s.Version == 0 }) {
+		return errors.New("--if-match for a site requires version 0.6.0; upgrade the nodes")
+	}
+	return err
+}
+
 const forceBackends = "allow replacing healthy backends with unhealthy ones"
 
 func (a *app) addSiteCmd() *cobra.Command {
@@ -68,7 +97,8 @@ func (a *app) addSiteCmd() *cobra.Command {
 like the enclosing path in everything that it does not set, including its backends.`,
 	}
 	n := siteResource()
-	o := registerSiteFlags(cmd, "add", n, forceBackends, "dry-run wait alias redirect issuer agree-tos email https health-path users-file allow rate-limit max-body")
+	o := a.registerSiteFlags(cmd, "add", n, forceBackends, "dry-run wait alias redirect issuer agree-tos email https health-path users-file allow rate-limit max-body")
+	keysFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.changeSite(cmd, n, o, http.MethodPost) }
 	return cmd
 }
@@ -78,13 +108,16 @@ func (a *app) setSiteCmd() *cobra.Command {
 		Use: "site " + siteArg + " [BACKEND...]", Aliases: []string{"sites"}, Short: "Change a site, or a path of a site", Args: wantArgs(1, -1, siteArg),
 		Long: `Change only the settings that you name. Any host of a site stands for the site. Logins, access lists and limits cover all
 of its hosts and paths, and a warning names each path that has its own instead. Removing a user also removes that user
-from those paths.
+from those paths. Settings for backends apply to those of the named site or path, and a warning names the others.
+
+--set takes every key of a file of sites, as in --set max_connections=100 --set listeners=[internal].
 
 --redirect keeps the backends, and --redirect "" returns to them. If the URL has another host of the same site, only the
 named host redirects.`,
 	}
 	n := siteResource()
-	o := registerSiteFlags(cmd, "set", n, forceBackends, "dry-run wait alias remove-alias main-host redirect health-path add-user remove-user allow rate-limit max-body")
+	o := a.registerSiteFlags(cmd, "set", n, forceBackends, "dry-run wait alias remove-alias main-host redirect health-path add-user remove-user allow rate-limit max-body")
+	keysFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.changeSite(cmd, n, o, http.MethodPatch) }
 	return cmd
 }
@@ -99,6 +132,13 @@ func (a *app) changeSite(cmd *cobra.Command, n *resource, o *siteFlags, method s
 	if err != nil {
 		return err
 	}
+	entry, err := a.siteKeys(cmd)
+	if err != nil {
+		return err
+	}
+	if entry.Present() && !put(doc, []string{"entry"}, entry) {
+		return usagef("--set and -j both set /entry")
+	}
 	if len(doc) == 0 && method == http.MethodPatch {
 		return usagef("%s requires backends or at least one setting; see --help", cmd.CommandPath())
 	}
@@ -108,8 +148,8 @@ func (a *app) changeSite(cmd *cobra.Command, n *resource, o *siteFlags, method s
 	} else if err != nil {
 		return err
 	}
-	takesTime := func(name string) bool { return doc[name] != nil }
-	needsCheck := cmd.Flags().Changed("files") || slices.ContainsFunc([]string{"backends", "aliases", "main_host", "https", "issuer", "redirect"}, takesTime)
+	takesTime := func(name string) bool { return doc[name] != nil || entry.Has(name) }
+	needsCheck := cmd.Flags().Changed("files") || slices.ContainsFunc([]string{"backends", "aliases", "main_host", "https", "issuer", "redirect", "files"}, takesTime)
 	o.wait = o.wait && needsCheck
 	if err := a.finishSite(cmd.Context(), out, ref, o); err != nil || len(out.Objects) > 0 || o.dry {
 		return err
@@ -180,6 +220,7 @@ func (a *app) finishSite(ctx context.Context, out api.ExposeResult, ref site.Ref
 	if err := a.printSiteChange(out); err != nil {
 		return err
 	}
+	a.printConfirmHint(out.Index, out.ConfirmBy)
 	a.adviseLogins(ctx, out.Objects, out.DryRun)
 	var status *api.SiteStatus
 	if o.wait && !o.dry {
@@ -199,6 +240,7 @@ path go to the enclosing path. To remove only an alias, use lbctl set site --rem
 		ValidArgsFunction: a.listed("/sites", "hosts", "%v"),
 	}
 	dry := cmd.Flags().Bool("dry-run", false, "show the changes without making them")
+	a.siteConditionFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
 		if err := a.checkSingleObjectFlags(refs); err != nil {
 			return err

@@ -1,0 +1,63 @@
+package site
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lbnode/lbnode/internal/jsontree"
+	"github.com/lbnode/lbnode/state"
+)
+
+// ownStated makes the settings that an edit gives a path its own, as in a file, also if they equal the inherited ones. r
+// is the path after the edit. Package change does the same for guards.
+func (p *Plan) ownStated(r *state.Route) {
+	given := p.entry.Paths[0].Route
+	stated := statedSettings("", given.Without(keys().guards...).WithoutNulls())
+	inherited := slices.DeleteFunc(stated, func(name string) bool { return r.Overridden(strings.ToLower(name)) || state.IsSettingGroup(name) })
+	if r.Parent != "" && len(inherited) > 0 && !given.Get("overrides").Present() {
+		p.patchAgain(state.KindRoute, r.ID, jsontree.Of(routeObject{Overrides: slices.Concat(r.Overrides, inherited)}))
+	}
+}
+
+// noteUnreached names the paths that do not get a setting of the edit. routes holds the edited route in next, and those
+// that inherit from it. Package change names the paths that an access list or a login does not reach.
+func (p *Plan) noteUnreached(next *state.View, routes []*state.Route) {
+	const maxNamed = 50 // a note is sent as a header
+	path := p.entry.Paths[0]
+	route := path.Route.Without(keys().targets...).Without(state.SettingAccess, state.SettingAuth, "overrides")
+	edited := jsontree.Of(&routes[0].RouteSpec)
+	editedPool := jsontree.Of(next.Get(state.KindPool, p.Pool()))
+	var missed []string
+	for _, r := range routes[1:] {
+		names := differing(route, edited, jsontree.Of(&r.RouteSpec))
+		if !r.Overridden(state.SettingTarget) && r.Subpath != "" { // its replace_prefix continues that of its parent
+			names = without(names, []string{"rewrite"})
+		}
+		if p.entry.Frontend.Has("error_pages") && len(r.ErrorPages.Pages) > 0 {
+			names = append(names, "error_pages")
+		}
+		for _, id := range r.Destinations() {
+			names = append(names, without(differing(path.Pool, editedPool, jsontree.Of(next.Get(state.KindPool, id))), names)...)
+		}
+		if len(names) > 0 {
+			missed = append(missed, fmt.Sprintf("%s (%s)", Ref{p.entry.Hosts[0], r.Match.Path}, strings.Join(names, ", ")))
+		}
+	}
+	if more := len(missed) - maxNamed; more > 0 {
+		missed = append(missed[:maxNamed], fmt.Sprintf("%d more", more))
+	}
+	if len(missed) > 0 {
+		p.Notes = append(p.Notes, "this does not change the paths with their own backends or settings: "+strings.Join(missed, ", ")+"; repeat it for each path that needs it")
+	}
+}
+
+// differing returns the members of a patch that name a value in which two objects differ.
+func differing(patch, a, b value) []string {
+	return slices.DeleteFunc(patch.Names(), func(name string) bool {
+		if member := patch.Get(name); member.IsObject() {
+			return len(differing(member, a.Get(name), b.Get(name))) == 0
+		}
+		return a.Get(name).Equal(b.Get(name))
+	})
+}
