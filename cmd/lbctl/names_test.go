@@ -6,7 +6,7 @@ func TestNames_linesAndTables(t *testing.T) {
 	t.Parallel()
 	newSiteWorld(t).follow([]siteStep{
 		{"expose shop.test/api 10.0.0.2:80 --wait=false", 0, nil},
-		{"add route --id mine --host mine.test --split site-shop.test=1,site-shop.test_api=2", 0, nil},
+		{"add route --id mine --host mine.test --split site-shop.test=1 --split site-shop.test_api=2", 0, nil},
 		{"show routes -o table", 0, texts("shop.test=1 shop.test/api=2", "!site-")},
 		{"set pool shop.test/api --max-connections 5", 0, texts("updated pool: shop.test/api")},
 		{"disable backend 10.0.0.2:80", 0, texts("disabled backend: 10.0.0.2:80", `pool "shop.test/api"`, "!site-")},
