@@ -25,28 +25,6 @@ type namedAction struct {
 	action
 }
 
-// actions returns all actions of the route. It returns an array to avoid an allocation.
-func (s *RouteSpec) actions() [16]namedAction {
-	return [...]namedAction{
-		{"/request_headers", &s.RequestHeaders},
-		{"/response_headers", &s.ResponseHeaders},
-		{"/rewrite", &s.Rewrite},
-		{"/redirect", &s.Redirect},
-		{"/split", splitAction{s}},
-		{"/mirror", &s.Mirror},
-		{"/rate_limit", &s.RateLimit},
-		{"/access", &s.Access},
-		{"/auth", &s.Auth},
-		{"/error_pages", &s.ErrorPages},
-		{"/maintenance", maintenanceAction{&s.Maintenance}},
-		{"/compress", &s.Compress},
-		{"/respond", &s.Respond},
-		{"/max_body", &s.MaxBody},
-		{"/cors", &s.CORS},
-		{"/files", &s.Files},
-	}
-}
-
 // Actions describes the actions that the route uses.
 func (s *RouteSpec) Actions() []RouteAction {
 	all := s.actions()

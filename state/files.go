@@ -26,7 +26,7 @@ type Files struct {
 
 	// Extension, which has no dot, gives files a second name: with html, /guide finds guide.html unless there is a file
 	// named guide. It takes precedence over a directory, and does not apply to Root or to a path with a final slash.
-	Extension string `json:"extension,omitzero" since:"8"`
+	Extension string `json:"extension,omitzero" since:"8" token:"checked" undo:"auto"`
 }
 
 // IndexFiles returns the names of the index files, in order of preference.

@@ -9,25 +9,25 @@ import (
 
 // FrontendSpec is the configuration of a site or a BigBlueButton tenant, identified by its hosts or key.
 type FrontendSpec struct {
-	ID           string      `json:"id"`
-	Hosts        []string    `json:"hosts"` // exact host names or *.suffix wildcards
-	Key          string      `json:"key"`
+	ID           string      `json:"id" undo:"auto"`
+	Hosts        []string    `json:"hosts" undo:"auto"` // exact host names or *.suffix wildcards
+	Key          string      `json:"key" undo:"checked"`
 	Secret       string      `json:"secret"`
-	RequiredTags []string    `json:"required_tags"`
-	BBB          FrontendBBB `json:"bbb,omitzero"`
+	RequiredTags []string    `json:"required_tags" undo:"auto"`
+	BBB          FrontendBBB `json:"bbb,omitzero" undo:"checked"`
 
 	// The following settings apply to all requests for the frontend's hosts. A route's own access or auth setting takes
 	// precedence.
-	Access      Access       `json:"access,omitzero" since:"4"`
-	Auth        Auth         `json:"auth,omitzero" since:"4"`
-	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4"`
-	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil if maintenance is off
-	ClientAuth  ClientAuth   `json:"client_auth,omitzero" since:"4"`
-	RateLimit   *RateLimit   `json:"rate_limit,omitempty" since:"4"` // shared by all routes of the frontend; nil means no limit
+	Access      Access       `json:"access,omitzero" since:"4" token:"site"`
+	Auth        Auth         `json:"auth,omitzero" since:"4" token:"site"`
+	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4" token:"site" undo:"auto"`
+	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4" token:"site"` // nil if maintenance is off
+	ClientAuth  ClientAuth   `json:"client_auth,omitzero" since:"4" token:"site"`
+	RateLimit   *RateLimit   `json:"rate_limit,omitempty" since:"4" token:"site"` // shared by all routes of the frontend; nil means no limit
 	HTTPS       HTTPS        `json:"https,omitzero" since:"5"`
 
 	// MainHost marks the frontend as a site, and is the site's name. It is one of Hosts.
-	MainHost string `json:"main_host,omitempty" since:"7"`
+	MainHost string `json:"main_host,omitempty" since:"7" token:"checked" undo:"auto"`
 }
 
 func (s *FrontendSpec) actions() []namedAction {

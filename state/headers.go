@@ -16,7 +16,7 @@ const (
 type HeaderOps struct {
 	Set    map[string]string `json:"set,omitempty"` // values may contain variables; see [ParseTemplate]
 	Add    map[string]string `json:"add,omitempty"`
-	Remove []string          `json:"remove,omitempty"`
+	Remove []string          `json:"remove,omitempty" undo:"never"`
 }
 
 func (h *HeaderOps) normalize() {

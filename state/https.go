@@ -14,14 +14,14 @@ const (
 
 // HTTPS configures how a frontend moves its clients to HTTPS.
 type HTTPS struct {
-	Redirect bool `json:"redirect,omitempty"` // redirect plain HTTP requests before they are routed
-	Port     int  `json:"port,omitempty"`     // the port to redirect to; 0 derives it from the node's listeners
+	Redirect bool `json:"redirect,omitempty" token:"site"` // redirect plain HTTP requests before they are routed
+	Port     int  `json:"port,omitempty" token:"site"`     // the port to redirect to; 0 derives it from the node's listeners
 	HSTS     HSTS `json:"hsts,omitzero"`
 }
 
 // HSTS configures the Strict-Transport-Security header (RFC 6797). The header is sent only if MaxAge is positive.
 type HSTS struct {
-	MaxAge            Duration `json:"max_age,omitzero"`
+	MaxAge            Duration `json:"max_age,omitzero" token:"checked"`
 	IncludeSubdomains bool     `json:"include_subdomains,omitempty"`
 	Preload           bool     `json:"preload,omitempty"`
 }

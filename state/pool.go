@@ -120,7 +120,7 @@ type BackendTLS struct {
 	ServerName string `json:"server_name"` // defaults to the host in the backend's address
 	CA         string `json:"ca"`          // trusted roots in PEM; defaults to the system roots
 	// ClientCertificate is the id of the certificate to present to backends that request one. It is optional.
-	ClientCertificate string `json:"client_certificate,omitzero"`
+	ClientCertificate string `json:"client_certificate,omitzero" token:"never"`
 	// SNIFromHost makes the proxy use the host of each request as the server name. ServerName then applies only to
 	// requests without a host name, health checks, mirrors and forward authentication.
 	SNIFromHost bool `json:"sni_from_host,omitzero" since:"5"`
@@ -128,43 +128,43 @@ type BackendTLS struct {
 
 // PoolSpec is a named group of backends with its health check and balancing policy.
 type PoolSpec struct {
-	ID        string      `json:"id"`
-	Algorithm Algorithm   `json:"algorithm"`
-	Hash      HashKey     `json:"hash"`
-	Protocol  Protocol    `json:"protocol"`
-	Health    HealthCheck `json:"health"`
-	OnEmpty   OnEmpty     `json:"on_empty"`
-	Initial   Initial     `json:"initial"`
-	TLS       BackendTLS  `json:"tls"`
+	ID        string      `json:"id" undo:"auto"`
+	Algorithm Algorithm   `json:"algorithm" token:"site" undo:"auto"`
+	Hash      HashKey     `json:"hash" token:"site" undo:"auto"`
+	Protocol  Protocol    `json:"protocol" token:"site" undo:"auto"`
+	Health    HealthCheck `json:"health" token:"site" undo:"auto"`
+	OnEmpty   OnEmpty     `json:"on_empty" token:"site" undo:"auto"`
+	Initial   Initial     `json:"initial" token:"site" undo:"auto"`
+	TLS       BackendTLS  `json:"tls" token:"site"`
 
-	SlowStart      Duration      `json:"slow_start,omitzero"`      // time over which a newly available backend ramps up from 10% to its full share
-	MaxConnections int           `json:"max_connections,omitzero"` // concurrent requests per backend from each node; 0 means no limit
-	Queue          Queue         `json:"queue,omitzero"`
-	Retry          Retry         `json:"retry,omitzero"`
-	Outlier        Outlier       `json:"outlier,omitzero"`
-	Sticky         Sticky        `json:"sticky,omitzero"`
-	ProxyProtocol  ProxyProtocol `json:"proxy_protocol,omitzero"` // PROXY protocol version to send to backends, if any
-	BBB            PoolBBB       `json:"bbb,omitzero"`
+	SlowStart      Duration      `json:"slow_start,omitzero" token:"site" undo:"auto"`      // time over which a newly available backend ramps up from 10% to its full share
+	MaxConnections int           `json:"max_connections,omitzero" token:"site" undo:"auto"` // concurrent requests per backend from each node; 0 means no limit
+	Queue          Queue         `json:"queue,omitzero" token:"site" undo:"auto"`
+	Retry          Retry         `json:"retry,omitzero" token:"site" undo:"auto"`
+	Outlier        Outlier       `json:"outlier,omitzero" token:"site" undo:"auto"`
+	Sticky         Sticky        `json:"sticky,omitzero" token:"site" undo:"auto"`
+	ProxyProtocol  ProxyProtocol `json:"proxy_protocol,omitzero" undo:"auto"` // PROXY protocol version to send to backends, if any
+	BBB            PoolBBB       `json:"bbb,omitzero" undo:"auto"`
 
 	// Fallback is an optional pool that gets the requests while this pool has no usable backend.
-	Fallback string `json:"fallback,omitzero" since:"4"`
+	Fallback string `json:"fallback,omitzero" since:"4" token:"checked" undo:"auto"`
 
-	Answers       Answers       `json:"answers,omitzero" since:"4"` // defaults to lenient
-	KeepAlive     KeepAlive     `json:"keep_alive,omitzero" since:"4"`
-	RequestBuffer RequestBuffer `json:"request_buffer,omitzero" since:"4"`
+	Answers       Answers       `json:"answers,omitzero" since:"4" token:"site" undo:"auto"` // defaults to lenient
+	KeepAlive     KeepAlive     `json:"keep_alive,omitzero" since:"4" token:"site" undo:"auto"`
+	RequestBuffer RequestBuffer `json:"request_buffer,omitzero" since:"4" token:"site" undo:"auto"`
 
-	Discover Discover `json:"discover,omitzero" since:"4"`
+	Discover Discover `json:"discover,omitzero" since:"4" undo:"auto"`
 
-	Type PoolType `json:"type,omitzero" since:"4"` // see [PoolSpec.IsBBB]
+	Type PoolType `json:"type,omitzero" since:"4" undo:"auto"` // see [PoolSpec.IsBBB]
 
 	// CloseOnDown closes the stream connections and UDP sessions of a backend when the cluster votes the backend down.
-	CloseOnDown bool `json:"close_on_down,omitzero" since:"5"`
+	CloseOnDown bool `json:"close_on_down,omitzero" since:"5" undo:"auto"`
 
 	// ExpectedUp is the number of backends that should be healthy, in a pool whose check selects a role such as a
 	// database's primary. 0 means all of them. It affects only reports.
-	ExpectedUp int `json:"expected_up,omitzero" since:"6"`
+	ExpectedUp int `json:"expected_up,omitzero" since:"6" token:"site" undo:"auto"`
 
-	OverloadProtection OverloadProtection `json:"overload_protection,omitzero" since:"7"`
+	OverloadProtection OverloadProtection `json:"overload_protection,omitzero" since:"7" token:"site" undo:"auto"`
 }
 
 // Pool is a stored pool.

@@ -8,7 +8,7 @@ type Probe struct {
 	// Headers holds additional request headers. The Authorization header has its own field because it is a secret that
 	// API responses omit.
 	Headers       map[string]string `json:"headers,omitempty" since:"4"`
-	Authorization string            `json:"authorization,omitzero" since:"4"`
+	Authorization string            `json:"authorization,omitzero" since:"4" undo:"never"`
 	Body          string            `json:"body,omitzero" since:"4"` // if set, must appear in the first 16 KiB of the response body
 	// DrainStatuses and DrainHeader let a backend ask to be drained, by responding with one of these statuses (in the
 	// format of Statuses) or with this header ("Name" or "Name: value"). Such a response always passes the check. Both

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"strconv"
 	"strings"
@@ -45,6 +46,20 @@ func newer() map[string]uint8 {
 			out[string(row.kind)] = row.since
 		}
 		addTaggedFields(out, string(row.kind), reflect.TypeOf(row.spec()), 0)
+	}
+	maps.Copy(out, newerOverrides(out))
+	return out
+}
+
+// newerOverrides returns the values of route.overrides that name a newer field. A path that resets such a field has
+// only the name, which an older node would reject.
+func newerOverrides(fields map[string]uint8) map[string]uint8 {
+	out := map[string]uint8{}
+	for path, since := range fields {
+		name, ofRoute := strings.CutPrefix(path, "route.")
+		if ofRoute && since > sitesProtocol && IsSetting(name) {
+			out["route.overrides="+name] = since
+		}
 	}
 	return out
 }

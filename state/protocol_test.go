@@ -54,6 +54,9 @@ func says(t *testing.T) map[string]bool {
 		out["route.redirect.host={"+string(v)+"}"] = true
 	}
 	out["route.rate_limit.per="+PerUser] = true // "user" is a keyword in a free-form string field, so it has to be added manually
+	for value := range newerOverrides(newer()) {
+		out[value] = true
+	}
 	out["issuer.directory="+DirectoryLocal] = true
 	for _, v := range append(CertVariables(), VarUser) {
 		out["route.request_headers={"+string(v)+"}"], out["route.response_headers={"+string(v)+"}"] = true, true

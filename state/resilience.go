@@ -126,11 +126,11 @@ const (
 
 // Sticky configures cookie-based session affinity, which keeps a client on the same backend.
 type Sticky struct {
-	Cookie   string   `json:"cookie,omitzero"`    // cookie name; empty disables sticky sessions
-	TTL      Duration `json:"ttl,omitzero"`       // Max-Age, in whole seconds; 0 makes it a session cookie
-	Secure   bool     `json:"secure,omitzero"`    // send the cookie only over TLS
-	SameSite SameSite `json:"same_site,omitzero"` // defaults to lax
-	Path     string   `json:"path,omitzero"`      // defaults to "/"
+	Cookie   string   `json:"cookie,omitzero"`                   // cookie name; empty disables sticky sessions
+	TTL      Duration `json:"ttl,omitzero"`                      // Max-Age, in whole seconds; 0 makes it a session cookie
+	Secure   bool     `json:"secure,omitzero" undo:"checked"`    // send the cookie only over TLS
+	SameSite SameSite `json:"same_site,omitzero" undo:"checked"` // defaults to lax
+	Path     string   `json:"path,omitzero"`                     // defaults to "/"
 }
 
 // WithDefaults returns a copy of s with unset fields set to their defaults.

@@ -13,7 +13,7 @@ const maxRespondHeaders = 16 << 10
 
 // Respond is a fixed response that the node sends instead of forwarding a request. A zero Status disables it.
 type Respond struct {
-	Status  int               `json:"status"`
+	Status  int               `json:"status" undo:"never"`
 	Headers map[string]string `json:"headers,omitempty"`
 	Body    string            `json:"body,omitempty"`
 }

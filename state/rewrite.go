@@ -12,19 +12,19 @@ import (
 // Rewrite changes the path and host of a request before it is forwarded to the backend. At most one of StripPrefix,
 // ReplacePrefix and Regex may be set. They operate on the raw path and leave the query unchanged.
 type Rewrite struct {
-	StripPrefix   string `json:"strip_prefix,omitempty"`   // prefix to remove, matched by whole path segments
-	ReplacePrefix string `json:"replace_prefix,omitempty"` // replaces the path prefix that the route matched
-	Regex         string `json:"regex,omitempty"`          // RE2; every match is replaced
-	Replacement   string `json:"replacement,omitempty"`    // may refer to groups as $1 or ${name}
-	Host          string `json:"host,omitempty"`           // [HostPreserve] (the default), [HostBackend], or a host with an optional port
+	StripPrefix   string `json:"strip_prefix,omitempty" inherit:"rewrite.path"`   // prefix to remove, matched by whole path segments
+	ReplacePrefix string `json:"replace_prefix,omitempty" inherit:"rewrite.path"` // replaces the path prefix that the route matched
+	Regex         string `json:"regex,omitempty" inherit:"rewrite.path"`          // RE2; every match is replaced
+	Replacement   string `json:"replacement,omitempty" inherit:"rewrite.path"`    // may refer to groups as $1 or ${name}
+	Host          string `json:"host,omitempty" inherit:"backends"`               // [HostPreserve] (the default), [HostBackend], or a host with an optional port
 
-	AllowEncodedSlashes bool `json:"allow_encoded_slashes,omitempty" since:"5"` // accept %2F in a path that is rewritten
+	AllowEncodedSlashes bool `json:"allow_encoded_slashes,omitempty" since:"5" inherit:"backends"` // accept %2F in a path that is rewritten
 
-	Location        string `json:"location,omitempty" since:"5"`         // [LocationAll], [LocationBackend], or "" to leave URLs in response headers unchanged
-	CookiePath      bool   `json:"cookie_path,omitempty" since:"5"`      // translate the Path attribute of the backend's cookies
-	ForwardedPrefix bool   `json:"forwarded_prefix,omitempty" since:"5"` // send the removed prefix in X-Forwarded-Prefix
+	Location        string `json:"location,omitempty" since:"5" inherit:"backends"`             // [LocationAll], [LocationBackend], or "" to leave URLs in response headers unchanged
+	CookiePath      bool   `json:"cookie_path,omitempty" since:"5" inherit:"rewrite.path"`      // translate the Path attribute of the backend's cookies
+	ForwardedPrefix bool   `json:"forwarded_prefix,omitempty" since:"5" inherit:"rewrite.path"` // send the removed prefix in X-Forwarded-Prefix
 
-	Destination bool `json:"destination,omitzero" since:"6"` // translate the URL in a request's Destination header
+	Destination bool `json:"destination,omitzero" since:"6" inherit:"backends"` // translate the URL in a request's Destination header
 }
 
 // Values of Rewrite.Location.

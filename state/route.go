@@ -29,7 +29,7 @@ type Match struct {
 	// Hosts lists the hosts of a route that has more than one. Host is then the first of them. See [Match.AllHosts].
 	Hosts []string `json:"hosts,omitempty" since:"5"`
 	// Clients lists client addresses in the syntax of [Access].
-	Clients []string `json:"clients,omitempty" since:"5"`
+	Clients []string `json:"clients,omitempty" since:"5" undo:"never"`
 }
 
 // Timeouts limits the phases of a request. Zero means no timeout unless stated otherwise.
@@ -45,48 +45,70 @@ type Timeouts struct {
 	Write Duration `json:"write,omitzero" since:"4"` // time that a client may stall reading the response; 0 uses the node's setting
 }
 
-// RouteSpec is the configuration of a route, which forwards matching requests to a pool.
+// RouteSpec is the configuration of a route, which forwards matching requests to a pool. fields.go explains the tags.
 type RouteSpec struct {
-	ID          string    `json:"id"`
-	Priority    int       `json:"priority"` // higher wins; ties are broken by match specificity, then by id
-	Match       Match     `json:"match"`
-	BackendPool string    `json:"backend_pool"`
-	Algorithm   Algorithm `json:"algorithm"` // defaults to the pool's algorithm
-	Hash        HashKey   `json:"hash"`      // defaults to the pool's hash key
-	Timeouts    Timeouts  `json:"timeouts"`
-	Retries     int       `json:"retries"` // number of other backends to try after a failure listed in the pool's retry.on
+	ID          string    `json:"id" inherit:"never" token:"site" undo:"auto"`
+	Priority    int       `json:"priority" token:"checked" undo:"auto"` // higher wins; ties are broken by match specificity, then by id
+	Match       Match     `json:"match" inherit:"never" token:"checked" undo:"auto"`
+	BackendPool string    `json:"backend_pool" inherit:"target" token:"checked" undo:"auto"`
+	Algorithm   Algorithm `json:"algorithm" inherit:"backends" token:"site" undo:"auto"` // defaults to the pool's algorithm
+	Hash        HashKey   `json:"hash" inherit:"backends" token:"site" undo:"auto"`      // defaults to the pool's hash key
+	Timeouts    Timeouts  `json:"timeouts" inherit:"fields" token:"site" undo:"auto"`
+	Retries     int       `json:"retries" token:"site" undo:"auto"` // number of other backends to try after a failure listed in the pool's retry.on
 
-	RequestHeaders  HeaderOps `json:"request_headers,omitzero"`
-	ResponseHeaders HeaderOps `json:"response_headers,omitzero"`
-	Rewrite         Rewrite   `json:"rewrite,omitzero"`
-	Redirect        Redirect  `json:"redirect,omitzero"`
-	Split           []Share   `json:"split,omitempty"`    // an alternative to BackendPool
-	SplitBy         string    `json:"split_by,omitempty"` // [SplitRandom] (the default), client_ip, header:NAME or cookie:NAME
-	Mirror          Mirror    `json:"mirror,omitzero"`
-	RateLimit       RateLimit `json:"rate_limit,omitzero"`
-	Access          Access    `json:"access,omitzero" since:"4"`
-	Auth            Auth      `json:"auth,omitzero" since:"4"`
+	RequestHeaders  HeaderOps `json:"request_headers,omitzero" inherit:"headers" token:"checked" undo:"auto"`
+	ResponseHeaders HeaderOps `json:"response_headers,omitzero" inherit:"headers" token:"site" undo:"auto"`
+	Rewrite         Rewrite   `json:"rewrite,omitzero" inherit:"fields" token:"checked" undo:"auto"`
+	Redirect        Redirect  `json:"redirect,omitzero" inherit:"target" token:"site" undo:"auto"`
+	Split           []Share   `json:"split,omitempty" inherit:"target" token:"checked" undo:"auto"`   // an alternative to BackendPool
+	SplitBy         string    `json:"split_by,omitempty" inherit:"backends" token:"site" undo:"auto"` // [SplitRandom] (the default), client_ip, header:NAME or cookie:NAME
+	Mirror          Mirror    `json:"mirror,omitzero" inherit:"backends" token:"checked" undo:"auto"`
+	RateLimit       RateLimit `json:"rate_limit,omitzero" inherit:"guard" token:"site"`
+	Access          Access    `json:"access,omitzero" since:"4" inherit:"guard" token:"site"`
+	Auth            Auth      `json:"auth,omitzero" since:"4" inherit:"guard" token:"checked"`
 
-	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4"`
-	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4"` // nil if maintenance is off
-	Compress    Compress     `json:"compress,omitzero" since:"4"`
+	ErrorPages  ErrorPages   `json:"error_pages,omitzero" since:"4" inherit:"guard" token:"site" undo:"auto"`
+	Maintenance *Maintenance `json:"maintenance,omitempty" since:"4" inherit:"guard" token:"site"` // nil if maintenance is off
+	Compress    Compress     `json:"compress,omitzero" since:"4" token:"site" undo:"auto"`
 
-	Respond Respond   `json:"respond,omitzero" since:"5"`
-	MaxBody BodyLimit `json:"max_body,omitzero" since:"5"`
-	CORS    CORS      `json:"cors,omitzero" since:"5"`
+	Respond Respond   `json:"respond,omitzero" since:"5" inherit:"target" token:"site" undo:"auto"`
+	MaxBody BodyLimit `json:"max_body,omitzero" since:"5" token:"site"`
+	CORS    CORS      `json:"cors,omitzero" since:"5" token:"site"`
 
-	Files Files `json:"files,omitzero" since:"7"`
+	Files Files `json:"files,omitzero" since:"7" inherit:"target" token:"checked" undo:"auto"`
 
-	Listeners []string `json:"listeners,omitempty" since:"5"` // ids of the listeners that the route is bound to; empty means every port
+	Listeners []string `json:"listeners,omitempty" since:"5" inherit:"guard" token:"site"` // ids of the listeners that the route is bound to; empty means every port
 
-	OmitVia bool `json:"omit_via,omitzero" since:"6"` // name the cluster in CDN-Loop instead of Via
+	OmitVia bool `json:"omit_via,omitzero" since:"6" token:"site" undo:"auto"` // name the cluster in CDN-Loop instead of Via
 
 	// Site is the id of the frontend whose hosts the route serves. The route then inherits the settings of its parent,
 	// except for those that Overrides names. See route_inherit.go.
-	Site      string   `json:"site,omitempty" since:"7"`
-	Overrides []string `json:"overrides,omitempty" since:"7"`
+	Site      string   `json:"site,omitempty" since:"7" inherit:"never" token:"checked" undo:"auto"`
+	Overrides []string `json:"overrides,omitempty" since:"7" inherit:"never" token:"site" undo:"auto"`
 	// Subpath is the end of both Match.Path and Rewrite.ReplacePrefix that was added when the rewrite was inherited.
 	Subpath string `json:"-"`
+}
+
+// actions returns all actions of the route. It returns an array to avoid an allocation.
+func (s *RouteSpec) actions() [16]namedAction {
+	return [...]namedAction{
+		{"/request_headers", &s.RequestHeaders},
+		{"/response_headers", &s.ResponseHeaders},
+		{"/rewrite", &s.Rewrite},
+		{"/redirect", &s.Redirect},
+		{"/split", splitAction{s}},
+		{"/mirror", &s.Mirror},
+		{"/rate_limit", &s.RateLimit},
+		{"/access", &s.Access},
+		{"/auth", &s.Auth},
+		{"/error_pages", &s.ErrorPages},
+		{"/maintenance", maintenanceAction{&s.Maintenance}},
+		{"/compress", &s.Compress},
+		{"/respond", &s.Respond},
+		{"/max_body", &s.MaxBody},
+		{"/cors", &s.CORS},
+		{"/files", &s.Files},
+	}
 }
 
 // Route is a stored route, with its effective values.

@@ -60,6 +60,11 @@ func (s *RouteSpec) newValues(protocol uint8) []FieldError {
 	} else {
 		c.userLimit(s, protocol)
 	}
+	for _, name := range s.Overrides {
+		if protocol < FieldProtocol("route.overrides="+name) {
+			c.unknownSetting(name)
+		}
+	}
 	s.variables(func(at string, v Variable) {
 		if protocol < 4 && slices.Contains(newVariables(), v) && (v != VarUser || !s.Auth.Asks()) || protocol < 6 && v == VarCertSubjectLegacy {
 			c.add(at, "has the unknown variable {%s}", v)

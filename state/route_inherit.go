@@ -30,89 +30,65 @@ type setting struct {
 	copy  func(to, from *RouteSpec)
 }
 
-func field[T any](name string, of func(*RouteSpec) *T) setting {
-	return setting{
-		name:  name,
-		equal: func(a, b *RouteSpec) bool { return reflect.DeepEqual(of(a), of(b)) },
-		copy:  func(to, from *RouteSpec) { *of(to) = *of(from) },
-	}
-}
-
-func fieldGroup(name string, members ...setting) setting {
+// settingOf returns the setting that consists of the fields.
+func settingOf(name string, fields ...specField) setting {
 	return setting{
 		name: name,
 		equal: func(a, b *RouteSpec) bool {
-			return !slices.ContainsFunc(members, func(m setting) bool { return !m.equal(a, b) })
+			for i := range fields {
+				if !fields[i].equal(a, b) {
+					return false
+				}
+			}
+			return true
 		},
 		copy: func(to, from *RouteSpec) {
-			for _, m := range members {
-				m.copy(to, from)
+			for i := range fields {
+				fields[i].copy(to, from)
 			}
 		},
 	}
 }
 
-var targetSetting = sync.OnceValue(func() setting {
-	return fieldGroup(SettingTarget,
-		field("backend_pool", func(s *RouteSpec) *string { return &s.BackendPool }),
-		field("split", func(s *RouteSpec) *[]Share { return &s.Split }),
-		field("redirect", func(s *RouteSpec) *Redirect { return &s.Redirect }),
-		field("respond", func(s *RouteSpec) *Respond { return &s.Respond }),
-		field("files", func(s *RouteSpec) *Files { return &s.Files }),
-	)
+// settingTable holds the settings that the "inherit" tags of RouteSpec define.
+type settingTable struct {
+	fixed    []setting // all settings except those of single headers
+	target   setting
+	backends []setting // inherited only along with the target
+	guards   []setting
+}
+
+var routeSettings = sync.OnceValue(func() *settingTable {
+	var t settingTable
+	groups := map[string][]specField{}
+	t.add(wholeSpec(KindRoute), groups)
+	t.target = settingOf(SettingTarget, groups[SettingTarget]...)
+	t.backends = append(t.backends, settingOf(SettingRewritePath, groups[SettingRewritePath]...))
+	t.fixed = slices.Clip(slices.Concat(t.fixed, t.guards, t.backends, []setting{t.target}))
+	return &t
 })
 
-// backendSettings returns the settings that suit particular backends. A path inherits them only along with the target.
-var backendSettings = sync.OnceValue(func() []setting {
-	return []setting{
-		field("algorithm", func(s *RouteSpec) *Algorithm { return &s.Algorithm }),
-		field("hash", func(s *RouteSpec) *HashKey { return &s.Hash }),
-		field("split_by", func(s *RouteSpec) *string { return &s.SplitBy }),
-		field("mirror", func(s *RouteSpec) *Mirror { return &s.Mirror }),
-		field("rewrite.host", func(s *RouteSpec) *string { return &s.Rewrite.Host }),
-		field("rewrite.location", func(s *RouteSpec) *string { return &s.Rewrite.Location }),
-		field("rewrite.destination", func(s *RouteSpec) *bool { return &s.Rewrite.Destination }),
-		field("rewrite.allow_encoded_slashes", func(s *RouteSpec) *bool { return &s.Rewrite.AllowEncodedSlashes }),
-		fieldGroup(SettingRewritePath,
-			field("strip_prefix", func(s *RouteSpec) *string { return &s.Rewrite.StripPrefix }),
-			field("replace_prefix", func(s *RouteSpec) *string { return &s.Rewrite.ReplacePrefix }),
-			field("regex", func(s *RouteSpec) *string { return &s.Rewrite.Regex }),
-			field("replacement", func(s *RouteSpec) *string { return &s.Rewrite.Replacement }),
-			field("cookie_path", func(s *RouteSpec) *bool { return &s.Rewrite.CookiePath }),
-			field("forwarded_prefix", func(s *RouteSpec) *bool { return &s.Rewrite.ForwardedPrefix }),
-		),
+// add adds the settings for the fields of a struct. It collects the fields that share a setting in groups.
+func (t *settingTable) add(parent specField, groups map[string][]specField) {
+	for _, f := range parent.nested() {
+		switch how := f.decision("inherit", "never", "headers", "fields", "guard", "backends", SettingTarget, SettingRewritePath); how {
+		case "":
+			t.fixed = append(t.fixed, settingOf(f.name, f))
+		case "guard":
+			t.guards = append(t.guards, settingOf(f.name, f))
+		case "backends":
+			t.backends = append(t.backends, settingOf(f.name, f))
+		case "fields":
+			t.add(f, groups)
+		case SettingTarget, SettingRewritePath:
+			groups[how] = append(groups[how], f)
+		}
 	}
-})
-
-// fixedSettings returns all settings except those of single headers. The list is part of the log format.
-var fixedSettings = sync.OnceValue(func() []setting {
-	return slices.Clip(append([]setting{
-		targetSetting(),
-		field("priority", func(s *RouteSpec) *int { return &s.Priority }),
-		field("listeners", func(s *RouteSpec) *[]string { return &s.Listeners }),
-		field("access", func(s *RouteSpec) *Access { return &s.Access }),
-		field("auth", func(s *RouteSpec) *Auth { return &s.Auth }),
-		field("rate_limit", func(s *RouteSpec) *RateLimit { return &s.RateLimit }),
-		field("error_pages", func(s *RouteSpec) *ErrorPages { return &s.ErrorPages }),
-		field("maintenance", func(s *RouteSpec) **Maintenance { return &s.Maintenance }),
-		field("retries", func(s *RouteSpec) *int { return &s.Retries }),
-		field("compress", func(s *RouteSpec) *Compress { return &s.Compress }),
-		field("max_body", func(s *RouteSpec) *BodyLimit { return &s.MaxBody }),
-		field("cors", func(s *RouteSpec) *CORS { return &s.CORS }),
-		field("omit_via", func(s *RouteSpec) *bool { return &s.OmitVia }),
-		field("timeouts.connect", func(s *RouteSpec) *Duration { return &s.Timeouts.Connect }),
-		field("timeouts.first_byte", func(s *RouteSpec) *Duration { return &s.Timeouts.FirstByte }),
-		field("timeouts.total", func(s *RouteSpec) *Duration { return &s.Timeouts.Total }),
-		field("timeouts.idle", func(s *RouteSpec) *Duration { return &s.Timeouts.Idle }),
-		field("timeouts.upgraded_idle", func(s *RouteSpec) *Duration { return &s.Timeouts.UpgradedIdle }),
-		field("timeouts.body", func(s *RouteSpec) *Duration { return &s.Timeouts.Body }),
-		field("timeouts.write", func(s *RouteSpec) *Duration { return &s.Timeouts.Write }),
-	}, backendSettings()...))
-})
+}
 
 // settingsOf returns the fixed settings, and one setting for each header that the routes set, add or remove.
 func settingsOf(routes ...*RouteSpec) []setting {
-	out := fixedSettings()
+	out := routeSettings().fixed
 	for _, r := range routes {
 		out = appendHeaderSettings(out, r, "request_headers", func(s *RouteSpec) *HeaderOps { return &s.RequestHeaders })
 		out = appendHeaderSettings(out, r, "response_headers", func(s *RouteSpec) *HeaderOps { return &s.ResponseHeaders })
@@ -257,9 +233,13 @@ func (c *checks) site(s *RouteSpec) {
 	}
 	for _, name := range s.Overrides {
 		if !IsSetting(name) {
-			c.add("/overrides", "must list settings such as access, timeouts.total or request_headers.set.NAME, got %q", name)
+			c.unknownSetting(name)
 		}
 	}
+}
+
+func (c *checks) unknownSetting(name string) {
+	c.add("/overrides", "must list settings such as access, timeouts.total or request_headers.set.NAME, got %q", name)
 }
 
 // IsSetting reports whether RouteSpec.Overrides accepts a name.
@@ -268,13 +248,13 @@ func IsSetting(name string) bool {
 	if parts[0] == "request_headers" || parts[0] == "response_headers" {
 		return len(parts) == 1 || parts[1] == "set" || parts[1] == "add" || parts[1] == "remove"
 	}
-	return slices.ContainsFunc(fixedSettings(), func(f setting) bool { return f.name == name || strings.HasPrefix(f.name, name+".") })
+	return slices.ContainsFunc(routeSettings().fixed, func(f setting) bool { return f.name == name || strings.HasPrefix(f.name, name+".") })
 }
 
 // IsSettingGroup reports whether a name, such as timeouts, encloses other settings.
 func IsSettingGroup(name string) bool {
 	isHeader := strings.Count(name, ".") > 1
-	return IsSetting(name) && !isHeader && !slices.ContainsFunc(fixedSettings(), func(f setting) bool { return f.name == name })
+	return IsSetting(name) && !isHeader && !slices.ContainsFunc(routeSettings().fixed, func(f setting) bool { return f.name == name })
 }
 
 // Resets returns the names in Overrides under which the route has only default values.
@@ -343,7 +323,7 @@ func (s *RouteSpec) inheritable(parent *RouteSpec) *RouteSpec {
 	}
 	switch {
 	case s.Overridden(SettingTarget):
-		for _, f := range backendSettings() {
+		for _, f := range routeSettings().backends {
 			f.copy(&from, defaultRoute())
 		}
 		from.Subpath = ""
@@ -362,7 +342,7 @@ func (s *RouteSpec) keep(parent *RouteSpec, selected func(name string) bool) {
 	if s.isRoot() {
 		return
 	}
-	if selected(SettingTarget) && !targetSetting().equal(s, s.inheritable(parent)) { // it decides what else is inherited
+	if selected(SettingTarget) && !routeSettings().target.equal(s, s.inheritable(parent)) { // it decides what else is inherited
 		s.override(SettingTarget)
 	}
 	differing := differences(s, s.inheritable(parent))

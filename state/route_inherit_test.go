@@ -9,44 +9,6 @@ import (
 	"github.com/lbnode/lbnode/test/fieldtest"
 )
 
-// A path inherits every field of its parent, unless the field is excused here.
-func TestResolve_everyField(t *testing.T) {
-	t.Parallel()
-	fields := fieldtest.Of(reflect.TypeFor[RouteSpec]())
-	never := fieldtest.Excuses{
-		"it identifies the route":           "id site overrides",
-		"it selects the path's requests":    "match.{path,path_type,method,headers,query,scheme,clients}",
-		"the site's frontend has the hosts": "match.{host,hosts}",
-	}.For(t, fields)
-	onlyWithTarget := fieldtest.Excuses{
-		"it is a target": `backend_pool split.{pool,weight,respond} respond.{status,headers,body} files.{root,index,fallback,prefix,extension}
-			redirect.{status,scheme,host,port,path,strip_query,always}`,
-		"it suits the parent's backends": `algorithm hash.{source,name} split_by mirror.{pool,percent}
-			rewrite.{strip_prefix,replace_prefix,regex,replacement,host,allow_encoded_slashes,location,cookie_path,forwarded_prefix,destination}`,
-	}.For(t, fields)
-	for _, f := range fields {
-		parent := *defaultRoute()
-		f.Set(&parent)
-		inherits := func(overrides ...string) bool {
-			path := *defaultRoute()
-			path.Site = "s"
-			path.Match.Path = "/a"
-			path.Match.PathType = PathRegex // rewrite.replace_prefix is then inherited unchanged
-			path.Overrides = overrides
-			resolved := path.Resolve([]string{"a.test"}, &parent)
-			return reflect.DeepEqual(f.Get(&resolved), f.Get(&parent))
-		}
-		want := never[f.Name] == ""
-		if got := inherits(); got != want {
-			t.Errorf("a path inherits %s: %t, want %t; add it to fixedSettings, or excuse it in this test", f.Name, got, want)
-		}
-		want = want && onlyWithTarget[f.Name] == ""
-		if got := inherits(SettingTarget); got != want {
-			t.Errorf("a path with its own target inherits %s: %t, want %t", f.Name, got, want)
-		}
-	}
-}
-
 // matchShape is a way to match requests, apart from the path.
 type matchShape struct {
 	pathType  PathType

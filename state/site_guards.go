@@ -13,15 +13,17 @@ const (
 )
 
 // Guards returns the settings whose owner is never inferred from equal values. The list is part of the log format.
-func Guards() []string {
-	return []string{SettingAccess, SettingAuth, "error_pages", "listeners", "maintenance", SettingRateLimit}
+func Guards() (names []string) {
+	for _, f := range routeSettings().guards {
+		names = append(names, f.name)
+	}
+	return names
 }
 
 // ActiveGuards returns the guards for which the route has other values than the defaults.
 func (s *RouteSpec) ActiveGuards() (names []string) {
-	guards := Guards()
-	for _, f := range fixedSettings() {
-		if contains(guards, f.name) && !f.equal(s, defaultRoute()) {
+	for _, f := range routeSettings().guards {
+		if !f.equal(s, defaultRoute()) {
 			names = append(names, f.name)
 		}
 	}

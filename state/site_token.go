@@ -61,14 +61,16 @@ func (a *applier) unbindTokens(site string) {
 	}
 }
 
-// siteScope limits a command to one site. Its rules list what is allowed, so a new kind of object and a new field of a
-// frontend or a pool are refused. They are part of the log format. No refusal names an object outside the site that the
+// siteScope limits a command to one site. Its rules and the "token" tags list what is allowed, so a new kind of object
+// and a new field are refused. They are part of the log format. No refusal names an object outside the site that the
 // command does not name.
 type siteScope struct {
 	*Frontend
 	before *View
 	pools  []string // the site's own pools
 	shared []string // the site's pools that other objects use too
+
+	closed []specField // the fields of a route that the token cannot change
 }
 
 // enterSite restricts the command to the site of a token, unless the id is empty.
@@ -86,6 +88,7 @@ func (a *applier) enterSite(token string) *Refusal {
 		return &Refusal{Code: CodeForbidden, Message: "the token is no longer bound to a site"}
 	}
 	a.site = &siteScope{Frontend: f, before: v, pools: v.SitePools(f.ID)}
+	a.site.closed = fieldsByToken()[fieldClass{KindRoute, "never"}]
 	a.site.findSharedPools()
 	return nil
 }
@@ -204,14 +207,7 @@ func (s *siteScope) routeOutside() *Refusal {
 
 func (s *siteScope) checkFrontend(next *FrontendSpec) *Refusal {
 	allowed := s.FrontendSpec
-	allowed.Access = next.Access
-	allowed.Auth = next.Auth
-	allowed.ErrorPages = next.ErrorPages
-	allowed.Maintenance = next.Maintenance
-	allowed.ClientAuth = next.ClientAuth
-	allowed.RateLimit = next.RateLimit
-	allowed.HTTPS.Redirect = next.HTTPS.Redirect
-	allowed.HTTPS.Port = next.HTTPS.Port
+	copyOpenFields(&allowed, next)
 	if !allowed.HTTPS.HSTS.IncludeSubdomains { // otherwise the age applies to other hosts too
 		allowed.HTTPS.HSTS.MaxAge = next.HTTPS.HSTS.MaxAge
 	}
@@ -225,26 +221,7 @@ func (s *siteScope) checkPool(old Object, next *PoolSpec) *Refusal {
 	if p, ok := old.(*Pool); ok {
 		allowed = p.PoolSpec
 	}
-	certificate := allowed.TLS.ClientCertificate
-	allowed.Algorithm = next.Algorithm
-	allowed.Hash = next.Hash
-	allowed.Protocol = next.Protocol
-	allowed.Health = next.Health
-	allowed.OnEmpty = next.OnEmpty
-	allowed.Initial = next.Initial
-	allowed.TLS = next.TLS
-	allowed.TLS.ClientCertificate = certificate
-	allowed.SlowStart = next.SlowStart
-	allowed.MaxConnections = next.MaxConnections
-	allowed.Queue = next.Queue
-	allowed.Retry = next.Retry
-	allowed.Outlier = next.Outlier
-	allowed.Sticky = next.Sticky
-	allowed.Answers = next.Answers
-	allowed.KeepAlive = next.KeepAlive
-	allowed.RequestBuffer = next.RequestBuffer
-	allowed.ExpectedUp = next.ExpectedUp
-	allowed.OverloadProtection = next.OverloadProtection
+	copyOpenFields(&allowed, next)
 	fallsBackInSite := contains(s.pools, next.Fallback) && s.reachesOnlySite(next.Fallback)
 	if next.Fallback == "" || fallsBackInSite {
 		allowed.Fallback = next.Fallback
@@ -255,13 +232,24 @@ func (s *siteScope) checkPool(old Object, next *PoolSpec) *Refusal {
 	return s.checkSame(&allowed, next)
 }
 
+// copyOpenFields copies the fields that a site's token may change.
+func copyOpenFields(to, from Spec) {
+	for _, f := range fieldsByToken()[fieldClass{to.Kind(), "site"}] {
+		f.copy(to, from)
+	}
+}
+
 // checkSame rejects next if it differs from allowed, which has the new values of the fields that the token may change.
 func (s *siteScope) checkSame(allowed, next Spec) *Refusal {
 	fields := ObjectChange{Before: encodeSpec(allowed), After: encodeSpec(next)}.Fields()
 	if len(fields) == 0 {
 		return nil
 	}
-	return s.refuse("change %s of %s %q; use a token without a site", strings.ReplaceAll(fields[0][1:], "/", "."), next.Kind(), next.ObjectID())
+	return s.refuseField(strings.ReplaceAll(fields[0][1:], "/", "."), next)
+}
+
+func (s *siteScope) refuseField(name string, of Spec) *Refusal {
+	return s.refuse("change %s of %s %q; use a token without a site", name, of.Kind(), of.ObjectID())
 }
 
 // checkLogin rejects forward authentication by a pool outside the site, unless the site already uses exactly that login.
@@ -302,10 +290,45 @@ func (s *siteScope) checkResult(after *View) *Refusal {
 				return refusal
 			}
 		}
+		if refusal := s.checkClosedFields(after, id); refusal != nil {
+			return refusal
+		}
 	}
 	for _, id := range after.Changed(s.before, KindBackend) {
 		if b, ok := after.Backend(id); ok && s.isForeignServer(b.Address) {
 			return s.refuse("add %s, because that server belongs to another pool; use a token without a site", b.Address)
+		}
+	}
+	return nil
+}
+
+// checkClosedFields rejects a change of a route's closed fields. Adding, moving or deleting a route counts as such a
+// change, unless the route has the same values as the route that encloses it.
+func (s *siteScope) checkClosedFields(after *View, id string) *Refusal {
+	old, existed := s.before.Route(id)
+	r, exists := after.Route(id)
+	if existed && exists && sameConditions(old.Match, r.Match) {
+		return s.checkSameClosed(&r.RouteSpec, &old.RouteSpec)
+	}
+	return cmp.Or(s.checkInheritsClosed(s.before, id), s.checkInheritsClosed(after, id))
+}
+
+func (s *siteScope) checkInheritsClosed(v *View, id string) *Refusal {
+	r, ok := v.Route(id)
+	if !ok {
+		return nil
+	}
+	var enclosing *RouteSpec
+	if p, ok := v.Route(cmp.Or(r.Parent, s.ID)); ok && p.ID != id && p.Site == s.ID {
+		enclosing = &p.RouteSpec
+	}
+	return s.checkSameClosed(&r.RouteSpec, r.inheritable(enclosing))
+}
+
+func (s *siteScope) checkSameClosed(r, allowed *RouteSpec) *Refusal {
+	for _, f := range s.closed {
+		if !f.equal(r, allowed) {
+			return s.refuseField(f.name, r)
 		}
 	}
 	return nil

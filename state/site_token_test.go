@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -35,57 +36,44 @@ func (l *siteLog) tokenMayChange(k Kind, f fieldtest.Field) bool {
 	f.Set(next)
 	refusal := a.site.checkSpec(old, next)
 	if r, isRoute := next.(*RouteSpec); isRoute && refusal == nil {
-		refusal = a.site.checkRoute(&Route{RouteSpec: *r})
+		refusal = cmp.Or(a.site.checkRoute(&Route{RouteSpec: *r}), a.site.checkSameClosed(r, &old.(*Route).RouteSpec))
 	}
 	return refusal == nil
 }
 
-// siteGuards lists the guards that frontends and routes both have, except for the login's pool and provider.
-const siteGuards = `access.{allow,deny} error_pages.{pages,backend_errors} maintenance.{on,until,for,allow}
-	rate_limit.{requests_per_second,burst,per,status,scope}
-	auth.{preflight,trusted_clients,none} auth.basic.{realm,users.name,users.password_hash} auth.keys.{header,keys.name,keys.hash}
-	auth.jwt.{jwks_url,issuer,audience,claims,header,claim_headers,user_claim,ca,cookie,query,unquoted_lists}
-	auth.forward.{path,copy_headers,timeout,sign_in_url,headers}
-	auth.add.{users.name,users.password_hash,keys.name,keys.hash} auth.remove.{users,keys}`
-
-// A site's token can change no field of its frontend, routes and pools, unless the field is excused here.
-func TestSiteScope_everyField(t *testing.T) {
+// No released field of a route is closed, so the test closes max_body.
+func TestSiteScope_closedFieldOfARoute(t *testing.T) {
 	t.Parallel()
-	for k, excuses := range map[Kind]fieldtest.Excuses{
-		KindFrontend: {
-			"it decides who may use the site":             siteGuards + " client_auth.{ca,mode}",
-			"it applies only to the site's hosts":         "https.{redirect,port,hsts.max_age}",
-			"validation requires one of the site's hosts": "main_host",
-		},
-		KindRoute: {
-			"it decides who may use the site":        siteGuards + " listeners max_body cors.{origins,methods,headers,expose,credentials,max_age}",
-			"it selects among the site's requests":   "match.{path,path_type,method,headers,query,scheme,clients}",
-			"it concerns only the site's own routes": "id overrides",
-			"it shapes the site's responses": `respond.{status,headers,body} redirect.{status,scheme,host,port,path,strip_query,always}
-				response_headers.{set,add,remove} compress.{types,min_size}`,
-			"it shapes the requests to the site's own pools": `algorithm hash.{source,name} retries omit_via request_headers.{set,add,remove}
-				timeouts.{connect,first_byte,total,idle,upgraded_idle,body,write} split.{weight,respond} split_by mirror.percent
-				rewrite.{strip_prefix,replace_prefix,regex,replacement,allow_encoded_slashes,location,cookie_path,forwarded_prefix,destination}`,
-			"it has no effect without files.root": "files.{index,fallback,prefix,extension}",
-		},
-		KindPool: {
-			"it balances the site's requests": `algorithm hash.{source,name} on_empty initial slow_start max_connections overload_protection
-				queue.{size,timeout,fifo} retry.{on,non_idempotent,budget_percent,budget_min} sticky.{cookie,ttl,secure,same_site,path}
-				outlier.{consecutive_errors,base_ejection,max_ejection,max_percent,include_500}`,
-			"it concerns the connections to the site's backends": `protocol answers keep_alive.{idle_timeout,max_lifetime} request_buffer.size
-				tls.{skip_verify,server_name,ca,sni_from_host}`,
-			"it checks the site's backends": `expected_up health.{type,method,path,host,statuses,interval,timeout,rise,fall,service,site,explicit}
-				health.{port,headers,authorization,body,drain_statuses,drain_header,tls,send,expect,user,skip_proxy_header}`,
-		},
+	for op, want := range map[string]bool{
+		`patch route s {"retries":1}`:                            true,
+		`patch route own {"retries":1}`:                          true,
+		`put route new {"site":"s","match":{"path":"/own/new"}}`: true,
+		`patch route heir {"match":{"path":"/moved"}}`:           true,
+		`delete route heir`:                                      true,
+
+		`patch route s {"max_body":3}`:                       false,
+		`patch route heir {"max_body":3}`:                    false,
+		`put route own {"site":"s","match":{"path":"/own"}}`: false,
+		`patch route own {"match":{"path":"/moved"}}`:        false,
+		`delete route own`:                                   false,
+
+		`put route new {"site":"s","match":{"path":"/new"},"overrides":["max_body"]}`: false,
+		`put route new {"site":"s","match":{"method":"POST"},"backend_pool":"s"}`:     false,
 	} {
 		l := newTokenLog(t)
-		fields := fieldtest.Of(reflect.TypeOf(NewSpec(k)))
-		reasons := excuses.For(t, fields)
-		for _, f := range fields {
-			want := reasons[f.Name] != ""
-			if got := l.tokenMayChange(k, f); got != want {
-				t.Errorf("a site's token may change %s of a %s: %t, want %t; decide in siteScope, and excuse it here if it may", f.Name, k, got, want)
-			}
+		l.must(`patch route s {"max_body":1}`)
+		l.must(`put route own {"site":"s","match":{"path":"/own"},"max_body":2}`, `put route heir {"site":"s","match":{"path":"/heir"}}`)
+		a := &applier{t: l.v.txn()}
+		if refusal := a.enterSite("t"); refusal != nil {
+			t.Fatal(refusal)
+		}
+		l.must(op)
+		if refusal := a.site.checkResult(l.v); refusal != nil {
+			t.Errorf("%s is rejected although the field is open: %v", op, refusal)
+		}
+		a.site.closed = slices.DeleteFunc(wholeSpec(KindRoute).nested(), func(f specField) bool { return f.name != "max_body" })
+		if refusal := a.site.checkResult(l.v); (refusal == nil) != want {
+			t.Errorf("%s: the refusal is %v, want it accepted: %t", op, refusal, want)
 		}
 	}
 }

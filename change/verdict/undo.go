@@ -162,17 +162,10 @@ func checkUndoable(v *state.View, objects []state.ObjectChange) error {
 
 // protection holds the settings of an object that turn requests away or keep something from them.
 type protection struct {
-	Access        state.Access
-	Auth          state.Auth
-	ClientAuth    state.ClientAuth
-	RateLimit     state.RateLimit
-	MaxBody       state.BodyLimit
-	HTTPS         state.HTTPS
-	CORS          state.CORS
+	Fields        map[string]any // see [state.Protections]
 	Maintenance   *state.Maintenance
-	Status        int // of a fixed response
 	OldSecretsFor state.Duration
-	Lists         []string // clients, listeners, removed headers and secrets
+	Lists         []string // trusted proxies, or a tenant's key
 }
 
 // changesProtection reports whether an edit may add protection. It includes every edit of a protection, because removing
@@ -215,8 +208,7 @@ func changesProtection(k state.Kind, e edit) bool {
 func changesPoolProtection(before, after *state.PoolSpec) bool {
 	sameCookie := before.Sticky.Secure == after.Sticky.Secure && before.Sticky.SameSite == after.Sticky.SameSite
 	keepsCookie := before.Sticky.Cookie != "" && after.Sticky.Cookie != ""
-	sameSecret := before.Health.Authorization == after.Health.Authorization
-	return !same(before.TLS, after.TLS) || !sameSecret || keepsCookie && !sameCookie
+	return !same(state.Protections(before), state.Protections(after)) || keepsCookie && !sameCookie
 }
 
 func changesListenerProtection(before, after *state.ListenerSpec) bool {
@@ -244,15 +236,11 @@ func movesProtectedPaths(v *state.View, e edit) bool {
 func protectionOf(spec state.Spec) (p protection) {
 	switch s := spec.(type) {
 	case *state.RouteSpec:
-		p = protection{Access: s.Access, Auth: s.Auth, RateLimit: s.RateLimit, MaxBody: s.MaxBody, CORS: s.CORS, Maintenance: s.Maintenance, Status: s.Respond.Status}
-		p.Lists = slices.Concat(s.Match.Clients, s.Listeners, s.RequestHeaders.Remove, s.ResponseHeaders.Remove)
+		p.Fields = state.Protections(s)
 	case *state.FrontendSpec:
-		p = protection{Access: s.Access, Auth: s.Auth, ClientAuth: s.ClientAuth, HTTPS: s.HTTPS, Maintenance: s.Maintenance}
-		if s.RateLimit != nil {
-			p.RateLimit = *s.RateLimit
-		}
+		p.Fields = state.Protections(s)
 		if s.Secret != "" {
-			p.Lists = []string{s.Key, s.Secret}
+			p.Lists = []string{s.Key}
 		}
 	case *state.ListenerSpec:
 		p.Lists = slices.Concat(s.ProxyProtocol)

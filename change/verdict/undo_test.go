@@ -11,35 +11,16 @@ import (
 	"github.com/lbnode/lbnode/test/fieldtest"
 )
 
-// undoable lists the fields whose change may be undone automatically, because they protect nothing.
+// undoable lists the fields whose change may be undone automatically, because they protect nothing. Routes, pools
+// and frontends have the tag undo:"auto" instead.
 var undoable = map[state.Kind]fieldtest.Excuses{
 	state.KindBackend: {
 		"it says where requests go":      "id address pool weight tags load_factor backup source.{name,weight,backup,missing}",
 		"it protects no data":            "max_connections",
 		"inService decides about drains": "admin_state drain.{deadline,on_deadline,sticky}",
 	},
-	state.KindPool: {
-		"it says where requests go": `id type algorithm hash.{source,name} on_empty initial slow_start fallback sticky.{cookie,ttl,path}
-			retry.{on,non_idempotent,budget_percent,budget_min} outlier.{consecutive_errors,base_ejection,max_ejection,max_percent,include_500}
-			discover.{name,port,srv,server,https,allow_empty} bbb.{move_after,poll,young_attendees,young_for,watching,exclusive}`,
-		"it says how to talk to the backends": "protocol proxy_protocol answers keep_alive.{idle_timeout,max_lifetime} request_buffer.size close_on_down",
-		"it checks the backends": `expected_up health.{type,method,path,host,statuses,interval,timeout,rise,fall,service,site,explicit}
-			health.{port,headers,body,drain_statuses,drain_header,tls,send,expect,user,skip_proxy_header}`,
-		"it protects no data": "max_connections queue.{size,timeout,fifo} overload_protection",
-	},
-	state.KindRoute: {
-		"it selects requests; see TestCheckUndoable_everyMoveOfAProtection": "id priority site overrides match.{host,hosts,path,path_type,method,headers,query,scheme}",
-		"it says where requests go": `backend_pool split.{pool,weight,respond} split_by mirror.{pool,percent} algorithm hash.{source,name} retries
-			files.{root,index,fallback,prefix,extension} redirect.{status,scheme,host,port,path,strip_query,always}`,
-		"it says how to talk to the backends": `timeouts.{connect,first_byte,total,idle,upgraded_idle,body,write} request_headers.{set,add} omit_via
-			rewrite.{strip_prefix,replace_prefix,regex,replacement,host,allow_encoded_slashes,location,cookie_path,forwarded_prefix,destination}`,
-		"it shapes responses": "response_headers.{set,add} error_pages.{pages,backend_errors} compress.{types,min_size} respond.{headers,body}",
-	},
 	state.KindFrontend: {
-		"it selects requests; see TestCheckUndoable_everyMoveOfAProtection": "id hosts main_host",
-		"it says where requests go":                                         "required_tags",
-		"it shapes responses":                                               "error_pages.{pages,backend_errors}",
-		"it has no effect without a secret":                                 "key",
+		"it has no effect without a secret": "key",
 	},
 	state.KindListener: {
 		"it says where the same clients connect": "id port http3",
@@ -76,7 +57,7 @@ func encode(t *testing.T, spec state.Spec) json.RawMessage {
 	return raw
 }
 
-// No edit of any field of any kind is undone automatically, unless the field is excused in undoable.
+// No edit of any field of any kind is undone automatically, unless the field is tagged, or excused in undoable.
 func TestCheckUndoable_everyField(t *testing.T) {
 	t.Parallel()
 	for _, k := range state.AllKinds() {
@@ -90,7 +71,7 @@ func TestCheckUndoable_everyField(t *testing.T) {
 		fields := fieldtest.Of(reflect.TypeOf(before))
 		reasons := undoable[k].For(t, fields)
 		for _, f := range fields {
-			want := reasons[f.Name] == ""
+			want := reasons[f.Name] == "" && f.Tag("undo") != "auto"
 			if got := staysForProtection(t, before, f); got != want {
 				t.Errorf("%s of a %s counts as a protection: %t, want %t; add it to changesProtection, or excuse it in undoable", f.Name, k, got, want)
 			}

@@ -21,6 +21,27 @@ const Text = "other"
 type Field struct {
 	Name  string // the JSON path, such as "https.hsts.max_age" or "split.pool"
 	index []int
+	tags  []reflect.StructTag // of the enclosing fields and of the field itself
+}
+
+// Tag returns the value of a struct tag on the field, or else on the nearest enclosing field that has the tag.
+func (f Field) Tag(key string) string {
+	for _, tag := range slices.Backward(f.tags) {
+		if value := tag.Get(key); value != "" {
+			return value
+		}
+	}
+	return ""
+}
+
+// TagSince is like Tag, but ignores the enclosing fields that are older than the field, according to their since tags.
+func (f Field) TagSince(key string) string {
+	for _, tag := range slices.Backward(f.tags) {
+		if tag.Get(key) != "" || tag.Get("since") != "" {
+			return tag.Get(key)
+		}
+	}
+	return ""
 }
 
 // Of returns the fields that JSON encodes in a struct, including those of nested structs and of lists of structs.
@@ -42,6 +63,7 @@ func fieldsBelow(parent Field, t reflect.Type) (out []Field) {
 			name = f.Name
 		}
 		child := Field{Name: strings.Trim(parent.Name+"."+name, "."), index: slices.Concat(parent.index, f.Index)}
+		child.tags = append(slices.Clip(parent.tags), f.Tag)
 		out = append(out, fieldsBelow(child, f.Type)...)
 	}
 	return out
