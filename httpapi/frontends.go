@@ -18,32 +18,23 @@ func frontends() resource {
 	}
 }
 
+var copyFrontend = responseFrom[api.Frontend, state.FrontendSpec]()
+
 func frontendResponse(f *state.Frontend, now time.Time) api.Frontend {
-	out := api.Frontend{
-		ID: f.ID, Hosts: orEmptyList(f.Hosts), Key: f.Key, SecretSet: f.Secret != "", RequiredTags: orEmptyList(f.RequiredTags),
-		BBB: frontendBBBResponse(f.BBB), BBBSecrets: len(f.BBB.Secrets),
-		Access: accessResponse(f.Access), Auth: authResponse(f.Auth), ErrorPages: errorPagesResponse(f.ErrorPages), Maintenance: maintenanceResponse(f.Maintenance, now),
-		ClientAuth: clientAuthResponse(f.ClientAuth),
-		HTTPS:      httpsResponse(f.HTTPS),
-		MainHost:   f.MainHost,
-		Actions:    actionsResponse(f.Actions(), f.Maintenance, now),
-		Owner:      f.OwnedBy(), CreateIndex: f.CreateIndex, ModifyIndex: f.ModifyIndex,
+	out := copyFrontend(&f.FrontendSpec)
+	out.SecretSet = f.Secret != ""
+	out.BBBSecrets = len(f.BBB.Secrets)
+	if p := f.BBB.DefaultPresentation; p != nil {
+		out.BBB.DefaultPresentation.URL = hideUserinfo(p.URL)
 	}
-	if f.RateLimit != nil {
-		l := api.RateLimit(*f.RateLimit)
-		out.RateLimit = &l
+	if f.ClientAuth.CA != "" && f.ClientAuth.Mode == "" {
+		out.ClientAuth.Mode = string(state.CertificateRequired)
 	}
-	return out
-}
-
-func httpsResponse(h state.HTTPS) api.HTTPS {
-	return api.HTTPS{Redirect: h.Redirect, Port: h.Port, HSTS: api.HSTS{MaxAge: h.HSTS.MaxAge.String(), IncludeSubdomains: h.HSTS.IncludeSubdomains, Preload: h.HSTS.Preload}}
-}
-
-func clientAuthResponse(a state.ClientAuth) api.ClientAuth {
-	out := api.ClientAuth{CA: a.CA, Mode: string(a.Mode)}
-	if a.CA != "" && a.Mode == "" {
-		out.Mode = string(state.CertificateRequired)
-	}
+	fillAuthDefaults(&out.Auth, f.Auth)
+	out.Maintenance = maintenanceResponse(f.Maintenance, now)
+	out.Actions = actionsResponse(f.Actions(), f.Maintenance, now)
+	out.Owner = f.OwnedBy()
+	out.CreateIndex = f.CreateIndex
+	out.ModifyIndex = f.ModifyIndex
 	return out
 }

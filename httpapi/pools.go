@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"github.com/lbnode/lbnode/api"
@@ -40,36 +41,25 @@ func (c *converter) pool(p *state.Pool) api.Pool {
 	return out
 }
 
+var copyPool = responseFrom[api.Pool, state.PoolSpec]()
+
+// poolResponse converts p to its API form, with the defaults that are not stored.
 func poolResponse(p *state.Pool) api.Pool {
-	h := p.Health
-	return api.Pool{
-		ID: p.ID, Type: string(p.Type), Algorithm: string(p.Algorithm), Hash: hashResponse(p.Hash), Protocol: string(p.Protocol),
-		Health: api.HealthCheck{
-			Type: string(h.Type), Method: h.Method, Path: h.Path, Host: h.Host, Site: h.Site, Explicit: h.Explicit, Statuses: h.Statuses,
-			Interval: h.Interval.String(), Timeout: h.Timeout.String(), Rise: h.Rise, Fall: h.Fall, Service: h.Service,
-			Port: h.Port, Headers: headersResponse(h.Headers), Body: h.Body, DrainStatuses: h.DrainStatuses, DrainHeader: h.DrainHeader,
-			TLS: h.TLS, Send: h.Send, Expect: h.Expect, User: h.User, SkipProxyHeader: h.SkipProxyHeader,
-		},
-		OnEmpty: string(p.OnEmpty), Initial: string(p.Initial), TLS: tlsResponse(p.TLS),
-		SlowStart: p.SlowStart.String(), MaxConnections: p.MaxConnections, Queue: queueResponse(p.Queue), Retry: retryResponse(p.Retry),
-		Outlier: outlierResponse(p.Outlier), Sticky: stickyResponse(p.Sticky), ProxyProtocol: proxyProtocolResponse(p.ProxyProtocol),
-		BBB:      poolBBBResponse(p.BBB),
-		Fallback: p.Fallback, CloseOnDown: p.CloseOnDown, ExpectedUp: p.ExpectedUp, SecretSet: h.Authorization != "",
-		Answers: string(p.Answers), KeepAlive: keepAliveResponse(p.KeepAlive), RequestBuffer: api.RequestBuffer{Size: p.RequestBuffer.Size},
-		Discover: api.Discover(p.Discover), OverloadProtection: string(p.OverloadProtection),
-		Owner: p.OwnedBy(), CreateIndex: p.CreateIndex, ModifyIndex: p.ModifyIndex,
-	}
-}
-
-func tlsResponse(t state.BackendTLS) api.BackendTLS {
-	return api.BackendTLS{SkipVerify: t.SkipVerify, ServerName: t.ServerName, CA: t.CA, ClientCertificate: t.ClientCertificate, SNIFromHost: t.SNIFromHost}
-}
-
-func headersResponse(h map[string]string) map[string]string {
-	if h == nil {
-		return map[string]string{}
-	}
-	return h
+	s := p.PoolSpec
+	s.Queue.Timeout = p.Queue.Wait()
+	s.Retry.On = p.Retry.Conditions()
+	s.Retry.BudgetPercent = p.Retry.Percent()
+	s.Retry.BudgetMin = p.Retry.Min()
+	s.Outlier = p.Outlier.WithDefaults()
+	s.Sticky = p.Sticky.WithDefaults()
+	s.BBB = p.BBB.WithDefaults()
+	s.ProxyProtocol = cmp.Or(p.ProxyProtocol, state.ProxyProtocolNone)
+	out := copyPool(&s)
+	out.SecretSet = p.Health.Authorization != ""
+	out.Owner = p.OwnedBy()
+	out.CreateIndex = p.CreateIndex
+	out.ModifyIndex = p.ModifyIndex
+	return out
 }
 
 // supportsProtocol reports whether every member can apply commands of a protocol. A default that needs a new protocol is

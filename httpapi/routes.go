@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"cmp"
 	"iter"
+	"net/http"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
@@ -30,26 +32,29 @@ func filterRoutes(v *state.View, p params) (iter.Seq[state.Object], error) {
 	}, nil
 }
 
-func routeResponse(r *state.Route, now time.Time) api.Route {
-	m := r.Match
-	out := api.Route{
-		ID: r.ID, Priority: r.Priority, BackendPool: r.BackendPool, Algorithm: string(r.Algorithm), Hash: hashResponse(r.Hash), Retries: r.Retries,
-		Match: api.Match{
-			Host: m.Host, Hosts: orEmptyList(m.Hosts), Clients: orEmptyList(m.Clients),
-			Path: m.Path, PathType: string(m.PathType), Method: m.Method, Headers: orEmptyMap(m.Headers), Query: orEmptyMap(m.Query), Scheme: m.Scheme,
-		},
-		Timeouts: api.Timeouts{
-			Connect: r.Timeouts.Connect.String(), FirstByte: r.Timeouts.FirstByte.String(),
-			Total: r.Timeouts.Total.String(), Idle: r.Timeouts.Idle.String(), UpgradedIdle: r.Timeouts.UpgradedIdle.String(),
-			Body: r.Timeouts.Body.String(), Write: r.Timeouts.Write.String(),
-		},
-		Site: r.Site, Parent: r.Parent, Overrides: r.Overrides,
-		Listeners: orEmptyList(r.Listeners), Owner: r.OwnedBy(), CreateIndex: r.CreateIndex, ModifyIndex: r.ModifyIndex,
-	}
-	fillRouteActions(&out, &r.RouteSpec, now)
-	return out
-}
+var copyRoute = responseFrom[api.Route, state.RouteSpec]()
 
-func hashResponse(h state.HashKey) api.HashKey {
-	return api.HashKey{Source: string(h.Source), Name: h.Name}
+// routeResponse converts r to its API form. Actions that r does not use get their default values.
+func routeResponse(r *state.Route, now time.Time) api.Route {
+	out := copyRoute(&r.RouteSpec)
+	out.Rewrite.Host = cmp.Or(r.Rewrite.Host, state.HostPreserve)
+	out.SplitBy = cmp.Or(r.SplitBy, state.SplitRandom)
+	if r.Mirror == (state.Mirror{}) {
+		out.Mirror.Percent = 100
+	}
+	if r.RateLimit == (state.RateLimit{}) {
+		out.RateLimit.Per = state.PerRoute
+		out.RateLimit.Status = http.StatusTooManyRequests
+	}
+	if !r.ServesFiles() {
+		out.Files = nil
+	}
+	fillAuthDefaults(&out.Auth, r.Auth)
+	out.Maintenance = maintenanceResponse(r.Maintenance, now)
+	out.Actions = actionsResponse(r.Actions(), r.Maintenance, now)
+	out.Parent = r.Parent
+	out.Owner = r.OwnedBy()
+	out.CreateIndex = r.CreateIndex
+	out.ModifyIndex = r.ModifyIndex
+	return out
 }

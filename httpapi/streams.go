@@ -35,7 +35,7 @@ func streamResponse(s *state.Stream, nodes []api.PortState) api.Stream {
 		SNI: orEmptyList(s.SNI), ALPN: orEmptyList(s.ALPN), StartTLS: string(s.StartTLS), TerminateTLS: s.TerminateTLS,
 		BackendPool: s.BackendPool, Split: make([]api.Share, len(s.Split)), SplitBy: cmp.Or(s.SplitBy, state.SplitRandom),
 		Algorithm: string(s.Algorithm), Retries: s.Retries,
-		Access: accessResponse(s.Access), ProxyProtocolFrom: orEmptyList(s.ProxyProtocolFrom),
+		Access: copyAccess(&s.Access), ProxyProtocolFrom: orEmptyList(s.ProxyProtocolFrom),
 		MaxConnections: s.MaxConnections, MaxConnectionsPerClient: s.MaxConnectionsPerClient,
 		Timeouts:  api.StreamTimeouts{Connect: s.Timeouts.Connect.String(), Idle: s.Timeouts.Idle.String()},
 		Responses: s.Responses, NodeStates: append([]api.PortState{}, nodes...), Owner: s.OwnedBy(), CreateIndex: s.CreateIndex, ModifyIndex: s.ModifyIndex,
