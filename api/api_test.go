@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lbnode/lbnode/state"
 )
 
 func TestETag(t *testing.T) {
@@ -64,7 +66,8 @@ func TestResponses_noOmit(t *testing.T) {
 		Live{},
 		FieldError{},
 	} {
-		walkTags(t, reflect.TypeOf(v), map[reflect.Type]bool{})
+		rt := reflect.TypeOf(v)
+		walkTags(t, strings.ToLower(rt.Name()), rt, map[reflect.Type]bool{})
 	}
 	b, err := json.Marshal(NotReady{Problem: Problem{Code: CodeNotReady}})
 	if err != nil || !strings.Contains(string(b), `"code":"not_ready"`) || !strings.Contains(string(b), `"reasons"`) {
@@ -81,11 +84,11 @@ func TestPoolInput_omitsNewFields(t *testing.T) {
 	}
 }
 
-func walkTags(t *testing.T, rt reflect.Type, seen map[reflect.Type]bool) {
+func walkTags(t *testing.T, path string, rt reflect.Type, seen map[reflect.Type]bool) {
 	t.Helper()
 	switch rt.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
-		walkTags(t, rt.Elem(), seen)
+		walkTags(t, path, rt.Elem(), seen)
 		return
 	case reflect.Struct:
 	default:
@@ -98,13 +101,10 @@ func walkTags(t *testing.T, rt reflect.Type, seen map[reflect.Type]bool) {
 	for i := range rt.NumField() {
 		f := rt.Field(i)
 		tag := f.Tag.Get("json")
+		name, _, _ := strings.Cut(tag, ",")
 		// Clients also send Maintenance, in which the API rejects null, and fields that an older node rejects.
-		newer := slices.Contains([]string{
-			"Discover.AllowEmpty", "BackendTLS.SNIFromHost", "Share.Respond", "Pool.ExpectedUp", "HealthCheck.Site", "HealthCheck.Explicit",
-			"Auth.Login", "Login.Groups", "Login.Emails", "Login.Domains", "Login.Everyone",
-			"Settings.TrustedProxies", "ApplyResult.UnlistedSites",
-			"Queue.FIFO", "Outlier.Include500", "Route.OmitVia", "Route.Files", "Rewrite.Destination", "JWTAuth.UnquotedLists", "ForwardAuth.Headers",
-			"Pool.OverloadProtection", "Route.Site", "Route.Parent", "Route.Overrides", "Frontend.MainHost",
+		newer := state.FieldProtocol(path+"."+name) >= 6 || slices.Contains([]string{
+			"Discover.AllowEmpty", "BackendTLS.SNIFromHost", "Share.Respond", "Route.Parent",
 		}, rt.Name()+"."+f.Name)
 		if strings.Contains(tag, ",omit") && rt != reflect.TypeFor[Maintenance]() && !newer {
 			t.Errorf("%s.%s may be omitted from a response: %q", rt, f.Name, tag)
@@ -112,7 +112,7 @@ func walkTags(t *testing.T, rt reflect.Type, seen map[reflect.Type]bool) {
 		if tag == "" && !f.Anonymous {
 			t.Errorf("%s.%s has no JSON name", rt, f.Name)
 		}
-		walkTags(t, f.Type, seen)
+		walkTags(t, path+"."+name, f.Type, seen)
 	}
 }
 

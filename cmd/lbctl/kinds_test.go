@@ -70,7 +70,7 @@ func (w *world) says(text string, args ...string) {
 }
 
 // hasFlags checks that the resource has a flag for each writable API field, and no other flags. The drain fields are
-// exempt because "lbctl disable" sets them.
+// exempt because "lbctl disable" sets them. For routes, pools and frontends, a flag is optional.
 func (n *resource) hasFlags(t *testing.T) {
 	t.Helper()
 	var m reflect.Method
@@ -93,9 +93,9 @@ func (n *resource) hasFlags(t *testing.T) {
 	}
 	names := jsonNames(n.input)
 	for _, name := range names {
-		followsOthers := name == "main_host" || name == "overrides" // set by expose, and by writing a setting
-		isGenerated := name == "session_key"                        // by --end-sessions
-		if name != "id" && name != "drain" && name != "maintenance" && !followsOthers && !isGenerated && !slices.Contains(flags, name) {
+		isOfSite := family(n.name) == "site" // --set and -j reach every field
+		isGenerated := name == "session_key" // by --end-sessions
+		if name != "id" && name != "drain" && name != "maintenance" && !isOfSite && !isGenerated && !slices.Contains(flags, name) {
 			t.Errorf("cmd/lbctl/%s.go: there is no flag for %s", n.name, name)
 		}
 	}
