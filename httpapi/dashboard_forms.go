@@ -153,6 +153,9 @@ func dashboardManifest(c *call) (response, error) {
 	if err != nil {
 		return response{}, invalid(err.Error())
 	}
+	for _, text := range m.Warnings() {
+		c.warnings.Add(text)
+	}
 	body, err := m.JSON()
 	if err != nil {
 		return response{}, invalid(err.Error())

@@ -38,6 +38,7 @@ async function readSite(id) {
   const backends = rows.filter((r) => r.id.startsWith(`${id}_`) && !['leaving', 'replaced'].includes(r.state)).map((r) => r.name).sort();
   return {
     hosts: site.hosts.join(', '), backends: backends.join(', '), https: frontend.https.redirect, files: root.target.files, fallback: root.target.fallback,
+    responds: Boolean(root.target.redirect || root.target.status),
     hasUsers: Boolean(site.site.login.users), admits: describeLogin(site.site.login) || describeLogin(root.login),
   };
 }
@@ -126,7 +127,7 @@ function editor(form, { changed, failure, forced, plan, submitted }) {
   const issuers = [['', form.editing ? 'Current issuer, or automatic' : 'Automatic'], ...Object.entries({ letsencrypt: 'Let’s Encrypt', local: 'The cluster’s own CA', ...Object.fromEntries(form.issuers.filter((id) => !['letsencrypt', 'local'].includes(id)).map((id) => [id, id])) })];
   return [
     input('hosts', 'Hosts', 'The host names that clients use, separated by commas.', 'textarea', { rows: 1, placeholder: 'shop.example.com, www.shop.example.com' }, form.hosts),
-    form.shared.control(dialog, { name: 'target', title: 'Goes to', options: [['backends', 'Backends'], ['files', 'Files in a directory']] }),
+    !form.responds && form.shared.control(dialog, { name: 'target', title: 'Goes to', options: [['backends', 'Backends'], ['files', 'Files in a directory']] }),
     servesFiles(form) && controls(filesControls(dialog, form.shared)),
     !servesFiles(form) && input('backends', 'Backends', 'The address of each backend, separated by commas.', 'textarea', { rows: 1, placeholder: '10.0.1.15:8080, 10.0.1.16:8080' }, form.backends),
     plan && !failure && !form.editing && !plan.objects.some((o) => o.kind === 'route' && o.effect === 'created') && alert('warn', 'this site already exists. Its hosts and backends will be replaced by the ones above.'),

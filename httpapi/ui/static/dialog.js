@@ -88,10 +88,10 @@ async function check(d) {
     const request = await requestOf(d);
     const dry = dryRun(request);
     if (dry) ({ answer: found.plan, warnings: found.warnings } = await call({ ...dry, key: d.key })); // an omitted id is derived from the key
+    found.warnings.push(...request.warnings ?? []);
     for (const step of request.first ?? []) {
       const { answer, warnings } = await call(dryRun(step));
       found.plan.objects.push(...answer.objects);
-      found.plan.notes = [...found.plan.notes ?? [], ...answer.notes ?? []];
       found.warnings.push(...warnings);
     }
   } catch (e) {
@@ -218,7 +218,6 @@ function outcome(d) {
     way && button(way.action, insist, { class: 'danger' }),
     d.warnings.map((w) => alert('warn', w)),
     d.plan?.pools?.filter((r) => !d.warnings.some((w) => w.includes(`pool "${r.id}"`) || w.includes(`pool "${r.name}"`))).sort((a, b) => (a.usable ?? 0) - (b.usable ?? 0)).slice(0, 5).map((r) => alert(r.usable ? 'idle' : r.tone, `pool ${r.name ?? r.id} is left with ${plural(r.usable ?? 0, 'usable backend')}${r.why ? `: ${r.why}` : ''}.`)),
-    d.plan?.notes?.map((note) => alert('idle', note)),
     d.plan?.kept?.length > 0 && h('p', { class: 'sub' }, `Kept while in use: ${d.plan.kept.join(', ')}.`),
     d.plan?.backup && h('p', { class: 'sub' }, `Written by ${d.plan.backup.node} on ${new Date(d.plan.backup.time).toLocaleString()}, with ${d.plan.backup.objects} objects.`),
     besides,

@@ -61,7 +61,11 @@ function apply() {
   propose({
     title: 'Apply a configuration', action: 'Apply', done: changed('Applied'), undo: true, editor,
     choices: [{ label: 'Objects missing from the file’s lists', options: [['are kept', {}], ['are removed', { prune: true }]] }, trial],
-    request: async (values) => ({ what: 'apply', values, body: await ask('manifest', {}, { text }) }),
+    request: async (values) => {
+      const { answer: body, warnings } = await call({ what: 'manifest', body: { text } });
+      delete body.warnings;
+      return { what: 'apply', values, body, warnings };
+    },
   });
 }
 

@@ -82,7 +82,7 @@ export function companyPatch({ values }) {
 export function companyControls(dialog, form, providers) {
   const { provider, admit } = form.values;
   const options = [...new Set(['', form.initial.provider, ...providers])].map((id) => [id, id || 'None']);
-  const hint = providers.length === 0 ? 'Add a provider first, under Providers in the menu.' : '';
+  const hint = providers.length === 0 ? 'Add a provider first, under Login providers.' : '';
   return h('div', { class: 'controls field whole', 'data-key': 'company' },
     form.control(dialog, { name: 'provider', title: 'Company login', options, hint }),
     provider && form.control(dialog, { name: 'admit', title: 'Admit', options: [['listed', 'Anyone listed below'], ['everyone', 'Every account at the provider']] }),
@@ -132,7 +132,7 @@ export async function loginChanges(form, login) {
   const patch = {};
   if (user) patch.add = { users: [user] };
   const removesLastAccount = removed.length === login.users?.length && !user && !login.others;
-  if (removesLastAccount) patch.basic = null; // the API does not remove that account by name
+  if (removesLastAccount && changesCompany(form)) patch.basic = null; // by name, the API removes it only next to a stored login
   else if (removed.length > 0) patch.remove = { users: removed };
   if (changesCompany(form)) patch.login = companyPatch(form);
   return Object.keys(patch).length > 0 ? patch : undefined;
