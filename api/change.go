@@ -67,6 +67,8 @@ type Change struct {
 	Actor     string    `json:"actor"`
 	RequestID string    `json:"request_id"`
 	Summary   string    `json:"summary"`
+	// The summary with the names of sites instead of their IDs, if that makes a difference.
+	NamedSummary string `json:"named_summary,omitempty"`
 	// The reason that the operator gave in X-Change-Note, if any.
 	Note string `json:"note"`
 	// Whether the change was too large to store in full. If so, the entries in objects have no before and after values, and

@@ -10,11 +10,13 @@ const (
 
 // Pending is a configuration change that will be rolled back unless it is confirmed in time.
 type Pending struct {
-	Index     uint64    `json:"index" min:"1"` // The log index of the change. Pass it as the index parameter of POST /apply/confirm.
-	Time      time.Time `json:"time"`
-	Actor     string    `json:"actor"`
-	Summary   string    `json:"summary"`
-	ConfirmBy time.Time `json:"confirm_by"` // When the change will be rolled back unless it is confirmed.
+	Index   uint64    `json:"index" min:"1"` // The log index of the change. Pass it as the index parameter of POST /apply/confirm.
+	Time    time.Time `json:"time"`
+	Actor   string    `json:"actor"`
+	Summary string    `json:"summary"`
+	// The summary with the names of sites instead of their IDs, if that makes a difference.
+	NamedSummary string    `json:"named_summary,omitempty"`
+	ConfirmBy    time.Time `json:"confirm_by"` // When the change will be rolled back unless it is confirmed.
 	// The time left to confirm, according to the responding node's clock. 0s means that the deadline has passed.
 	Remaining string         `json:"remaining"`
 	Objects   []ObjectChange `json:"objects"`

@@ -10,7 +10,7 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// A guard that a path states is its own, even if it equals its parent's. state.Apply tells a route's own settings from
+// A setting that a path states is its own, even if it equals its parent's. state.Apply tells a route's own settings from
 // inherited ones by their values, so a command must say where that would be wrong.
 
 // GuardsProtocol is the first command protocol with state.Command.KeepGuards and state.Command.Claims.
@@ -89,6 +89,9 @@ func (c *Change) claimGuards() (changes bool) {
 			continue
 		}
 		claim := state.GuardClaim{Route: id, Own: statedGuards(r, written[id])}
+		if values := statedValues(r, written[id]); len(values) > 0 && c.Supports(GuardsProtocol) {
+			claim.Own = append(claim.Own, values...)
+		}
 		for _, guard := range doubtfulGuards() {
 			if !slices.Contains(r.Settled, guard) && compare.settles(before, c.next, r, guard, written[id]) {
 				claim.Settled = append(claim.Settled, guard)

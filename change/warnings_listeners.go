@@ -19,13 +19,13 @@ func (a *adviser) adviseTLSListener(v *state.View, cert *state.Certificate) {
 			return
 		}
 	}
-	for p := range v.Pools() {
-		if p.TLS.ClientCertificate == cert.ID {
+	for _, m := range a.members() {
+		if s := a.change.Served(m.ID); s == nil || len(s.HTTPS) > 0 {
 			return
 		}
 	}
-	for _, m := range a.members() {
-		if s := a.change.Served(m.ID); s == nil || len(s.HTTPS) > 0 {
+	for p := range v.Pools() {
+		if p.TLS.ClientCertificate == cert.ID {
 			return
 		}
 	}

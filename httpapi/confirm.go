@@ -57,9 +57,9 @@ func listPending(c *call) (response, error) {
 func (s *Server) pendingResponse(v *state.View) []api.Pending {
 	out := []api.Pending{}
 	for p := range v.Pendings() {
-		ch := changeResponse(p.Change)
+		ch := changeWithObjects(p.Change, len(p.Change.Objects), naming.Names{v})
 		out = append(out, api.Pending{
-			Index: p.Index, Time: ch.Time, Actor: ch.Actor, Summary: summarize(p.Change, naming.Names{v}), ConfirmBy: p.Deadline.UTC(),
+			Index: p.Index, Time: ch.Time, Actor: ch.Actor, Summary: ch.Summary, NamedSummary: ch.NamedSummary, ConfirmBy: p.Deadline.UTC(),
 			Remaining: max(p.Deadline.Sub(s.cfg.Now()), 0).Round(time.Millisecond).String(), Objects: ch.Objects,
 		})
 	}

@@ -319,6 +319,7 @@ func listSites(c *call) (response, error) {
 		one := api.Site{Hosts: s.hosts, URL: r.URL, Pools: orEmptyList(r.Pools), Backends: r.Number, Usable: r.Usable, State: r.State, Why: r.Why}
 		if s.exposed {
 			one.ID = s.frontend.ID
+			one.Version = site.Version(v, s.frontend)
 		}
 		out = append(out, one)
 	}

@@ -92,6 +92,6 @@ func (c *call) retryOrder(v *state.View, id string) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.WriteTimeout)
 	defer cancel()
 	if _, err := c.s.cfg.Store.Do(ctx, state.Command{Type: state.TypeStates, Actor: c.actor(), At: c.now(), Certificates: []state.IssuanceChange{ch}}); err != nil {
-		c.warnings.addFirst(fmt.Sprintf("the order for certificate %s could not be restarted: %v; run `lbctl renew certificate %s`", id, err, id))
+		c.warnings.addFirst(fmt.Sprintf("the order for certificate %s could not be restarted: %v; run `lbctl renew certificate %s`", c.names().Certificate(id), err, id))
 	}
 }

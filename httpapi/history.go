@@ -12,6 +12,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/state"
 )
@@ -69,7 +70,7 @@ func listHistory(c *call) (response, error) {
 		}
 		out = append(out, c.caller.redactChange(ch.Brief()))
 	}
-	return response{body: listOf(out, streamedChange), view: v, header: header}, nil
+	return response{body: listOf(out, c.streamedChange), view: v, header: header}, nil
 }
 
 // getChange handles GET /history/{index}.
@@ -79,7 +80,7 @@ func getChange(c *call) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	return response{body: streamedChange(c.caller.redactChange(ch)), view: v}, nil
+	return response{body: c.streamedChange(c.caller.redactChange(ch)), view: v}, nil
 }
 
 // change returns the history entry for the index in the request path.
@@ -167,26 +168,24 @@ func (p principal) redactObjects(objects []state.ObjectChange) []state.ObjectCha
 	return shown
 }
 
-func changeResponse(ch *state.Change) api.Change { return changeWithObjects(ch, len(ch.Objects)) }
+func changeResponse(ch *state.Change) api.Change { return changeWithObjects(ch, len(ch.Objects), nil) }
 
-func streamedChange(ch *state.Change) any {
-	return withChanges(changeWithObjects(ch, maxSummaryObjects), ch.Objects, nil)
+func (c *call) streamedChange(ch *state.Change) any {
+	return withChanges(changeWithObjects(ch, maxSummaryObjects, c.names()), ch.Objects, nil)
 }
 
 // changeWithObjects converts ch to its API form, including at most limit objects.
-func changeWithObjects(ch *state.Change, limit int) api.Change {
+func changeWithObjects(ch *state.Change, limit int, names naming.Names) api.Change {
 	objects := objectChanges(ch.Objects[:min(len(ch.Objects), limit)])
-	summary := summaryOf(ch, objects)
-	if slices.ContainsFunc(ch.Objects, isInherited) { // summarize the cause, and not its effects
-		cause := *ch
-		cause.Objects = slices.DeleteFunc(slices.Clone(ch.Objects), isInherited)
-		summary = changeWithObjects(&cause, maxSummaryObjects).Summary
-	}
 	_, why := ch.Cause()
-	return api.Change{
-		Index: ch.Index, Time: ch.At.UTC(), Actor: ch.Actor, RequestID: ch.RequestID, Summary: summary, Note: why,
+	out := api.Change{
+		Index: ch.Index, Time: ch.At.UTC(), Actor: ch.Actor, RequestID: ch.RequestID, Summary: summarize(ch, nil), Note: why,
 		Truncated: ch.Truncated, Objects: objects, Verdict: verdictResponse(ch.Judgment),
 	}
+	if named := summarize(ch, names); named != out.Summary {
+		out.NamedSummary = named
+	}
+	return out
 }
 
 func isInherited(o state.ObjectChange) bool { return o.Inherited }

@@ -408,6 +408,7 @@ Change:
   properties:
     actor: {type: string}
     index: {type: integer, format: int64, minimum: 1}
+    named_summary: {type: string, description: 'The summary with the names of sites instead of their IDs, if that makes a difference.'}
     note: {type: string, description: 'The reason that the operator gave in X-Change-Note, if any.'}
     objects: {type: array, items: {$ref: '#/components/schemas/ObjectChange'}}
     request_id: {type: string}
@@ -678,6 +679,7 @@ ExposeResult:
   additionalProperties: false
   properties:
     applied: {type: boolean, description: Whether anything was changed.}
+    confirm_by: {type: string, format: date-time, description: The time at which the change is undone unless it is confirmed. Present only with confirm_within.}
     dry_run: {type: boolean}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: 'The ID of the site''s frontend, route, pool and certificate.'}
     index: {type: integer, format: int64, minimum: 0, description: 'The log index of the change. If nothing was applied, this is the log index of the current configuration.'}
@@ -1572,6 +1574,7 @@ Pending:
     actor: {type: string}
     confirm_by: {type: string, format: date-time, description: When the change will be rolled back unless it is confirmed.}
     index: {type: integer, format: int64, minimum: 1, description: The log index of the change. Pass it as the index parameter of POST /apply/confirm.}
+    named_summary: {type: string, description: 'The summary with the names of sites instead of their IDs, if that makes a difference.'}
     objects: {type: array, items: {$ref: '#/components/schemas/ObjectChange'}}
     remaining: {type: string, description: 'The time left to confirm, according to the responding node''s clock. 0s means that the deadline has passed.'}
     summary: {type: string}
@@ -2348,6 +2351,7 @@ Site:
     state: {type: string, description: 'The worst state among the site''s objects, in words for people.'}
     url: {type: string}
     usable: {type: integer, description: The number of backends that get requests.}
+    version: {type: integer, format: int64, minimum: 0, description: 'The number in the ETag of GET /sites/{site}. It changes with any part of the site.'}
     why: {type: string, description: 'The cause of that state, or empty if all is well.'}
 SiteCheck:
   type: object
@@ -2367,10 +2371,12 @@ SiteDetail:
   properties:
     backends: {type: array, items: {$ref: '#/components/schemas/Backend'}, description: 'The backends of the pools to which those routes forward requests, and of their own pools.'}
     certificates: {type: array, items: {$ref: '#/components/schemas/SiteCheck'}, description: The state of the certificates for the site's hosts. Empty for a site without HTTPS.}
+    file: {type: boolean, description: Whether a file has listed the site. Applying that file again undoes other changes.}
     frontend: {allOf: [{$ref: '#/components/schemas/Frontend'}], description: 'The frontend, which holds the guards of the whole site.'}
     hosts: {type: array, items: {type: string}, description: 'The main host, followed by the aliases.'}
     id: {allOf: [{$ref: '#/components/schemas/ObjectID'}], description: The ID of the site's frontend.}
     name: {type: string, description: 'The main host, followed by the path if the request names one.'}
+    other_routes: {type: array, items: {$ref: '#/components/schemas/Route'}, description: The routes outside the site that can get requests for its hosts.}
     paths: {type: array, items: {$ref: '#/components/schemas/SiteRoute'}, description: 'The site''s routes, sorted by path. If the request names a path, they are that path and the ones that inherit from it.'}
     url: {type: string}
 SiteInput:
@@ -2382,6 +2388,7 @@ SiteInput:
     aliases: {type: array, items: {type: string}, maxItems: 64, description: Hosts to add to the site.}
     backends: {type: array, items: {type: string}, maxItems: 256, description: The backends' addresses. Backends that are no longer listed are drained and removed. A path without backends uses those of the enclosing path.}
     email: {type: string, description: The contact address for a public CA. It is used only if the request creates the issuer.}
+    entry: {type: object, description: 'A merge patch with the keys of the site or the path in a file, except for paths. aliases replaces all aliases.'}
     frontend: {type: object, description: 'A merge patch (RFC 7396) for the site''s frontend. For a path, it may have access, auth, rate_limit, error_pages and maintenance, which apply to the path''s route.'}
     https: {type: boolean, description: Whether the site has a certificate and redirects HTTP to HTTPS. The default for a new site is true.}
     issuer: {type: string, description: 'The ID of the certificate''s issuer, as in POST /expose.'}

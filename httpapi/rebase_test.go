@@ -99,7 +99,7 @@ func TestIfMatch_listAndWriteBack(t *testing.T) {
 			var writes sync.WaitGroup
 			for _, r := range routes {
 				writes.Go(func() {
-					if got := write(h, r); got.status != http.StatusOK || got.header.Get("Warning") != "" {
+					if got := write(h, r); got.status != http.StatusOK || strings.Contains(fmt.Sprint(got.header["Warning"]), "inherit") {
 						t.Errorf("%s of %s = %d %v %s", name, r.id, got.status, got.header, got.body)
 					}
 				})
@@ -109,7 +109,8 @@ func TestIfMatch_listAndWriteBack(t *testing.T) {
 			}
 			writes.Wait()
 			for r := range h.store.View().Routes() {
-				if r.Timeouts.Connect.String() != "4s" || r.Site == "" || !parallel && r.Overridden("timeouts.connect") {
+				isStated := name == "patch" && r.Parent != "" // a whole route also has the values that it inherits
+				if r.Timeouts.Connect.String() != "4s" || r.Site == "" || !parallel && r.Overridden("timeouts.connect") != isStated {
 					t.Errorf("after the %s, the route is %+v", name, r)
 				}
 			}

@@ -27,6 +27,8 @@ var siteTokenEndpoints = map[string]string{
 	"GET /sites": "", "GET /sites/{site}": "", "DELETE /sites/{site}": "", "GET /expose/{host}": "", "DELETE /expose/{host}": "",
 	"POST /sites/{site}":  `{"backends":["10.6.6.6:80"]}`,
 	"PATCH /sites/{site}": `{"backends":["10.6.6.6:80"]}`,
+	"GET /apply":          "",
+	"POST /apply":         `{"sites":{"bank.test":"10.6.6.6:80"}}`,
 	"POST /expose":        `{"hosts":["bank.test"],"backends":["10.6.6.6:80"]}`,
 
 	"GET /frontends": "", "GET /frontends/{id}": "",

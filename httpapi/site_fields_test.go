@@ -49,3 +49,48 @@ func TestSites_ignoreWhiteSpace(t *testing.T) {
 		t.Errorf("the path removes %v, although it has reset the list", r.RequestHeaders.Remove)
 	}
 }
+
+func TestSiteToken_apply(t *testing.T) {
+	t.Parallel()
+	h, shop, admin := newTwoSites(t)
+	own := func(fields string) string {
+		return `"sites": {"shop.test": {"aliases": "*.shop.test", "backends": "10.0.0.2:80"` + fields + `}}`
+	}
+	index := h.store.View().Index
+	for _, members := range []string{
+		own("") + `, "settings": {}`,
+		own("") + `, "pools": [{"id": "sso"}]`,
+		`"sites": {"shop.test": "10.0.0.2:80"}`,
+		`"sites": {"new.test": "10.0.0.2:80"}`,
+		own(`, "id": "site-bank.test"`),
+		own(`, "https": false`),
+		own(`, "issuer": "letsencrypt"`),
+		own(`, "priority": 9`),
+		own(`, "mirror": {"pool": "bank.test"}`),
+		own(`, "paths": {"/x": {"backend_pool": "sso"}}`),
+		own(`, "paths": {"/x": {"files": "/srv"}}`),
+	} {
+		for _, query := range []string{"", "?dry_run=true"} {
+			r := h.do(http.MethodPost, "/apply"+query, "{"+members+"}", shop)
+			if r.status != http.StatusForbidden || strings.Contains(r.body, "site-bank") {
+				t.Errorf("%s gets %d %s", members, r.status, r.body)
+			}
+			wantNothingOfBank(t, members, r.header, r.body)
+		}
+	}
+	h.do(http.MethodPost, "/apply?prune=true", "{"+own("")+"}", shop).want(http.StatusForbidden)
+	if h.store.View().Index != index {
+		t.Error("a refused file has reached the log")
+	}
+
+	r := h.do(http.MethodPost, "/apply", "{"+own(`, "paths": {"/api": "10.0.0.3:80"}`)+"}", shop).want(http.StatusOK)
+	export := h.do(http.MethodGet, "/apply?sites=true", "", shop).want(http.StatusOK)
+	if strings.Contains(r.body+export.body, "bank") || !strings.Contains(export.body, "10.0.0.3:80") {
+		t.Errorf("the result is %s, and the export %s", r.body, export.body)
+	}
+	h.do(http.MethodPost, "/apply", export.body, shop).want(http.StatusOK)
+
+	const granted = `, "auth": {"forward": {"pool": "bank.test"}}`
+	h.do(http.MethodPost, "/apply", "{"+own(granted)+"}", admin).want(http.StatusOK)
+	h.do(http.MethodPost, "/apply", "{"+own(granted+`, "retries": 1`)+"}", shop).want(http.StatusOK)
+}

@@ -22,9 +22,6 @@ import (
 // maxSummaryObjects is the number of objects that a summary lists.
 const maxSummaryObjects = 3
 
-// summaryOf is like summarize, but shows IDs.
-func summaryOf(ch *state.Change, _ []api.ObjectChange) string { return summarize(ch, nil) }
-
 // summarize returns a one-line description of a change.
 func summarize(ch *state.Change, names naming.Names) string {
 	if slices.ContainsFunc(ch.Objects, isInherited) { // summarize the cause, and not its effects

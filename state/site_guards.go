@@ -38,8 +38,21 @@ func (r *Route) InheritsRateLimit() bool {
 // GuardClaim records what a command means for the guards of a path, where the values do not show it.
 type GuardClaim struct {
 	Route   string   `json:"route"`
-	Own     []string `json:"own,omitempty"`     // the guards that the path overrides, although they equal its parent's
+	Own     []string `json:"own,omitempty"`     // the settings that the path overrides, although they equal its parent's
 	Settled []string `json:"settled,omitempty"` // the guards to add to [Route.Settled]
+}
+
+// Claimable returns those of the named settings that r inherits, and can override without changing an effective value.
+func (r *Route) Claimable(names []string) (out []string) {
+	for _, name := range names {
+		name = strings.ToLower(name)
+		followsParent := name == SettingTarget || name == SettingRewritePath && r.Subpath != ""
+		fits := len(r.Overrides)+len(out) < maxOverrides
+		if IsSetting(name) && !IsSettingGroup(name) && !r.Overridden(name) && !followsParent && fits {
+			out = append(out, name)
+		}
+	}
+	return out
 }
 
 // claim applies the claims to resolved routes. No effective value changes. It skips the routes that are no longer paths.
@@ -52,7 +65,7 @@ func (a *applier) claim(claims []GuardClaim, results []OpResult) {
 		}
 		next := *r
 		next.Settled = setOrNil(slices.Concat(r.Settled, onlyGuards(c.Settled)))
-		next.override(onlyGuards(c.Own)...)
+		next.override(r.Claimable(c.Own)...)
 		if len(next.Overrides) > len(r.Overrides) {
 			a.journal.touch(a.t, KindRoute, r.ID)
 			next.ModifyIndex = a.index

@@ -94,6 +94,9 @@ func (d *Planner) settleSites() error {
 	}
 	next, res := change.Try(d.v, state.Command{Type: state.TypeTxn, At: d.c.Now(), Ops: d.Ops, Undelete: true, SiteToken: d.c.SiteToken})
 	if res.Refusal != nil {
+		if d.c.SiteToken == "" {
+			d.Names = d.names()
+		}
 		return d.LocateRefusal(res.Refusal)
 	}
 	ops, next, errs := d.sites.Settle(next, d.wanted)

@@ -185,9 +185,6 @@ func (e Edit) finish(p *Plan) error {
 	} else if err != nil {
 		return err
 	}
-	if e.Verb == Set && p.opt.Related {
-		p.ownStated(routes[0])
-	}
 	p.noteUnreached(next, routes)
 	if e.redirects() {
 		return e.checkRedirect(p, Routes(next, f), routes)

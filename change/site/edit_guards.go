@@ -32,13 +32,24 @@ func (p *Plan) removeAccounts(patch value, auth *state.Auth, below []*state.Rout
 		}
 		elsewhere.Users = append(elsewhere.Users, found.Users...)
 		elsewhere.Keys = append(elsewhere.Keys, found.Keys...)
-		removal := jsontree.Object().WithDefault(jsontree.Of(found), "auth", "remove")
-		p.removals = append(p.removals, Op{api.TxnOp{Op: api.OpPatch, Kind: string(state.KindRoute), ID: r.ID, Value: removal.JSON()}, "/route"})
+		removal := jsontree.Object().With("auth", removalOf(found, &r.Auth, value{}))
+		p.removals = append(p.removals, Op{api.TxnOp{Op: api.OpPatch, Kind: string(state.KindRoute), ID: r.ID, IfMatch: r.ModifyIndex, Value: removal.JSON()}, "/route"})
 	}
 	has := accountsOf(auth)
 	names.Users = without(names.Users, without(elsewhere.Users, has.Users))
 	names.Keys = without(names.Keys, without(elsewhere.Keys, has.Keys))
-	return patch.With("auth", patch.Get("auth").With("remove", jsontree.Of(names)))
+	return patch.With("auth", removalOf(names, auth, patch.Get("auth")))
+}
+
+// removalOf returns a patch for auth that also removes accounts. state.Apply keeps the last account even if a company login
+// remains, so the patch then turns passwords and keys off.
+func removalOf(names state.AccountNames, auth *state.Auth, patch value) value {
+	has := accountsOf(auth)
+	same := func(a, b []string) bool { return len(without(a, b))+len(without(b, a)) == 0 }
+	if auth.Login != nil && patch.Without("remove").Len() == 0 && same(names.Users, has.Users) && same(names.Keys, has.Keys) {
+		return jsontree.Object().With("basic", jsontree.Null()).With("keys", jsontree.Null())
+	}
+	return patch.With("remove", jsontree.Of(names))
 }
 
 func accountsOf(auth *state.Auth) (names state.AccountNames) {

@@ -9,17 +9,6 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// ownStated makes the settings that an edit gives a path its own, as in a file, also if they equal the inherited ones. r
-// is the path after the edit. Package change does the same for guards.
-func (p *Plan) ownStated(r *state.Route) {
-	given := p.entry.Paths[0].Route
-	stated := statedSettings("", given.Without(keys().guards...).WithoutNulls())
-	inherited := slices.DeleteFunc(stated, func(name string) bool { return r.Overridden(strings.ToLower(name)) || state.IsSettingGroup(name) })
-	if r.Parent != "" && len(inherited) > 0 && !given.Get("overrides").Present() {
-		p.patchAgain(state.KindRoute, r.ID, jsontree.Of(routeObject{Overrides: slices.Concat(r.Overrides, inherited)}))
-	}
-}
-
 // noteUnreached names the paths that do not get a setting of the edit. routes holds the edited route in next, and those
 // that inherit from it. Package change names the paths that an access list or a login does not reach.
 func (p *Plan) noteUnreached(next *state.View, routes []*state.Route) {

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
@@ -69,7 +69,7 @@ func (p *Plan) write(k state.Kind, id string, derived, given value, pointer stri
 		p.push(api.OpPatch, k, id, derived.Overlay(given), part)
 	default:
 		p.push(api.OpPatch, k, id, derived, part)
-		p.patchAgain(k, id, given)
+		p.Ops = append(p.Ops, Op{api.TxnOp{Op: api.OpPatch, Kind: string(k), ID: id, Value: given.JSON()}, part})
 	}
 }
 
@@ -107,7 +107,7 @@ func (p *Plan) expandRoute(path *Path) {
 	route := routeObject{Site: p.ID, Match: matchObject{Path: path.Prefix}}
 	switch {
 	case !path.isRoot(): // a null becomes an override with the default value
-		route.Overrides = append(statedSettings("", given), path.kept...)
+		route.Overrides = append(change.StatedSettings(given), path.kept...)
 		given = given.WithoutNulls()
 		if p.whole { // a null within a guard or a target is likely a missing value, which validation reports
 			given = given.Overlay(path.Route.Only(keys().guards...)).Overlay(path.Route.Only(keys().targets...))
@@ -122,24 +122,6 @@ func (p *Plan) expandRoute(path *Path) {
 		fields = p.copyOf(path, fields)
 	}
 	p.write(state.KindRoute, id, fields, value{}, path.pointer)
-}
-
-// statedSettings returns the names of the settings in the fields of a route, or in the member that name specifies.
-func statedSettings(name string, v value) (names []string) {
-	isSingle := name != "" && !state.IsSettingGroup(name)
-	if isSingle || v.IsNull() || v.IsEmptyList() {
-		switch {
-		case state.IsSetting(name):
-			return []string{name}
-		case strings.HasPrefix(name, "rewrite."):
-			return []string{state.SettingRewritePath}
-		}
-		return nil // it is a target, or validation reports the unknown field
-	}
-	for _, member := range v.Names() {
-		names = append(names, statedSettings(strings.TrimPrefix(name+"."+member, "."), v.Get(member))...)
-	}
-	return names
 }
 
 // copyOf returns a route with copies of the site's hosts and of the inherited settings, for a cluster whose members do not

@@ -21,6 +21,12 @@ func laterFields() []string {
 	return []string{"required_tags", "listeners", "priority", "answers", "request_buffer", "close_on_down", "expected_up"}
 }
 
+// exportOrder is the order of the keys in version 0.5.0, which keeps exports comparable. Later keys follow.
+const exportOrder = `id aliases issuer https client_auth backends algorithm hash protocol health sticky tls initial on_empty slow_start
+	max_connections queue retry outlier keep_alive proxy_protocol fallback discover overload_protection redirect respond files split
+	backend_pool access auth rate_limit error_pages maintenance login timeouts retries request_headers response_headers compress
+	max_body cors omit_via rewrite split_by mirror paths`
+
 // Exported is the sites section of an export.
 type Exported struct {
 	Sites   map[string]json.RawMessage
@@ -186,7 +192,8 @@ func (x *exporter) path(r *state.Route) (value, bool) {
 	ok := x.fits(route, keys().route, "site", "match", "overrides")
 	p := route.Only(keys().route...).Without("omit_via")
 	if stored, _ := x.stored.Route(r.ID); stored.Site == "" { // until a site is adopted, its export shows the stored copies
-		p = p.Overlay(x.rendered(stored).Only(keys().guards...))
+		guards := x.rendered(stored).Only(keys().guards...)
+		p = p.Without(guards.Names()...).Overlay(guards)
 	}
 	if r.BackendPool == r.ID {
 		p = p.Without("backend_pool")
@@ -328,13 +335,14 @@ func shortest(given value) value {
 	backends := given.Get("backends").Items()
 	switch login := auth.Get("login"); {
 	case login.IsObject() && auth.Len() == 1:
-		return given.With("login", login).Without("auth")
+		given = given.With("login", login).Without("auth")
 	case login.IsObject():
-		return given.With("login", login).With("auth", auth.Without("login"))
+		given = given.With("login", login).With("auth", auth.Without("login"))
 	case given.Len() > 1 || len(backends) == 0:
-		return given
 	case len(backends) == 1 && !backends[0].IsObject():
 		return backends[0]
+	default:
+		return given.Get("backends")
 	}
-	return given.Get("backends")
+	return given.InOrder(strings.Fields(exportOrder)...)
 }

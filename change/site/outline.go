@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -83,6 +84,7 @@ const FromSite = "site"
 func OutlineOf(v *state.View, id string) Outline {
 	f, _ := v.Frontend(id)
 	out := Outline{ID: id, Version: Version(v, f), OldHosts: []OldHost{}, OtherRoutes: []Section{}, Overload: map[string]bool{}}
+	_, out.File = change.LastApplied(v, id)
 	v = Adopted(v, id)
 	f, _ = v.Frontend(id)
 	out.Hosts = f.SiteHosts()

@@ -149,11 +149,6 @@ func (p *Plan) delete(k state.Kind, id, pointer string) {
 	p.push(api.OpDelete, k, id, value{}, pointer)
 }
 
-// patchAgain adds a patch for an object that the plan has already written.
-func (p *Plan) patchAgain(k state.Kind, id string, patch value) {
-	p.Ops = append(p.Ops, Op{api.TxnOp{Op: api.OpPatch, Kind: string(k), ID: id, Value: patch.JSON()}, "/" + string(k)})
-}
-
 // planListeners adds listeners on ports 443 and 80 if no existing port serves the site. If another HTTP port already
 // serves the site, port 80 is added only along with port 443 or for a CA's HTTP challenge.
 func (p *Plan) planListeners(own api.Served, https, needsPort80 bool) {

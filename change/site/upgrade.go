@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/naming"
 	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
@@ -19,7 +20,7 @@ func (p *Plan) keptSettings(path *Path) (kept []string) {
 	if parent == nil {
 		return nil
 	}
-	file := state.RouteSpec{Overrides: statedSettings("", path.Route)}
+	file := state.RouteSpec{Overrides: change.StatedSettings(path.Route)}
 	sharesBackends := !path.namesBackends() && !path.namesTarget() && !stored.Overridden(state.SettingTarget)
 	differing := stored.Differences(&parent.RouteSpec)
 	place := p.entry.Hosts[0] + path.Prefix

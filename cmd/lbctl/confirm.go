@@ -150,7 +150,7 @@ func (a *app) showPendingCmd() *cobra.Command {
 				{head: "UNDONE-IN", cell: func(p api.Pending) string { return p.Remaining }},
 				{head: "CONFIRM-BY", cell: func(p api.Pending) string { return p.ConfirmBy.UTC().Format("2006-01-02 15:04:05Z") }, wide: true},
 				{head: "ACTOR", cell: func(p api.Pending) string { return p.Actor }},
-				{head: "CHANGE", cell: func(p api.Pending) string { return p.Summary }},
+				{head: "CHANGE", cell: func(p api.Pending) string { return a.summary(p.NamedSummary, p.Summary) }},
 			}, list, a.output == formatWide)
 			return nil
 		},

@@ -62,11 +62,11 @@ var unexploredFields = fieldtest.Excuses{
 		site.bbb.{disabled,exclusive,join_default,join_override,max_duration,meeting_quota,move_after,poll,recording_visibility,secrets,shared_ids}
 		site.bbb.{watching,young_attendees,young_for}`,
 	forSources: "source.{addresses,backend_addresses,description,expire_after,hosts,id,max_objects,ports,uses} token.source",
-	needsDNS:   "site.discover.{allow_empty,https,name,port,server,srv} zone.{answers,id,point,ttl} zone.update.{algorithm,key,secret,server}",
+	needsDNS:   "zone.{answers,id,point,ttl} zone.update.{algorithm,key,secret,server}",
 	needsACME: `issuer.{account_key,ca,challenge,eab.hmac_key,eab.kid,hosts,profile}
 		issuer.dns.{algorithm,key,provider,resolver,secret,server,wait,webhook,zone}`,
-	needsServer: "notifier.{from,to} site.{expected_up,health.service,health.user} stream.starttls",
-	notYet: `certificate.{fallback,listeners} settings.maintenance.{allow,for,until} site.listeners site.split.{pool,respond,weight}
+	needsServer: "notifier.{from,to} site.{health.service,health.user} stream.starttls",
+	notYet: `certificate.{fallback,listeners} settings.maintenance.{allow,for,until}
 		stream.split.{pool,respond,weight}`,
 }
 

@@ -50,14 +50,15 @@ func TestExplore_usesEverything(t *testing.T) {
 			}
 		}
 		if family(n.name) == "site" {
-			paths = slices.AppendSeq(paths, maps.Keys(usage.Fields))
-			paths = slices.DeleteFunc(paths, func(path string) bool { return usage.Fields[path] == "null" && !strings.Contains(path, ".") })
+			onlyResets := func(path string) bool { return usage.Fields[path] == "null" && !strings.Contains(path, ".") }
+			paths = append(paths, slices.DeleteFunc(slices.Collect(maps.Keys(usage.Fields)), onlyResets)...)
 		}
 		for _, f := range fieldtest.Of(n.input) {
 			name := family(n.name) + "." + f.Name
 			fields[name] = true
 			used[name] = used[name] || slices.ContainsFunc(paths, func(path string) bool {
-				return strings.HasPrefix(path+".", f.Name+".") || strings.Contains(path, ".") && strings.HasPrefix(f.Name, path+".")
+				isLeaf := strings.Contains(path, ".") || n.name == "route" && strings.HasPrefix(usage.Fields[path], "[")
+				return strings.HasPrefix(path+".", f.Name+".") || isLeaf && strings.HasPrefix(f.Name, path+".")
 			})
 		}
 	}

@@ -68,6 +68,9 @@ func (a *app) history(cmd *cobra.Command) error {
 		}
 		return nil
 	}
+	for i, c := range changes {
+		changes[i].Summary = a.summary(c.NamedSummary, c.Summary)
+	}
 	printTable(a.stdout, []column[api.Change]{
 		{head: "INDEX", cell: func(c api.Change) string { return strconv.FormatUint(c.Index, 10) }},
 		{head: "WHEN", cell: func(c api.Change) string { return a.ago(c.Time) }},
@@ -112,7 +115,7 @@ func (a *app) showChange(cmd *cobra.Command, index string) error {
 		{"Time", changeTime(c) + " (" + a.ago(c.Time) + ")"},
 		{"Actor", c.Actor},
 		{"Request", c.RequestID},
-		{"Change", c.Summary},
+		{"Change", a.summary(c.NamedSummary, c.Summary)},
 		{"Note", c.Note},
 		{"Verdict", changeVerdictText(c.Verdict)},
 	})

@@ -74,3 +74,11 @@ func (p *printer) withName(label, value string) string {
 	}
 	return p.nameOf(value)
 }
+
+// summary chooses between the two summaries of a change.
+func (a *app) summary(withNames, withIDs string) string {
+	if a.output == formatWide {
+		return withIDs
+	}
+	return firstOf(withNames, withIDs)
+}

@@ -9,6 +9,7 @@ func TestNames_linesAndTables(t *testing.T) {
 		{"add route --id mine --host mine.test --split site-shop.test=1 --split site-shop.test_api=2", 0, nil},
 		{"show routes -o table", 0, texts("shop.test=1 shop.test/api=2", "!site-")},
 		{"set pool shop.test/api --max-connections 5", 0, texts("updated pool: shop.test/api")},
+		{"history", 0, texts("updated pool shop.test/api", "!site-")},
 		{"disable backend 10.0.0.2:80", 0, texts("disabled backend: 10.0.0.2:80", `pool "shop.test/api"`, "!site-")},
 		{"status", 0, texts("pool shop.test/api has no usable backend", "--pool shop.test/api", "!site-")},
 		{"add site www.shop.test --redirect http://shop.test --https=false --wait=false", 0, texts("!no longer matches")},

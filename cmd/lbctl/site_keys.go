@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/change/document"
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/internal/manifest"
@@ -64,6 +66,14 @@ func (a *app) readSiteKey(key, text string) (jsontree.Value, error) {
 func keyError(pointer, message string) string {
 	if pointer == "" {
 		return "--set is not supported by this node's version (" + message + "); upgrade the nodes"
+	}
+	if forms, err := document.ReadForms(); err == nil && strings.HasPrefix(message, "unknown field") { // the error stands without advice
+		inFile := "/sites/site" + pointer
+		if advice := forms.Translate(inFile); advice != "" {
+			message = "unknown key; " + advice
+		} else {
+			message += adviceForUnknown(api.FieldError{Message: message}, inFile, forms)
+		}
 	}
 	return "--set " + strings.ReplaceAll(pointer[1:], "/", ".") + ": " + message
 }

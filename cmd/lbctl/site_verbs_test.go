@@ -58,7 +58,7 @@ func TestSite_paths(t *testing.T) {
 		{"set site shop.test/admin --auth-pool shop.test/api -o json", 0, texts(`"pool": "site-shop.test_api"`)},
 		{"deploy shop.test/admin 10.0.0.3:80 --wait=false", exitNotFound, texts("no backends of its own")},
 		{"deploy shop.test/api 10.0.0.3:80 --id r1 --wait=false", 0, texts("for pool shop.test/api")},
-		{"deploy shop.test/api 10.0.0.4:80 --wait=false", exitConflict, texts(`pool "shop.test/api" already has`)},
+		{"deploy shop.test/api 10.0.0.4:80 --wait=false", exitConflict, texts(`pool "site-shop.test_api" already has`)},
 		{"rollout abort shop.test/api", 0, texts("of pool shop.test/api")},
 		{"maintenance on www.shop.test", 0, texts("maintenance is on: shop.test,")},
 		{"maintenance on shop.test/api", 0, texts("maintenance is on: shop.test/api,")},

@@ -13,6 +13,7 @@ import (
 type Value struct {
 	members map[string]Value // nil unless the value is an object
 	leaf    string           // the JSON of any other value
+	source  string           // the JSON of an object whose members have an order
 }
 
 // Null returns the value null.
@@ -48,6 +49,7 @@ func As[T any](v Value) (data T, ok bool) {
 func (v *Value) UnmarshalJSON(text []byte) error {
 	*v = Value{}
 	if bytes.HasPrefix(text, []byte("{")) {
+		v.source = string(text)
 		return json.Unmarshal(text, &v.members)
 	}
 	v.leaf = string(text)
@@ -57,15 +59,27 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 // MarshalJSON implements [json.Marshaler]. A field that may be absent needs the option omitzero.
 func (v Value) MarshalJSON() ([]byte, error) { return v.JSON(), nil }
 
-// JSON encodes v with sorted members. It returns nil if v is absent.
+// JSON encodes v, or returns nil if v is absent. The members of a changed object are sorted.
 func (v Value) JSON() []byte { return v.appendTo(nil) }
 
 func (v Value) appendTo(text []byte) []byte {
-	if !v.IsObject() {
-		return append(text, v.leaf...)
+	if !v.IsObject() || v.source != "" {
+		return append(text, v.leaf+v.source...)
 	}
+	return v.appendMembers(text, v.Names())
+}
+
+// InOrder returns an object that is encoded with the named members first.
+func (v Value) InOrder(names ...string) Value {
+	first := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !v.members[name].Present() })
+	out := v.clone()
+	out.source = string(v.appendMembers(nil, append(first, v.Without(first...).Names()...)))
+	return out
+}
+
+func (v Value) appendMembers(text []byte, names []string) []byte {
 	text = append(text, '{')
-	for i, name := range v.Names() {
+	for i, name := range names {
 		if i > 0 {
 			text = append(text, ',')
 		}

@@ -4,11 +4,11 @@ import "testing"
 
 func TestValue(t *testing.T) {
 	parse := func(text string) Value { return Parse([]byte(text)) }
-	const text = `{"a":{"b":1,"c":null},"n":9007199254740993}`
+	const text = `{"n":9007199254740993,"a":{ "c" : null , "b" : 1 }}`
 	v := parse(` { "n" : 9007199254740993, "\u0061" : { "c" : null , "b" : 1 } } `)
 	patch := parse(`{"a":{"b":null},"n":null,"x":{"y":null}}`)
 	for want, got := range map[string]Value{
-		text:                              v, // no method has changed it
+		text:                              v.InOrder("n", "z"), // no method has changed it
 		`{"a":{"c":null},"x":{"y":null}}`: v.Merge(patch),
 		`{"a":{"b":null,"c":null},"n":null,"x":{"y":null}}`: v.Overlay(patch),
 		`{"a":{"b":1}}`:                v.Without("n").WithoutNulls(),

@@ -40,14 +40,12 @@ func (l *lane) checkFile(s plan.Step) {
 	if len(objects) > 0 {
 		o := objects[0]
 		l.lab.logf(l.name, "the file is %s\nbefore: %s\nafter: %s", l.site.Document(), o.Before, o.After)
-		kind := "file-differs-" + o.Kind
-		if slices.Equal(o.Fields, []string{"/overrides"}) && l.statedInherited {
-			kind = "equal-value-not-own"
+		// In version 0.5.0, a path does not keep a value that equals the inherited one, and a kept certificate means HTTPS.
+		followsParent := slices.Equal(o.Fields, []string{"/overrides"}) && l.statedInherited
+		checksHTTPS := slices.Equal(o.Fields, []string{"/health/site"}) && !l.site.HTTPS && len(l.site.Moved) > 0
+		if !l.lab.plan.Upgrade || !followsParent && !checksHTTPS {
+			l.violate(violation{Rule: equivalent, Kind: "file-differs-" + o.Kind}, "after %s, the equivalent file would have %s", s, summarize(objects))
 		}
-		if slices.Equal(o.Fields, []string{"/health/site"}) && !l.site.HTTPS && len(l.site.Moved) > 0 {
-			kind = "kept-certificate-means-https"
-		}
-		l.violate(violation{Rule: equivalent, Kind: kind}, "after %s, the equivalent file would have %s", s, summarize(objects))
 		l.needsFile.Store(true) // or the difference would show again after each step
 	}
 }

@@ -67,6 +67,7 @@ var siteOps = map[string]func(*lane, plan.Step) bool{
 	"rollback":      (*lane).rollback,
 	"repeat":        (*lane).repeatEdit,
 	"reapply":       (*lane).reapply,
+	"compare":       (*lane).compare,
 	"omit":          (*lane).omitField,
 	"reach":         (*lane).reachOtherSite,
 	"claims":        (*lane).tryClaims,

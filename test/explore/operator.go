@@ -43,6 +43,12 @@ type reply struct {
 
 func (r reply) accepted() bool { return r.code == 0 || r.code == exitUnchanged }
 
+// isReminder reports whether a warning announces no harm. --fail-on-warning ignores those (docs/guides/change-sites.md), and
+// they excuse nothing.
+func isReminder(warning string) bool {
+	return strings.Contains(warning, "comes from a file") || strings.Contains(warning, "does not change the paths")
+}
+
 // unsure reports whether the change may or may not have been made.
 func (r reply) unsure() bool {
 	return r.code == exitOther || r.code == exitNoLeader || r.code == exitUnknown
@@ -89,6 +95,7 @@ func (n *node) call(c apiCall) reply {
 	body, err := io.ReadAll(resp.Body)
 	r := reply{stdout: string(body), status: resp.StatusCode, header: resp.Header, warnings: api.Warnings(resp.Header)}
 	r.text = strings.Join(append([]string{resp.Status}, r.warnings...), "\nwarning: ") + "\n"
+	r.warnings = slices.DeleteFunc(r.warnings, isReminder)
 	switch {
 	case err != nil, r.status > http.StatusInternalServerError:
 		r.code = exitUnknown
@@ -150,7 +157,7 @@ func (o *operator) read(args ...string) reply {
 		r.text += r.stdout
 	}
 	for line := range strings.Lines(stderr.String()) {
-		if _, warning, ok := strings.Cut(line, "warning: "); ok {
+		if _, warning, ok := strings.Cut(line, "warning: "); ok && !isReminder(warning) {
 			r.warnings = append(r.warnings, strings.TrimSpace(warning))
 		}
 	}

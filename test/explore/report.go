@@ -47,11 +47,7 @@ func (v violation) String() string {
 func (v violation) known() bool { return knownFaults[v.Kind] != "" }
 
 // knownFaults lists the kinds of violations that the product still has. They do not fail the test.
-var knownFaults = map[string]string{
-	"kept-certificate-means-https": "a site without HTTPS whose certificate an old host still needs gets health checks for HTTPS",
-	"file-readmits-user":           "applying an older file lets a removed user back in without a warning",
-	"equal-value-not-own":          "a route's setting that is written with the inherited value goes on following the parent",
-}
+var knownFaults = map[string]string{}
 
 // counts says how much a plan has done.
 type counts struct {

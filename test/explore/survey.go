@@ -318,7 +318,11 @@ func (l *lane) guarded(s survey, client string) map[string]*visit {
 
 // checkWarnings applies rule 2 to the surveys before and after a step.
 func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []string) {
-	if slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, string(l.name)+".") }) {
+	namesSite := func(w string) bool {
+		isAboutOthers := s.Op != "reapply" && strings.Contains(w, "the file undoes") // it would excuse most steps with a file
+		return strings.Contains(w, string(l.name)+".") && !isAboutOthers
+	}
+	if slices.ContainsFunc(warnings, namesSite) {
 		return
 	}
 	l.checkOpenings(s, before, after, stranger.name)

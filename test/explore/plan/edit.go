@@ -313,7 +313,7 @@ func setEdit(s Site, step Step, v Variant) (Edit, bool) {
 	if s.Paths[step.Path] == nil || !s.accepts(step.Path, v) {
 		return e, false
 	}
-	// A known fault: a path does not keep a value that equals the inherited one. Only a file can show and repair that.
+	// Version 0.5.0 does not let a path keep a value that equals the inherited one. Only a file can show and repair that.
 	repairable := s.FitsFile() && !s.Paths[step.Path].ByHand
 	return e, repairable || !s.StatesInherited(e)
 }

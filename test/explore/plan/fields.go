@@ -146,13 +146,13 @@ func object(members map[string]string) string {
 // The groups of fields, by the object that holds them. All others belong to the pool.
 var (
 	guardGroups = []string{"access", "auth", "rate_limit", "error_pages"} // in the frontend, or in the route of a path
-	hostGroups  = []string{"https", "client_auth"}
+	hostGroups  = []string{"https", "client_auth", "required_tags"}
 	// A path's values are merged into the inherited ones.
-	mergedGroups = []string{"timeouts", "retries", "request_headers", "response_headers", "compress", "max_body", "cors", "omit_via"}
+	mergedGroups = []string{"timeouts", "retries", "request_headers", "response_headers", "compress", "max_body", "cors", "omit_via", "listeners", "priority"}
 	// Only a path without its own target inherits these.
 	targetGroups = []string{"rewrite", "mirror"}
 	// These are alternatives to backends.
-	responseGroups = []string{"files", "respond"}
+	responseGroups = []string{"files", "respond", "split", "split_by", "backend_pool"}
 )
 
 // objectOf returns the kind of object that holds a field in the body of PATCH /sites/{site}.

@@ -268,26 +268,24 @@ func (g *generator) fit(s *Step) bool {
 func (v Variant) Fits(protocol string) bool { return v.Needs == "" || v.Needs == protocol }
 
 func (g *generator) chooseWay(s *Step, site Site, e Edit) {
-	s.Way = site.WayFor(e, pick(g.rng, []Way{Command, Command, Expose, Object, Object, File, File, API, Dashboard, Dashboard}))
+	s.Way = site.WayFor(e, pick(g.rng, []Way{Command, Keys, Expose, Object, Object, File, File, API, Dashboard, Dashboard}))
 	s.As = pick(g.rng, []Login{"", "", "", OperatorToken})
 	switch {
 	case s.Way == Dashboard:
 		s.As = pick(g.rng, []Login{"", OperatorToken, CompanyLogin})
-	case s.Way != File && site.Exists() && g.rng.IntN(10) == 0:
+	case site.Exists() && g.rng.IntN(10) == 0:
 		s.As = SiteToken
 	}
 	if s.Way != API && s.Way != Dashboard && g.rng.IntN(8) == 0 {
 		s.Safety = FailOnWarning
 		return
 	}
-	if g.hurry || s.As == SiteToken || !site.Exists() || g.rng.IntN(12) > 0 {
+	if g.hurry || s.As == SiteToken || !site.Exists() || e.ByHand || g.rng.IntN(12) > 0 {
 		return
 	}
 	switch s.Way {
-	case File, Object:
+	case File, Object, Command, Keys, Expose:
 		s.Safety = pick(g.rng, []Safety{UndoOnFailure, Confirmed, Unconfirmed})
-	case Command, Expose:
-		s.Safety = UndoOnFailure
 	}
 }
 

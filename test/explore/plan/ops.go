@@ -152,6 +152,14 @@ var Ops = []*Op{
 	{Name: "repeat", Weight: 2, Takes: second},
 	{Name: "reapply", Weight: 2, Takes: 2 * second}, // the lane's last file, whatever has changed since
 	{Name: "omit", Weight: 2, Takes: 2 * second},    // the site's file, without a field that a guard needs
+	{Name: "compare", Weight: 2, Takes: second, Variants: []Variant{
+		{Name: "listeners", Fields: `listeners=["inside"] priority=3`},
+		{Name: "split", Fields: `backend_pool=null split=[{"pool":"spare","weight":3},{"respond":true,"weight":1}] split_by=client_ip respond.status=204`},
+		{Name: "tags", Fields: `required_tags=["blue"]`},
+		{Name: "primary", Fields: "expected_up=1 close_on_down=true"},
+		{Name: "discover", Fields: "discover.name=app.internal discover.port=8080 discover.https=true discover.allow_empty=true discover.server=10.1.0.1:53"},
+		{Name: "srv", Fields: "discover.name=_http._tcp.app.internal discover.srv=true discover.server=10.1.0.1:53"},
+	}},
 	{Name: "reach", Weight: 2, Takes: 2 * second, Variants: []Variant{ // with the site's token
 		{Name: "name", Args: "add site %name%/inner http://" + InnerHost + ":80 --rewrite-host backend --strip-prefix /inner --wait=false --force"},
 		{Name: "address", Args: "add site %name%/inner 10.0.0.1:80 --rewrite-host " + InnerHost + " --strip-prefix /inner --wait=false --force"},
@@ -419,6 +427,7 @@ var Setup = []string{
 	"add certificate proxy --cert-file proxy.pem --key-file proxy.key",
 	"add route plain --host " + PlainHost + " --pool spare",
 	"add route inner --host " + InnerHost + " --allow 10.0.0.0/29 --respond 200 --respond-body " + InnerHost,
+	"add listener inside --port 8079",
 	"add notifier hook --url " + HookURL,
 	"add provider company --issuer " + Issuer + " --client-id lbnode --client-secret-file secret.txt --ca-file ca.pem --operator-group staff",
 }

@@ -56,6 +56,7 @@ type Way string
 // The ways. An edit that a way cannot express is sent as a command.
 const (
 	Command   Way = "command" // lbctl add site, set site and delete site
+	Keys      Way = "keys"    // like Command, with --set instead of other flags
 	Expose    Way = "expose"  // lbctl expose and unexpose
 	Object    Way = "object"  // lbctl set frontend, set route and set pool
 	File      Way = "file"    // lbctl apply
@@ -236,7 +237,7 @@ func (s Step) check() error {
 	}
 	return cmp.Or(
 		oneOf("path", s.Path, paths...),
-		oneOf("way", s.Way, "", Command, Expose, Object, File, API, Dashboard),
+		oneOf("way", s.Way, "", Command, Keys, Expose, Object, File, API, Dashboard),
 		oneOf("as", s.As, "", OperatorToken, SiteToken, CompanyLogin),
 		oneOf("safety", s.Safety, "", UndoOnFailure, FailOnWarning, Confirmed, Unconfirmed),
 	)

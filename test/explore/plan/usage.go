@@ -61,6 +61,9 @@ func (u *Usage) add(site Site, s Step) Site {
 		if !u.Variants[name] {
 			u.addLines(s.Variant().Lines())
 		}
+		if s.Op == "compare" {
+			maps.Copy(u.Fields, ParseFields(s.Variant().Fields))
+		}
 		u.Variants[name] = true
 		return site
 	}
@@ -72,7 +75,7 @@ func (u *Usage) add(site Site, s Step) Site {
 	maps.Copy(u.Fields, e.fields())
 	safety := s.Safety.Flags(time.Minute)
 	switch s.Way {
-	case Command, Expose, Object:
+	case Command, Keys, Expose, Object:
 		u.Commands = append(u.Commands, append(site.Command(e, s.Way), safety...))
 	case File:
 		u.Commands = append(u.Commands, append([]string{"apply", "--file", "FILE"}, safety...))

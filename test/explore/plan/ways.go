@@ -43,7 +43,7 @@ func (s Site) WayFor(e Edit, wanted Way) Way {
 		if after.Exists() && after.FitsFile() && s.FitsFile() {
 			return File
 		}
-	case wanted == Object && changesOneObject, wanted == Dashboard && (hasForm || changesOneObject), wanted == API:
+	case wanted == Object && changesOneObject, wanted == Dashboard && (hasForm || changesOneObject), wanted == API, wanted == Keys:
 		return wanted
 	case wanted == Expose:
 		namesHosts := cmp.Or(e.MainHost, e.RemoveAlias, e.OldHost) != ""
@@ -101,7 +101,7 @@ func (p *Path) entry() Fields {
 	return entry
 }
 
-// Command returns the arguments of lbctl for an edit of s, in the ways Command, Expose and Object.
+// Command returns the arguments of lbctl for an edit of s, in the ways Command, Keys, Expose and Object.
 func (s Site) Command(e Edit, way Way) []string {
 	after := s.Apply(e)
 	name := s.Name(e.Path)
@@ -160,7 +160,16 @@ func (s Site) Command(e Edit, way Way) []string {
 		}
 		add("--"+e.Account, a.Name)
 	}
-	return append(args, e.flags()...)
+	if way != Keys {
+		return append(args, e.flags()...)
+	}
+	fields := e.fields()
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		if !e.Create || fields[key] != null { // there is nothing to reset yet
+			add("--set", key+"="+fields[key])
+		}
+	}
+	return args
 }
 
 // flags returns the flags for the edit's fields. Those that sites have no flag for are sent as JSON.

@@ -1,0 +1,41 @@
+package change
+
+import (
+	"strings"
+
+	"github.com/lbnode/lbnode/internal/jsontree"
+	"github.com/lbnode/lbnode/state"
+)
+
+// StatedSettings returns the names, as in state.RouteSpec.Overrides, of the settings in the fields of a route.
+func StatedSettings(route jsontree.Value) []string { return statedSettings("", route) }
+
+func statedSettings(name string, v jsontree.Value) (names []string) {
+	isSingle := name != "" && !state.IsSettingGroup(name)
+	if isSingle || v.IsNull() || v.IsEmptyList() {
+		switch {
+		case state.IsSetting(name):
+			return []string{name}
+		case strings.HasPrefix(name, "rewrite."):
+			return []string{state.SettingRewritePath}
+		}
+		return nil // it is a target, or validation reports the unknown field
+	}
+	for _, member := range v.Names() {
+		names = append(names, statedSettings(strings.TrimPrefix(name+"."+member, "."), v.Get(member))...)
+	}
+	return names
+}
+
+// statedValues returns the settings other than guards that r inherits, although one of the patches gives them a value.
+func statedValues(r *state.Route, ops []state.Op) (names []string) {
+	for _, op := range ops {
+		if op.Verb != state.VerbPatch || readRouteOp(op).hasHosts() {
+			continue
+		}
+		if patch := jsontree.Parse(op.Value); !patch.Get("overrides").Present() {
+			names = append(names, StatedSettings(patch.Without(state.Guards()...).WithoutNulls())...)
+		}
+	}
+	return r.Claimable(names)
+}

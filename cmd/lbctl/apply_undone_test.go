@@ -1,0 +1,106 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lbnode/lbnode/state"
+)
+
+const (
+	someHash   = "$2y$10$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a"
+	strictly   = "apply -f - --fail-on-warning"
+	fromAFile  = "a.test comes from a file"
+	undoesText = "the file undoes change"
+)
+
+func sharedFile(more string, users ...string) string {
+	var list []string
+	for _, name := range users {
+		list = append(list, fmt.Sprintf("{name: %s, password_hash: %q}", name, someHash))
+	}
+	return fmt.Sprintf(`sites: {a.test: {backends: ["h:1", "h:2"], access: {allow: [10.0.0.1, 10.0.0.2]}, auth: {basic: {users: [%s]}}, paths: {/p: {auth: {none: true}}}, %s}}`,
+		strings.Join(list, ", "), more)
+}
+
+func newSharedWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.stdin = sharedFile("", "ann", "bob")
+	w.must("lbctl apply -f -")
+	return w
+}
+
+func TestApply_warnsBeforeItUndoes(t *testing.T) {
+	t.Parallel()
+	for edit, what := range map[string]string{
+		"set site a.test --remove-user bob":                                                   "auth of frontend a.test",
+		"set site a.test --add-user 'bob:" + strings.Replace(someHash, "abc", "cba", 1) + "'": "auth of frontend a.test",
+		"set site a.test --allow 10.0.0.1":                                                    "access of frontend a.test",
+		"set frontend a.test --rate-limit 5":                                                  "rate_limit of frontend a.test",
+		"set route a.test --max-body 1MB":                                                     "UTC: max_body of route a.test;",
+		"set pool a.test --slow-start 5s":                                                     "slow_start of pool a.test",
+		"set backend h:1 --weight 5":                                                          "weight of backend h:1",
+		"set site a.test h:1 --wait=false":                                                    "UTC: backend h:2",
+		"add site a.test/q":                                                                   "UTC: route a.test/q",
+		"delete site a.test/p":                                                                "UTC: route a.test/p",
+	} {
+		newSharedWorld(t).follow([]siteStep{
+			{edit + " --fail-on-warning", 0, texts(fromAFile, "`lbctl export --sites`")},
+			{"plan -f -", 0, texts(undoesText)},
+			{strictly, exitConflict, texts(undoesText, "which local made at 2026-05-04 10:00 UTC", what)},
+			{"apply -f -", 0, texts(undoesText)},
+			{strictly, exitUnchanged, nil},
+		})
+	}
+}
+
+func TestApply_undoesNothing(t *testing.T) {
+	t.Parallel()
+	w := newSharedWorld(t)
+	apply := func(file string, code int) {
+		t.Helper()
+		w.stdin = file
+		w.follow([]siteStep{{strictly, code, nil}})
+	}
+	w.follow([]siteStep{
+		{"disable backend h:2", 0, texts("!" + fromAFile)},
+		{"maintenance on a.test/p", 0, texts("!" + fromAFile)},
+		{"add backend h:7 --pool a.test", 0, texts("!" + fromAFile)},
+		{"set site a.test --remove-user bob --set max_body=5", 0, nil},
+		{"set site a.test --set max_body=null", 0, nil},
+	})
+	apply(sharedFile("max_body: 9", "ann", "cy"), 0)
+
+	w.must("lbctl set site a.test --set max_body=7")
+	apply(sharedFile("max_body: 7", "ann", "cy"), exitUnchanged) // the file has caught up
+	index := w.store.View().Index
+	apply(sharedFile("max_body: 7", "ann", "cy"), exitUnchanged)
+	if w.store.View().Index != index {
+		t.Error("a repeated apply has written to the log")
+	}
+	apply(sharedFile("max_body: 9", "ann", "bob"), 0)
+}
+
+func TestApply_undoesWithoutFullRecord(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.fake.ProtocolErr = state.ErrOldMember
+	w.stdin = sharedFile("", "ann", "bob")
+	w.must("lbctl apply -f -")
+	w.fake.ProtocolErr = nil
+	w.follow([]siteStep{
+		{"set site a.test --remove-user bob", 0, texts(fromAFile)},
+		{"apply -f -", 0, texts(undoesText)},
+		{"delete site a.test", 0, nil},
+		{"apply -f -", 0, texts(undoesText)},
+		{"set site a.test --remove-user bob", 0, nil},
+	})
+	for removal := w.store.View().Index; w.store.View().HistoryBase() < removal; {
+		if _, err := w.store.Do(t.Context(), state.Command{Type: state.TypeEvent, Event: "something else"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.follow([]siteStep{{strictly, exitConflict, texts("the history no longer has: auth of frontend a.test;")}})
+}
