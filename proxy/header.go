@@ -16,7 +16,7 @@ type Client struct {
 	Trusted bool       // Peer is in a trusted network
 	TLS     bool
 	Link    action.Link // the TLS connection; nil for plaintext or if unknown
-	Linked  time.Time   // when its handshake began or, for HTTP/3, ended
+	Linked  time.Time   // when its handshake began
 	HTTP2   bool
 	HTTP3   bool
 }

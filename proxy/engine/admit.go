@@ -33,7 +33,7 @@ func (c *client) startExchange(head, rest []byte) []byte {
 		e.origin.Linked = t.linked
 	} else if c.h3 != nil {
 		e.origin.Link, e.origin.HTTP3 = c.h3.conn, true
-		e.origin.Linked = c.h3.linked
+		e.origin.Linked = c.h3.conn.Began
 	}
 	e.req.grpc = r.Verb == http1.POST && c.multiplexed() && proxy.IsGRPC(unsafeString(r.Get(http1.ContentType)))
 	e.chooseAltSvc()

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"net/netip"
-	"time"
 
 	"github.com/lbnode/lbnode/internal/listen"
 	"github.com/lbnode/lbnode/proxy"
@@ -26,10 +25,9 @@ const (
 
 // clientH3 is an HTTP/3 connection. All of its requests run on one event loop. It implements [quic.ConnHandler].
 type clientH3 struct {
-	conn   *quic.Conn
-	linked time.Time // when the handshake ended
-	loop   *loop
-	via    *port // the HTTPS port whose settings apply
+	conn *quic.Conn
+	loop *loop
+	via  *port // the HTTPS port whose settings apply
 
 	// The loop owns the fields below.
 	requests  int   // number of open requests
@@ -97,7 +95,7 @@ func (a h3Acceptor) Accept(c *quic.Conn) quic.ConnHandler {
 	if p == nil || !a.admit(c.Peer.Addr()) {
 		return nil
 	}
-	h := &clientH3{conn: c, linked: time.Now(), via: p, loop: a.loops[int(a.nextH3Loop.Add(1))%len(a.loops)]}
+	h := &clientH3{conn: c, via: p, loop: a.loops[int(a.nextH3Loop.Add(1))%len(a.loops)]}
 	if !h.loop.post(func() { h.loop.h3[h] = struct{}{} }) {
 		a.releaseConn(c.Peer.Addr())
 		return nil

@@ -27,6 +27,7 @@ type Conn struct {
 	// Peer is the client address that the handshake has verified. It does not change if the client migrates.
 	Peer  netip.AddrPort
 	Local netip.AddrPort
+	Began time.Time // the start of the handshake
 
 	server  *Server
 	quic    *quicgo.Conn
@@ -46,7 +47,7 @@ type Conn struct {
 
 func newConn(s *Server, qc *quicgo.Conn) *Conn {
 	return &Conn{
-		Peer: handshakeOf(qc).peer, Local: addrPortOf(qc.LocalAddr()),
+		Peer: handshakeOf(qc).peer, Local: addrPortOf(qc.LocalAddr()), Began: handshakeOf(qc).began,
 		server: s, quic: qc, tls: qc.ConnectionState().TLS, drain: make(chan struct{}, 1),
 	}
 }

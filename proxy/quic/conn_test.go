@@ -32,6 +32,7 @@ func TestNewConn_earlyMigration(t *testing.T) {
 	must(err)
 	client, err := first.Dial(t.Context(), ln.Addr(), &tls.Config{RootCAs: ca.Pool(), ServerName: "a.test", NextProtos: []string{"h3"}}, cfg)
 	must(err)
+	dialed := time.Now()
 	path, err := client.AddPath(transport())
 	must(err)
 	must(path.Probe(t.Context()))
@@ -45,6 +46,9 @@ func TestNewConn_earlyMigration(t *testing.T) {
 		must(stream.Close())
 		_, err = accepted.AcceptUniStream(t.Context())
 		must(err)
+	}
+	if newConn(s, accepted).Began.After(dialed) {
+		t.Error("Began is later than the handshake, which would seem to have used newer TLS settings")
 	}
 	if got := newConn(s, accepted).Peer; got != want {
 		t.Errorf("Peer = %s, want the address of the handshake, %s", got, want)

@@ -206,6 +206,7 @@ type handshake struct {
 	peer      netip.AddrPort // recorded here, because the client can migrate before the connection is accepted
 	done      func()         // removes the connection from Server.handshakes
 	completed *atomic.Bool
+	began     time.Time
 }
 
 // handshakeKey is the context key of a connection's handshake.
@@ -227,7 +228,7 @@ func (s *Server) beginHandshake(ctx context.Context, client *quicgo.ClientInfo) 
 	}
 	done := sync.OnceFunc(func() { s.handshakes.Add(-1) })
 	context.AfterFunc(ctx, done)
-	return context.WithValue(ctx, handshakeKey{}, handshake{addrPortOf(client.RemoteAddr), done, new(atomic.Bool)}), nil
+	return context.WithValue(ctx, handshakeKey{}, handshake{addrPortOf(client.RemoteAddr), done, new(atomic.Bool), time.Now()}), nil
 }
 
 // tlsConfig returns the configuration that a TCP listener would use for hello, with HTTP/3 as the only protocol.

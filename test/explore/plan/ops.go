@@ -158,7 +158,7 @@ var Ops = []*Op{
 		{Name: "tags", Fields: `required_tags=["blue"]`},
 		{Name: "primary", Fields: "expected_up=1 close_on_down=true"},
 		{Name: "discover", Fields: "discover.name=app.internal discover.port=8080 discover.https=true discover.allow_empty=true discover.server=10.1.0.1:53"},
-		{Name: "srv", Fields: "discover.name=_http._tcp.app.internal discover.srv=true discover.server=10.1.0.1:53"},
+		{Name: "srv", Fields: "discover.srv=_http._tcp.app.internal discover.server=10.1.0.1:53"},
 	}},
 	{Name: "reach", Weight: 2, Takes: 2 * second, Variants: []Variant{ // with the site's token
 		{Name: "name", Args: "add site %name%/inner http://" + InnerHost + ":80 --rewrite-host backend --strip-prefix /inner --wait=false --force"},
