@@ -19,6 +19,8 @@ const (
 	HeaderLastContact    = "X-Lbnode-Last-Contact"
 	HeaderIdempotencyKey = "Idempotency-Key" // makes a write safe to retry: requests with the same key take effect once
 	HeaderChangeNote     = "X-Change-Note"   // the reason for a write, which is recorded in the history
+	// HeaderFile names the file that POST /apply sends, so that the node can tell what has changed since it was last applied.
+	HeaderFile = "X-Lbnode-File"
 	// HeaderSocket carries the path of the Unix socket on which the API requires no token. It is sent with 401
 	// responses to clients on the node's own host.
 	HeaderSocket = "X-Lbnode-Socket"

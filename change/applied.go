@@ -22,26 +22,42 @@ func isApply(ch *state.Change) bool {
 	return strings.HasPrefix(part, PartApply)
 }
 
-// isByHand reports whether neither a file nor a node has made a change.
-func isByHand(ch *state.Change) bool {
+// isAutomatic reports whether a node has made a change, or a deployment, which files respect in their own way.
+func isAutomatic(ch *state.Change) bool {
 	name, _, _ := strings.Cut(ch.Actor, "@")
-	return !isApply(ch) && !slices.Contains([]string{"lbnode", "health", "discovery", "acme"}, name)
+	return slices.Contains([]string{"lbnode", "health", "discovery", "acme"}, name) || !isRestore(ch) && hasRollout(ch.Objects)
 }
 
-// LastApplied returns when a site last matched its file, and reports whether it has one. For a site that an older version
-// has applied, the history shows only that a file has created it.
-func LastApplied(v *state.View, site string) (state.Applied, bool) {
+func isRestore(ch *state.Change) bool { return strings.HasPrefix(ch.Note, state.RestoreNote) }
+
+func hasRollout(changes []state.ObjectChange) bool {
+	return slices.ContainsFunc(changes, func(o state.ObjectChange) bool { return o.Kind == state.KindRollout })
+}
+
+// HasFile reports whether a file has listed a site. For an older version's file, the history shows only that it has created
+// the site.
+func HasFile(v *state.View, site string) bool {
 	f, ok := v.Frontend(site)
-	switch {
-	case !ok || !f.MayBeSite():
-		return state.Applied{}, false
-	case f.Applied != nil:
-		return *f.Applied, true
+	if !ok || !f.MayBeSite() {
+		return false
 	}
-	if ch, ok := v.Change(f.CreateIndex); ok && isApply(ch) {
-		return state.Applied{Read: ch.Index, Index: ch.Index}, true
+	created, known := v.Change(f.CreateIndex)
+	return len(f.Applied) > 0 || known && isApply(created)
+}
+
+// lastApplied returns when a site last matched the named file, or else any file. It returns the zero value if there is none.
+func lastApplied(v *state.View, site, file string) state.Applied {
+	f, ok := v.Frontend(site)
+	if !ok {
+		return state.Applied{}
 	}
-	return state.Applied{}, false
+	if len(f.Applied) > 0 {
+		return f.Applied[max(slices.IndexFunc(f.Applied, func(a state.Applied) bool { return a.File == file }), 0)]
+	}
+	if ch, ok := v.Change(f.CreateIndex); ok && (isApply(ch) || isRestore(ch)) {
+		return state.Applied{Read: ch.Index, Index: ch.Index}
+	}
+	return state.Applied{}
 }
 
 // siteKinds returns the kinds of the objects that a site in a file replaces.
@@ -66,56 +82,68 @@ func siteOf(v *state.View, k state.Kind, id string) string {
 	return ""
 }
 
-// AppliedFile returns the value of state.Command.Applied for a file with the given sites and operations. It leaves out the
-// sites whose record is still true, and returns nil if all are, so that a repeated apply writes nothing.
-func AppliedFile(v *state.View, sites []string, ops []state.Op) *state.AppliedFile {
-	if len(sites) == 0 {
-		return nil
+// recordedWith returns the site whose record covers an object of the file. Networks are part of the sites' access lists.
+func (c *Change) recordedWith(v *state.View, k state.Kind, id string) string {
+	if k == state.KindNetwork && len(c.File.Sites) > 0 {
+		return c.File.Sites[0]
 	}
-	changed := map[string]uint64{}
-	for ch := range v.ChangesAfter(0) {
-		if !isByHand(ch) {
+	return siteOf(v, k, id)
+}
+
+// Unrecorded returns the value of state.Command.Applied for c.File. It leaves out the sites whose record is still true, and
+// returns nil if all are, so that a repeated apply writes nothing.
+func (c *Change) Unrecorded(v *state.View) *state.AppliedFile {
+	file := c.File
+	applied := map[string]state.Applied{}
+	outdated := map[string]bool{}
+	oldest := v.Index
+	for _, id := range file.Sites {
+		last := lastApplied(v, id, file.File)
+		applied[id] = last
+		oldest = min(oldest, last.Read)
+		isStored := last.File == file.File
+		keepsDowngrade := last.Index != 0 && v.Protocol() < AppliedProtocol // the history serves until then
+		outdated[id] = !isStored && !keepsDowngrade || last.Index < v.HistoryBase()
+	}
+	for ch := range v.ChangesAfter(oldest) {
+		if isAutomatic(ch) {
 			continue
 		}
 		for _, o := range ch.Objects {
-			changed[siteOf(v, o.Kind, o.ID)] = ch.Index
+			if id := c.recordedWith(v, o.Kind, o.ID); ch.Index > applied[id].Read && ch.Index != applied[id].Index {
+				outdated[id] = true
+			}
 		}
 	}
-	for _, op := range ops {
-		changed[siteOf(v, op.Kind, op.ID)] = v.Index + 1
+	for _, op := range c.Command.Ops {
+		outdated[c.recordedWith(v, op.Kind, op.ID)] = true
 	}
-	outdated := slices.DeleteFunc(slices.Clone(sites), func(id string) bool {
-		applied, known := LastApplied(v, id)
-		if f, _ := v.Frontend(id); !known || f.Applied == nil && v.Protocol() >= AppliedProtocol { // the history will forget it
-			return false
-		}
-		return max(changed[id], v.HistoryBase()) <= applied.Read
-	})
-	if len(outdated) == 0 {
+	file.Sites = slices.DeleteFunc(slices.Clone(file.Sites), func(id string) bool { return !outdated[id] })
+	if len(file.Sites) == 0 {
 		return nil
 	}
-	return &state.AppliedFile{Sites: outdated, Read: v.Index}
+	return &file
 }
 
 // FiledSites returns the IDs of the sites whose files would undo a part of the changes.
 func FiledSites(v *state.View, changes []state.ObjectChange) []string {
 	staysAfterApply := func(field string) bool {
-		name, _, _ := strings.Cut(field[1:], "/")
-		return slices.Contains([]string{"maintenance", "overload_protection", "omit_via", "admin_state", "drain"}, name)
+		return slices.Contains([]string{"maintenance", "overload_protection", "omit_via", "admin_state", "drain"}, field)
 	}
-	if slices.ContainsFunc(changes, func(o state.ObjectChange) bool { return o.Kind == state.KindRollout }) { // a file never undoes a deployment
+	if hasRollout(changes) { // a file never undoes a deployment
 		return nil
 	}
 	sites := map[string]bool{}
 	for _, o := range changes {
 		site := siteOf(v, o.Kind, o.ID)
 		isDerived := strings.HasPrefix(o.ID, state.SitePrefix) || strings.HasPrefix(o.ID, site)
-		if _, filed := LastApplied(v, site); !filed || !isDerived || o.Inherited {
+		if !HasFile(v, site) || !isDerived || o.Inherited {
 			continue
 		}
-		fields := slices.DeleteFunc(o.Fields(), func(field string) bool { return field == "/overrides" || staysAfterApply(field) })
-		if len(fields) > 0 || len(factsOf(o.Before)) == 0 || len(factsOf(o.After)) == 0 {
-			sites[site] = true
+		for f := range changedFacts(&o) {
+			if !staysAfterApply(f.field) {
+				sites[site] = true
+			}
 		}
 	}
 	return slices.Sorted(maps.Keys(sites))

@@ -69,6 +69,8 @@ type Change struct {
 	// FailOn, if set, is api.FailOnWarning or api.FailOnOutage. Check then works as if Base were set, and rejects a
 	// change that has such a warning with [ErrWarnings].
 	FailOn string
+	// File is set for a Document. It has all sites that the document states in full.
+	File state.AppliedFile
 
 	checked, advised bool
 	outage           bool        // the change stops serving something

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/lbnode/lbnode/internal/jsontree"
@@ -27,7 +28,8 @@ func statedSettings(name string, v jsontree.Value) (names []string) {
 	return names
 }
 
-// statedValues returns the settings other than guards that r inherits, although one of the patches gives them a value.
+// statedValues returns the settings other than guards that r inherits, although one of the patches gives them a value. The
+// default value does not count, because flags reset a setting with it.
 func statedValues(r *state.Route, ops []state.Op) (names []string) {
 	for _, op := range ops {
 		if op.Verb != state.VerbPatch || readRouteOp(op).hasHosts() {
@@ -37,5 +39,11 @@ func statedValues(r *state.Route, ops []state.Op) (names []string) {
 			names = append(names, StatedSettings(patch.Without(state.Guards()...).WithoutNulls())...)
 		}
 	}
-	return r.Claimable(names)
+	stated := r.RouteSpec
+	stated.Overrides = r.Claimable(names)
+	if len(stated.Overrides) == 0 {
+		return nil
+	}
+	resets := stated.Resets()
+	return slices.DeleteFunc(stated.Overrides, func(name string) bool { return slices.Contains(resets, name) })
 }

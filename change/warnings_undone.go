@@ -11,57 +11,11 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// fact is one value within an object. The items of a list are separate facts, so a file that adds a user does not undo the
-// removal of another one.
-type fact struct{ field, path, value string }
-
-type facts map[fact]bool
-
-// factsOf returns the facts of an object's spec. An object that is missing or being removed has none.
-func factsOf(spec []byte) facts {
-	out := facts{}
-	v := jsontree.Parse(spec).Without("site", "overrides")
-	if v.Get("admin_state").Text() == string(state.AdminDecommissioned) {
-		return out
-	}
-	for _, field := range v.Names() {
-		out.add(field, "", v.Get(field))
-	}
-	return out
-}
-
-func (f facts) add(field, path string, v jsontree.Value) {
-	for _, name := range v.Names() {
-		f.add(field, path+"/"+name, v.Get(name))
-	}
-	for _, item := range v.Items() {
-		f.add(field, path+"/"+item.Get("name").Text()+item.Get("pool").Text(), item)
-	}
-	if v.Given() && !v.IsObject() && !v.IsList() {
-		f[fact{field, path, string(v.JSON())}] = true
-	}
-}
-
-// against returns the facts that only one of f and other has.
-func (f facts) against(other facts) facts {
-	out := maps.Clone(f)
-	maps.Copy(out, other)
-	maps.DeleteFunc(out, func(one fact, _ bool) bool { return f[one] == other[one] })
-	return out
-}
-
-func storedFacts(v *state.View, r Ref) facts {
-	o := v.Get(r.Kind, r.ID)
-	if o == nil {
-		return facts{}
-	}
-	return factsOf(jsontree.Of(state.EffectiveSpec(o)).JSON())
-}
-
 // edit is the part of a history entry that concerns one object.
 type edit struct {
 	*state.Change
-	object *state.ObjectChange
+	object    *state.ObjectChange
+	automatic bool
 }
 
 // adviseUndone warns about the changes that people have made to a site since its file was last applied, and that the file
@@ -69,20 +23,21 @@ type edit struct {
 func (a *adviser) adviseUndone() {
 	var refs []Ref
 	edits := map[Ref][]edit{} // newest first
-	for _, k := range siteKinds() {
+	for _, k := range append(siteKinds(), state.KindNetwork) {
 		for _, id := range a.after.Changed(a.before, k) {
 			refs = append(refs, Ref{k, id})
 			edits[Ref{k, id}] = nil
 		}
 	}
 	for ch := range a.wholeBefore.ChangesBefore(a.committedAt) {
+		automatic := isAutomatic(ch)
 		for i, o := range ch.Objects {
 			if list, changes := edits[Ref{o.Kind, o.ID}]; changes && !o.Inherited {
-				edits[Ref{o.Kind, o.ID}] = append(list, edit{ch, &ch.Objects[i]})
+				edits[Ref{o.Kind, o.ID}] = append(list, edit{ch, &ch.Objects[i], automatic})
 			}
 		}
 	}
-	undone := map[uint64][]string{}
+	undone := a.returningHosts()
 	for _, r := range refs {
 		for index, fields := range a.undoneFields(r, edits[r]) {
 			text := fmt.Sprintf("%s %s", r.Kind, naming.Names{a.after, a.before}.Of(r.Kind, r.ID))
@@ -106,23 +61,82 @@ func (a *adviser) adviseUndone() {
 	}
 }
 
+// returningHosts returns the hosts that somebody has taken from a site with a file, and that now become a new site. The key is
+// the log index of that change.
+func (a *adviser) returningHosts() map[uint64][]string {
+	out := map[uint64][]string{}
+	for ch := range a.wholeBefore.ChangesBefore(a.committedAt) {
+		for _, o := range ch.Objects {
+			if o.Kind != state.KindFrontend || o.Effect != state.EffectUpdated || isApply(ch) {
+				continue
+			}
+			if applied := lastApplied(a.wholeBefore, o.ID, a.change.File.File); applied.Index == 0 || ch.Index <= applied.Read {
+				continue
+			}
+			for f := range changedFacts(&o) {
+				host := jsontree.Parse([]byte(f.value)).Text()
+				next := a.after.FrontendListing(host)
+				if f.field == "main_host" && next != nil && a.before.FrontendListing(host) == nil && a.before.Get(o.Kind, next.ID) == nil {
+					out[ch.Index] = append(out[ch.Index], "the new name of "+host)
+				}
+			}
+		}
+	}
+	return out
+}
+
+// editsSince returns the edits of an object since the file was last applied, newest first. forgotten means that the object has
+// changed since then, and that the history no longer reaches back that far.
+func (a *adviser) editsSince(r Ref, edits []edit) (since []edit, forgotten bool) {
+	c := a.change
+	site := c.recordedWith(a.wholeBefore, r.Kind, r.ID)
+	applied := lastApplied(a.wholeBefore, site, c.File.File)
+	if applied.Index == 0 && siteOf(a.after, r.Kind, r.ID) == "" {
+		return nil, false
+	}
+	// Without a record of this very file, any apply may have been of it.
+	isRecorded := applied.File == c.File.File && len(c.Command.Scope) == 0 && r.Kind != state.KindNetwork && slices.Contains(c.File.Sites, site)
+	for i := 0; i < len(edits); i++ {
+		switch e := edits[i]; {
+		case e.Index <= applied.Read, e.Index == applied.Index, isApply(e.Change) && !isRecorded:
+			return since, false
+		case e.automatic && i+1 < len(edits) && takesBack(e, edits[i+1]): // that apply does not count
+			applied.Read = 0
+			isRecorded = false
+			i++
+		case site == "" && e.Actor == c.Command.Actor: // a job removes its own site, and creates it again
+			return nil, false
+		default:
+			since = append(since, e)
+		}
+	}
+	if applied.Index == 0 {
+		return nil, false
+	}
+	o := a.before.Get(r.Kind, r.ID)
+	mayBeByHand := o != nil && r.Kind != state.KindBackend
+	return since, mayBeByHand && applied.Index < min(o.Stamps().ModifyIndex, a.wholeBefore.HistoryBase())
+}
+
+func takesBack(e, previous edit) bool {
+	return isApply(previous.Change) && len(changedFacts(e.object)) > 0 && maps.Equal(changedFacts(e.object), changedFacts(previous.object))
+}
+
 // undoneFields returns the fields of an object in which the file undoes an edit, by the edit's log index. The index is 0 if
 // the history no longer has the edit.
 func (a *adviser) undoneFields(r Ref, edits []edit) map[uint64]map[string]bool {
-	v := a.wholeBefore
-	applied, filed := LastApplied(v, siteOf(v, r.Kind, r.ID))
-	end := slices.IndexFunc(edits, func(e edit) bool { return e.Index <= applied.Read || isApply(e.Change) })
-	if end >= 0 {
-		edits = edits[:end]
-		filed = filed || siteOf(a.after, r.Kind, r.ID) != ""
-	}
-	forgotten := filed && end < 0 && a.mayHaveForgotten(r, applied)
-	if !filed || len(edits) == 0 && !forgotten {
+	edits, forgotten := a.editsSince(r, edits)
+	if len(edits) == 0 && !forgotten {
 		return nil
 	}
-	current := storedFacts(v, r)
+	current := storedFacts(a.wholeBefore, r)
 	next := storedFacts(a.after, r)
 	open := current.against(next)
+	if !forgotten && !edits[len(edits)-1].Truncated { // edits that cancel each other leave nothing to undo
+		filed := recordedFacts(r.Kind, edits[len(edits)-1].object.Before)
+		dropsObject := len(next) == 0 && len(filed) > 0
+		maps.DeleteFunc(open, func(f fact, _ bool) bool { return dropsObject || filed[f] == current[f] })
+	}
 	out := map[uint64]map[string]bool{}
 	blame := func(index uint64, f fact) {
 		if out[index] == nil {
@@ -130,35 +144,22 @@ func (a *adviser) undoneFields(r Ref, edits []edit) map[uint64]map[string]bool {
 		}
 		out[index][f.field] = true
 	}
-	for i, e := range edits {
-		made := factsOf(e.object.Before).against(factsOf(e.object.After))
-		oldest := edits[len(edits)-1]
-		if i == 0 && !oldest.Truncated && !forgotten { // edits that cancel each other leave nothing to undo
-			filedFacts := factsOf(oldest.object.Before)
-			dropsObject := len(next) == 0 && len(filedFacts) > 0
-			maps.DeleteFunc(open, func(f fact, _ bool) bool { return dropsObject || filedFacts[f] == current[f] })
-		}
+	for _, e := range edits {
+		made := changedFacts(e.object)
 		for f := range open {
 			if !made[f] && !e.Truncated {
 				continue
 			}
 			delete(open, f)
-			if isByHand(e.Change) {
+			if !e.automatic {
 				blame(e.Index, f)
 			}
 		}
 	}
-	if forgotten {
-		for f := range open {
+	for f := range open { // a known edit also explains why the object has changed, so then only guards are worth a guess
+		if forgotten && (len(edits) == 0 || slices.Contains(clientGuards(), f.field)) {
 			blame(0, f)
 		}
 	}
 	return out
-}
-
-// mayHaveForgotten reports whether an object has changed since its file was applied, and the history no longer reaches back
-// that far. Backends do not count, because nodes change them too.
-func (a *adviser) mayHaveForgotten(r Ref, applied state.Applied) bool {
-	o := a.before.Get(r.Kind, r.ID)
-	return o != nil && r.Kind != state.KindBackend && applied.Index < min(o.Stamps().ModifyIndex, a.wholeBefore.HistoryBase())
 }

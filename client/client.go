@@ -71,6 +71,8 @@ type Request struct {
 	Key string
 	// Note is an optional reason for a write, which is recorded in the history.
 	Note string
+	// File is the optional name of the document that POST /apply sends. See [api.HeaderFile].
+	File string
 }
 
 func (r Request) isWrite() bool { return r.Method != http.MethodGet && r.Method != http.MethodHead }

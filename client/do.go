@@ -204,6 +204,9 @@ func (k *call) request(ctx context.Context, node string) (*http.Request, error) 
 	}
 	if k.r.isWrite() {
 		req.Header.Set(api.HeaderIdempotencyKey, k.r.Key)
+		if k.r.File != "" {
+			req.Header.Set(api.HeaderFile, url.QueryEscape(k.r.File))
+		}
 		if k.r.Note != "" {
 			req.Header.Set(api.HeaderChangeNote, k.r.Note)
 		}

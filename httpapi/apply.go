@@ -89,6 +89,7 @@ func (c *call) execute(d *document.Planner, v *state.View, out api.ApplyResult, 
 	var changes []state.ObjectChange
 	planned := out.DryRun || len(d.Ops) <= maxPlanned || d.ConfirmWithin > 0
 	write := c.newChange(change.Document, &d.Batch, nil)
+	write.File = state.AppliedFile{File: state.ShortHash(c.r.Header.Get(api.HeaderFile)), Sites: d.Sites(), Read: v.Index}
 	if write.Refs = d.Refs; planned {
 		progress("planning the change of %d objects", len(d.Ops))
 		write.Base = v
@@ -97,7 +98,7 @@ func (c *call) execute(d *document.Planner, v *state.View, out api.ApplyResult, 
 		return response{}, d.LocateRefusal(err)
 	}
 	if !out.DryRun && len(c.caller.pools) == 0 && c.supportsProtocol(change.AppliedProtocol) {
-		write.Command.Applied = change.AppliedFile(v, d.Sites(), d.Ops)
+		write.Command.Applied = write.Unrecorded(v)
 	}
 	if len(d.Ops) == 0 {
 		c.recordApplied(write.Command.Applied)

@@ -1529,6 +1529,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/DryRun"}
         - {$ref: "#/components/parameters/Prune"}
+        - {name: X-Lbnode-File, in: header, schema: {type: string}, description: "A name for the document. A warning reports the changes to its sites that it undoes, if they were made since a document with this name was last applied."}
         - {$ref: "#/components/parameters/ConfirmWithin"}
         - {$ref: "#/components/parameters/IdempotencyKey"}
       requestBody:

@@ -221,6 +221,7 @@ func (c *call) noteFiles(v *state.View, index uint64) {
 	if !ok {
 		return
 	}
+	v = c.s.cfg.Store.View() // it still has a site that a plan removes
 	for _, id := range change.FiledSites(v, ch.Objects) {
 		c.warnings.add("%s comes from a file, and applying that file undoes this change; to keep it, copy it from `lbctl export --sites` into the file", naming.Names{v}.Of(state.KindFrontend, id))
 	}

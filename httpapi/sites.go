@@ -79,7 +79,7 @@ func getSite(c *call) (response, error) {
 			out.OtherRoutes = append(out.OtherRoutes, routeResponse(r, c.now()))
 		}
 	}
-	_, out.File = change.LastApplied(v, f.ID)
+	out.File = change.HasFile(v, f.ID)
 	if site.UsesHTTPS(v, f) {
 		out.Certificates = certificateChecks(v, f, c.now())
 	}

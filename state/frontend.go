@@ -101,7 +101,7 @@ type Frontend struct {
 	FrontendSpec
 	Stamp
 
-	Applied *Applied `json:"applied,omitempty"` // nil unless a file has listed the site
+	Applied []Applied `json:"applied,omitempty"` // the files that have listed the site, newest first
 }
 
 // Kind implements [Spec] and [Object].

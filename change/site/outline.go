@@ -84,7 +84,7 @@ const FromSite = "site"
 func OutlineOf(v *state.View, id string) Outline {
 	f, _ := v.Frontend(id)
 	out := Outline{ID: id, Version: Version(v, f), OldHosts: []OldHost{}, OtherRoutes: []Section{}, Overload: map[string]bool{}}
-	_, out.File = change.LastApplied(v, id)
+	out.File = change.HasFile(v, id)
 	v = Adopted(v, id)
 	f, _ = v.Frontend(id)
 	out.Hosts = f.SiteHosts()

@@ -12,7 +12,10 @@ import (
 )
 
 // reader converts the keys of a site, as a file writes them, to an [Entry].
-type reader struct{ problems }
+type reader struct {
+	problems
+	isPatch bool // null is meant to reset a value
+}
 
 // readSite returns the plan for a site of a file, without any objects yet.
 func readSite(v *state.View, host string, given value, opt Options) *Plan {
@@ -84,7 +87,7 @@ func (r *reader) longForm(given value, known reflect.Type, pointer string) value
 		r.bad(pointer+found.Pointer, "%s", found.Message)
 	}
 	allow := given.Get("access", "allow")
-	if given.Get("access").Len() == 1 && (allow.IsNull() || allow.IsEmptyList()) {
+	if given.Get("access").Len() == 1 && (allow.IsNull() && !r.isPatch || allow.IsEmptyList()) {
 		r.bad(pointer+"/access/allow", "is empty; list the allowed clients, or remove the field to allow all")
 	}
 	return r.expandShortForms(given, pointer)

@@ -22,7 +22,7 @@ func ExposeEdit(in api.ExposeInput) (Edit, error) {
 
 // NewEdit converts the body of a request for a site or a path.
 func NewEdit(verb Verb, ref Ref, in api.SiteInput) (Edit, error) {
-	var r reader
+	r := reader{isPatch: true}
 	e := Edit{
 		Verb: verb, Ref: ref, mainHost: in.MainHost, aliases: in.Aliases, removeAliases: in.RemoveAliases,
 		redirect: in.Redirect, agreeTOS: in.AgreeTOS, email: in.Email,
@@ -88,9 +88,16 @@ func (r *reader) addKeys(e *Edit) {
 		e.redirect = &url
 		given = given.Without("redirect")
 	}
+	if given.Get("login").IsNull() {
+		given = given.Without("login").WithDefault(jsontree.Null(), "auth", "login")
+	}
 	var read *Path
 	if e.Ref.IsPath() {
-		read = r.path(given, path.Prefix, "/entry")
+		forSite := given.Only(slices.Concat(without(keys().frontend, keys().guards), fieldsOf[siteKeys]().names())...).Names()
+		for _, name := range forSite {
+			r.bad("/entry/"+name, "applies to the whole site, so it must be omitted for a path")
+		}
+		read = r.path(given.Without(forSite...), path.Prefix, "/entry")
 	} else {
 		site := r.entry(given, "/entry")
 		read = site.Paths[0]

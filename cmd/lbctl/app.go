@@ -13,6 +13,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/internal/buildinfo"
+	"github.com/lbnode/lbnode/internal/manifest"
 )
 
 // Environment variables that lbctl reads.
@@ -43,10 +44,12 @@ type app struct {
 	// These fields hold the global flags, which all commands share.
 	api, token, output, requestID, note, consistency, context, colour string
 
-	ifMatch   uint64 // modify_index that the object must have for a write to succeed; 0 means any
-	files     connFiles
-	timeout   time.Duration
-	json, dry bool
+	hiddenHeaders []manifest.Header // those that --set has filled in
+	fileName      string            // see client.Request.File
+	ifMatch       uint64            // modify_index that the object must have for a write to succeed; 0 means any
+	files         connFiles
+	timeout       time.Duration
+	json, dry     bool
 
 	yes, failOnWarning bool
 	verdicts           verdicts

@@ -20,6 +20,7 @@ import (
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/client"
 	"github.com/lbnode/lbnode/internal/manifest"
+	"github.com/lbnode/lbnode/state"
 )
 
 // fileCommands returns the commands in which -f means --file instead of --force. See arrange.
@@ -89,6 +90,7 @@ could lock you out. The rollback does not undo other changes made in the meantim
 		if m.Empty() {
 			a.notef("warning: no configuration found in %s", sanitize(strings.Join(*files, ", ")))
 		}
+		a.fileName = nameOfFiles(*files)
 		q := url.Values{}
 		if *prune {
 			q.Set("prune", "true")
@@ -108,6 +110,16 @@ could lock you out. The rollback does not undo other changes made in the meantim
 		return a.addSourceLocations(a.applyManifest(cmd, m, q), m)
 	}
 	return cmd
+}
+
+// nameOfFiles returns the name by which the cluster recognizes files. Each run of a CI job may have another directory.
+func nameOfFiles(paths []string) string {
+	var names []string
+	for _, path := range paths {
+		names = append(names, filepath.Base(path))
+	}
+	slices.Sort(names)
+	return state.ShortHash(strings.Join(names, "/"))
 }
 
 // applyManifest applies the merged files. If the CA's terms of service must be accepted, it asks and tries again.
@@ -256,7 +268,7 @@ func (a *app) inputsOf(document string) *manifest.Inputs {
 
 // applyDocument sends a whole configuration to POST /apply and prints the result, without the values of the hidden headers.
 func (a *app) applyDocument(ctx context.Context, body []byte, q url.Values, hidden ...manifest.Header) error {
-	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/apply", Query: q, Body: body})
+	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: "/apply", Query: q, Body: body, File: a.fileName})
 	if err != nil {
 		return err
 	}

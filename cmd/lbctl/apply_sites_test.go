@@ -40,7 +40,7 @@ func (w *world) settle(file, flags string) {
 func (w *world) wantUnchanged(file, flags string) {
 	w.t.Helper()
 	index := w.store.View().Index
-	if got := w.withFile("apply "+flags, file); got.code != exitUnchanged || w.store.View().Index != index {
+	if got := w.withFile("apply "+flags, file); got.code != exitUnchanged || len(slices.Collect(w.store.View().ChangesAfter(index))) > 0 {
 		w.t.Fatalf("apply %s\n%s\n= %+v, want no change", flags, file, got)
 	}
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -43,6 +45,7 @@ func TestApply_warnsBeforeItUndoes(t *testing.T) {
 		"set pool a.test --slow-start 5s":                                                     "slow_start of pool a.test",
 		"set backend h:1 --weight 5":                                                          "weight of backend h:1",
 		"set site a.test h:1 --wait=false":                                                    "UTC: backend h:2",
+		"set site a.test/p --set omit_via=true --set retries=1":                               "omit_via and retries of route a.test/p",
 		"add site a.test/q":                                                                   "UTC: route a.test/q",
 		"delete site a.test/p":                                                                "UTC: route a.test/p",
 	} {
@@ -71,12 +74,13 @@ func TestApply_undoesNothing(t *testing.T) {
 		{"set site a.test --remove-user bob --set max_body=5", 0, nil},
 		{"set site a.test --set max_body=null", 0, nil},
 	})
-	apply(sharedFile("max_body: 9", "ann", "cy"), 0)
+	w.must("lbctl add route up --site a.test --path /p/up --max-body 1MB")
+	apply(sharedFile("max_body: 9, retries: 3", "ann", "cy"), 0)
 
 	w.must("lbctl set site a.test --set max_body=7")
-	apply(sharedFile("max_body: 7", "ann", "cy"), exitUnchanged) // the file has caught up
+	apply(sharedFile("max_body: 7, retries: 3", "ann", "cy"), exitUnchanged) // the file has caught up
 	index := w.store.View().Index
-	apply(sharedFile("max_body: 7", "ann", "cy"), exitUnchanged)
+	apply(sharedFile("max_body: 7, retries: 3", "ann", "cy"), exitUnchanged)
 	if w.store.View().Index != index {
 		t.Error("a repeated apply has written to the log")
 	}
@@ -93,8 +97,8 @@ func TestApply_undoesWithoutFullRecord(t *testing.T) {
 	w.follow([]siteStep{
 		{"set site a.test --remove-user bob", 0, texts(fromAFile)},
 		{"apply -f -", 0, texts(undoesText)},
-		{"delete site a.test", 0, nil},
-		{"apply -f -", 0, texts(undoesText)},
+		{"delete site a.test", 0, texts(fromAFile)},
+		{strictly, 0, nil},
 		{"set site a.test --remove-user bob", 0, nil},
 	})
 	for removal := w.store.View().Index; w.store.View().HistoryBase() < removal; {
@@ -103,4 +107,43 @@ func TestApply_undoesWithoutFullRecord(t *testing.T) {
 		}
 	}
 	w.follow([]siteStep{{strictly, exitConflict, texts("the history no longer has: auth of frontend a.test;")}})
+}
+
+// Neither another file nor an apply that the cluster has taken back hides a change from the site's file.
+func TestApply_undoesAfterOtherApplies(t *testing.T) {
+	t.Parallel()
+	w := newSharedWorld(t)
+	applyOther := func(text string, code int) {
+		t.Helper()
+		other := filepath.Join(t.TempDir(), "other.yaml")
+		if err := os.WriteFile(other, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.follow([]siteStep{{"apply -f " + other, code, nil}})
+	}
+	refused := []siteStep{{strictly, exitConflict, texts("auth of frontend a.test")}, {"apply -f -", 0, nil}}
+
+	w.must("lbctl set site a.test --remove-user bob")
+	applyOther(w.must("lbctl export --sites").stdout, exitUnchanged)
+	w.follow(refused)
+
+	applyOther(sharedFile("", "ann"), 0)
+	w.follow(refused)
+
+	w.must("lbctl set site a.test --remove-user bob")
+	w.must("lbctl apply -f -")
+	undo := state.Op{Verb: state.VerbPatch, Kind: state.KindFrontend, ID: "site-a.test", Value: []byte(`{"auth":{"remove":{"users":["bob"]}}}`)}
+	if _, err := w.store.Do(t.Context(), state.Command{Type: state.TypeTxn, Actor: "lbnode@n1", Ops: []state.Op{undo}}); err != nil {
+		t.Fatal(err)
+	}
+	w.follow(refused)
+
+	w.stdin += "\nnetworks: [{id: office, addresses: [10.0.0.1, 10.0.0.2]}]"
+	w.follow([]siteStep{
+		{strictly, 0, nil},
+		{`set network office -j '{"addresses":["10.0.0.1"]}'`, 0, nil},
+		{strictly, exitConflict, texts("addresses of network office")},
+		{"set site a.test --main-host b.test --remove-alias a.test --wait=false", 0, nil},
+		{strictly, exitConflict, texts("the new name of a.test")},
+	})
 }

@@ -162,6 +162,9 @@ func (a *app) expose(ctx context.Context, r client.Request, doc map[string]any, 
 	}
 	resp, err := a.do(ctx, r)
 	if err == nil {
+		resp.Body, err = hideHeaders(resp.Body, a.hiddenHeaders)
+	}
+	if err == nil {
 		return client.Decode[api.ExposeResult](resp)
 	}
 	if !needsConsent(err, doc) {

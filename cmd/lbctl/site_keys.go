@@ -31,6 +31,9 @@ func (a *app) siteKeys(cmd *cobra.Command) (entry jsontree.Value, _ error) {
 		if key == "" || strings.TrimSpace(text) == "" || strings.ContainsAny(text, "\r\n") {
 			return entry, usagef("--set %s needs a value on one line, as in retries=1; to reset a key, write KEY=null", key)
 		}
+		if strings.Contains(" "+text, " #") && strings.IndexAny(text, `"'[{`) != 0 {
+			return entry, usagef("the value of --set %s has a #, which starts a comment in YAML; enclose the value in double quotes", key)
+		}
 		one, err := a.readSiteKey(key, text)
 		if err != nil {
 			return entry, err
@@ -57,6 +60,7 @@ func (a *app) readSiteKey(key, text string) (jsontree.Value, error) {
 	for _, text := range m.Warnings() {
 		a.notef("warning: %s", sanitize(text))
 	}
+	a.hiddenHeaders = append(a.hiddenHeaders, m.FilledHeaders()...)
 	expandShorthands(m.Sections(), a.resources())
 	body, err := m.JSON()
 	return jsontree.Parse(body).Get("sites", "site"), err

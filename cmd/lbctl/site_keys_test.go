@@ -94,6 +94,8 @@ func checkKeys(t *testing.T, name, entry string, keys map[string]string) {
 func TestSiteKeys(t *testing.T) {
 	t.Parallel()
 	w := newSiteWorld(t)
+	w.stdin = "secret"
+	w.env = append(w.env, "KEY=s3cret")
 	w.follow([]siteStep{
 		{"add site shop.test/api 10.0.0.2:80 --set timeouts.total=3s --wait=false", 0, nil},
 		{"add site shop.test/gone --set respond=410", 0, nil},
@@ -111,11 +113,16 @@ func TestSiteKeys(t *testing.T) {
 		{"set site shop.test --set max_body=1MB --max-body 2MB", exitInvalid, texts("twice")},
 		{"set site shop.test --set id=x", exitInvalid, texts("--set id: cannot change")},
 		{"set site shop.test --set paths={}", exitInvalid, texts("HOST/PATH")},
-		{"add provider company --issuer https://id.test --client-id a --check=false", 0, nil},
+		{"add provider company --issuer https://id.test --client-id a --client-secret-file - --check=false", 0, nil},
 		{"set site shop.test/api --auth-none", 0, nil},
 		{"set site shop.test/api --set login.provider=company --set login.groups=staff --add-user 'bob:" + someHash + "'", 0, nil},
 		{"set site shop.test --remove-user bob", 0, texts("updated route shop.test/api")},
 		{"show route shop.test/api -o json", 0, texts("staff", "!bob")},
+		{"set site shop.test/api --set login=null --set access.allow=null", 0, nil},
+		{"set site shop.test/api --set aliases=b.test", exitInvalid, texts("applies to the whole site")},
+		{"set site shop.test/api --max-body 0", exitUnchanged, nil},
+		{"set site shop.test --set 'response_headers.X-C=#fff'", exitUsage, texts("double quotes")},
+		{"set site shop.test --set 'request_headers.X-Key=!env KEY' --dry-run", 0, texts("(hidden)", "!s3cret")},
 		{"set site shop.test --set aliases=null --wait=false", 0, nil},
 		{"show site www.shop.test", exitNotFound, nil},
 		{"add site new.test --set id=new --set backends=[] --set https=false --wait=false", 0, texts("created pool new", "!certificate")},

@@ -313,6 +313,10 @@ func setEdit(s Site, step Step, v Variant) (Edit, bool) {
 	if s.Paths[step.Path] == nil || !s.accepts(step.Path, v) {
 		return e, false
 	}
+	// A command that restates an inherited default changes nothing (docs/guides/change-sites.md).
+	if e.fields().Has("omit_via") && s.StatesInherited(e) {
+		return e, false
+	}
 	// Version 0.5.0 does not let a path keep a value that equals the inherited one. Only a file can show and repair that.
 	repairable := s.FitsFile() && !s.Paths[step.Path].ByHand
 	return e, repairable || !s.StatesInherited(e)
