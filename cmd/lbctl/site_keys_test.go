@@ -63,7 +63,7 @@ func checkKeys(t *testing.T, name, entry string, keys map[string]string) {
 	w := newWorld(t)
 	w.env = append(w.env, "CA="+certtest.New(t, "ca").PEM())
 	file := func(members ...string) string {
-		return `{listeners: [{id: internal, port: 8081}], providers: [{id: company, issuer: "https://id.test", client_id: a}],
+		return `{listeners: [{id: internal, port: 8081}], providers: [{id: company, issuer: "https://id.test", client_id: a, client_secret: s}],
   sites: {other.test: "h:3", a.test: ` + fmt.Sprintf(entry, strings.Join(members, ", ")) + "}}"
 	}
 	members := []string{`backends: "h:1"`}
