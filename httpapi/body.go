@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -67,7 +68,7 @@ func (c *call) noBody() error {
 	if err != nil {
 		return err
 	}
-	if b = bytes.TrimSpace(b); len(b) > 0 && string(b) != "{}" {
+	if b = bytes.TrimSpace(b); len(b) > 0 && !jsontree.Parse(b).Equal(jsontree.Object()) {
 		return invalid("this request must not have a body")
 	}
 	return nil

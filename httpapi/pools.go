@@ -6,6 +6,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change/document"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -75,13 +76,13 @@ func (c *call) supportsProtocol(protocol uint8) bool { return c.s.supportsProtoc
 // which state.Apply cannot tell from an omitted check. A document with statuses is left alone: either it differs from the
 // default, or it is a response that a client sends back.
 func (c *call) markExplicitCheck(k state.Kind, value json.RawMessage) json.RawMessage {
-	var given struct{ Health map[string]json.RawMessage }
+	var given struct{ Health jsontree.Value }
 	if k != state.KindPool || json.Unmarshal(value, &given) != nil { // validation reports the error
 		return value
 	}
-	typ, path := string(given.Health["type"]), string(given.Health["path"])
-	asks := typ == `"http"` && (path == "" || path == `"/"`) || typ == "" && path == `"/"`
-	if !asks || given.Health["statuses"] != nil || given.Health["explicit"] != nil || !c.supportsProtocol(6) {
+	typ, path := given.Health.Get("type"), given.Health.Get("path")
+	asks := typ.Text() == "http" && (!path.Present() || path.Text() == "/") || !typ.Present() && path.Text() == "/"
+	if !asks || given.Health.Only("statuses", "explicit").Len() > 0 || !c.supportsProtocol(6) {
 		return value
 	}
 	return setText(value, []string{"health", "explicit"}, true)

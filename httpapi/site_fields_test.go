@@ -48,6 +48,11 @@ func TestSites_ignoreWhiteSpace(t *testing.T) {
 	if r, _ := h.store.View().Route("site-shop.test_b"); len(r.RequestHeaders.Remove) > 0 {
 		t.Errorf("the path removes %v, although it has reset the list", r.RequestHeaders.Remove)
 	}
+	h.do(http.MethodDelete, "/sites/shop.test%2Fb", "{ }").want(http.StatusOK)
+	h.do(http.MethodPut, "/pools/p", `{"health": {"path": "\/"}}`).want(http.StatusCreated) // as PHP writes it
+	if p, _ := h.store.View().Pool("p"); !p.Health.Explicit {
+		t.Error("the escaped path does not ask for an HTTP check")
+	}
 }
 
 func TestSiteToken_apply(t *testing.T) {

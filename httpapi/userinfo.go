@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"regexp"
 	"strings"
@@ -43,7 +42,7 @@ func hideUserinfo(text string) string {
 // restoreUserinfo replaces masked credentials in the URLs of value with the stored credentials, so that a client can
 // send a response back unchanged. value is an object or a patch.
 func (c *call) restoreUserinfo(k state.Kind, id string, value json.RawMessage) (json.RawMessage, strictjson.Errors) {
-	if !bytes.Contains(value, []byte(document.HiddenUserinfo)) {
+	if !document.MayContain(value, document.HiddenUserinfo) {
 		return value, nil
 	}
 	for _, f := range state.URLsWithUserinfo(state.GivenSpec(state.Op{Kind: k, Value: value})) {

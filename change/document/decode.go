@@ -1,6 +1,7 @@
 package document
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -144,6 +145,11 @@ func rejectPrivateKey(s state.Spec) strictjson.Errors {
 // MemberWarnings is the JSON member of a response body that repeats the Warning headers. It is accepted and ignored in
 // requests, so that a client can send a response back unchanged.
 const MemberWarnings = "warnings"
+
+// MayContain reports whether a name or a string in raw can contain text, however it is escaped. It only saves decoding.
+func MayContain(raw []byte, text string) bool {
+	return bytes.Contains(raw, []byte(text)) || bytes.ContainsRune(raw, '\\')
+}
 
 // Quote encodes s as a JSON string.
 func Quote(s string) json.RawMessage {

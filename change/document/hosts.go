@@ -110,7 +110,7 @@ func WithoutTransport(address string) string {
 
 // plainBackendAddress applies withoutTransport to the address in a backend's JSON. It returns other JSON unchanged.
 func plainBackendAddress(k state.Kind, raw json.RawMessage) json.RawMessage {
-	if k != state.KindBackend || !bytes.Contains(bytes.ToLower(raw), []byte("p:")) {
+	if k != state.KindBackend || !MayContain(bytes.ToLower(raw), "p:") {
 		return raw
 	}
 	var doc map[string]json.RawMessage

@@ -1,7 +1,6 @@
 package document
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -141,7 +140,7 @@ func (s *secretSupply) take(name string) string {
 func (d *Planner) withSecrets(k state.Kind, raw json.RawMessage, at string) (_ json.RawMessage, complete bool) {
 	// Large documents consist mostly of backends and routes that have no secrets. Skip those objects, to avoid decoding
 	// them twice.
-	plain := k == state.KindBackend && !bytes.Contains(raw, []byte("bbb_secrets")) || k == state.KindRoute && !bytes.Contains(raw, []byte("auth"))
+	plain := k == state.KindBackend && !MayContain(raw, "bbb_secrets") || k == state.KindRoute && !MayContain(raw, "auth")
 	if plain || k == state.KindCertificate {
 		return raw, true
 	}
