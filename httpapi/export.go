@@ -208,6 +208,8 @@ func (c *call) exportSites(v *state.View, lbctl uint8) (map[string]json.RawMessa
 		HealthSite: c.supportsProtocol(6),
 		Related:    reads(site.RelationProtocol) && c.supportsProtocol(site.RelationProtocol),
 		AllFields:  reads(site.AllFieldsProtocol) && c.supportsProtocol(site.AllFieldsProtocol),
+
+		CookieCheck: c.supportsProtocol(site.CookieCheckProtocol),
 	})
 	if !reads(site.RelationProtocol) {
 		listSitesWithGaps(v, out)

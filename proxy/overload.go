@@ -3,7 +3,6 @@ package proxy
 import (
 	"cmp"
 	"math/rand/v2"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -36,6 +35,8 @@ var passCookie = &route.Sticky{
 type guardState struct {
 	guard   *upstream.Guard // nil if the pool has no protection
 	slot    admission.Slot
+	place   admission.Place
+	hasPass bool       // the request has the pass cookie, even an invalid one
 	entered bool       // the request has asked for a slot
 	polls   bool       // see SetPolling
 	claim   *gateClaim // nil unless the pool had a limit when the request arrived
@@ -48,7 +49,6 @@ type gateClaim struct {
 	refused   bool
 	host      string
 	pass      admission.Pass
-	hasCookie bool // the request has the pass cookie, even an invalid one
 	https     bool
 	navigates bool // a browser would show the response as a page
 }
@@ -73,7 +73,6 @@ func (x *Exchange) protect(r *route.Request, now time.Time) {
 	}
 	c := &gateClaim{host: strings.Clone(r.HostName()), https: r.HTTPS, navigates: reply.Navigates(r.Method, r.Header)}
 	if value, ok := passCookie.Find(r.Header.Values("Cookie")); ok {
-		c.hasCookie = true
 		c.pass = g.PassKeys().Verify(value, c.host, now)
 	}
 	c.Rank = g.Rank(r.Client, c.pass, g.At(now))
@@ -134,8 +133,13 @@ func (x *Exchange) overloadResponse() *Refusal {
 func (x *Exchange) signPass(p admission.Pass) string {
 	p.ID = cmp.Or(p.ID, rand.Uint64()|1)
 	p.Expires = time.Now().Add(admission.PassLifetime).Unix()
-	cookie := passCookie.Name + "=" + x.guard.PassKeys().Sign(p, x.claim.host) + passCookie.Attributes
-	if x.claim.https {
+	return setPass(x.guard.PassKeys().Sign(p, x.claim.host), x.claim.https)
+}
+
+// setPass returns the Set-Cookie value that gives the pass cookie a value.
+func setPass(value string, https bool) string {
+	cookie := passCookie.Name + "=" + value + passCookie.Attributes
+	if https {
 		cookie += "; Secure"
 	}
 	return cookie
@@ -161,15 +165,18 @@ func controlsCaches(name string) bool {
 
 // Responded frees the request's slot, because the response with the given status has begun.
 func (x *Exchange) Responded(status int, now time.Time) {
-	if status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout {
+	if stats.Class(0).Or(status, stats.OK).Failed() {
 		x.FreeSlot(admission.Failed, now)
 	} else {
 		x.FreeSlot(admission.Answered, now)
 	}
 }
 
-// FreeSlot frees the request's slot, if it has one.
+// FreeSlot frees the request's slot and its place in the cookie check, if it has them.
 func (x *Exchange) FreeSlot(r admission.Result, now time.Time) {
+	if x.place.Held() {
+		x.place.Release(r, x.Target.Runtime.At(now))
+	}
 	if x.slot.Held() {
 		x.slot.Release(r, x.guard.At(now))
 	}
@@ -178,8 +185,8 @@ func (x *Exchange) FreeSlot(r admission.Result, now time.Time) {
 // noteExcess frees the slot of a request that max_connections has refused. A request that could use only some of the
 // backends says nothing about the pool.
 func (x *Exchange) noteExcess() {
-	if x.slot.Held() && x.preferred == nil && len(x.Group.Required) == 0 {
-		x.slot.Release(admission.Excess, x.guard.Now())
+	if x.preferred == nil && len(x.Group.Required) == 0 {
+		x.FreeSlot(admission.Excess, time.Now())
 	}
 }
 

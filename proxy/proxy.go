@@ -159,6 +159,8 @@ type Proxy struct {
 	failure    error       // the panic of the last compilation, or nil
 	tokensView *state.View // the view from which the ACME challenge tokens and the blocks were loaded
 	sticky     uint64      // version of the sticky cookie keys (Set.StickyGen) in the last compilation
+
+	reloads reloads
 }
 
 // New returns a Proxy. It responds with 503 until the first call to Update.

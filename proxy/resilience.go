@@ -308,13 +308,13 @@ func (x *Exchange) AppendCookie(dst []byte, u *upstream.Upstream) []byte {
 	return append(dst, s.Attributes...)
 }
 
-// StripCookie removes the sticky cookie from a request before it is forwarded, and the pass while the pool has a limit. The
+// StripCookie removes the sticky cookie and the pass from a request before it is forwarded. The
 // new Cookie value is appended to scratch, which must stay valid as long as r is in use.
 func (x *Exchange) StripCookie(r *http1.Request, scratch []byte) []byte {
 	if x.cookie != nil {
 		scratch = stripCookie(r, scratch, x.cookie)
 	}
-	if x.claim != nil && x.claim.hasCookie {
+	if x.hasPass {
 		scratch = stripCookie(r, scratch, passCookie)
 	}
 	return scratch

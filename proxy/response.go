@@ -132,7 +132,7 @@ func (x *Exchange) EditRefusal(f *Refusal, requestID func() string) *Refusal {
 	s.finish(action.Response{Source: source, Status: f.Status, Header: &header}, s.replaced)
 	x.addStickyCookie(&header, s.replaced)
 	out := *f
-	out.Header = header
+	out.Header = keepCheckWorking(f, header)
 	return &out
 }
 

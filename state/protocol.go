@@ -85,6 +85,8 @@ func newerValues() map[string]uint8 {
 
 		"route.request_headers={tls_client_subject_legacy}":  6,
 		"route.response_headers={tls_client_subject_legacy}": 6,
+
+		"pool.overload_protection=cookie": 8,
 	}
 	for _, t := range serviceChecks() {
 		out["pool.health.type="+string(t)] = 5

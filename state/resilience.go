@@ -32,15 +32,21 @@ const DefaultQueueTimeout = Duration(5 * time.Second)
 // Wait returns the maximum time that a request waits in the queue.
 func (q Queue) Wait() Duration { return orDefault(q.Timeout, DefaultQueueTimeout) }
 
-// OverloadProtection determines whether a pool gets a limit while its backends are overloaded. If it is empty, only the
-// requests of forward authentication are limited.
+// OverloadProtection determines what a pool does while its backends are overloaded. Unless it is off, the requests of
+// forward authentication are limited.
 type OverloadProtection string
 
 // The values of OverloadProtection.
 const (
-	OverloadProtectionOn  OverloadProtection = "on"
-	OverloadProtectionOff OverloadProtection = "off"
+	OverloadProtectionCookie OverloadProtection = "cookie" // page loads without a cookie must come back with one
+	OverloadProtectionOn     OverloadProtection = "on"     // in addition, all requests are limited
+	OverloadProtectionOff    OverloadProtection = "off"
 )
+
+// ChecksCookies reports whether p includes the cookie check.
+func (p OverloadProtection) ChecksCookies() bool {
+	return p == OverloadProtectionCookie || p == OverloadProtectionOn
+}
 
 // RetryOn is a type of failure after which the request is retried on another backend.
 type RetryOn string
@@ -190,7 +196,7 @@ func (c *checks) protection(s *PoolSpec) {
 	c.between("/queue/size", s.Queue.Size, 0, MaxQueue)
 	c.duration("/queue/timeout", s.Queue.Timeout, 0, maxTimeout)
 	if s.OverloadProtection != "" {
-		oneOf(c, "/overload_protection", s.OverloadProtection, []OverloadProtection{OverloadProtectionOn, OverloadProtectionOff})
+		oneOf(c, "/overload_protection", s.OverloadProtection, []OverloadProtection{OverloadProtectionOn, OverloadProtectionOff, OverloadProtectionCookie})
 	}
 	c.retry(s.Retry)
 	c.between("/outlier/consecutive_errors", s.Outlier.ConsecutiveErrors, 0, maxErrors)

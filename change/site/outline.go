@@ -20,8 +20,8 @@ type Outline struct {
 	Site        Section   `json:"site"` // the guards of the whole site
 	Paths       []Section `json:"paths"`
 	OtherRoutes []Section `json:"other_routes"` // see [OtherRoutes]
-	// Overload reports, for each pool of the site's paths, whether its overload protection is on.
-	Overload map[string]bool `json:"overload"`
+	// Overload holds the overload protection of each pool of the site's paths.
+	Overload map[string]state.OverloadProtection `json:"overload"`
 }
 
 // OldHost is another site that only redirects to this one.
@@ -83,7 +83,7 @@ const FromSite = "site"
 // OutlineOf returns the outline of the site with the given ID, which must exist.
 func OutlineOf(v *state.View, id string) Outline {
 	f, _ := v.Frontend(id)
-	out := Outline{ID: id, Version: Version(v, f), OldHosts: []OldHost{}, OtherRoutes: []Section{}, Overload: map[string]bool{}}
+	out := Outline{ID: id, Version: Version(v, f), OldHosts: []OldHost{}, OtherRoutes: []Section{}, Overload: map[string]state.OverloadProtection{}}
 	out.File = change.HasFile(v, id)
 	v = Adopted(v, id)
 	f, _ = v.Frontend(id)
@@ -93,7 +93,7 @@ func OutlineOf(v *state.View, id string) Outline {
 	for _, path := range out.Paths {
 		for _, poolID := range path.Target.Pools {
 			if pool, ok := v.Pool(poolID); ok {
-				out.Overload[poolID] = pool.OverloadProtection == state.OverloadProtectionOn
+				out.Overload[poolID] = pool.OverloadProtection
 			}
 		}
 	}

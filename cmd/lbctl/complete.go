@@ -26,7 +26,7 @@ func flagChoices() map[string]string {
 		"kind": kinds, "kinds": kinds, "types": "config state", "keep": "token certificate", "scope": "cluster node",
 		"fail-on": "critical warning note", "role": "viewer operator admin",
 		"admin-state": "init ready stopped decommissioned", "node-state": "init ready error stopped decommissioned",
-		"on-deadline": "keep close", "sticky": "keep release", "overload-protection": "on off",
+		"on-deadline": "keep close", "sticky": "keep release", "overload-protection": "cookie on off",
 		"disable backend wait": "idle applied committed", "enable backend wait": "ready applied committed", "delete backend wait": "removed applied committed",
 		"algorithm": strings.Trim(fmt.Sprint(state.Algorithms()), "[]"), "hash-source": "client_ip header cookie query path",
 		"type": "bbb", "health-type": "http tcp udp grpc postgres mysql redis dns bbb none", "health-method": "GET HEAD", "initial": "down up", "on-empty": "panic fail",

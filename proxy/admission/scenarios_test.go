@@ -169,7 +169,9 @@ func bursts(requests float64, spread time.Duration) func(*world) {
 	return func(w *world) {
 		for at := onset; at < onset+w.duration; at += 20 * time.Second {
 			w.every(requests/spread.Seconds(), at, at+spread, func() {
-				w.send(w.newRequest(&client{addr: w.newAddress(), cookies: true, visitor: true}), w.patience)
+				q := w.newRequest(&client{addr: w.newAddress(), cookies: !w.programs, visitor: true})
+				q.page = !w.programs
+				w.send(q, w.patience)
 			})
 		}
 	}

@@ -39,6 +39,14 @@ type scenario struct {
 	auth      bool          // the backend is an auth service
 	ceiling   int           // max_connections, without a queue
 
+	files   int           // the number of files that follow a page, and need no worker
+	shared  bool          // the workers are cores that all requests share
+	aborts  bool          // the backend drops abandoned requests
+	maxWait int           // the length of the backend's queue, if it has a limit; further requests fail
+	bots    bool          // one visit in twenty claims to be a browser, but neither keeps cookies nor reloads
+	settle  time.Duration // the first part of the trouble, which is not counted
+	late    time.Duration // the first part of the trouble, in which the protection is still off
+
 	flood   flood
 	trouble func(w *world) // runs at the onset
 }
@@ -52,7 +60,9 @@ type flood struct {
 	patience    time.Duration // as the visitors' if zero
 	before      float64       // its load before the trouble
 	sharesPass  bool
-	cookies     bool // it keeps cookies and follows the waiting page
+	files       float64 // the share of its requests that need no worker
+	browser     bool    // it claims to be a browser
+	cookies     bool    // it keeps cookies and follows the waiting page
 }
 
 type client struct {
@@ -61,6 +71,8 @@ type client struct {
 	cookies bool
 	visitor bool
 	inner   bool
+	bot     bool
+	checked bool // it has the cookie of the check
 }
 
 type request struct {
@@ -75,12 +87,16 @@ type request struct {
 	finished bool
 	waiter   *Waiter
 	slot     Slot
+	place    Place
+	page     bool // it looks like a page load
+	reloads  bool // it returns from the page of the check
 	then     func(ok bool)
 }
 
 type simNode struct {
 	gate    *Gate
 	senders *Senders
+	check   Check
 	open    int        // requests at the backend
 	parked  []*request // they wait for the ceiling
 }
@@ -114,6 +130,8 @@ type outcome struct {
 	limited          time.Duration
 	lastLimited      time.Duration
 	reports          int
+	checks           int // pages of the cookie check
+	botsServed       int
 }
 
 func (o outcome) percent() float64 { return 100 * ratio(float64(o.served), float64(o.requests)) }
@@ -129,6 +147,7 @@ type world struct {
 	nodes     []*simNode
 	entrances []*simNode // the nodes that get requests
 	protected bool
+	checkOnly bool // the protection has no limit
 	cutOff    bool // no report reaches another node
 	addresses uint32
 
@@ -176,7 +195,7 @@ func (w *world) newAddress() netip.Addr {
 
 // newRequest returns a request whose work varies by a factor of ten.
 func (w *world) newRequest(c *client) *request {
-	q := &request{client: c, work: scale(w.work, math.Pow(10, w.rand.Float64())*math.Ln10/9), counted: c.visitor && w.inTrouble()}
+	q := &request{client: c, work: scale(w.work, math.Pow(10, w.rand.Float64())*math.Ln10/9), counted: c.visitor && w.inTrouble() && w.now >= onset+w.settle}
 	q.luck = w.rand.Float64()
 	switch {
 	case !w.mixed || !c.visitor:
@@ -196,9 +215,38 @@ func (w *world) send(q *request, patience time.Duration) {
 		if q.waiter != nil {
 			q.gate.Leave(q.waiter)
 		}
-		q.slot.Release(Abandoned, w.now)
+		w.release(q, Abandoned)
 		w.finish(q, false)
 	})
+}
+
+func (w *world) release(q *request, r Result) {
+	q.place.Release(r, w.now)
+	q.slot.Release(r, w.now)
+}
+
+// passesCheck reports whether a request gets past the cookie check.
+func (w *world) passesCheck(q *request) bool {
+	if q.reloads {
+		q.reloads = false
+		q.node.check.CameBack()
+	}
+	if !q.page || q.checked || q.pass.ID != 0 {
+		return true
+	}
+	q.place = q.node.check.Enter(w.now)
+	if q.place.Held() {
+		return true
+	}
+	w.checks++
+	if !q.cookies {
+		w.finish(q, false)
+		return false
+	}
+	q.checked = true
+	q.reloads = true
+	w.after(200*time.Millisecond, func() { w.arrive(q) })
+	return false
 }
 
 func (w *world) arrive(q *request) {
@@ -206,6 +254,14 @@ func (w *world) arrive(q *request) {
 		return
 	}
 	q.node = w.entrances[w.network.IntN(len(w.entrances))]
+	protected := w.protected && (w.late == 0 || w.now > onset+w.late)
+	if protected && !w.passesCheck(q) {
+		return
+	}
+	if !protected || w.checkOnly {
+		w.forward(q, Slot{})
+		return
+	}
 	g := q.node.gate
 	q.gate = g
 	from := &Sender{Addr: q.addr, Pass: q.pass, Backend: q.inner}
@@ -232,6 +288,7 @@ func (w *world) arrive(q *request) {
 
 func (w *world) refuse(q *request) {
 	w.refused++
+	w.release(q, Unknown)
 	if !q.cookies {
 		w.finish(q, false)
 		return
@@ -260,6 +317,10 @@ func (w *world) forward(q *request, s Slot) {
 		w.after(time.Millisecond, func() { w.send(inner, 30*time.Second) })
 	case q.free:
 		w.after(q.work, func() { w.respond(q, true) })
+	case w.maxWait > 0 && len(w.backlog) >= w.maxWait:
+		w.freeConnection(q.node)
+		w.release(q, Failed)
+		w.finish(q, false)
 	default:
 		w.backlog = append(w.backlog, q)
 		w.startWork()
@@ -271,7 +332,7 @@ func (w *world) meetCeiling(q *request) {
 		q.node.parked = append(q.node.parked, q)
 		return
 	}
-	q.slot.Release(Excess, w.now)
+	w.release(q, Excess)
 	w.finish(q, false)
 }
 
@@ -291,7 +352,14 @@ func (w *world) startWork() {
 	for len(w.backlog) > 0 && w.busy < w.workers {
 		q := w.backlog[0]
 		w.backlog = w.backlog[1:]
+		if w.aborts && q.finished {
+			continue
+		}
 		w.busy++
+		if w.shared && q.work > timeSlice {
+			w.runSlice(q)
+			continue
+		}
 		w.after(max(w.pausedUntil-w.now, 0)+scale(q.work, w.slowdown), func() {
 			w.busy--
 			w.startWork()
@@ -304,13 +372,25 @@ func (w *world) startWork() {
 	}
 }
 
+// timeSlice is the time for which a request runs on a shared core before the next one.
+const timeSlice = 25 * time.Millisecond
+
+func (w *world) runSlice(q *request) {
+	q.work -= timeSlice
+	w.after(timeSlice, func() {
+		w.busy--
+		w.backlog = append(w.backlog, q)
+		w.startWork()
+	})
+}
+
 func (w *world) respond(q *request, ok bool) {
 	getsPass := q.node.gate.Phase() == Shedding && q.waiter != nil && q.waiter.Rank != Heavy
 	if getsPass && q.cookies && !q.finished && !q.pass.Served {
 		w.givePass(q, true)
 	}
 	w.freeConnection(q.node)
-	q.slot.Release(Answered, w.now)
+	w.release(q, Answered)
 	w.finish(q, ok)
 }
 
@@ -321,6 +401,9 @@ func (w *world) finish(q *request, ok bool) {
 	q.finished = true
 	if ok && w.inTrouble() {
 		w.answered++
+	}
+	if ok && q.bot && w.inTrouble() {
+		w.botsServed++
 	}
 	if q.counted {
 		w.requests++
@@ -339,6 +422,9 @@ func (w *world) visit(at time.Duration) {
 	if w.rand.Float64() < w.nat {
 		c.addr = address(1)
 	}
+	if w.bots && w.addresses%20 == 0 {
+		c = &client{addr: c.addr, bot: true}
+	}
 	for range 10 {
 		if at >= 0 {
 			w.after(at, func() { w.click(c) })
@@ -349,6 +435,12 @@ func (w *world) visit(at time.Duration) {
 
 func (w *world) click(c *client) {
 	q := w.newRequest(c)
+	q.page = !w.programs && !q.free
+	q.then = func(ok bool) {
+		for i := 0; ok && i < w.files; i++ {
+			w.send(&request{client: c, free: true, work: time.Millisecond}, w.patience)
+		}
+	}
 	if w.pages {
 		parts := []*request{w.newRequest(c), w.newRequest(c)}
 		q.then = func(ok bool) {
@@ -409,6 +501,11 @@ func (w *world) startFlood() {
 		}
 		q := w.newRequest(c)
 		q.work = scale(q.work, cost)
+		q.page = f.browser
+		if q.luck < f.files {
+			q.free = true
+			q.work = time.Millisecond
+		}
 		q.then = func(bool) {
 			if f.connections > 0 && w.inTrouble() {
 				w.after(time.Millisecond, send)
@@ -474,7 +571,7 @@ func (w *world) run() outcome {
 		w.after(onset, func() { w.trouble(w) })
 	}
 	for _, n := range w.nodes {
-		if delay := scale(Tick, w.rand.Float64()); w.protected {
+		if delay := scale(Tick, w.rand.Float64()); w.protected && !w.checkOnly {
 			w.after(delay, func() { w.tick(n) })
 		}
 	}

@@ -129,6 +129,9 @@ func (e *exchange) dispatch(rest []byte, parsed bool) []byte {
 	if e.core.ServesFiles() {
 		return e.sendFile(rest, parsed)
 	}
+	if f := e.loop.proxy.CheckCookie(&e.core, &e.loop.tmp.match, e.loop.wallTime); f != nil {
+		return e.rejectEarly(f, rest)
+	}
 	e.recognize()
 	e.core.Protect(&e.loop.tmp.match, e.loop.wallTime)
 	e.req.mirrors = !e.req.upgrade && e.core.ShouldMirror()

@@ -477,8 +477,9 @@ func (c *Compiler) setPool(t *Target, table *edit, v *state.View, r *state.Route
 		}
 		t.Kind = cmp.Or(string(p.Type), string(p.Health.Type))
 		t.Retry, t.Sticky = newRetry(p.Retry), newSticky(p.Sticky, c.set)
-		authDefault := r.ID == "" && p.OverloadProtection == ""
+		authDefault := r.ID == "" && p.OverloadProtection != state.OverloadProtectionOff
 		t.Guarded = p.OverloadProtection == state.OverloadProtectionOn || authDefault
+		t.Checked = p.OverloadProtection.ChecksCookies()
 	}
 	key := groupKey{t.Algorithm, poolID}
 	slot, ok := c.slots[key]

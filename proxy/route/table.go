@@ -77,7 +77,8 @@ type Target struct {
 	Retries   int
 	Retry     Retry
 	OmitVia   bool                         // send CDN-Loop instead of Via
-	Guarded   bool                         // the requests pass the pool's overload protection
+	Guarded   bool                         // the requests pass the pool's limit for overloads
+	Checked   bool                         // the requests pass the pool's cookie check
 	Runtime   *upstream.Pool               // the pool's queue and retry budget
 	stats     atomic.Pointer[stats.Handle] // the route's counters, cached from slot.Handle on first use
 	Actions   *action.Plan                 // nil if the route has no actions

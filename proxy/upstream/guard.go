@@ -48,7 +48,7 @@ func (p *Pool) Guard() *Guard {
 	g := p.guard.Load()
 	if g == nil {
 		g = &Guard{Gate: admission.NewGate(p.set.cfg.NodeID), pool: p, key: rand.Uint64()}
-		g.resume()
+		g.Resume(p.inheritedLimit().Decision, g.Now())
 		p.guard.CompareAndSwap(nil, g)
 		g = p.guard.Load()
 	}
@@ -153,7 +153,7 @@ func (s *Set) tickGuards(busy []*Guard) []byte {
 	m := guardMessage{Node: s.cfg.NodeID, Pools: map[string]*admission.Report{}}
 	for _, g := range busy {
 		setting := g.pool.conf.Load().OverloadProtection
-		g.SetReluctant(setting == "") // only the requests to an auth service are protected by default
+		g.SetReluctant(setting != state.OverloadProtectionOn) // only the requests to an auth service are protected by default
 		if setting == state.OverloadProtectionOff && g.Phase() != admission.Off {
 			g.Open(s.clock())
 		}
@@ -231,9 +231,15 @@ func (s *Set) Overloads() map[string]Overload {
 	defer s.mu.RUnlock()
 	out := map[string]Overload{}
 	for id, p := range s.pools {
-		if g := p.guard.Load(); g != nil {
-			status := g.Status()
-			out[id] = Overload{Status: status, Began: s.wallTime(status.Since)}
+		g := p.guard.Load()
+		o := Overload{Check: p.checkStatus()}
+		if g != nil {
+			o.Status = g.Status()
+		}
+		if g != nil || o.Check.Refused > 0 {
+			o.Began = s.wallTime(o.Since)
+			o.CheckBegan = s.wallTime(o.Check.Since)
+			out[id] = o
 		}
 	}
 	return out
@@ -243,6 +249,9 @@ func (s *Set) Overloads() map[string]Overload {
 type Overload struct {
 	admission.Status
 	Began time.Time // when the limit began
+
+	Check      admission.CheckStatus
+	CheckBegan time.Time
 }
 
 // Lasts reports whether the pool is overloaded. A limit that only absorbs a burst does not count.

@@ -14,7 +14,12 @@ import (
 const inheritedLifetime = 30 * time.Second
 
 // limits holds the decisions of the overloaded pools, by pool.
-type limits map[string]admission.Decision
+type limits map[string]limit
+
+type limit struct {
+	admission.Decision
+	Checks bool `json:"checks,omitzero"` // the cookie check is active
+}
 
 // Limits describes the limits that are in effect, for [Set.InheritLimits].
 func (s *Set) Limits() json.RawMessage {
@@ -22,8 +27,12 @@ func (s *Set) Limits() json.RawMessage {
 	defer s.mu.RUnlock()
 	all := limits{}
 	for id, p := range s.pools {
+		l := limit{Checks: p.checkStatus().Active}
 		if g := p.guard.Load(); g != nil && g.Phase() != admission.Off {
-			all[id] = g.Decision()
+			l.Decision = g.Decision()
+		}
+		if l != (limit{}) {
+			all[id] = l
 		}
 	}
 	text, err := json.Marshal(all)
@@ -46,12 +55,13 @@ func (s *Set) InheritLimits(text json.RawMessage) {
 	s.guards.inherited.Store(&all)
 }
 
-// resume gives a new guard its inherited limit, if it has one.
-func (g *Guard) resume() {
-	all := g.pool.set.guards.inherited.Load()
-	if all != nil && g.Now() < inheritedLifetime {
-		g.Resume((*all)[g.pool.id], g.Now())
+// inheritedLimit returns the pool's limit in the previous process, or the zero value.
+func (p *Pool) inheritedLimit() limit {
+	all := p.set.guards.inherited.Load()
+	if all == nil || p.set.clock() >= inheritedLifetime {
+		return limit{}
 	}
+	return (*all)[p.id]
 }
 
 // finishLimits keeps ticking the guards that have a limit, and returns when no limit is left. It does not remove the

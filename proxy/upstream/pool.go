@@ -24,7 +24,8 @@ type Pool struct {
 	sampler   atomic.Pointer[sampler]     // nil unless the pool has a rollout
 	members   atomic.Pointer[[]*HotState] // the backends in the current view; nil before the first one
 
-	guard atomic.Pointer[Guard] // nil until a request has used the overload protection
+	guard atomic.Pointer[Guard]           // nil until a request has used the overload protection
+	check atomic.Pointer[admission.Check] // nil until a page load without a cookie has arrived
 
 	counts   queueCounts
 	waiting  atomic.Int32

@@ -206,11 +206,11 @@ func dashboardWholeSite(t *testing.T) {
 		"match": cdp{"host": "shop.localhost", "path": "/admin"}, "backend_pool": "site-shop.localhost", "access": cdp{"allow": []string{"192.0.2.0/24"}},
 	})
 	n.must(2, http.MethodPost, "/sites/shop.localhost%2Fapi", cdp{"backends": []string{newBackend(t, "api").addr}, "pool": cdp{"overload_protection": "on"}})
-	p.see(".settings", "/admin separate route for shop.localhost", "192.0.2.0/24", "On for 1 of 2 pools")
+	p.see(".settings", "/admin separate route for shop.localhost", "192.0.2.0/24", "Differs between paths")
 	p.see("nav", "Parts of sites Frontends")
 	p.until("() => document.querySelector('.settings').scrollIntoView({block: 'center'})")
 	p.audit()
-	p.do("Turn on overload protection", "Turned overload protection on")
+	p.do("Check and limit under overload", "Set overload protection to the cookie check and the limit")
 	p.see(".switch[aria-checked=true]")
 	p.click("Open route admin")
 	p.see("h1", "Routes / admin")

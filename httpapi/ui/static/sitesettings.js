@@ -35,7 +35,7 @@ import { use } from './store.js';
  * @property {Section} site
  * @property {Section[]} paths
  * @property {Section[]} other_routes
- * @property {Record<string, boolean>} overload whether each pool's overload protection is on
+ * @property {Record<string, string>} overload each pool's overload protection
  * @property {number} [more]
  * @property {boolean} related
  */
@@ -161,31 +161,31 @@ function protectionCard(site) {
   return card('Protection', null, h('ul', { class: 'list' },
     item('login', setting('Login', describeLogin(site.site.login), 'None'), rowButton('Edit', 'login', () => editLogin(site))),
     item('allow', setting('Allow list', addressesOf(site.site.access), 'Everyone'), rowButton('Edit', 'allow list', () => editAllowList(site))),
-    overloadSwitch(site)));
+    overloadChoice(site)));
 }
 
+const overloadModes = [
+  { value: 'cookie', name: 'Cookie check', action: 'Check cookies', outcome: 'to the cookie check',
+    text: 'While pages are slow, browsers without a cookie get one and reload. Most crawlers do not come back.' },
+  { value: 'on', name: 'Cookie check and limit', action: 'Check and limit', outcome: 'to the cookie check and the limit',
+    text: 'In addition to the cookie check, it limits the requests to overloaded backends and serves established visitors first.' },
+  { value: 'off', name: 'Off', action: 'Turn off', outcome: 'to off', text: 'All requests reach the backends, even while those are overloaded.' },
+];
+
 /**
- * overloadSwitch switches the overload protection of all pools of a site. If they differ, it offers both directions.
+ * overloadChoice sets the overload protection of all pools of a site. If they differ, it offers every mode.
  * @param {Outline} site
  */
-function overloadSwitch({ overload }) {
+function overloadChoice({ overload }) {
   const pools = Object.keys(overload);
   if (pools.length === 0) return null;
-  /** @param {'on' | 'off'} next */
-  const turn = (next) => () => propose({
-    title: `Turn overload protection ${next}?`, text: 'While the backends are overloaded, it limits their requests and serves established visitors first.',
-    action: `Turn ${next}`, done: `Turned overload protection ${next}`, undo: true,
-    request: { what: 'txn', body: { ops: pools.map((id) => ({ op: 'patch', kind: 'pool', id, value: { overload_protection: next } })) } },
-  });
-  const term = h('span', { class: 'term' }, 'Overload protection');
-  const enabled = pools.filter((id) => overload[id]).length;
-  const on = enabled === pools.length;
-  if (enabled > 0 && !on) {
-    return item('overload', [term, `On for ${enabled} of ${pools.length} pools`],
-      rowButton('Turn on', 'overload protection', turn('on')), rowButton('Turn off', 'overload protection', turn('off')));
-  }
-  return item('overload', [term, on ? 'On' : 'Off'],
-    may() && button('', turn(on ? 'off' : 'on'), { class: 'switch', role: 'switch', 'aria-checked': String(on), 'aria-label': 'Overload protection' }));
+  const current = overloadModes.find((mode) => pools.every((id) => (overload[id] || 'off') === mode.value));
+  const buttons = overloadModes.filter((mode) => mode !== current).map((mode) => rowButton(mode.action, 'under overload', () => propose({
+    title: `Set overload protection ${mode.outcome}?`, text: mode.text,
+    action: mode.action, done: `Set overload protection ${mode.outcome}`, undo: true,
+    request: { what: 'txn', body: { ops: pools.map((id) => ({ op: 'patch', kind: 'pool', id, value: { overload_protection: mode.value } })) } },
+  })));
+  return item('overload', [h('span', { class: 'term' }, 'Overload protection'), current?.name ?? 'Differs between paths'], ...buttons);
 }
 
 /**

@@ -1,0 +1,211 @@
+package admission
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// The check begins when minSamples page loads are overdue, and at least one for every answeredPerOverdue that were
+	// answered. A page load is overdue once it has waited for overdueAfter, and for as long after it has failed.
+	overdueAfter       = 3 * time.Second
+	answeredPerOverdue = 4
+	// checkLasts is the time for which the check continues after it was last needed, and the length of its pause.
+	checkLasts = 30 * time.Second
+	// The check pauses if more than returnsToPause of returnSample clients come back.
+	returnSample   = 16
+	returnsToPause = 13
+	// minRound is the least number of responses after which the number of places changes.
+	minRound = 4
+	// tolerableDelay is the time that further places may add to the responses of a fast site.
+	tolerableDelay = 500 * time.Millisecond
+)
+
+// Check is the cookie check of one pool on one node. It sees only page loads without a cookie. While those wait long, it
+// gives them a few places at the backends, and the others must come back with a cookie.
+//
+// The zero value is ready, and safe for concurrent use. While pages are served, it takes a lock only once per [Tick].
+type Check struct {
+	active   atomic.Bool
+	reviewed atomic.Int64     // the time of the last review
+	held     atomic.Int32     // page loads at the backends
+	byTick   [64]atomic.Int32 // the same, by the tick in which they began
+	answered atomic.Int64     // fades within overdueAfter
+
+	mu          sync.Mutex      // guards the fields below
+	failures    []time.Duration // when the recent ones happened, the oldest first
+	pausedUntil time.Duration
+	refused     uint64
+	episode
+}
+
+// episode is the state of an active check.
+type episode struct {
+	since, until time.Duration
+	places       int
+	fastest      time.Duration // the lowest mean response time of a round
+	sent, back   int           // clients of the current sample
+	round        round
+}
+
+// round counts the responses since the number of places was last decided.
+type round struct {
+	responses int
+	took      time.Duration
+	full      bool // a page load found no place
+}
+
+// Place is the permission to send one page load without a cookie to the backends. The zero value is no place.
+type Place struct {
+	check *Check
+	since time.Duration
+}
+
+// Held reports whether p has been granted and not released.
+func (p *Place) Held() bool { return p.check != nil }
+
+// Active reports whether the places are limited.
+func (c *Check) Active() bool { return c.active.Load() }
+
+func (c *Check) begunAt(t time.Duration) *atomic.Int32 {
+	return &c.byTick[uint(t/Tick)%uint(len(c.byTick))]
+}
+
+// Enter returns a place. If that is not held, the client must come back with a cookie.
+func (c *Check) Enter(now time.Duration) Place {
+	if c.Active() || now-time.Duration(c.reviewed.Load()) >= Tick {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.review(now)
+		if c.Active() && int(c.held.Load())+len(c.failures) >= c.places {
+			c.until = now + checkLasts
+			c.round.full = true
+			c.sent++
+			c.refused++
+			return Place{}
+		}
+	}
+	c.begunAt(now).Add(1)
+	c.held.Add(1)
+	return Place{c, now}
+}
+
+// CameBack counts a client that has loaded a page again after it got no place.
+func (c *Check) CameBack() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.back++
+}
+
+// review begins, pauses or ends the check, at most once per tick.
+func (c *Check) review(now time.Duration) {
+	elapsed := now - time.Duration(c.reviewed.Load())
+	if elapsed < Tick {
+		return
+	}
+	c.reviewed.Store(int64(now))
+	answered := c.answered.Add(-int64(float64(c.answered.Load())*min(elapsed.Seconds()/overdueAfter.Seconds(), 1) + 0.5))
+	expired, _ := slices.BinarySearch(c.failures, now-overdueAfter)
+	c.failures = c.failures[expired:]
+	overdue := int(c.held.Load()) + len(c.failures)
+	for age := time.Duration(0); age < min(overdueAfter, now+1); age += Tick {
+		overdue -= int(c.begunAt(now - age).Load())
+	}
+	if c.sent >= returnSample {
+		if c.back*returnSample > c.sent*returnsToPause { // they are visitors, so the check cannot help
+			c.until = now
+			c.pausedUntil = now + checkLasts
+		}
+		c.sent = 0
+		c.back = 0
+	}
+	if overdue >= max(minSamples, int(answered/answeredPerOverdue)) && now >= c.pausedUntil {
+		c.extend(now)
+	}
+	c.active.Store(now < c.until)
+}
+
+// extend begins the check, or keeps it active.
+func (c *Check) extend(now time.Duration) {
+	if now >= c.until {
+		c.episode = episode{since: now, places: 1}
+	}
+	c.until = now + checkLasts
+}
+
+// Resume begins the check, because it was active in the process that this one replaces.
+func (c *Check) Resume(now time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.extend(now)
+	c.active.Store(true)
+}
+
+// Release frees the place. It does nothing if p is not held.
+func (p *Place) Release(r Result, now time.Duration) {
+	c := p.check
+	if c == nil {
+		return
+	}
+	p.check = nil
+	others := c.held.Add(-1)
+	c.begunAt(p.since).Add(-1)
+	if r == Answered {
+		c.answered.Add(1)
+	}
+	broken := r == Failed && others == 0 && now-p.since < tolerableDelay // a full backend would hold other page loads
+	if r == Unknown || !c.Active() && (r == Answered || broken) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case r != Answered:
+		c.failures = append(c.failures, now)
+		c.setPlaces(c.places / 2)
+	case p.since >= c.since:
+		c.measure(now - p.since)
+	}
+}
+
+// measure counts a response. After each round, it adds places unless they have made the responses slower.
+func (c *Check) measure(took time.Duration) {
+	c.round.responses++
+	c.round.took += took
+	if c.round.responses < max(c.places, minRound) {
+		return
+	}
+	mean := c.round.took / time.Duration(c.round.responses)
+	if c.fastest == 0 || mean < c.fastest {
+		c.fastest = mean
+	}
+	switch {
+	case mean > c.fastest+max(tolerableDelay, c.fastest/2):
+		c.setPlaces(c.places / 2)
+	case c.round.full:
+		c.setPlaces(c.places + 1 + c.places/minSamples)
+	default:
+		c.setPlaces(c.places)
+	}
+}
+
+func (c *Check) setPlaces(n int) {
+	c.places = max(n, 1)
+	c.round = round{}
+}
+
+// CheckStatus describes a cookie check for operators.
+type CheckStatus struct {
+	Active  bool
+	Since   time.Duration // when it became active
+	Refused uint64        // page loads that got no place, since the check was created
+}
+
+// Status returns the check's current state.
+func (c *Check) Status(now time.Duration) CheckStatus {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return CheckStatus{Active: now < c.until, Since: c.since, Refused: c.refused}
+}
