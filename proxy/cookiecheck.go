@@ -74,15 +74,19 @@ func (p *Proxy) CheckCookie(x *Exchange, r *route.Request, now time.Time) *Refus
 	return &f
 }
 
-// isAnonymousPageLoad reports whether a request claims to be a browser's page load, and can be repeated without a loss.
+// isAnonymousPageLoad reports whether a request claims to be a browser's or a crawler's page load, and can be repeated without a loss.
 //
 // That excludes a request from another site, such as a frame or the return from a login. The reload would lose its Referer,
-// and would carry the SameSite=Strict cookies that the browser has withheld.
+// and would carry the SameSite=Strict cookies that the browser has withheld. It also excludes robots.txt, with which an
+// operator stops crawlers.
 func isAnonymousPageLoad(r *route.Request) bool {
-	if r.Method != http.MethodGet || !strings.HasPrefix(firstValue(r, "User-Agent"), "Mozilla/") {
+	agent := firstValue(r, "User-Agent")
+	if r.Method != http.MethodGet || !strings.HasPrefix(agent, "Mozilla/") {
 		return false
 	}
-	return reply.Navigates(r.Method, r.Header) && firstValue(r, "Authorization") == "" && firstValue(r, "Sec-Fetch-Site") != "cross-site"
+	crawls := strings.Contains(agent, "bot/") || strings.Contains(agent, "Bot/") // many declared crawlers accept */*
+	loadsPage := crawls || reply.Navigates(r.Method, r.Header)
+	return loadsPage && r.Path != "/robots.txt" && firstValue(r, "Authorization") == "" && firstValue(r, "Sec-Fetch-Site") != "cross-site"
 }
 
 func firstValue(r *route.Request, header string) string {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -203,12 +204,14 @@ func TestExchange(t *testing.T) {
 func TestExchange_allocs(t *testing.T) {
 	p := newProxy(t)
 	update(t, p, viewtest.New(t).Put(state.KindBackend, `{"id":"a","address":"10.0.0.1:80","pool":"p"}`).Verdict(state.VerdictUp).
-		Put(state.KindRoute, `{"id":"r","backend_pool":"p","algorithm":"consistent_hash"}`).View())
+		Put(state.KindRoute, `{"id":"r","backend_pool":"p","algorithm":"consistent_hash"}`).
+		Put(state.KindPool, `{"id":"p","overload_protection":"cookie"}`).View())
 	req := &route.Request{Method: "GET", Host: "h", Path: "/x", Client: netip.MustParseAddr("192.0.2.1")}
+	req.Header = http.Header{"User-Agent": {"Mozilla/5.0"}, "Accept": {"text/html,*/*;q=0.8"}}
 	x := new(proxy.Exchange)
 	if n := testing.AllocsPerRun(1000, func() {
 		*x = proxy.Exchange{}
-		if p.Route(x, req) != nil {
+		if p.Route(x, req) != nil || p.CheckCookie(x, req, time.Now()) != nil {
 			t.Fatal("refused")
 		}
 		a, f := x.Next(nil)

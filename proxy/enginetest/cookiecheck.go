@@ -52,6 +52,10 @@ func testCookieCheck(t *testing.T, mk New) {
 	}
 	w.get("/other", asBrowser+"Cookie: own=1\r\n").want(200, "own=1")
 	w.dial().send("POST /form HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n"+asBrowser+"\r\nx").want(200, "")
+	w.get("/robots.txt", asBrowser).want(200, "")
+	if resp, _ := w.get("/other", "User-Agent: Mozilla/5.0 (compatible; ExampleBot/1.0)\r\n").answer("GET"); resp.StatusCode != 503 {
+		t.Errorf("a declared crawler got %d", resp.StatusCode)
+	}
 	w.pool(`,"overload_protection":"off"`)
 	w.get("/other", asBrowser).want(200, "")
 }
