@@ -285,6 +285,7 @@ func (c *client) newRequest(ctx context.Context, v *visit) *http.Request {
 	h.Set("X-Lbnode-Username", forgedUser)
 	h.Set("Origin", "https://app.test")
 	if c.browser {
+		h.Set("User-Agent", "Mozilla/5.0") // which subjects it to the cookie check
 		h.Set("Accept", "text/html")
 		h.Set("Accept-Encoding", "gzip")
 	}

@@ -176,6 +176,14 @@ func (c comparison) poolHas(s span, relate func(regular, troubled []string) bool
 	return false
 }
 
+// cookieCheckLasts is the time for which the cookie check continues after page loads have failed.
+const cookieCheckLasts = 35 * time.Second
+
+func (c comparison) askedForCookie() bool {
+	isCheck := func(cookie string) bool { return strings.HasPrefix(cookie, "lbnode_pass=1;") }
+	return c.status == http.StatusServiceUnavailable && slices.ContainsFunc(c.header.Values("Set-Cookie"), isCheck)
+}
+
 func (c comparison) excuseByTarget() string {
 	t := &c.lane.lab.troubles
 	var reached []string
@@ -192,6 +200,8 @@ func (c comparison) excuseByTarget() string {
 		return "the client was blocked" // docs/reference/actions.md, "Blocks"
 	case c.Session != "" && t.any(c.lasted(), loggingOut):
 		return "its session was ended" // docs/guides/company-login.md, "End sessions"
+	case c.askedForCookie() && c.poolHas(span{c.start.Add(-cookieCheckLasts), c.end}, some, broken):
+		return "failing backends began the cookie check" // docs/guides/overload.md
 	case len(reached) > 0 && t.any(c.lasted(), closing, reached...):
 		return "a deadline closed it" // docs/guides/drain.md, "Set a deadline"
 	case t.any(span{c.start.Add(-afterFault), c.end}, broken, providerService) && c.status == http.StatusServiceUnavailable && len(reached) == 0:
