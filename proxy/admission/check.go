@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,8 @@ const (
 	returnsToPause = 13
 	// minRound is the least number of responses after which the number of places changes.
 	minRound = 4
+	// afterFailure is the time for which no place is added once the backends were full.
+	afterFailure = 15 * time.Second
 	// tolerableDelay is the time that further places may add to the responses of a fast site.
 	tolerableDelay = 500 * time.Millisecond
 )
@@ -45,6 +48,9 @@ type Check struct {
 type episode struct {
 	since, until time.Duration
 	places       int
+	refusedAt    time.Duration
+	frozenUntil  time.Duration // see afterFailure
+	quickest     time.Duration // the lowest response time
 	fastest      time.Duration // the lowest mean response time of a round
 	sent, back   int           // clients of the current sample
 	round        round
@@ -81,6 +87,7 @@ func (c *Check) Enter(now time.Duration) Place {
 		c.review(now)
 		if c.Active() && int(c.held.Load())+len(c.failures) >= c.places {
 			c.until = now + checkLasts
+			c.refusedAt = now
 			c.round.full = true
 			c.sent++
 			c.refused++
@@ -165,31 +172,39 @@ func (p *Place) Release(r Result, now time.Duration) {
 	case r != Answered:
 		c.failures = append(c.failures, now)
 		c.setPlaces(c.places / 2)
+		if r != Abandoned {
+			c.frozenUntil = now + afterFailure
+		}
 	case p.since >= c.since:
-		c.measure(now - p.since)
+		c.measure(now-p.since, now)
 	}
 }
 
 // measure counts a response. After each round, it adds places unless they have made the responses slower.
-func (c *Check) measure(took time.Duration) {
+func (c *Check) measure(took, now time.Duration) {
+	c.quickest = min(cmp.Or(c.quickest, took), took)
+	if c.quickest > overdueAfter && !slower(took, c.quickest) { // the site is slow without load, and rounds would take minutes
+		c.places = max(c.places, min(c.places+1, 2*int(c.held.Load()+1)))
+		c.until = now + checkLasts
+	}
 	c.round.responses++
 	c.round.took += took
 	if c.round.responses < max(c.places, minRound) {
 		return
 	}
 	mean := c.round.took / time.Duration(c.round.responses)
-	if c.fastest == 0 || mean < c.fastest {
-		c.fastest = mean
-	}
+	c.fastest = min(cmp.Or(c.fastest, mean), mean)
 	switch {
-	case mean > c.fastest+max(tolerableDelay, c.fastest/2):
+	case slower(mean, c.fastest):
 		c.setPlaces(c.places / 2)
-	case c.round.full:
+	case c.round.full && now >= c.frozenUntil:
 		c.setPlaces(c.places + 1 + c.places/minSamples)
 	default:
 		c.setPlaces(c.places)
 	}
 }
+
+func slower(took, best time.Duration) bool { return took > best+max(tolerableDelay, best/2) }
 
 func (c *Check) setPlaces(n int) {
 	c.places = max(n, 1)
@@ -198,7 +213,7 @@ func (c *Check) setPlaces(n int) {
 
 // CheckStatus describes a cookie check for operators.
 type CheckStatus struct {
-	Active  bool
+	Active  bool          // it has recently refused a page load
 	Since   time.Duration // when it became active
 	Refused uint64        // page loads that got no place, since the check was created
 }
@@ -207,5 +222,5 @@ type CheckStatus struct {
 func (c *Check) Status(now time.Duration) CheckStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return CheckStatus{Active: now < c.until, Since: c.since, Refused: c.refused}
+	return CheckStatus{Active: now < min(c.until, c.refusedAt+checkLasts), Since: c.since, Refused: c.refused}
 }

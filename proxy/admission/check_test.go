@@ -74,7 +74,7 @@ func TestCheck_floodedSitesStayUp(t *testing.T) {
 // Search engines never come back with a cookie, so a site that is only slow must make room for them again.
 func TestCheck_slowSiteServesCrawlers(t *testing.T) {
 	t.Parallel()
-	s := scenario{load: 1e-9, duration: 30 * time.Minute, trouble: databaseDelay(4, 6), flood: flood{load: 0.1, browser: true, patience: time.Minute}}
+	s := scenario{load: 1e-9, duration: 10 * time.Minute, trouble: databaseDelay(4, 6), flood: flood{load: 0.1, browser: true, patience: time.Minute}}
 	w := newWorld(s, 1, testenv.Seed(t, 1))
 	w.checkOnly = true
 	if o := w.run(); o.checks == 0 || o.checks > o.answered/5 {
@@ -106,5 +106,16 @@ func TestCheck_normalPageLoadNeedsNoLockOrAllocation(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(100, load); n > 0 {
 		t.Errorf("a page load allocates %v times", n)
+	}
+}
+
+// A backend that fails when it is full gives no warning by slowing down.
+func TestCheck_backendWithoutQueue(t *testing.T) {
+	t.Parallel()
+	s := scenario{workers: 16, maxWait: 1, load: 0.05, duration: 5 * time.Minute, flood: flood{load: 2.5, cost: 10, browser: true, patience: time.Minute}}
+	w := newWorld(s, 3, testenv.Seed(t, 1))
+	w.checkOnly = true
+	if got := w.run().percent(); got < 94 {
+		t.Errorf("%.0f %% of the pages were served", got)
 	}
 }
