@@ -39,8 +39,9 @@ func (s *floodSite) create(ctx context.Context, c *client.Client) error {
 	s.server = &http.Server{ReadHeaderTimeout: 5 * time.Second, Handler: traffic.App{Name: s.host, Work: s.backend.Work}}
 	go func() { _ = s.server.Serve(l) }() // ends when remove closes the server
 	in := api.ExposeInput{Hosts: []string{s.host}, Backends: []string{l.Addr().String()}, HTTPS: new(false)}
-	if !s.unprotected {
-		in.Pool = json.RawMessage(`{"overload_protection":"on"}`)
+	in.Pool = json.RawMessage(`{"overload_protection":"on"}`)
+	if s.unprotected {
+		in.Pool = json.RawMessage(`{"overload_protection":"off"}`)
 	}
 	ctx, cancel := context.WithTimeout(ctx, upTimeout)
 	defer cancel()
