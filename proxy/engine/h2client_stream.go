@@ -243,6 +243,9 @@ func (st *clientStream) cancel(k upstream.Kind) {
 		if e.tunnel.active {
 			k = upstream.OK // not an error: browsers close WebSockets by resetting the stream
 		}
+		if k == upstream.ClientGone {
+			e.noteGivingUp()
+		}
 		e.kind = k.Stats()
 		e.abandon(k)
 	}

@@ -27,6 +27,7 @@ func RunFrames(t *testing.T, mk New) {
 		{"compress_window", testH2CompressWindow},
 		{"early", testH2Early},
 		{"cancel", testH2Cancel},
+		{"leave_queue", testH2LeaveQueue},
 		{"request_trailers", testH2RequestTrailers},
 		{"timeouts", testH2Timeouts},
 		{"pings", testH2Pings},
