@@ -98,6 +98,14 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 		}
 	},
 	"bursts": func(s *scenario, _ *rand.Rand) { s.trouble = bursts(float64(15*s.workers), time.Second) },
+	"webhooks": func(s *scenario, r *rand.Rand) {
+		*s = scenario{work: 400 * time.Millisecond, load: 0.1, programs: true, patience: 30 * time.Second}
+		length := scale(time.Second, between(r, 5, 15))
+		s.trouble = func(w *world) {
+			sender := &client{addr: w.newAddress(), visitor: true}
+			w.every(2.5*w.capacity(), onset, onset+length, func() { w.send(w.newRequest(sender), w.patience) })
+		}
+	},
 	"more visitors on slow pages": func(s *scenario, r *rand.Rand) {
 		delayed(step)(s, r)
 		s.crowd = s.load
@@ -117,7 +125,7 @@ func TestCheck_randomSitesAreNotHarmed(t *testing.T) {
 
 func TestOverload_randomSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
-	testHarm(t, 10, func(*world) {})
+	testHarm(t, 5, func(*world) {})
 }
 
 // largeSample is the number of sites that decide if a few have missed a target by chance.
