@@ -15,7 +15,7 @@ const (
 const (
 	trialLasts   = 7 * second // after the backlog, while most requests are answered
 	maxTrial     = 60 * second
-	minRest      = 15 * second // after a failed trial
+	minRest      = 3 * second  // after a failed trial
 	limitingEnds = 3 * second  // after the queue was last needed
 	sheddingEnds = 30 * second // after the last refusal
 	probeEvery   = 10 * second
@@ -107,7 +107,7 @@ func (d *Decision) step(t *traffic) {
 
 // watch starts a trial if clients suffer in a way that load could explain. Its limit leaves the backends no backlog.
 func (d *Decision) watch(t *traffic) {
-	collapsed := d.Age >= min(d.Rest, minRest) && t.loses(nearlyAllLost)
+	collapsed := (d.Age >= d.Rest || d.Age > minRest && d.Trial.Served > keptRate) && t.loses(nearlyAllLost)
 	flooded := d.Age >= d.Rest && t.risen() && (t.suffers() || !t.reluctant && t.fallsBehind())
 	if !collapsed && !flooded {
 		return
@@ -145,7 +145,7 @@ func (d *Decision) judgeTrial(t *traffic) {
 	hadItsChance := tr.Tested > 2*recently || tr.Tested == 0 && t.history[0].Probes == 0
 	switch {
 	case fast && flows:
-		*d = Decision{Phase: Limiting, Target: max(headroom*took, minTarget), Limit: d.Limit, Debt: d.Debt}
+		*d = Decision{Phase: Limiting, Target: max(headroom*took, minTarget), Limit: d.Limit, Debt: d.Debt, Trial: *tr}
 	case d.Age > tr.Length && stillServed && hadItsChance, d.Age > maxTrial:
 		d.giveUp()
 	case fast: // the limit leaves workers idle
@@ -155,7 +155,7 @@ func (d *Decision) judgeTrial(t *traffic) {
 
 // giveUp ends a limit that does not help.
 func (d *Decision) giveUp() {
-	*d = Decision{Rest: max(minRest, int(restFactor*float64(d.Age)*d.Trial.Served))}
+	*d = Decision{Rest: max(minRest, int(restFactor*float64(min(d.Age, maxTrial))*d.Trial.Served)), Trial: d.Trial}
 }
 
 // maintain adjusts a limit that has passed its trial, and ends it when the overload is over.

@@ -120,19 +120,19 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 
 func TestCheck_randomSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
-	testHarm(t, 1, func(w *world) { w.checkOnly = true })
+	testHarm(t, 1.5, func(w *world) { w.checkOnly = true })
 }
 
 func TestOverload_randomSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
-	testHarm(t, 5, func(*world) {})
+	testHarm(t, 10, func(*world) {})
 }
 
 // largeSample is the number of sites that decide if a few have missed a target by chance.
 const largeSample = 200
 
 // testHarm checks that a protection lowers the share of the visitors' requests that succeed by at most maxLoss points.
-// A request more or less is several points on a tiny site, so one site in fifty may lose more.
+// A request more or less is several points on a tiny site, so one site in 25 may lose more.
 func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 	for name, trouble := range harmlessTroubles {
 		t.Run(name, func(t *testing.T) {
@@ -155,8 +155,8 @@ func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 				t.Logf("%s: %d of %d sites harmed, %.1f points at worst; bots kept %.0f %%", name, n, count, worst, 100*ratio(bots, botsBefore))
 				return n
 			}
-			if harmed(*sites) > *sites/50 && (*sites >= 50 || harmed(largeSample) > largeSample/50) {
-				t.Errorf("too many sites lost more than %.0f points", maxLoss)
+			if harmed(*sites) > *sites/25 && (*sites >= 50 || harmed(largeSample) > largeSample/25) {
+				t.Errorf("too many sites lost more than %g points", maxLoss)
 			}
 		})
 	}

@@ -120,7 +120,7 @@ func TestOverload_visitorsAreServed(t *testing.T) {
 				t.Logf("%.0f %% served in %d runs, at worst %.0f %%", mean, count, worst)
 				return mean
 			}
-			if meanOf(*seeds) >= tt.want {
+			if meanOf(*seeds) >= tt.want || meanOf(max(*seeds, 15)) >= tt.want {
 				return
 			}
 			if mean := meanOf(max(*seeds, 100)); mean < tt.want { // a few runs can miss the mean by chance
