@@ -1,6 +1,7 @@
 package flood
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -10,7 +11,7 @@ import (
 )
 
 const (
-	// Workers is the number of requests on which a Backend works at the same time.
+	// Workers is the number of requests on which a Backend works at the same time, by default.
 	Workers = 4
 	// MeanWork is the average time for which a request occupies a worker.
 	MeanWork = 100 * time.Millisecond
@@ -18,6 +19,8 @@ const (
 	Capacity = float64(Workers * time.Second / MeanWork)
 	// PagePath is the prefix of the paths to which browsers and crawlers navigate.
 	PagePath = "/pages"
+	// DiffPath is the prefix of the costly pages.
+	DiffPath = PagePath + "/diff"
 
 	// maxBacklog corresponds to a listen queue of 1,000 connections.
 	maxBacklog = 25 * time.Second
@@ -33,9 +36,21 @@ type Condition struct {
 // Backend is a set of workers with a first-in, first-out queue. Like PHP-FPM and gunicorn, it also does the work of
 // requests whose clients have left. The zero value is ready for use.
 type Backend struct {
+	Workers int // replaces the constant Workers, unless it is 0
+	// RefusesWhenBusy replaces the queue with status 500, as when a database has no connection left.
+	RefusesWhenBusy bool
+
 	mu        sync.Mutex
-	freeAt    [Workers]time.Time // when each worker will have finished the requests that are assigned to it
+	freeAt    []time.Time // when each worker will have finished the requests that are assigned to it
 	condition Condition
+}
+
+// workers returns freeAt, which it allocates on first use. The caller must hold mu.
+func (b *Backend) workers() []time.Time {
+	if b.freeAt == nil {
+		b.freeAt = make([]time.Time, cmp.Or(b.Workers, Workers))
+	}
+	return b.freeAt
 }
 
 // Set applies a condition to the requests that arrive from now on.
@@ -49,7 +64,7 @@ func (b *Backend) Set(c Condition) {
 func (b *Backend) Pause(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for i, at := range b.freeAt {
+	for i, at := range b.workers() {
 		b.freeAt[i] = time.Now().Add(max(0, time.Until(at)) + d)
 	}
 }
@@ -58,17 +73,25 @@ func (b *Backend) Pause(d time.Duration) {
 func (b *Backend) Backlog() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return max(0, time.Until(slices.MinFunc(b.freeAt[:], time.Time.Compare)))
+	return max(0, time.Until(slices.MinFunc(b.workers(), time.Time.Compare)))
 }
 
-// Work waits until a worker has spent the milliseconds in the request's parameter ms, or MeanWork, and returns the
-// response's status. It can serve as traffic.App.Work.
-func (b *Backend) Work(r *http.Request) int {
-	work := MeanWork
-	if ms, err := strconv.ParseUint(r.URL.Query().Get("ms"), 10, 12); err == nil {
-		work = time.Duration(ms) * time.Millisecond
+// WorkOf returns the work that a request needs: the milliseconds in its parameter ms, or MeanWork.
+func WorkOf(r *http.Request) time.Duration {
+	ms, err := strconv.ParseUint(r.URL.Query().Get("ms"), 10, 13)
+	if err != nil {
+		return MeanWork
 	}
-	takes, ok := b.assign(work)
+	return time.Duration(ms) * time.Millisecond
+}
+
+// Work waits until a worker has done the request's work, and returns the response's status. It can serve as
+// traffic.App.Work.
+func (b *Backend) Work(r *http.Request) int {
+	takes, ok := b.assign(WorkOf(r))
+	if !ok && b.RefusesWhenBusy {
+		return http.StatusInternalServerError
+	}
 	if !ok {
 		return http.StatusBadGateway // as from nginx, when the listen queue of PHP-FPM is full
 	}
@@ -82,9 +105,9 @@ func (b *Backend) Work(r *http.Request) int {
 func (b *Backend) assign(work time.Duration) (time.Duration, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	slices.SortFunc(b.freeAt[:], time.Time.Compare)
+	slices.SortFunc(b.workers(), time.Time.Compare)
 	wait := max(0, time.Until(b.freeAt[0]))
-	if wait > maxBacklog {
+	if wait > maxBacklog || wait > 0 && b.RefusesWhenBusy {
 		return 0, false
 	}
 	c := b.condition

@@ -11,9 +11,11 @@ const (
 	Patience = 3 * time.Second
 	// ReloadPatience is how long after the click a page may arrive, if waiting pages came first.
 	ReloadPatience = 10 * time.Second
+	// ReaderFiles is the number of static files on a page of Readers.
+	ReaderFiles = 20
 )
 
-// Kind is a way in which clients behave. All but Programs send the same headers as a browser.
+// Kind is a way in which clients behave. All but Programs, Webhooks and Bots send the same headers as a browser.
 type Kind int
 
 const (
@@ -33,6 +35,13 @@ const (
 	// SharingCrawlers are Crawlers that all send the cookies of one client, which makes one in a hundred of their visits
 	// and follows reloads.
 	SharingCrawlers
+	// Readers are Browsers whose visit is a page, and then ReaderFiles static files that need no worker. Only the page is
+	// reported, and counts towards Group.Rate.
+	Readers
+	// Webhooks are programs that send each POST from a new address, and never repeat it.
+	Webhooks
+	// Bots are Crawlers that name themselves in User-Agent, and accept any type of content.
+	Bots
 )
 
 // Group is a stream of visits by clients of one kind.
@@ -43,6 +52,11 @@ type Group struct {
 	OneAddress bool          // all clients share an address, as behind a NAT
 	Uneven     bool          // one request in ten needs eleven times the work of the others
 	Measured   bool          // the group's results are reported
+
+	Patience   time.Duration // replaces the constant Patience, unless it is 0
+	Growth     time.Duration // the time in which the rate grows from 0 to Rate
+	DiffWork   time.Duration // unless it is 0, the group requests diffs, which need this much work on average
+	CheapShare float64       // the share of the requests that are not diffs despite DiffWork
 }
 
 // purpose is the reason for which a request is sent. It determines the headers.
@@ -53,6 +67,8 @@ const (
 	image
 	fetch
 	apiCall
+	webhook
+	crawl
 )
 
 // request is a planned request.
@@ -73,6 +89,10 @@ func (g Group) plan(random *rand.Rand) []request {
 				dir += "/search"
 			}
 		}
+		if g.DiffWork > 0 && random.Float64() >= g.CheapShare {
+			work *= g.DiffWork.Seconds() / MeanWork.Seconds()
+			dir = DiffPath
+		}
 		return request{purpose: p, path: fmt.Sprintf("%s/%d?ms=%.0f", dir, random.IntN(100000), work*1000)}
 	}
 	switch g.Kind {
@@ -80,6 +100,10 @@ func (g Group) plan(random *rand.Rand) []request {
 		return []request{build(navigation, PagePath), build(image, "/images"), build(fetch, "/api")}
 	case Programs:
 		return []request{build(apiCall, "/api")}
+	case Webhooks:
+		return []request{build(webhook, "/hooks")}
+	case Bots:
+		return []request{build(crawl, PagePath)}
 	case Pollers:
 		hold := time.Duration(2+random.IntN(27)) * time.Second
 		return []request{{purpose: fetch, path: "/poll?takes=" + hold.String(), hold: hold}}
@@ -98,7 +122,7 @@ func (g Group) visitsPerSecond() float64 {
 // newShare returns the share of the visits that are a new client's first.
 func (g Group) newShare() float64 {
 	switch g.Kind {
-	case Browsers:
+	case Browsers, Readers:
 		return 0.2
 	case Programs, Pollers, Scrapers:
 		return 0.05

@@ -86,7 +86,10 @@ func (r *run) arrive(ctx context.Context, g Group, random *rand.Rand) {
 		if hasEnded || !sleep(ctx, due-time.Since(r.began)) {
 			return
 		}
-		v := visit{run: r, requests: g.plan(random), due: due}
+		if g.Growth > 0 && time.Duration(random.Int64N(int64(g.Growth))) > due-g.From {
+			continue
+		}
+		v := visit{run: r, group: g, requests: g.plan(random), due: due}
 		v.client, v.isFirst = clients.next()
 		v.isReported = g.Measured && v.at() < r.Duration
 		if v.isReported {
@@ -153,13 +156,13 @@ func (c *clients) create() *client {
 		created.idle = new(idleConns)
 	}
 	switch c.Kind {
-	case Browsers, Pollers, ReloadingCrawlers:
+	case Browsers, Readers, Pollers, ReloadingCrawlers:
 		created.jar = newJar()
 		created.reloads = true
 	case SharingCrawlers:
 		created.jar = c.first.jar
 		created.borrows = true
-	case Programs, Crawlers, Scrapers:
+	case Programs, Crawlers, Scrapers, Webhooks, Bots:
 	}
 	return created
 }

@@ -2,6 +2,7 @@ package flood
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -17,6 +18,7 @@ import (
 // visit is a client's request for a page with its parts, or a single call.
 type visit struct {
 	run        *run
+	group      Group
 	client     *client
 	requests   []request
 	due        time.Duration
@@ -36,6 +38,11 @@ func (v visit) play(ctx context.Context) {
 	}
 	page := v.load(ctx, v.requests[0], blank)
 	report(page)
+	if v.group.Kind == Readers && page.Served {
+		for i := range ReaderFiles {
+			v.load(ctx, request{purpose: image, path: "/static/" + strconv.Itoa(i)}, blank)
+		}
+	}
 	blank.Waited = page.Waited
 	var parts sync.WaitGroup
 	for _, part := range v.requests[1:] {
@@ -50,8 +57,9 @@ func (v visit) play(ctx context.Context) {
 
 // load sends a request, follows reloads, and returns result with the outcome filled in.
 func (v visit) load(ctx context.Context, r request, result Result) Result {
-	lastChance := time.Now().Add(ReloadPatience)
-	deadline := time.Now().Add(Patience + r.hold)
+	patience := cmp.Or(v.group.Patience, Patience)
+	lastChance := time.Now().Add(max(patience, ReloadPatience))
+	deadline := time.Now().Add(patience + r.hold)
 	for {
 		resp, err := v.exchange(ctx, r, deadline)
 		if err != nil {
@@ -72,7 +80,7 @@ func (v visit) load(ctx context.Context, r request, result Result) Result {
 		if delay >= time.Until(lastChance) || !sleep(ctx, delay) {
 			return result
 		}
-		deadline = time.Now().Add(min(Patience, time.Until(lastChance)))
+		deadline = time.Now().Add(min(patience, time.Until(lastChance)))
 	}
 }
 
@@ -113,6 +121,9 @@ func (v visit) exchange(ctx context.Context, r request, deadline time.Time) (res
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+v.run.Host+r.path, nil)
 	if err != nil {
 		return response{}, err
+	}
+	if r.purpose == webhook {
+		req.Method = http.MethodPost
 	}
 	r.purpose.setHeaders(req.Header)
 	if v.client.jar != nil {
@@ -204,7 +215,10 @@ func (p purpose) setHeaders(h http.Header) {
 		h.Set("Accept", "*/*")
 		h.Set("Sec-Fetch-Mode", "cors")
 		h.Set("Sec-Fetch-Dest", "empty")
-	case apiCall:
+	case crawl:
+		h.Set("User-Agent", "Mozilla/5.0 AppleWebKit/537.36 (KHTML, like Gecko; compatible; ExampleBot/1.0)")
+		h.Set("Accept", "*/*")
+	case apiCall, webhook:
 		h.Set("User-Agent", "api-client/1.0")
 		h.Set("Accept", "application/json")
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -50,7 +51,14 @@ func measureFlood(ctx context.Context, cfg Config, log io.Writer) (string, error
 			c.cluster = cluster
 		}
 	}
-	waves := splitIntoWaves(cells, cfg.FloodRate)
+	byLength := map[time.Duration][]*floodCell{}
+	for _, c := range cells {
+		byLength[c.trouble] = append(byLength[c.trouble], c)
+	}
+	var waves [][]*floodCell
+	for _, length := range slices.Sorted(maps.Keys(byLength)) {
+		waves = append(waves, splitIntoWaves(byLength[length], cfg.FloodRate)...)
+	}
 	for i, wave := range waves {
 		fmt.Fprintf(log, "measuring %d sites at once (%d of %d)\n", len(wave), i+1, len(waves))
 		if err := l.playWave(ctx, wave); err != nil {
@@ -96,7 +104,7 @@ func (l *controlLab) planCells(columns []floodColumn) []*floodCell {
 		for _, column := range columns {
 			if row.applies == nil || row.applies(column) {
 				host := row.id + "." + column.name + ".localhost"
-				cells = append(cells, &floodCell{row: row, column: column, host: host, dir: l.dir, trouble: l.cfg.Trouble})
+				cells = append(cells, &floodCell{row: row, column: column, host: host, dir: l.dir, trouble: row.length(l.cfg.Trouble)})
 			}
 		}
 	}

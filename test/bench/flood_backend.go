@@ -21,7 +21,16 @@ import (
 const (
 	phpFPM   = "php-fpm"
 	gunicorn = "gunicorn"
+	cgit     = "cgit"
 )
+
+// backendShape describes how a simulated backend differs from the zero flood.Backend.
+type backendShape struct {
+	workers int
+	refuses bool // see flood.Backend.RefusesWhenBusy
+	shared  bool // the workers are sharedCores
+	cancels bool // see sharedCores
+}
 
 // floodBackend is a simulated backend that listens on loopback.
 type floodBackend struct {
@@ -45,15 +54,28 @@ func (b *floodBackend) warmUp(ctx context.Context) error {
 
 // startBackend starts a simulated backend, which stops with the cell.
 func (c *floodCell) startBackend() *floodBackend {
-	b := new(floodBackend)
+	shape := c.row.shape
+	b := &floodBackend{Backend: flood.Backend{Workers: shape.workers, RefusesWhenBusy: shape.refuses}}
+	cores := &sharedCores{count: shape.workers, cancels: shape.cancels}
+	c.cleanup = append(c.cleanup, cores.stop)
 	work := func(r *http.Request) int {
+		if shape.shared {
+			return cores.work(r)
+		}
 		needsPart := c.row.callsItself && strings.HasPrefix(r.URL.Path, flood.PagePath)
 		if needsPart && c.get(http.DefaultClient, c.proxies[0].String(), "/part?ms=20") != nil {
 			return http.StatusInternalServerError
 		}
 		return b.Work(r)
 	}
-	b.server = httptest.NewServer(serveArticle(b, traffic.App{Name: c.host, Work: work}))
+	app := serveArticle(b, traffic.App{Name: c.host, Work: work})
+	b.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if c.row.hasReaders() && r.URL.Path == "/" { // a health check needs a worker too
+			w.WriteHeader(work(r))
+			return
+		}
+		app(w, r)
+	}))
 	c.cleanup = append(c.cleanup, b.stop)
 	return b
 }
@@ -82,6 +104,9 @@ func (c *floodCell) get(client *http.Client, addr, path string) error {
 
 // findProgram returns the path of a program that a row needs.
 func findProgram(name string) (string, error) {
+	if name == cgit {
+		return exec.LookPath(cgitProgram)
+	}
 	if name != phpFPM {
 		return exec.LookPath(name)
 	}

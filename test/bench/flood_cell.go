@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +26,17 @@ type floodCell struct {
 	dir     string // scratch directory
 	trouble time.Duration
 
-	cluster  *controlCluster // shared by all of lbnode's cells
-	siteID   string
-	proxies  []netip.AddrPort
-	backends []*floodBackend
-	children []*child
-	cleanup  []func()
+	cluster    *controlCluster // shared by lbnode's cells, except with floodRow.lateNode
+	siteID     string
+	protection string   // the overload_protection that a late switch sets
+	servers    []string // the addresses of the backends
+	proxies    []netip.AddrPort
+	backends   []*floodBackend
+	children   []*child
+	cleanup    []func()
 
 	tally    flood.Tally
-	stories  []string        // what happened to each visitor with a real browser
+	stories  []string        // what happened to each visitor with a real browser or git
 	backlogs []time.Duration // the first simulated backend's backlog at the end of each floodStep
 }
 
@@ -52,6 +55,12 @@ func (c *floodCell) stop() {
 func (c *floodCell) start(ctx context.Context, l *controlLab) error {
 	var servers []string
 	switch {
+	case c.row.server == cgit:
+		addr, err := c.startForge(ctx)
+		if err != nil {
+			return err
+		}
+		servers = append(servers, addr)
 	case c.row.server != "":
 		addr, err := c.startServer(ctx, l)
 		if err != nil {
@@ -66,6 +75,7 @@ func (c *floodCell) start(ctx context.Context, l *controlLab) error {
 	for _, b := range c.backends {
 		servers = append(servers, b.addr())
 	}
+	c.servers = servers
 	var err error
 	if c.column.proxy == ours {
 		err = c.expose(ctx, l, servers)
@@ -77,14 +87,25 @@ func (c *floodCell) start(ctx context.Context, l *controlLab) error {
 			err = c.awaitSite(ctx, addr.String())
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return c.suspendProtection(ctx)
 }
 
 // expose creates the site as `lbctl expose` does, without HTTPS.
 func (c *floodCell) expose(ctx context.Context, l *controlLab, servers []string) error {
+	if c.row.lateNode {
+		own, err := l.startNodes(ctx, l.cfg.Node, 1)
+		c.cleanup = append(c.cleanup, own.stop)
+		if err != nil {
+			return err
+		}
+		c.cluster = own
+	}
 	in := fields{"hosts": []string{c.host}, "backends": servers, "https": false}
-	if !c.column.off {
-		in["pool"] = fields{"overload_protection": "on"}
+	if c.column.protection != "" {
+		in["pool"] = fields{"overload_protection": c.column.protection}
 	}
 	var out struct{ ID string }
 	node := c.cluster.members[0]
@@ -114,6 +135,7 @@ func (c *floodCell) startPeer(l *controlLab, servers []string) error {
 		return err
 	}
 	s := site{HTTP: ports[0], Dir: dir, Servers: servers, Untuned: !c.column.tuned}
+	s.Limit = c.peerLimit()
 	c.proxies = []netip.AddrPort{netip.MustParseAddrPort(local(s.HTTP))}
 	conf, err := s.render("flood-" + c.column.proxy + ".conf")
 	if err != nil {
@@ -123,6 +145,22 @@ func (c *floodCell) startPeer(l *controlLab, servers []string) error {
 		return c.spawn(dir, nginxCommand(dir, conf))
 	}
 	return c.spawn(dir, []string{"haproxy", "-db", "-f", conf})
+}
+
+// peerLimit returns the concurrent requests that a tuned peer sends to a backend. nginx has no queue, so it must let
+// requests wait at the backend, for about half of the visitors' patience.
+func (c *floodCell) peerLimit() int {
+	workers := cmp.Or(c.row.shape.workers, flood.Workers)
+	switch {
+	case c.row.shape.refuses:
+		return workers
+	case c.column.proxy == "haproxy":
+		return 2 * workers
+	case c.row.hasReaders():
+		return 4 * workers
+	default:
+		return 16 * workers
+	}
 }
 
 // spawn starts a process, which stops with the cell.
@@ -155,7 +193,10 @@ func (c *floodCell) play(ctx context.Context, seed uint64) error {
 		clients.MoveAt = floodCalm
 	}
 	var others sync.WaitGroup
-	var errOnset error
+	var errOnset, errDirect error
+	if c.row.lateNode {
+		others.Go(func() { errDirect = c.floodDirectly(ctx, clients) })
+	}
 	if c.row.onset != nil {
 		others.Go(func() {
 			if sleep(ctx, floodCalm) == nil {
@@ -166,7 +207,7 @@ func (c *floodCell) play(ctx context.Context, seed uint64) error {
 	if c.row.mixed {
 		others.Go(func() { c.playMixed(ctx, clients) })
 	}
-	if len(c.backends) > 0 {
+	if len(c.backends) > 0 && !c.row.shape.shared {
 		others.Go(func() { c.watchBacklog(ctx, clients.Duration) })
 	}
 	err := flood.Run(ctx, clients)
@@ -176,7 +217,7 @@ func (c *floodCell) play(ctx context.Context, seed uint64) error {
 			err = errors.Join(err, fmt.Errorf("%s has exited: %s", p.name, p.logTail()))
 		}
 	}
-	return errors.Join(err, errOnset)
+	return errors.Join(err, errOnset, errDirect)
 }
 
 // playMixed adds WebSockets, downloads, scanners and the other clients of the tests.

@@ -13,14 +13,18 @@ const floodCalm = 20 * time.Second
 
 // floodColumn is a proxy with its settings.
 type floodColumn struct {
-	name    string
-	proxy   string // the name of a peer
-	tuned   bool   // HAProxy or nginx has limits that suit the backend
-	off     bool   // lbnode's protection is turned off
-	oneNode bool   // all clients connect to one of lbnode's three nodes
+	name       string
+	proxy      string // the name of a peer
+	tuned      bool   // HAProxy or nginx has limits that suit the backend
+	protection string // lbnode's overload_protection; empty for the default of a new site
+	oneNode    bool   // all clients connect to one of lbnode's three nodes
 }
 
-func (c floodColumn) isProtected() bool { return c.proxy == ours && !c.off }
+func (c floodColumn) isProtected() bool { return c.proxy == ours && c.protection != "off" }
+
+func (c floodColumn) isDefault() bool { return c.proxy == ours && c.protection == "" }
+
+func (c floodColumn) isOursOrTuned() bool { return c.proxy == ours || c.tuned }
 
 func (c floodColumn) hasLimits() bool { return c.isProtected() || c.tuned }
 
@@ -28,7 +32,8 @@ func floodColumns() []floodColumn {
 	return []floodColumn{
 		{name: "lbnode", proxy: ours},
 		{name: "lbnode-one", proxy: ours, oneNode: true},
-		{name: "lbnode-off", proxy: ours, off: true},
+		{name: "lbnode-limit", proxy: ours, protection: "on"},
+		{name: "lbnode-off", proxy: ours, protection: "off"},
 		{name: "haproxy-default", proxy: "haproxy"},
 		{name: "haproxy", proxy: "haproxy", tuned: true},
 		{name: "nginx-default", proxy: "nginx"},
@@ -36,13 +41,28 @@ func floodColumns() []floodColumn {
 	}
 }
 
+// floodTable is a table of the report.
+type floodTable int
+
+const (
+	suddenTable   floodTable = iota // impatient clients, whose requests all cost the same
+	patientTable                    // patient crawlers on costly pages
+	lateTable                       // the flood is older than the protection
+	harmlessTable                   // the backend is not overloaded, so a proxy should not interfere
+	noTable                         // the row only has stories
+)
+
 // floodRow is something that happens to a site.
 type floodRow struct {
 	id, name string
-	harmless bool // the backend is not overloaded, so a proxy should not interfere
+	table    floodTable
 	groups   []flood.Group
 	server   string // a real application server to use instead of the simulated backend
 	browser  string // a real browser that visits the site
+
+	shape      backendShape
+	lateNode   bool // the site has a node of its own, which starts when the calm ends
+	lateSwitch bool // the protection is off until the calm ends
 
 	mixed       bool // the clients of population.Mixed come in addition
 	twoBackends bool
@@ -53,12 +73,26 @@ type floodRow struct {
 	applies func(floodColumn) bool                  // nil means that the row has all columns
 }
 
+// hasReaders reports whether the row's visitors are patient, and its site has static files.
+func (r floodRow) hasReaders() bool { return r.groups[0].Kind == flood.Readers }
+
+// length returns how long the row is measured after the calm, given the flag -trouble.
+func (r floodRow) length(trouble time.Duration) time.Duration {
+	if r.table == suddenTable || r.table == harmlessTable {
+		return trouble
+	}
+	return patientFactor * trouble
+}
+
 // peakRate returns the row's planned requests per second, as a measure of the CPU time that it needs.
 func (r floodRow) peakRate() float64 {
 	var rate float64
 	for _, g := range r.groups {
 		if g.To == 0 {
 			rate += g.Rate
+		}
+		if g.Kind == flood.Readers {
+			rate += g.Rate * flood.ReaderFiles
 		}
 	}
 	return rate
@@ -82,7 +116,7 @@ func crawlers(kind flood.Kind) flood.Group {
 }
 
 func floodRows(trouble time.Duration) []floodRow {
-	return slices.Concat(targetRows(), hardRows(), harmlessRows(trouble), serverRows(), []floodRow{browserRow()})
+	return slices.Concat(patientRows(), lateRows(), browserRows(), targetRows(), hardRows(), harmlessRows(trouble), serverRows())
 }
 
 // targetRows returns the three kinds of overload for which lbnode has targets.
@@ -124,20 +158,11 @@ func serverRows() []floodRow {
 			r.id = server + "-" + r.id
 			r.name += ", " + server
 			r.server = server
-			r.applies = func(c floodColumn) bool { return c.proxy == ours || c.tuned }
+			r.applies = floodColumn.isOursOrTuned
 			rows = append(rows, r)
 		}
 	}
 	return rows
-}
-
-// browserRow returns the swarm, during which Chromium visits the site.
-func browserRow() floodRow {
-	return floodRow{
-		id: chromium, name: "A swarm, and Chromium", groups: []flood.Group{visitors(0.4), crawlers(flood.Crawlers)},
-		browser: chromium, onset: visitWithChromium,
-		applies: func(c floodColumn) bool { return c.isProtected() && !c.oneNode },
-	}
 }
 
 // harmlessRows returns events that resemble overload, but in which refusing requests helps no client.
@@ -148,6 +173,11 @@ func harmlessRows(trouble time.Duration) []floodRow {
 	office := visitors(0.5)
 	office.OneAddress = true
 	polls := flood.Group{Kind: flood.Pollers, Rate: 10, Measured: true}
+	patient := visitors(0.4)
+	patient.Patience = readerPatience
+	unmeasured := patient
+	unmeasured.Measured = false
+	engine := flood.Group{Kind: flood.Scrapers, Rate: 1, OneAddress: true, Patience: crawlerPatience, Measured: true}
 	bursts := slices.Clone(usual)
 	for at := floodCalm; at < floodCalm+trouble; at += 15 * time.Second {
 		burst := visitors(2)
@@ -174,12 +204,26 @@ func harmlessRows(trouble time.Duration) []floodRow {
 		},
 		{id: "database", name: "A slow database: 1.4 to 2.2 s", groups: usual, onset: delayBackend(1400*time.Millisecond, 2200*time.Millisecond)},
 		{id: "failing", name: "A slower database: 1 to 3.4 s", groups: usual, onset: delayBackend(time.Second, 3400*time.Millisecond)},
+		{id: "patient", name: "A database at 4 to 8 s; patient visitors", groups: []flood.Group{patient}, onset: delayBackend(4*time.Second, 8*time.Second)},
+		{id: "engine", name: "The same; only a search engine counts", groups: []flood.Group{unmeasured, engine}, onset: delayBackend(4*time.Second, 8*time.Second)},
+		{id: "webhooks", name: "Webhooks at 250 % for 12 s", groups: webhooks(12 * time.Second), shape: backendShape{workers: 1}},
+		{id: "webhooks-long", name: "Webhooks at 250 % for 15 s", groups: webhooks(15 * time.Second), shape: backendShape{workers: 1}},
 	}
 	for i := range rows {
 		rows[i].id = "calm-" + rows[i].id
-		rows[i].harmless = true
+		rows[i].table = harmlessTable
 	}
 	return rows
+}
+
+// webhooks returns a trickle of webhooks, and a burst when the calm ends.
+func webhooks(length time.Duration) []flood.Group {
+	trickle := flood.Group{Kind: flood.Webhooks, Rate: 2, Patience: crawlerPatience, Measured: true}
+	burst := trickle
+	burst.Rate = 23
+	burst.From = floodCalm
+	burst.To = floodCalm + length
+	return []flood.Group{trickle, burst}
 }
 
 // delayBackend returns an onset from which every response is delayed, whatever the load.

@@ -23,12 +23,14 @@ func (r floodReport) String() string {
 			fmt.Fprintf(&b, "%s\n\n%s\n", intro, t)
 		}
 	}
-	section(fmt.Sprintf("Visitors' requests that succeeded in the first %.0f s of overload, in percent:", r.trouble.Seconds()), r.overview(false))
-	section("The same runs of lbnode in detail, in percent of the visitors' requests, as three nodes / through one node:", r.details())
-	section("Requests that succeeded without overload, in percent. Any that were refused or got a cookie are in parentheses:", r.overview(true))
+	seconds := r.trouble.Seconds()
+	section(fmt.Sprintf("**Patient crawlers on costly pages.** Visitors' pages that were served in the first %.0f s, in percent:", patientFactor*seconds), r.overview(patientTable))
+	section("**A flood that is under way.** Time until 90 % of the visitors' pages are served, including the backend's backlog:", r.overview(lateTable))
+	section(fmt.Sprintf("**Impatient clients on ordinary pages.** Visitors' requests that succeeded in the first %.0f s, in percent:", seconds), r.overview(suddenTable))
+	section("**No overload.** Requests that succeeded, in percent. Any that were refused or got a cookie are in parentheses:", r.overview(harmlessTable))
 	for _, c := range r.cells {
 		if len(c.stories) > 0 {
-			fmt.Fprintf(&b, "- New visitors with Chromium and without JavaScript had the page and its image after: %s.\n", strings.Join(c.stories, ", "))
+			fmt.Fprintf(&b, "- %s, through `%s`: %s.\n", c.row.name, c.column.name, strings.Join(c.stories, ", "))
 		}
 	}
 	if slices.ContainsFunc(r.cells, r.isStarved) {
@@ -40,10 +42,10 @@ func (r floodReport) String() string {
 // counts returns the counts of a cell's trouble. For a harmless row, they include the calm.
 func (r floodReport) counts(c *floodCell) flood.Counts {
 	from := floodCalm
-	if c.row.harmless && c.row.onset == nil {
+	if c.row.table == harmlessTable && c.row.onset == nil {
 		from = 0
 	}
-	return c.tally.Between(from, floodCalm+r.trouble)
+	return c.tally.Between(from, floodCalm+c.trouble)
 }
 
 // isStarved reports whether more than 1 % of a cell's requests were started late.
@@ -57,7 +59,7 @@ func (r floodReport) byRow(keep func(*floodCell) bool) [][]*floodCell {
 	var rows [][]*floodCell
 	previous := ""
 	for _, c := range r.cells {
-		if !keep(c) || c.row.browser != "" { // the swarm has its own row
+		if !keep(c) {
 			continue
 		}
 		if c.row.id != previous {
@@ -69,13 +71,15 @@ func (r floodReport) byRow(keep func(*floodCell) bool) [][]*floodCell {
 	return rows
 }
 
-// overview returns the table of the harmless rows, or of the others.
-func (r floodReport) overview(harmless bool) table {
+// overview returns one of the tables.
+func (r floodReport) overview(which floodTable) table {
 	t := table{head: []string{""}}
 	for _, column := range r.columns {
-		t.head = append(t.head, column.name)
+		if slices.ContainsFunc(r.cells, func(c *floodCell) bool { return c.row.table == which && c.column == column }) {
+			t.head = append(t.head, column.name)
+		}
 	}
-	for _, cells := range r.byRow(func(c *floodCell) bool { return c.row.harmless == harmless }) {
+	for _, cells := range r.byRow(func(c *floodCell) bool { return c.row.table == which }) {
 		line := slices.Repeat([]string{"–"}, len(t.head))
 		line[0] = cells[0].row.name
 		for _, c := range cells {
@@ -89,6 +93,9 @@ func (r floodReport) overview(harmless bool) table {
 func (r floodReport) figure(c *floodCell) string {
 	n := r.counts(c)
 	text := percentOf(n.Served, n.Planned)
+	if c.row.table == lateTable {
+		text = c.recovery()
+	}
 	if r.isStarved(c) {
 		text += "?"
 	}
@@ -99,34 +106,25 @@ func (r floodReport) figure(c *floodCell) string {
 	if n.GotCookie > 0 {
 		harms = append(harms, percentOf(n.GotCookie, n.Planned)+" cookie")
 	}
-	if c.row.harmless && len(harms) > 0 {
+	if c.row.table == harmlessTable && len(harms) > 0 {
 		text += " (" + strings.Join(harms, ", ") + ")"
 	}
 	return text
 }
 
-// details returns what the visitors of lbnode's protected sites experienced under overload.
-func (r floodReport) details() table {
-	t := table{head: []string{"", "succeeded in the second half", "succeeded without a waiting page", "first visits that succeeded", "refused at least once", "got a cookie"}}
-	for _, cells := range r.byRow(func(c *floodCell) bool { return !c.row.harmless && c.column.isProtected() }) {
-		figures := make([][]string, len(t.head)-1)
-		for _, c := range cells {
-			n := r.counts(c)
-			half := c.tally.Between(floodCalm+r.trouble/2, floodCalm+r.trouble)
-			for i, text := range []string{
-				percentOf(half.Served, half.Planned), percentOf(n.ServedAtOnce, n.Planned), percentOf(n.FirstServed, n.First),
-				percentOf(n.Refused, n.Planned), percentOf(n.GotCookie, n.Planned),
-			} {
-				figures[i] = append(figures[i], text)
-			}
-		}
-		line := []string{cells[0].row.name}
-		for _, f := range figures {
-			line = append(line, strings.Join(f, " / "))
-		}
-		t.rows = append(t.rows, line)
+// recovery returns the time after the calm from which 90 % of the requests succeeded, both at once and until the end.
+func (c *floodCell) recovery() string {
+	const shortestProof = 3 * floodStep
+	isUp := func(from, to time.Duration) bool {
+		n := c.tally.Between(floodCalm+from, floodCalm+to)
+		return n.Planned > 0 && n.Served*10 >= n.Planned*9
 	}
-	return t
+	for at := time.Duration(0); at+shortestProof <= c.trouble; at += floodStep {
+		if isUp(at, at+floodStep) && isUp(at, c.trouble) {
+			return fmt.Sprintf("%.0f s", at.Seconds())
+		}
+	}
+	return "never"
 }
 
 // percentOf formats a share. It returns 0 only for none, and 100 only for all.

@@ -21,17 +21,29 @@ func TestPercentOf_hidesNoRequest(t *testing.T) {
 
 func TestFloodReport(t *testing.T) {
 	column := floodColumns()[0]
-	swarm := &floodCell{row: floodRow{id: "swarm", name: "swarm"}, column: column}
+	swarm := &floodCell{row: floodRow{id: "swarm", name: "swarm"}, column: column, trouble: time.Minute}
 	swarm.tally.Add(flood.Result{At: time.Second, Served: true}) // the calm does not count
 	swarm.tally.Add(flood.Result{At: floodCalm})                 // the onset does
 	swarm.tally.Add(flood.Result{At: floodCalm + 40*time.Second, Served: true, Waited: true, Refused: true, GotCookie: true, FirstVisit: true})
-	quiet := &floodCell{row: floodRow{id: "quiet", name: "quiet", harmless: true}, column: column}
+	quiet := &floodCell{row: floodRow{id: "quiet", name: "quiet", table: harmlessTable}, column: column, trouble: time.Minute}
 	quiet.tally.Add(flood.Result{At: floodCalm, Served: true, GotCookie: true, Late: time.Second})
 	report := floodReport{cells: []*floodCell{swarm, quiet}, columns: []floodColumn{column}, trouble: time.Minute}
 	got := strings.Join(strings.Fields(report.String()), " ")
-	for _, want := range []string{"| swarm | 50 |", "| swarm | 100 | 0 | 100 | 50 | 50 |", "| quiet | 100? (100 cookie) |", "are void"} {
+	for _, want := range []string{"| swarm | 50 |", "| quiet | 100? (100 cookie) |", "are void"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the report lacks %q:\n%s", want, report)
+		}
+	}
+}
+
+func TestFloodCell_recovery(t *testing.T) {
+	for steps, want := range map[string]string{"++++++": "0 s", "--++++": "10 s", "-+-+++": "15 s", "-----+": "never", "++++--": "never"} {
+		c := &floodCell{trouble: time.Duration(len(steps)) * floodStep}
+		for i, step := range steps {
+			c.tally.Add(flood.Result{At: floodCalm + time.Duration(i)*floodStep, Served: step == '+'})
+		}
+		if got := c.recovery(); got != want {
+			t.Errorf("the recovery of %s is %s, want %s", steps, got, want)
 		}
 	}
 }

@@ -109,7 +109,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	fs.StringVar(&cfg.Node, "lbnode", "bin/lbnode", "the lbnode binary")
 	fs.StringVar(&cfg.Before, "before", "", "older lbnode binary to compare with; its results are printed, but not written to -doc")
 	columns := fs.String("columns", "", "regular expression of the columns of the part flood, such as '^lbnode$'")
-	fs.DurationVar(&cfg.Trouble, "trouble", time.Minute, "how long the part flood measures each site, after 20 s of calm")
+	fs.DurationVar(&cfg.Trouble, "trouble", time.Minute, "how long the part flood measures each site, after 20 s of calm; patient crawlers stay three times as long")
 	fs.IntVar(&cfg.FloodRate, "flood-rate", 2500, "requests per second that the part flood sends to all sites together; lower it on a busy machine")
 	fs.Uint64Var(&cfg.Seed, "seed", 1, "seed for the visits of the part flood")
 	if err := fs.Parse(args); err != nil {
