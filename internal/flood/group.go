@@ -35,8 +35,8 @@ const (
 	// SharingCrawlers are Crawlers that all send the cookies of one client, which makes one in a hundred of their visits
 	// and follows reloads.
 	SharingCrawlers
-	// Readers are Browsers whose visit is a page, and then ReaderFiles static files that need no worker. Only the page is
-	// reported, and counts towards Group.Rate.
+	// Readers are Browsers whose visit is a page. The first visit also loads ReaderFiles static files, which need no
+	// worker and stay in the cache. Only the page is reported, and counts towards Group.Rate.
 	Readers
 	// Webhooks are programs that send each POST from a new address, and never repeat it.
 	Webhooks

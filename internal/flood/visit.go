@@ -38,7 +38,7 @@ func (v visit) play(ctx context.Context) {
 	}
 	page := v.load(ctx, v.requests[0], blank)
 	report(page)
-	if v.group.Kind == Readers && page.Served {
+	if v.group.Kind == Readers && v.isFirst && page.Served {
 		for i := range ReaderFiles {
 			v.load(ctx, request{purpose: image, path: "/static/" + strconv.Itoa(i)}, blank)
 		}

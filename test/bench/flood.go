@@ -26,7 +26,8 @@ func measureFlood(ctx context.Context, cfg Config, log io.Writer) (string, error
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := raiseFileLimit(); err != nil {
+	fileLimit, err := raiseFileLimit()
+	if err != nil {
 		return "", err
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the clients need little memory, and collections delay them
@@ -57,7 +58,7 @@ func measureFlood(ctx context.Context, cfg Config, log io.Writer) (string, error
 	}
 	var waves [][]*floodCell
 	for _, length := range slices.Sorted(maps.Keys(byLength)) {
-		waves = append(waves, splitIntoWaves(byLength[length], cfg.FloodRate)...)
+		waves = append(waves, splitIntoWaves(byLength[length], cfg.FloodRate, fileLimit)...)
 	}
 	for i, wave := range waves {
 		fmt.Fprintf(log, "measuring %d sites at once (%d of %d)\n", len(wave), i+1, len(waves))
@@ -111,14 +112,15 @@ func (l *controlLab) planCells(columns []floodColumn) []*floodCell {
 	return cells
 }
 
-// splitIntoWaves returns the fewest groups of cells that each plan about limit requests per second or fewer. It deals
-// the cells out in turn, so that the costly ones do not run together.
-func splitIntoWaves(cells []*floodCell, limit int) [][]*floodCell {
-	var total float64
+// splitIntoWaves returns the fewest groups of cells that each plan about limit requests per second or fewer, and stay
+// below fileLimit open files. It deals the cells out in turn, so that the costly ones do not run together.
+func splitIntoWaves(cells []*floodCell, limit, fileLimit int) [][]*floodCell {
+	var total, files float64
 	for _, c := range cells {
 		total += c.row.peakRate()
+		files += c.row.peakFiles()
 	}
-	waves := make([][]*floodCell, min(len(cells), 1+int(total)/limit))
+	waves := make([][]*floodCell, min(len(cells), 1+max(int(total)/limit, int(files)/fileLimit)))
 	for i, c := range cells {
 		waves[i%len(waves)] = append(waves[i%len(waves)], c)
 	}

@@ -22,8 +22,8 @@ import (
 
 const (
 	cgitProgram = "/usr/lib/cgit/cgit.cgi"
-	// cgitSlowdown limits cgit to a twentieth of a core, so that several sites can be flooded at once.
-	cgitSlowdown = 20
+	// cgitSlowdown limits cgit to a tenth of a core, so that several sites can be flooded at once.
+	cgitSlowdown = 10
 	// diffLines is the size of the commit that crawlers request.
 	diffLines      = 5000
 	repositoryPath = "/project/.git"

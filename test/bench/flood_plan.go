@@ -92,10 +92,19 @@ func (r floodRow) peakRate() float64 {
 			rate += g.Rate
 		}
 		if g.Kind == flood.Readers {
-			rate += g.Rate * flood.ReaderFiles
+			rate += g.Rate * flood.ReaderFiles / 5 // only first visits load them
 		}
 	}
 	return rate
+}
+
+// peakFiles returns the sockets that the row's clients and backend hold if no request gets a response.
+func (r floodRow) peakFiles() float64 {
+	var files float64
+	for _, g := range r.groups {
+		files += 2 * g.Rate * max(g.Patience, flood.Patience).Seconds()
+	}
+	return files
 }
 
 // visitors returns browsers that need a share of one backend's capacity.

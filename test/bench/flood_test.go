@@ -53,8 +53,11 @@ func TestSplitIntoWaves(t *testing.T) {
 	for range 10 {
 		cells = append(cells, &floodCell{row: floodRow{groups: []flood.Group{{Rate: 100}}}})
 	}
+	if got := len(splitIntoWaves(cells, 2000, 2500)); got != 3 {
+		t.Errorf("6,000 sockets and a limit of 2,500 files give %d waves, want 3", got)
+	}
 	for limit, want := range map[int]int{1: 10, 300: 4, 2000: 1} {
-		if got := len(splitIntoWaves(cells, limit)); got != want {
+		if got := len(splitIntoWaves(cells, limit, 1<<20)); got != want {
 			t.Errorf("a limit of %d gives %d waves, want %d", limit, got, want)
 		}
 	}
