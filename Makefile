@@ -87,7 +87,7 @@ test-race-all: ## run the race detector also where test-full does not
 	cd lbkube && CGO_ENABLED=1 $(KUBETEST) $(TESTFLAGS) -race -timeout 20m ./controller
 
 # Only test-e2e-all runs these long scenarios, and the tests that need a release before the last one. Shorter tests cover their features.
-LONG_E2E := ^Test(HandshakeStorm_.*|Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap|VIP_impairedHolder)$$|^TestLoginInFirefox$$|^TestOperator/^2$$|^TestAnsible_clusterKey$$/^(first|rotated)
+LONG_E2E := ^Test(Advice_flood|HandshakeStorm_.*|Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap|VIP_impairedHolder)$$|^TestLoginInFirefox$$|^TestOperator/^2$$|^TestAnsible_clusterKey$$/^(first|rotated)
 test-e2e: build
 	$(GOTEST) $(TESTFLAGS) -parallel 5 -timeout 30m -skip '^TestPackages|^TestDashboard$$|$(LONG_E2E)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.last-release
 

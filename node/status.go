@@ -30,7 +30,7 @@ func (n *Node) buildStatus() {
 			agreed := n.cfg.MustAgree(n.fsm.View().TrustedProxies)
 			return status.Report{
 				Conditions: n.conditions.Current(), KeyFailures: keyFailures(n.proxy, n.fsm.View()), Backup: n.backups.Status(), Settings: agreed,
-				Overloads: degraded.Overloads(n.proxy), Releases: directories.Releases(),
+				Overloads: degraded.Overloads(n.proxy), CookieChecks: degraded.CookieChecks(n.proxy), Releases: directories.Releases(),
 			}
 		},
 		NotifierURL: func(to *state.Notifier) (string, error) {

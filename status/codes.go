@@ -127,6 +127,10 @@ var (
 		Summary:  "A pool is [overloaded](../guides/overload.md) and has a limit. Critical if most requests of established visitors are refused",
 		Explains: []*Code{Unanswered},
 	})
+	PoolChecksCookies = declare(Code{
+		Name: "pool_checks_cookies", Level: api.LevelNote, NoEvents: true, Requests: AllRequests,
+		Summary: "A pool's [cookie check](../guides/overload.md) is active",
+	})
 	DiscoveryFailing = declare(Code{
 		Name: "discovery_failing", Level: api.LevelWarning,
 		Summary:  "A pool's DNS lookups fail",

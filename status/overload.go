@@ -69,10 +69,6 @@ func (o *Overload) Describe() (level, text string) {
 // finding returns the finding about an overloaded pool.
 func (o *Overload) finding(p Pool, names naming.Names) Finding {
 	name := "pool " + names.Pool(p.ID)
-	fix := "run `lbctl top` to see the traffic"
-	if p.Host != "" {
-		fix = "run `lbctl top " + strings.Replace(p.Host, "*", "www", 1) + "` to see who sends the requests"
-	}
 	if p.Host != "" && !strings.HasPrefix(p.ID, state.SitePrefix) { // a site's pool is already named after its host
 		name = p.Host + " (" + name + ")"
 	}
@@ -81,14 +77,67 @@ func (o *Overload) finding(p Pool, names naming.Names) Finding {
 	if o.eased() {
 		problem = name + " was overloaded: " + text
 	}
-	fix += "; if the traffic is wanted, add capacity with `lbctl add backend ADDRESS --pool " + names.PoolArg(p.ID) + "`"
+	fix := p.topAdvice() + "; " + p.capacityAdvice(names)
 	return PoolOverloaded.Finding("pool", p.ID, problem, fix).WithLevel(level).WithSince(o.Since)
 }
 
-// withOverloadAdvice adds the advice to protect the pool to a finding about its traffic, if that could help.
+// checksCookies reports whether a pool's cookie check is active on any node.
+func (r Reports) checksCookies(pool string) bool {
+	for _, report := range r.ByNode {
+		if _, ok := report.CookieChecks[pool]; ok {
+			return true
+		}
+	}
+	return false
+}
+
+func (p Pool) cookieCheckFinding(names naming.Names) Finding {
+	problem := "pages of pool " + names.Pool(p.ID) + " were slow or failed, so lbnode asks new browsers to return with a cookie"
+	if p.Demand.hasRisen() {
+		problem += "; " + p.Demand.riseText()
+	}
+	return PoolChecksCookies.Finding("pool", p.ID, problem, p.topAdvice()+"; the check ends by itself")
+}
+
+func (p Pool) topAdvice() string {
+	if p.Host == "" {
+		return "run `lbctl top` to see the traffic"
+	}
+	return "run `lbctl top " + strings.Replace(p.Host, "*", "www", 1) + "` to see who sends the requests"
+}
+
+func (p Pool) capacityAdvice(names naming.Names) string {
+	return "if the traffic is wanted, add capacity with `lbctl add backend ADDRESS --pool " + names.PoolArg(p.ID) + "`"
+}
+
+// protectionAdvice returns the command for the next level of protection. It returns "" if there is none, or if the
+// operator has turned the protection off.
+func (p Pool) protectionAdvice(names naming.Names) string {
+	command := "run `lbctl set pool " + names.PoolArg(p.ID) + " --overload-protection "
+	switch p.Protection {
+	case "":
+		return command + "cookie` against crawlers"
+	case state.OverloadProtectionCookie:
+		return command + "on` to limit all requests"
+	}
+	return ""
+}
+
+// withOverloadAdvice returns a finding about the pool's failures, with their likely cause if its requests have risen.
+// Requests that only wait long add a hint, because a few costly ones can overload a backend without a visible rise.
 func (p Pool) withOverloadAdvice(f Finding, names naming.Names) Finding {
-	if p.Unprotected && len(p.Routes) > 0 && (p.Traffic.Minute.oftenUnanswered() || p.Traffic.Overdue >= minFailures) {
-		f.Fix += "; if the backends are overloaded, run `lbctl set pool " + names.PoolArg(p.ID) + " --overload-protection on`"
+	protect := p.protectionAdvice(names)
+	requestsWait := p.Traffic.Minute.oftenUnanswered() || p.Traffic.Overdue >= minFailures
+	switch {
+	case len(p.Routes) == 0:
+	case p.Demand.explainsFailures() && f.Kind != "backend": // a flood would affect the other backends too
+		f.Text += "; " + p.Demand.riseText() + ", so the backends may be overloaded"
+		f.Fix = p.topAdvice() + "; " + p.capacityAdvice(names)
+		if protect != "" {
+			f.Fix += "; otherwise " + protect
+		}
+	case requestsWait && protect != "":
+		f.Fix += "; if `lbctl top` shows that the backends are overloaded, " + protect
 	}
 	return f
 }

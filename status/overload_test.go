@@ -41,14 +41,15 @@ func TestOverload_findings(t *testing.T) {
 		{Pool{Overload: reports(40)}, "pool_overloaded", api.LevelCritical, "20 % of their requests"},
 		{Pool{Overload: &Overload{Arriving: 4, Answering: 4}}, "pool_overloaded", api.LevelWarning, "was overloaded: it keeps up again with 4 requests/s"},
 		{Pool{Overload: &Overload{Arriving: 4, Answering: 4, Waiting: 30}}, "pool_overloaded", api.LevelWarning, "is overloaded"},
-		{Pool{Unprotected: true}, "unanswered", api.LevelCritical, "`lbctl set pool web --overload-protection on`"},
+		{Pool{}, "unanswered", api.LevelCritical, "`lbctl set pool web --overload-protection cookie`"},
+		{Pool{Protection: "cookie"}, "unanswered", api.LevelCritical, "`lbctl set pool web --overload-protection on`"},
 	} {
 		got := shown(tt.pool)
 		if len(got) != 1 || got[0].Code != tt.code || got[0].Level != tt.level || !strings.Contains(got[0].Text+got[0].Fix, tt.text) {
 			t.Errorf("the findings are %+v, want one %s %s with %q", got, tt.level, tt.code, tt.text)
 		}
 	}
-	if got := shown(Pool{}); len(got) != 1 || strings.Contains(got[0].Fix, "overload") {
+	if got := shown(Pool{Protection: "off"}); len(got) != 1 || strings.Contains(got[0].Fix, "overload") {
 		t.Errorf("a pool with the setting has the findings %+v, want one without advice to set it", got)
 	}
 }

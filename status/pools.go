@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Pool describes a pool's ability to serve new requests.
@@ -25,9 +26,11 @@ type Pool struct {
 
 	ExpectedUp int // the number of backends that should be usable, or 0 for all
 
-	Overload    *Overload // nil unless the pool has a limit because it is overloaded
-	Host        string    // a host that the pool serves, if any; set only with Overload
-	Unprotected bool      // overload_protection has not been set
+	Overload      *Overload // nil unless the pool has a limit because it is overloaded
+	Host          string    // a host that the pool serves, if any; set only if the pool seems overloaded
+	Protection    state.OverloadProtection
+	ChecksCookies bool // the cookie check is active on some node
+	Demand        Demand
 
 	Traffic        Traffic
 	BackendTraffic map[string]Traffic // by backend ID, for usable backends that had requests
@@ -59,9 +62,11 @@ func (f Facts) pools() (out []Finding) {
 		}
 		if p.Overload != nil {
 			out = append(out, p.Overload.finding(p, f.Names))
+		} else if p.ChecksCookies {
+			out = append(out, p.cookieCheckFinding(f.Names))
 		}
 		if o, ok := f.availability(p); ok {
-			if p.Usable == 0 { // the health checks may be waiting behind a backlog
+			if p.Usable == 0 && len(p.Failing) > 0 { // the health checks may be waiting behind a backlog
 				o = p.withOverloadAdvice(o, f.Names)
 			}
 			if p.Maintenance { // stopping the backends is its purpose

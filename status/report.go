@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
@@ -21,6 +22,10 @@ type Report struct {
 	Backup      api.BackupStatus `json:"backup"`
 	// Overloads holds the pools that are overloaded, by ID.
 	Overloads map[string]Overload `json:"overloads,omitempty"`
+	// CookieChecks holds the time for which each active cookie check has lasted, by pool ID.
+	CookieChecks map[string]time.Duration `json:"cookie_checks,omitempty"`
+	// Demands holds the demand of the pools that are in trouble, by ID.
+	Demands map[string]Demand `json:"demands,omitempty"`
 	// Settings holds the node's settings that must agree between the nodes, by name.
 	Settings map[string]string `json:"settings,omitempty"`
 	// Releases holds the recent releases of the directories that the node can serve, by root.
@@ -56,6 +61,7 @@ func (r *Report) AddTraffic(recorder *timeline.Recorder, requests *stats.Registr
 			r.addSuspects(requests)
 		}
 	}
+	r.addDemands(recorder)
 }
 
 // SetTraffic sets the samples of one scope. The failures in them count as ongoing, which is all that is known about a node
@@ -158,9 +164,11 @@ func (f *Facts) AddReports(v *state.View, r Reports) {
 		p := &f.Pools[i]
 		p.Overload = r.Overload(p.ID)
 		if stored, ok := v.Pool(p.ID); ok {
-			p.Unprotected = stored.OverloadProtection == ""
+			p.Protection = stored.OverloadProtection
 		}
-		if p.Overload != nil {
+		p.ChecksCookies = r.checksCookies(p.ID)
+		p.Demand = r.demand(p)
+		if p.Overload != nil || p.ChecksCookies || p.Demand.hasRisen() {
 			p.Host = firstHost(v, p.Routes)
 		}
 		t, ok := r.traffic(timeline.Pool, p.ID)

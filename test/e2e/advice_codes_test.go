@@ -34,6 +34,7 @@ var followedBy = map[string]string{
 	"node_impaired":            "TestVIP_impairedHolder",
 	"old_process_ended":        "TestOldProcesses_limit",
 	"panic":                    "TestBugs_inApply",
+	"pool_checks_cookies":      "TestAdvice_flood",
 	"pool_overloaded":          "TestOverload_swarm",
 	"port_conflict":            "TestAdvice_storedMistakes",
 	"reload_failed":            "TestReload_lateFailure",
