@@ -2,7 +2,8 @@ package flood
 
 import (
 	"cmp"
-	"math/rand/v2"
+	"hash/crc32"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -88,7 +89,7 @@ func WorkOf(r *http.Request) time.Duration {
 // Work waits until a worker has done the request's work, and returns the response's status. It can serve as
 // traffic.App.Work.
 func (b *Backend) Work(r *http.Request) int {
-	takes, ok := b.assign(WorkOf(r))
+	takes, ok := b.assign(r)
 	if !ok && b.RefusesWhenBusy {
 		return http.StatusInternalServerError
 	}
@@ -101,8 +102,8 @@ func (b *Backend) Work(r *http.Request) int {
 	return http.StatusOK
 }
 
-// assign gives work to the next free worker, and returns the time until the response. It fails if the queue is full.
-func (b *Backend) assign(work time.Duration) (time.Duration, bool) {
+// assign gives a request to the next free worker, and returns the time until the response. It fails if the queue is full.
+func (b *Backend) assign(r *http.Request) (time.Duration, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	slices.SortFunc(b.workers(), time.Time.Compare)
@@ -111,7 +112,8 @@ func (b *Backend) assign(work time.Duration) (time.Duration, bool) {
 		return 0, false
 	}
 	c := b.condition
-	takes := wait + time.Duration(float64(work)*(1+c.Slowdown))
+	takes := wait + time.Duration(float64(WorkOf(r))*(1+c.Slowdown))
 	b.freeAt[0] = time.Now().Add(takes)
-	return takes + c.MinDelay + rand.N(c.MaxDelay-c.MinDelay+1), true
+	luck := float64(crc32.ChecksumIEEE([]byte(r.URL.Path))) / math.MaxUint32 // the same behind every proxy
+	return takes + c.MinDelay + time.Duration(luck*float64(c.MaxDelay-c.MinDelay)), true
 }

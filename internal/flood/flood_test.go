@@ -110,7 +110,7 @@ func TestBackend_capacity(t *testing.T) {
 		var b Backend
 		var takes time.Duration
 		for range int(2 * Capacity) {
-			takes, _ = b.assign(MeanWork)
+			takes, _ = b.assign(httptest.NewRequest(http.MethodGet, "/", nil))
 		}
 		if takes != 2*time.Second {
 			t.Errorf("the work of two seconds takes %s", takes)
@@ -120,7 +120,7 @@ func TestBackend_capacity(t *testing.T) {
 			t.Errorf("the backlog is %s, want 500ms", got)
 		}
 		b.Pause(maxBacklog)
-		if _, ok := b.assign(MeanWork); ok {
+		if _, ok := b.assign(httptest.NewRequest(http.MethodGet, "/", nil)); ok {
 			t.Error("a full queue accepted a request")
 		}
 	})
