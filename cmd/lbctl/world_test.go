@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -66,6 +67,7 @@ func newWorldOn(t *testing.T, l net.Listener, dials *http.Transport) *world {
 	cfg.Now = func() time.Time { return epoch }
 	cfg.NewID = func() string { return fmt.Sprintf("id-%d", ids.Add(1)) }
 	cfg.NewRequestID = cfg.NewID
+	cfg.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	api, err := httpapi.New(cfg)
 	if err != nil {
 		t.Fatal(err)
