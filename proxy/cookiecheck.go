@@ -80,17 +80,13 @@ func (p *Proxy) CheckCookie(x *Exchange, r *route.Request, now time.Time) *Refus
 // and would carry the SameSite=Strict cookies that the browser has withheld. It also excludes robots.txt, with which an
 // operator stops crawlers.
 func isAnonymousPageLoad(r *route.Request) bool {
-	if r.Method != http.MethodGet || !claimsBrowser(r) {
+	agent := firstValue(r, "User-Agent")
+	if r.Method != http.MethodGet || !strings.HasPrefix(agent, "Mozilla/") {
 		return false
 	}
-	agent := firstValue(r, "User-Agent")
 	crawls := strings.Contains(agent, "bot/") || strings.Contains(agent, "Bot/") // many declared crawlers accept */*
 	loadsPage := crawls || reply.Navigates(r.Method, r.Header)
 	return loadsPage && r.Path != "/robots.txt" && firstValue(r, "Authorization") == "" && firstValue(r, "Sec-Fetch-Site") != "cross-site"
-}
-
-func claimsBrowser(r *route.Request) bool {
-	return strings.HasPrefix(firstValue(r, "User-Agent"), "Mozilla/")
 }
 
 func firstValue(r *route.Request, header string) string {

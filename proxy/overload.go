@@ -3,8 +3,6 @@ package proxy
 import (
 	"cmp"
 	"math/rand/v2"
-	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,11 +75,7 @@ func (x *Exchange) protect(r *route.Request, now time.Time) {
 	if value, ok := passCookie.Find(r.Header.Values("Cookie")); ok {
 		c.pass = g.PassKeys().Verify(value, c.host, now)
 	}
-	from := admission.Sender{Addr: r.Client, Pass: c.pass, Verified: x.User() != "", Program: !claimsBrowser(r)}
-	submits := r.Method == http.MethodPost
-	from.Returns = submits || firstValue(r, "Cookie") != ""
-	c.Rank = g.Rank(from, g.At(now))
-	c.Stays = submits || from.Program
+	c.Rank = g.Rank(r.Client, c.pass, g.At(now))
 	c.Polls = x.polls
 	x.claim = c
 }
@@ -152,33 +146,21 @@ func setPass(value string, https bool) string {
 }
 
 // GrantPass adds a pass to a backend's response, if the pool is refusing requests and the client needs one. The response
-// then forbids caching, or a cache would give the same pass to everyone. A response that is meant for caches stays as it is,
-// because a cached copy relieves the backends.
+// then forbids caching, or a cache would give the same pass to everyone.
 func (x *Exchange) GrantPass(r *http1.Response) {
 	c := x.claim
 	if c == nil || c.Rank == admission.Heavy || x.guard.Phase() != admission.Shedding || !c.pass.NeedsRenewal(time.Now()) {
 		return
 	}
-	if isForCaches(r) {
-		return
-	}
+	r.DropFunc(func(f *http1.Field) bool { return controlsCaches(text(f.Name())) })
 	header := wireFields{&r.Head}
-	header.Remove("Cache-Control")
 	header.Add("Cache-Control", "private, no-store")
 	header.Add("Set-Cookie", x.signPass(admission.Pass{ID: c.pass.ID, Served: true}))
 }
 
-// isForCaches reports whether a response has a header that lets a shared cache reuse it (RFC 9111 §4.2, RFC 9213).
-func isForCaches(r *http1.Response) bool {
-	if slices.ContainsFunc(r.Fields(), func(f http1.Field) bool { return action.OverridesCacheControl(text(f.Name())) }) {
-		return true
-	}
-	header := wireFields{&r.Head}
-	control := strings.ToLower(strings.Join(header.Values("Cache-Control"), ","))
-	if strings.Contains(control, "private") || strings.Contains(control, "no-store") || strings.Contains(control, "no-cache") {
-		return false
-	}
-	return control != "" || header.Values("Expires") != nil || header.Values("Last-Modified") != nil
+// controlsCaches reports whether a header is Cache-Control, or overrides it for some caches (RFC 9213).
+func controlsCaches(name string) bool {
+	return strings.EqualFold(name, "Cache-Control") || action.OverridesCacheControl(name)
 }
 
 // Responded frees the request's slot, because the response with the given status has begun.
@@ -210,11 +192,10 @@ func (x *Exchange) noteExcess() {
 
 // resultOf returns the result of a request that has ended without a response from a backend.
 func resultOf(k stats.Kind) admission.Result {
-	switch {
-	case k == stats.ClientGone:
+	switch k {
+	case stats.ClientGone:
 		return admission.Abandoned
-	case k == upstream.ConnectFailed.Stats(): // the backend is down rather than busy
-	case stats.Class(0).Or(0, k) == stats.BackendFailed:
+	case stats.Timeout, stats.ConnectTimeout:
 		return admission.Failed
 	}
 	return admission.Unknown

@@ -199,8 +199,9 @@ func (c *Check) measure(took, now time.Duration) {
 		c.setPlaces(c.places / 2)
 	case c.round.full && now >= c.frozenUntil:
 		c.setPlaces(c.places + 1 + c.places/minSamples)
+	default:
+		c.setPlaces(c.places)
 	}
-	c.round = round{}
 }
 
 func slower(took, best time.Duration) bool { return took > best+max(tolerableDelay, best/2) }

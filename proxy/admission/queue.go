@@ -2,7 +2,6 @@ package admission
 
 import (
 	"container/list"
-	"slices"
 	"time"
 )
 
@@ -20,8 +19,6 @@ type Waiter struct {
 	Rank Rank
 	// Polls is set if the request is known to be a long poll.
 	Polls bool
-	// Stays is set for a form or a program, which cannot return from the waiting page.
-	Stays bool
 	// Ready is called once if the request has been queued, from any goroutine, and must not block. A slot that is not held
 	// means that the request is refused.
 	Ready func(Slot)
@@ -51,8 +48,7 @@ func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
 		g.visitors.arrived++
 	}
 	g.waiting.Add(1) // before the slots are counted, so that a concurrent Release does not miss the request
-	othersGoFirst := slices.ContainsFunc(g.queue[:w.Rank+1], func(line list.List) bool { return line.Len() > 0 })
-	if !othersGoFirst && g.hasRoom(w.Rank) {
+	if !g.hasWaiters(w.Rank) && g.hasRoom(w.Rank) {
 		g.waiting.Add(-1)
 		return g.grant(w, now)
 	}
@@ -74,6 +70,16 @@ func (g *Gate) Leave(w *Waiter) bool {
 	g.tick.Left++
 	g.drop(w)
 	return true
+}
+
+// hasWaiters reports whether requests of rank r or better are queued.
+func (g *Gate) hasWaiters(r Rank) bool {
+	for better := range r + 1 {
+		if g.queue[better].Len() > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // hasRoom reports whether a request of rank r may start. The best ranks may exceed the node's share. Visitors then need
@@ -140,7 +146,7 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 			g.remove(w)
 			return w, g.grant(w, now)
 		}
-		if shedding && waited > g.longestWait(w) {
+		if shedding && waited > g.longestWait(rank) {
 			g.tick.Refused++
 			g.refused++
 			g.drop(w)
@@ -152,15 +158,15 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 
 // clientsLeave reports whether clients have recently given up. The oldest requests would then be abandoned at the backend.
 func (g *Gate) clientsLeave() bool {
-	c := g.history.last(recently)
+	c := g.history.last(2 * second)
 	return g.tick.Left+c.Left+c.Lost > 0
 }
 
 // longestWait returns how long a request may wait in a gate that is shedding. Slow backends free their slots less often.
-func (g *Gate) longestWait(w *Waiter) time.Duration {
+func (g *Gate) longestWait(r Rank) time.Duration {
 	target := time.Duration(g.decision.Target * float64(time.Second))
-	if w.Rank <= Ticketed || w.Stays && w.Rank != Heavy {
-		return max(visitorWait, headroom*target)
+	if r <= Ticketed {
+		return max(visitorWait, 2*target)
 	}
 	return max(otherWait, target)
 }

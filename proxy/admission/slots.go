@@ -78,13 +78,13 @@ func (s *Slot) Release(r Result, now time.Duration) {
 func (s *Slot) Cancel() { s.Release(Unknown, s.since) }
 
 func (s *slots) count(slot *Slot, r Result, took time.Duration) {
-	switch {
-	case r == Unknown:
+	switch r {
+	case Unknown:
 		return
-	case r == Excess, r == Failed && took.Seconds() < minTarget: // its time would hide a backlog
+	case Excess:
 		s.excess.Add(1)
 		return
-	case r == Answered:
+	case Answered:
 		s.answered.Add(1)
 	default:
 		s.lost.Add(1)

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"container/heap"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -106,39 +107,19 @@ type event struct {
 	run   func()
 }
 
-func (e event) before(other event) bool {
-	return e.at < other.at || e.at == other.at && e.order < other.order
-}
-
-// agenda is a binary heap. Package container/heap would allocate twice for each event.
 type agenda []event
 
-func (a *agenda) push(e event) {
-	*a = append(*a, e)
-	h := *a
-	for i := len(h) - 1; i > 0 && h[i].before(h[(i-1)/2]); i = (i - 1) / 2 {
-		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
-	}
+func (a agenda) Len() int { return len(a) }
+func (a agenda) Less(i, j int) bool {
+	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].order < a[j].order
 }
+func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
+func (a *agenda) Push(e any)   { *a = append(*a, e.(event)) }
 
-func (a *agenda) pop() event {
-	h := *a
-	first := h[0]
-	last := len(h) - 1
-	i := 0
-	for child := 1; child < last; child = 2*i + 1 {
-		if h[child+1].before(h[child]) {
-			child++
-		}
-		if !h[child].before(h[last]) {
-			break
-		}
-		h[i] = h[child]
-		i = child
-	}
-	h[i] = h[last]
-	*a = h[:last]
-	return first
+func (a *agenda) Pop() any {
+	last := (*a)[len(*a)-1]
+	*a = (*a)[:len(*a)-1]
+	return last
 }
 
 // outcome counts the clients' results during the trouble.
@@ -166,7 +147,7 @@ type world struct {
 	nodes     []*simNode
 	entrances []*simNode // the nodes that get requests
 	protected bool
-	checkOnly bool // the protection has no limit
+	checkOnly bool // the protection is the cookie check instead of the limit
 	cutOff    bool // no report reaches another node
 	addresses uint32
 
@@ -179,19 +160,11 @@ type world struct {
 
 func (w *world) after(d time.Duration, run func()) {
 	w.events++
-	w.agenda.push(event{w.now + d, w.events, run})
+	heap.Push(&w.agenda, event{w.now + d, w.events, run})
 }
 
 func (w *world) inTrouble() bool   { return w.now >= onset && w.now < onset+w.duration }
 func (w *world) capacity() float64 { return float64(w.workers) / w.work.Seconds() }
-
-// switchedAt returns the time at which the protection is turned on.
-func (w *world) switchedAt() time.Duration {
-	if w.late == 0 {
-		return 0
-	}
-	return onset + w.late
-}
 
 func scale(d time.Duration, factor float64) time.Duration { return time.Duration(float64(d) * factor) }
 
@@ -281,8 +254,8 @@ func (w *world) arrive(q *request) {
 		return
 	}
 	q.node = w.entrances[w.network.IntN(len(w.entrances))]
-	protected := w.protected && w.now >= w.switchedAt()
-	if protected && !w.passesCheck(q) {
+	protected := w.protected && (w.late == 0 || w.now > onset+w.late)
+	if protected && w.checkOnly && !w.passesCheck(q) {
 		return
 	}
 	if !protected || w.checkOnly {
@@ -291,13 +264,13 @@ func (w *world) arrive(q *request) {
 	}
 	g := q.node.gate
 	q.gate = g
-	from := &Sender{Addr: q.addr, Pass: q.pass, Backend: q.inner, Returns: q.checked, Program: w.programs && q.visitor}
+	from := &Sender{Addr: q.addr, Pass: q.pass, Backend: q.inner}
 	if g.Phase() == Off {
 		q.node.senders.Note(from, g.Calm(), w.now)
 		w.forward(q, g.Enter(w.now))
 		return
 	}
-	q.waiter = &Waiter{Rank: q.node.senders.Rank(from, w.now), Polls: q.polls, Stays: from.Program, Ready: func(s Slot) {
+	q.waiter = &Waiter{Rank: q.node.senders.Rank(from, w.now), Polls: q.polls, Ready: func(s Slot) {
 		if s.Held() {
 			w.forward(q, s)
 		} else {
@@ -599,11 +572,11 @@ func (w *world) run() outcome {
 	}
 	for _, n := range w.nodes {
 		if delay := scale(Tick, w.rand.Float64()); w.protected && !w.checkOnly {
-			w.after(w.switchedAt()+delay, func() { w.tick(n) })
+			w.after(delay, func() { w.tick(n) })
 		}
 	}
 	for w.now < end && len(w.agenda) > 0 {
-		e := w.agenda.pop()
+		e := heap.Pop(&w.agenda).(event)
 		w.now = max(w.now, e.at) // it is late after a stall
 		e.run()
 	}

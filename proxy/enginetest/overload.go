@@ -16,7 +16,7 @@ import (
 const acceptsHTML = "Accept: text/html,application/xhtml+xml,*/*;q=0.8\r\n"
 
 // overloadedWorld is a world whose pool has overload protection. Its backend responds with the request's cookies, and holds
-// each request for /hold until release receives a value. Caches may keep all responses but that of /dynamic.
+// each request for /hold until release receives a value.
 type overloadedWorld struct {
 	*world
 	guard   *upstream.Guard
@@ -32,9 +32,8 @@ func newOverloadedWorld(t *testing.T, mk New) *overloadedWorld {
 			case <-t.Context().Done():
 			}
 		}
-		if r.URL.Path != "/dynamic" {
-			out.Header().Set("Cache-Control", "public, max-age=60")
-		}
+		out.Header().Set("Cache-Control", "public, max-age=60")
+		out.Header().Set("Cdn-Cache-Control", "max-age=60")
 		_, _ = io.WriteString(out, r.Header.Get("Cookie"))
 	})
 	w.world = newWorld(t, mk, "", backend).pool(`,"overload_protection":"on"`)
@@ -92,12 +91,9 @@ func testOverloadPass(t *testing.T, mk New) {
 	w := newOverloadedWorld(t, mk)
 	wantUnchanged(t, w.get("/", "").want(200, ""))
 	w.decide(admission.Limiting, 0)
-	if cookies := w.get("/dynamic", "").want(200, "").Cookies(); len(cookies) > 0 {
-		t.Errorf("a limit that refuses nothing sets %v", cookies)
-	}
-	w.decide(admission.Shedding, 0)
 	wantUnchanged(t, w.get("/", "").want(200, ""))
-	pass := passIn(t, w.get("/dynamic", "").want(200, ""))
+	w.decide(admission.Shedding, 0)
+	pass := passIn(t, w.get("/", "").want(200, ""))
 
 	w.occupy()
 	wantUnchanged(t, w.get("/", pass).want(200, "own=1"))
@@ -136,7 +132,7 @@ func testOverloadRefusals(t *testing.T, mk New) {
 	}
 }
 
-// A form, and a browser that returns from the waiting page, go ahead of earlier requests. A client that leaves frees its place.
+// A browser that returns from the waiting page goes ahead of earlier requests, and a client that leaves frees its place.
 func testOverloadOrder(t *testing.T, mk New) {
 	w := newOverloadedWorld(t, mk)
 	w.decide(admission.Shedding, 0)
@@ -153,15 +149,12 @@ func testOverloadOrder(t *testing.T, mk New) {
 	w.awaitQueued(0)
 	w.get("/hold", "")
 	w.awaitQueued(1)
-	browser = w.get("/dynamic", acceptsHTML+ticket)
+	browser = w.get("/", acceptsHTML+ticket)
 	w.awaitQueued(2)
 	w.get("/hold", "")
 	w.awaitQueued(3)
-	form := w.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n" + asBrowser + "\r\nx")
-	w.awaitQueued(4)
 	w.release <- struct{}{}
 	first.want(200, "")
-	form.want(200, "")
 	passIn(t, browser.want(200, "own=1"))
 }
 
