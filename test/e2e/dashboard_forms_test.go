@@ -211,7 +211,7 @@ func dashboardWholeSite(t *testing.T) {
 	p.until("() => document.querySelector('.settings').scrollIntoView({block: 'center'})")
 	p.audit()
 	p.do("Limit requests under overload", "Set overload protection to the limit")
-	p.see(".switch[aria-checked=true]")
+	p.see(".settings", "Limit", "Check cookies")
 	p.click("Open route admin")
 	p.see("h1", "Routes / admin")
 }
