@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"math/rand/v2"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -73,6 +74,7 @@ func (x *Exchange) protect(r *route.Request, now time.Time) {
 	}
 	c := &gateClaim{host: strings.Clone(r.HostName()), https: r.HTTPS, navigates: reply.Navigates(r.Method, r.Header)}
 	if value, ok := passCookie.Find(r.Header.Values("Cookie")); ok {
+		x.hasPass = true
 		c.pass = g.PassKeys().Verify(value, c.host, now)
 	}
 	c.Rank = g.Rank(r.Client, c.pass, g.At(now))
@@ -165,7 +167,9 @@ func controlsCaches(name string) bool {
 
 // Responded frees the request's slot, because the response with the given status has begun.
 func (x *Exchange) Responded(status int, now time.Time) {
-	if stats.Class(0).Or(status, stats.OK).Failed() {
+	isGatewayError := status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
+	failsCheck := x.place.Held() && stats.Class(0).Or(status, stats.OK).Failed()
+	if isGatewayError || failsCheck {
 		x.FreeSlot(admission.Failed, now)
 	} else {
 		x.FreeSlot(admission.Answered, now)
