@@ -21,7 +21,7 @@ var routine = []string{
 }
 
 // EnoughSeeds is the number of plans that together use every variant.
-const EnoughSeeds = 500
+const EnoughSeeds = 1000
 
 // Usage holds what plans do. The tests of lbctl compare it with what the product offers.
 type Usage struct {
