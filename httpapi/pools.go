@@ -81,7 +81,10 @@ func (c *call) markExplicitCheck(k state.Kind, value json.RawMessage) json.RawMe
 		return value
 	}
 	typ, path := given.Health.Get("type"), given.Health.Get("path")
-	asks := typ.Text() == "http" && (!path.Present() || path.Text() == "/") || !typ.Present() && path.Text() == "/"
+	isHTTP := !typ.Present() || typ.Text() == "http"
+	isRoot := !path.Present() || path.Text() == "/"
+	namesEither := typ.Present() || path.Present()
+	asks := isHTTP && isRoot && namesEither
 	if !asks || given.Health.Only("statuses", "explicit").Len() > 0 || !c.supportsProtocol(6) {
 		return value
 	}

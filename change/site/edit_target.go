@@ -67,7 +67,8 @@ func (e Edit) retarget(p *Plan, old *state.Route) error {
 	namesRoot := patch.Get("files", "root").Text() != ""
 	had := targetsOf(old)
 	adds := func(target string) bool { return patch.Has(target) && !slices.Contains(had, target) }
-	responds := e.redirects() || adds("redirect") || adds("respond") || namesRoot && adds("files")
+	addsFiles := namesRoot && adds("files")
+	responds := e.redirects() || adds("redirect") || adds("respond") || addsFiles
 	forwards := patch.Has("split", "backend_pool")
 	endsRedirect := e.redirect != nil && !e.redirects() && old.Redirect.Status != 0
 	ends := endsRedirect || len(had) == 1 && e.keys.Get(had[0]).IsNull()

@@ -43,7 +43,8 @@ func (l *lane) checkFile(s plan.Step) {
 		// In version 0.5.0, a path does not keep a value that equals the inherited one, and a kept certificate means HTTPS.
 		followsParent := slices.Equal(o.Fields, []string{"/overrides"}) && l.statedInherited
 		checksHTTPS := slices.Equal(o.Fields, []string{"/health/site"}) && !l.site.HTTPS && len(l.site.Moved) > 0
-		if !l.lab.plan.Upgrade || !followsParent && !checksHTTPS {
+		byOldVersion := l.lab.plan.Upgrade && (followsParent || checksHTTPS)
+		if !byOldVersion {
 			l.violate(violation{Rule: equivalent, Kind: "file-differs-" + o.Kind}, "after %s, the equivalent file would have %s", s, summarize(objects))
 		}
 		l.needsFile.Store(true) // or the difference would show again after each step
