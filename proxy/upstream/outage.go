@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -21,8 +22,9 @@ const (
 // outage records since when a backend has been down, which tells a restart from a lasting failure. Its times are from
 // Set.clock.
 type outage struct {
-	since    atomic.Int64 // the first failed connection or health check; 0 once the backend has been reached again
-	failedAt atomic.Int64 // the last failed connection; 0 if there was none
+	mu       sync.Mutex    // guards failedAt and the beginning of an outage
+	since    atomic.Int64  // the first failed connection or health check; 0 once the backend has been reached again
+	failedAt time.Duration // the last failed connection; 0 if there was none
 
 	judgedDown bool // the last verdict was down; guarded by Set.mu
 }
@@ -53,15 +55,24 @@ func (a Attempt) trackOutage(o *Outcome, now time.Duration) {
 		if o.Kind == ConnectTimeout || errors.Is(o.Err, syscall.EHOSTUNREACH) { // these take seconds to show
 			began = a.start
 		}
-		u.beginOutage(began)
-		u.outage.failedAt.Store(int64(now))
+		u.outage.mu.Lock()
+		defer u.outage.mu.Unlock()
+		u.beginOutageLocked(began)
+		// The clock of this loop may be behind that of another loop, or of a health check.
+		u.outage.failedAt = max(now, u.outage.failedAt, time.Duration(u.outage.since.Load()))
 	}
 }
 
 // beginOutage records that the backend was down at the given time, unless it is already known to be down.
 func (u *Upstream) beginOutage(at time.Duration) {
+	u.outage.mu.Lock()
+	defer u.outage.mu.Unlock()
+	u.beginOutageLocked(at)
+}
+
+func (u *Upstream) beginOutageLocked(at time.Duration) {
 	since := time.Duration(u.outage.since.Load())
-	failedAt := time.Duration(u.outage.failedAt.Load())
+	failedAt := u.outage.failedAt
 	failedLately := failedAt >= since && at-failedAt < outageMemory
 	known := since != 0 && (u.Failing() || failedLately)
 	if !known {
@@ -90,12 +101,14 @@ func (a Attempt) Reached() {
 // DownFor returns how long the backend has been down. It returns false if the backend is disabled, or if no connection to
 // it has failed in that time. If the backend has just come back, the result is the time since the last failure.
 func (u *Upstream) DownFor() (time.Duration, bool) {
-	since := u.outage.since.Load()
-	failedAt := u.outage.failedAt.Load()
+	u.outage.mu.Lock()
+	defer u.outage.mu.Unlock()
+	since := time.Duration(u.outage.since.Load())
+	failedAt := u.outage.failedAt
 	if failedAt == 0 || failedAt < since || !u.Allowed(Panic) {
 		return 0, false
 	}
-	return u.set.clock() - time.Duration(cmp.Or(since, failedAt)), true
+	return u.set.clock() - cmp.Or(since, failedAt), true
 }
 
 // Pause counts a request that waits for a backend to restart. It returns false if [MaxPaused] requests are waiting.

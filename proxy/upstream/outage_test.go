@@ -89,3 +89,16 @@ func TestUpstream_DownFor_afterRecovery(t *testing.T) {
 		}
 	})
 }
+
+// Each loop reads its own clock, so the first failures of an outage can be recorded in any order.
+func TestUpstream_DownFor_failuresOutOfOrder(t *testing.T) {
+	t.Parallel()
+	u := twoBackends(t, `"on_empty":"panic"`).Get("a")
+	refused := &Outcome{Kind: ConnectFailed, Err: syscall.ECONNREFUSED}
+	for _, at := range []time.Duration{2, 1} {
+		Attempt{Upstream: u}.trackOutage(refused, at)
+		if _, down := u.DownFor(); !down {
+			t.Errorf("after the failure at %s, requests do not wait for a restart", at)
+		}
+	}
+}
