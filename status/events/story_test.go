@@ -181,6 +181,22 @@ func TestStory_crashIsRepaired(t *testing.T) {
 	s.expect(t, "")
 }
 
+// A download can break off when the backends of a pool that is no longer used are shut down.
+func TestStory_strayFailureInAbandonedPool(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, testenv.Seed(t, 1), 5)
+	s.run(50, fault{failing: 1})
+	s.run(5, fault{})
+	s.pool = "other"
+	s.run(35, fault{})
+	s.messages = nil
+	s.requests.Backend("a").Add(stats.Outcome{Status: http.StatusBadGateway})
+	s.run(60, fault{})
+	if strings.Contains(s.story(), "started") {
+		t.Errorf("the messages are %q", s.story())
+	}
+}
+
 func TestStory_strayFailureAfterOutage(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, testenv.Seed(t, 1), 2)

@@ -190,7 +190,7 @@ func (r *round) isNews(f status.Finding, last Record) bool {
 		return false
 	}
 	entrances := r.Entrances(f.Object(), f.Pool)
-	if len(entrances) == 0 && r.followsRepair() { // the change had sent the requests to this pool
+	if len(entrances) == 0 && (f.Sparse || r.followsRepair()) { // the failures are from the time when the pool was used
 		return false
 	}
 	failures := r.Failures(entrances)
