@@ -49,16 +49,19 @@ func (p *Plan) checkedSite(pool, old string) string {
 	return "http://" + host
 }
 
-// staysPlain reports whether the site was switched to plain HTTP, and counts as HTTPS only because it has kept its
-// certificate for another site.
+// staysPlain reports whether the checks of a site use plain HTTP although it has a certificate, which it may have kept for
+// another site. A site without a redirect does so, unless all its checks already use HTTPS.
 func (p *Plan) staysPlain() bool {
 	if p.entry.HTTPS != nil || p.entry.Issuer != "" || p.Frontend == nil || p.Frontend.HTTPS.Redirect {
 		return false
 	}
-	return slices.ContainsFunc(append(pathsOf(p.View, p.ID), p.ID), func(id string) bool {
-		pool, ok := p.View.Pool(id)
-		return ok && strings.HasPrefix(pool.Health.Site, "http://")
-	})
+	uses := func(scheme string) bool {
+		return slices.ContainsFunc(append(pathsOf(p.View, p.ID), p.ID), func(id string) bool {
+			pool, ok := p.View.Pool(id)
+			return ok && strings.HasPrefix(pool.Health.Site, scheme)
+		})
+	}
+	return uses("http://") || !uses("https://")
 }
 
 // rewrittenHost returns the rewrite.host that the route of one of the site's pools has after the plan.
