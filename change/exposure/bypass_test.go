@@ -163,3 +163,22 @@ func filesSite(i int, root string) []string {
 	host := fmt.Sprintf("s%d.test", i)
 	return []string{fmt.Sprintf(`put frontend %s {"hosts":[%[1]q],"main_host":%[1]q}`, host), onSite(host, files(root)), onSite(host+"/admin", "OFFICE")}
 }
+
+// The proxy refuses an open route's rewrite only while the same pool serves the rewritten path.
+func TestNewBypasses_rewriteIsNoLongerRefused(t *testing.T) {
+	t.Parallel()
+	refused := change(t, state.NewView(), `put frontend a.test {"hosts":["a.test"],"main_host":"a.test"}`,
+		onSite("a.test", `"backend_pool":"web",ALICE`), onSite("a.test/v2", `"rewrite":{"strip_prefix":"/v2"},"auth":{"none":true}`))
+	for _, target := range []string{`"backend_pool":"api"`, files("/srv/api")} {
+		before := refused
+		for _, line := range []string{onSite("a.test/api", target), onSite("a.test/admin", `"rewrite":{"strip_prefix":"/admin"}`)} {
+			after := change(t, before, line)
+			found, _ := NewBypasses(t.Context(), before, after, 10)
+			if len(found) != 1 || !strings.Contains(found[0].String(), "a.test/v2/api") {
+				t.Errorf("%s: findings %q, want one about a.test/v2/api", line, found)
+			}
+			t.Log(found)
+			before = after
+		}
+	}
+}

@@ -57,17 +57,16 @@ func (e *entry) hasOtherGuard(other *entry) bool {
 
 // entriesOf returns the requests that get a target, or nil if they all have the same guards.
 func (c *comparison) entriesOf(t target, requests []witness) (entries []*entry) {
-	differ := false
 	for _, w := range requests {
 		if !c.proceed() {
 			return nil
 		}
 		if e := c.entry(c.after, t, w); e != nil {
 			entries = append(entries, e)
-			differ = differ || e.guards.ids() != entries[0].guards.ids()
+			entries = append(entries, c.formerLogin(t, e)...)
 		}
 	}
-	if !differ {
+	if !slices.ContainsFunc(entries, func(e *entry) bool { return e.guards.ids() != entries[0].guards.ids() }) {
 		return nil
 	}
 	for _, e := range entries {
@@ -81,6 +80,23 @@ func (c *comparison) entriesOf(t target, requests []witness) (entries []*entry) 
 		e.changed = e.old == nil || !c.admitSame(e.guards, old.guards)
 	}
 	return representatives(entries)
+}
+
+// formerLogin returns the entry whose login made the proxy refuse e, if the change sends that entry to another pool.
+func (c *comparison) formerLogin(t target, e *entry) []*entry {
+	if t.isFile || !e.route.Auth.None {
+		return nil
+	}
+	direct := e.witness
+	direct.Path = t.path
+	if now := c.after.at(direct, direct.Path).route; now != nil && sharePool(e.route, now) {
+		return nil
+	}
+	former := c.entry(c.before, t, direct)
+	if former == nil || !c.before.refusesRewrite(e.route, e.witness) {
+		return nil
+	}
+	return []*entry{former}
 }
 
 // representatives reduces the entries that are treated alike to two with different URLs.

@@ -194,6 +194,7 @@ func (c *comparison) checkHost(host string, areas []*area) {
 	frontend := c.after.frontend(host)
 	guarded := frontend != nil && frontend.AsRoute().Guarded()
 	rewrites := false
+	var others []*state.Route
 	for r := range c.after.overlapping(wholeHost(host).Match) {
 		if _, ok := narrowerHost(host, r.Match.Host); !ok || !c.proceed() {
 			continue
@@ -206,6 +207,8 @@ func (c *comparison) checkHost(host string, areas []*area) {
 			routes = append(routes, r)
 			guarded = guarded || r.Guarded()
 			rewrites = rewrites || r.RewritesPath()
+		} else {
+			others = append(others, r)
 		}
 	}
 	if !guarded || !rewrites {
@@ -213,7 +216,11 @@ func (c *comparison) checkHost(host string, areas []*area) {
 	}
 	slices.Sort(methods)
 	methods = slices.Compact(methods)
-	s := c.newSpace(routes, areas)
+	hidden := &area{} // the backends' paths that only a rewrite can reach
+	for _, r := range others {
+		hidden.samples = append(hidden.samples, c.rules.samplePaths(r, r)...)
+	}
+	s := c.newSpace(routes, append(areas, hidden))
 	s.host = host
 	for _, p := range s.targets {
 		for _, method := range methods {
