@@ -348,7 +348,8 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
 		exempted := l.site.Effective(v.Path).Has("auth.none") && !l.surveyed.Effective(v.Path).Has("auth.none")
 		hasGuard := guardedBefore[resource] != nil || guardedNow[resource] != nil
-		wasOutOfReach := hasGuard && reachedBefore[resource] == nil && !l.hadUnsurveyedURL(v, before)
+		wasHidden := was != nil && was.status == http.StatusServiceUnavailable // maintenance is no guard (docs/reference/changes.md)
+		wasOutOfReach := hasGuard && !wasHidden && reachedBefore[resource] == nil && !l.hadUnsurveyedURL(v, before)
 		opened := guardedBefore[resource] != nil && wasOutOfReach && !(exempted && was != nil && guardedNow[resource] == nil)
 		// A pair of URLs gets its warning when it is configured, even if nobody is served at that time.
 		newlyGuarded := guardedNow[resource] != nil && guardedBefore[resource] == nil && l.isNew(guardedNow[resource], before, after)
