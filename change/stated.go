@@ -22,6 +22,11 @@ func statedSettings(name string, v jsontree.Value) (names []string) {
 		}
 		return nil // it is a target, or validation reports the unknown field
 	}
+	if strings.HasSuffix(name, ".remove") {
+		for _, header := range v.Items() {
+			names = append(names, name+"."+header.Text())
+		}
+	}
 	for _, member := range v.Names() {
 		names = append(names, statedSettings(strings.TrimPrefix(name+"."+member, "."), v.Get(member))...)
 	}
