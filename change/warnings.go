@@ -376,9 +376,6 @@ func (a *adviser) checkRediscovered(b *state.Backend) {
 }
 
 func (a *adviser) pool(p *state.Pool) {
-	if old, ok := a.before.Pool(p.ID); p.OverloadProtection.ChecksCookies() && (!ok || !old.OverloadProtection.ChecksCookies()) {
-		a.add("while any pages of pool %q are slow or fail, its cookie check also refuses search engines and monitors; turn it off after the flood", a.names.Pool(p.ID))
-	}
 	if p.Discover.HTTPS && p.TLS.ServerName == "" && !p.TLS.SkipVerify && !p.TLS.SNIFromHost {
 		a.add("pool %q connects to discovered backends by IP address, which certificates rarely include; set tls.server_name to the name in their certificates", a.names.Pool(p.ID))
 	}

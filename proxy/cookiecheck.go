@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"hash/maphash"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/lbnode/lbnode/internal/clientid"
 	"github.com/lbnode/lbnode/proxy/action"
+	"github.com/lbnode/lbnode/proxy/admission"
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/proxy/route"
 )
@@ -53,7 +55,7 @@ func (p *Proxy) CheckCookie(x *Exchange, r *route.Request, now time.Time) *Refus
 	if hasCookie {
 		return nil
 	}
-	x.place = check.Enter(at)
+	x.place = check.Enter(botOf(r), at)
 	if x.place.Held() {
 		return nil
 	}
@@ -80,13 +82,32 @@ func (p *Proxy) CheckCookie(x *Exchange, r *route.Request, now time.Time) *Refus
 // and would carry the SameSite=Strict cookies that the browser has withheld. It also excludes robots.txt, with which an
 // operator stops crawlers.
 func isAnonymousPageLoad(r *route.Request) bool {
-	agent := firstValue(r, "User-Agent")
-	if r.Method != http.MethodGet || !strings.HasPrefix(agent, "Mozilla/") {
+	if r.Method != http.MethodGet || !claimsBrowser(r) {
 		return false
 	}
-	crawls := strings.Contains(agent, "bot/") || strings.Contains(agent, "Bot/") // many declared crawlers accept */*
+	crawls := namesCrawler(firstValue(r, "User-Agent")) // many declared crawlers accept */*
 	loadsPage := crawls || reply.Navigates(r.Method, r.Header)
 	return loadsPage && r.Path != "/robots.txt" && firstValue(r, "Authorization") == "" && firstValue(r, "Sec-Fetch-Site") != "cross-site"
+}
+
+// botOf identifies a client whose User-Agent says that it is no browser. Old browsers also call themselves compatible.
+func botOf(r *route.Request) admission.Bot {
+	agent := firstValue(r, "User-Agent")
+	isCompatible := strings.Contains(agent, "compatible") && !strings.Contains(agent, "MSIE")
+	if !isCompatible && !namesCrawler(agent) && !strings.Contains(agent, "http") {
+		return 0
+	}
+	return admission.Bot(1 + maphash.String(botSeed, agent)%math.MaxUint8)
+}
+
+var botSeed = maphash.MakeSeed()
+
+func namesCrawler(agent string) bool {
+	return strings.Contains(agent, "bot/") || strings.Contains(agent, "Bot/")
+}
+
+func claimsBrowser(r *route.Request) bool {
+	return strings.HasPrefix(firstValue(r, "User-Agent"), "Mozilla/")
 }
 
 func firstValue(r *route.Request, header string) string {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -74,10 +75,13 @@ func (x *Exchange) protect(r *route.Request, now time.Time) {
 	}
 	c := &gateClaim{host: strings.Clone(r.HostName()), https: r.HTTPS, navigates: reply.Navigates(r.Method, r.Header)}
 	if value, ok := passCookie.Find(r.Header.Values("Cookie")); ok {
-		x.hasPass = true
 		c.pass = g.PassKeys().Verify(value, c.host, now)
 	}
-	c.Rank = g.Rank(r.Client, c.pass, g.At(now))
+	from := admission.Sender{Addr: r.Client, Pass: c.pass, Verified: x.User() != "", Program: !claimsBrowser(r)}
+	submits := r.Method == http.MethodPost
+	from.Returns = submits || firstValue(r, "Cookie") != ""
+	c.Rank = g.Rank(from, g.At(now))
+	c.Stays = submits || from.Program
 	c.Polls = x.polls
 	x.claim = c
 }
@@ -148,28 +152,38 @@ func setPass(value string, https bool) string {
 }
 
 // GrantPass adds a pass to a backend's response, if the pool is refusing requests and the client needs one. The response
-// then forbids caching, or a cache would give the same pass to everyone.
+// then forbids caching, or a cache would give the same pass to everyone. A response that is meant for caches stays as it is,
+// because a cached copy relieves the backends.
 func (x *Exchange) GrantPass(r *http1.Response) {
 	c := x.claim
 	if c == nil || c.Rank == admission.Heavy || x.guard.Phase() != admission.Shedding || !c.pass.NeedsRenewal(time.Now()) {
 		return
 	}
-	r.DropFunc(func(f *http1.Field) bool { return controlsCaches(text(f.Name())) })
+	if isForCaches(r) {
+		return
+	}
 	header := wireFields{&r.Head}
+	header.Remove("Cache-Control")
 	header.Add("Cache-Control", "private, no-store")
 	header.Add("Set-Cookie", x.signPass(admission.Pass{ID: c.pass.ID, Served: true}))
 }
 
-// controlsCaches reports whether a header is Cache-Control, or overrides it for some caches (RFC 9213).
-func controlsCaches(name string) bool {
-	return strings.EqualFold(name, "Cache-Control") || action.OverridesCacheControl(name)
+// isForCaches reports whether a response has a header that lets a shared cache reuse it (RFC 9111 §4.2, RFC 9213).
+func isForCaches(r *http1.Response) bool {
+	if slices.ContainsFunc(r.Fields(), func(f http1.Field) bool { return action.OverridesCacheControl(text(f.Name())) }) {
+		return true
+	}
+	header := wireFields{&r.Head}
+	control := strings.ToLower(strings.Join(header.Values("Cache-Control"), ","))
+	if strings.Contains(control, "private") || strings.Contains(control, "no-store") || strings.Contains(control, "no-cache") {
+		return false
+	}
+	return control != "" || header.Values("Expires") != nil || header.Values("Last-Modified") != nil
 }
 
 // Responded frees the request's slot, because the response with the given status has begun.
 func (x *Exchange) Responded(status int, now time.Time) {
-	isGatewayError := status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
-	failsCheck := x.place.Held() && stats.Class(0).Or(status, stats.OK).Failed()
-	if isGatewayError || failsCheck {
+	if stats.Class(0).Or(status, stats.OK).Failed() {
 		x.FreeSlot(admission.Failed, now)
 	} else {
 		x.FreeSlot(admission.Answered, now)
@@ -196,10 +210,11 @@ func (x *Exchange) noteExcess() {
 
 // resultOf returns the result of a request that has ended without a response from a backend.
 func resultOf(k stats.Kind) admission.Result {
-	switch k {
-	case stats.ClientGone:
+	switch {
+	case k == stats.ClientGone:
 		return admission.Abandoned
-	case stats.Timeout, stats.ConnectTimeout:
+	case k == upstream.ConnectFailed.Stats(): // the backend is down rather than busy
+	case stats.Class(0).Or(0, k) == stats.BackendFailed:
 		return admission.Failed
 	}
 	return admission.Unknown

@@ -39,13 +39,13 @@ type OverloadProtection string
 // The values of OverloadProtection.
 const (
 	OverloadProtectionCookie OverloadProtection = "cookie" // page loads without a cookie must come back with one
-	OverloadProtectionOn     OverloadProtection = "on"     // all requests are limited
+	OverloadProtectionOn     OverloadProtection = "on"     // in addition, all requests are limited
 	OverloadProtectionOff    OverloadProtection = "off"
 )
 
-// ChecksCookies reports whether p is the cookie check.
+// ChecksCookies reports whether p includes the cookie check.
 func (p OverloadProtection) ChecksCookies() bool {
-	return p == OverloadProtectionCookie
+	return p == OverloadProtectionCookie || p == OverloadProtectionOn
 }
 
 // RetryOn is a type of failure after which the request is retried on another backend.

@@ -96,7 +96,7 @@ func (p Pool) cookieCheckFinding(names naming.Names) Finding {
 	if p.Demand.hasRisen() {
 		problem += "; " + p.Demand.riseText()
 	}
-	return PoolChecksCookies.Finding("pool", p.ID, problem, p.topAdvice()+"; search engines and monitors get 503 too, so if this is no flood, run `lbctl set pool "+names.PoolArg(p.ID)+" --overload-protection off`")
+	return PoolChecksCookies.Finding("pool", p.ID, problem, p.topAdvice()+"; the check ends by itself")
 }
 
 func (p Pool) topAdvice() string {
@@ -110,12 +110,17 @@ func (p Pool) capacityAdvice(names naming.Names) string {
 	return "if the traffic is wanted, add capacity with `lbctl add backend ADDRESS --pool " + names.PoolArg(p.ID) + "`"
 }
 
-// protectionAdvice returns the command that protects the pool, or "" if the operator has already chosen a setting.
+// protectionAdvice returns the command for the next level of protection. It returns "" if there is none, or if the
+// operator has turned the protection off.
 func (p Pool) protectionAdvice(names naming.Names) string {
-	if p.Protection != "" {
-		return ""
+	command := "run `lbctl set pool " + names.PoolArg(p.ID) + " --overload-protection "
+	switch p.Protection {
+	case "":
+		return command + "cookie` against crawlers"
+	case state.OverloadProtectionCookie:
+		return command + "on` to limit all requests"
 	}
-	return "run `lbctl set pool " + names.PoolArg(p.ID) + " --overload-protection cookie` against crawlers"
+	return ""
 }
 
 // withOverloadAdvice returns a finding about the pool's failures, with their likely cause if its requests have risen.

@@ -42,6 +42,7 @@ func TestOverload_findings(t *testing.T) {
 		{Pool{Overload: &Overload{Arriving: 4, Answering: 4}}, "pool_overloaded", api.LevelWarning, "was overloaded: it keeps up again with 4 requests/s"},
 		{Pool{Overload: &Overload{Arriving: 4, Answering: 4, Waiting: 30}}, "pool_overloaded", api.LevelWarning, "is overloaded"},
 		{Pool{}, "unanswered", api.LevelCritical, "`lbctl set pool web --overload-protection cookie`"},
+		{Pool{Protection: "cookie"}, "unanswered", api.LevelCritical, "`lbctl set pool web --overload-protection on`"},
 	} {
 		got := shown(tt.pool)
 		if len(got) != 1 || got[0].Code != tt.code || got[0].Level != tt.level || !strings.Contains(got[0].Text+got[0].Fix, tt.text) {

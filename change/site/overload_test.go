@@ -27,12 +27,3 @@ func TestOverloadProtection_onRequest(t *testing.T) {
 	c.Apply(file).WantChanges()
 	check("site-blog.test", state.OverloadProtectionOn)
 }
-
-func TestOverloadProtection_cookieCheckWarnsOnce(t *testing.T) {
-	t.Parallel()
-	const file = `{"sites":{"blog.test":{"backends":"10.0.0.1:80","overload_protection":"cookie"}}}`
-	c := changetest.New(t)
-	if !c.Apply(file).OK().Warns("search engines") || c.Apply(file).OK().Warns("search engines") {
-		t.Error("only the change that turns the check on must warn")
-	}
-}

@@ -24,7 +24,12 @@ const (
 	afterFailure = 15 * time.Second
 	// tolerableDelay is the time that further places may add to the responses of a fast site.
 	tolerableDelay = 500 * time.Millisecond
+	// A bot needs a place once it has more than maxStrikes. They fade within checkLasts.
+	maxStrikes = 2
 )
+
+// Bot identifies a client that names itself, such as a search engine or a monitor. It is 0 for what claims to be a browser.
+type Bot uint8
 
 // Check is the cookie check of one pool on one node. It sees only page loads without a cookie. While those wait long, it
 // gives them a few places at the backends, and the others must come back with a cookie.
@@ -36,9 +41,11 @@ type Check struct {
 	held     atomic.Int32     // page loads at the backends
 	byTick   [64]atomic.Int32 // the same, by the tick in which they began
 	answered atomic.Int64     // fades within overdueAfter
+	botPages atomic.Int64     // that were answered while the check was not active
 
 	mu          sync.Mutex      // guards the fields below
 	failures    []time.Duration // when the recent ones happened, the oldest first
+	created     time.Duration
 	pausedUntil time.Duration
 	refused     uint64
 	episode
@@ -54,6 +61,8 @@ type episode struct {
 	fastest      time.Duration // the lowest mean response time of a round
 	sent, back   int           // clients of the current sample
 	round        round
+	botLoads     int
+	strikes      map[Bot]float64 // a bot's page loads that were refused, lost or part of a backlog, less its other ones
 }
 
 // round counts the responses since the number of places was last decided.
@@ -66,6 +75,7 @@ type round struct {
 // Place is the permission to send one page load without a cookie to the backends. The zero value is no place.
 type Place struct {
 	check *Check
+	bot   Bot
 	since time.Duration
 }
 
@@ -80,12 +90,17 @@ func (c *Check) begunAt(t time.Duration) *atomic.Int32 {
 }
 
 // Enter returns a place. If that is not held, the client must come back with a cookie.
-func (c *Check) Enter(now time.Duration) Place {
+func (c *Check) Enter(bot Bot, now time.Duration) Place {
 	if c.Active() || now-time.Duration(c.reviewed.Load()) >= Tick {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.review(now)
-		if c.Active() && int(c.held.Load())+len(c.failures) >= c.places {
+		if bot != 0 {
+			c.botLoads++
+		}
+		needsPlace := c.Active() && (bot == 0 || c.strikes[bot] > maxStrikes)
+		if needsPlace && int(c.held.Load())+len(c.failures) >= c.places {
+			c.strikes[bot]++
 			c.until = now + checkLasts
 			c.refusedAt = now
 			c.round.full = true
@@ -96,7 +111,7 @@ func (c *Check) Enter(now time.Duration) Place {
 	}
 	c.begunAt(now).Add(1)
 	c.held.Add(1)
-	return Place{c, now}
+	return Place{c, bot, now}
 }
 
 // CameBack counts a client that has loaded a page again after it got no place.
@@ -113,6 +128,10 @@ func (c *Check) review(now time.Duration) {
 		return
 	}
 	c.reviewed.Store(int64(now))
+	c.created = cmp.Or(c.created, now)
+	for bot := range c.strikes {
+		c.strikes[bot] *= max(1-elapsed.Seconds()/checkLasts.Seconds(), 0)
+	}
 	answered := c.answered.Add(-int64(float64(c.answered.Load())*min(elapsed.Seconds()/overdueAfter.Seconds(), 1) + 0.5))
 	expired, _ := slices.BinarySearch(c.failures, now-overdueAfter)
 	c.failures = c.failures[expired:]
@@ -137,7 +156,7 @@ func (c *Check) review(now time.Duration) {
 // extend begins the check, or keeps it active.
 func (c *Check) extend(now time.Duration) {
 	if now >= c.until {
-		c.episode = episode{since: now, places: 1}
+		c.episode = episode{since: now, places: 1, strikes: map[Bot]float64{}}
 	}
 	c.until = now + checkLasts
 }
@@ -162,12 +181,22 @@ func (p *Place) Release(r Result, now time.Duration) {
 	if r == Answered {
 		c.answered.Add(1)
 	}
+	if r == Answered && p.bot != 0 && !c.Active() {
+		c.botPages.Add(1)
+	}
 	broken := r == Failed && others == 0 && now-p.since < tolerableDelay // a full backend would hold other page loads
 	if r == Unknown || !c.Active() && (r == Answered || broken) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	switch {
+	case !c.Active():
+	case r != Answered, now-p.since > overdueAfter && c.botsHaveRisen(now):
+		c.strikes[p.bot]++
+	default:
+		c.strikes[p.bot]--
+	}
 	switch {
 	case r != Answered:
 		c.failures = append(c.failures, now)
@@ -178,6 +207,12 @@ func (p *Place) Release(r Result, now time.Duration) {
 	case p.since >= c.since:
 		c.measure(now-p.since, now)
 	}
+}
+
+// botsHaveRisen reports whether bots load more than twice as many pages as before the check began.
+func (c *Check) botsHaveRisen(now time.Duration) bool {
+	usual := float64(c.botPages.Load()) * ratio(float64(now-c.since), float64(c.since-c.created))
+	return float64(c.botLoads) > 2*usual+minRound
 }
 
 // measure counts a response. After each round, it adds places unless they have made the responses slower.
@@ -199,9 +234,8 @@ func (c *Check) measure(took, now time.Duration) {
 		c.setPlaces(c.places / 2)
 	case c.round.full && now >= c.frozenUntil:
 		c.setPlaces(c.places + 1 + c.places/minSamples)
-	default:
-		c.setPlaces(c.places)
 	}
+	c.round = round{}
 }
 
 func slower(took, best time.Duration) bool { return took > best+max(tolerableDelay, best/2) }

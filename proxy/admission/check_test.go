@@ -41,8 +41,13 @@ func switchLate(w *world) {
 func TestCheck_floodedSitesStayUp(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(*world){
-		"default":     func(*world) {},
-		"late switch": switchLate,
+		"default":        func(*world) {},
+		"late switch":    switchLate,
+		"named crawlers": func(w *world) { w.flood.names = 3 },
+		"named crawlers and a late switch": func(w *world) {
+			w.flood.names = 3
+			switchLate(w)
+		},
 		"short queue": func(w *world) { w.maxWait = 8 + w.workers },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +92,7 @@ func TestCheck_ignoresABrokenBackend(t *testing.T) {
 	for _, r := range []Result{Failed, Unknown} {
 		var c Check
 		for now := time.Duration(0); now < time.Minute; now += 10 * time.Millisecond {
-			place := c.Enter(now)
+			place := c.Enter(0, now)
 			place.Release(r, now)
 		}
 		if status := c.Status(time.Minute); status.Refused > 0 {
@@ -101,7 +106,7 @@ func TestCheck_normalPageLoadNeedsNoLockOrAllocation(t *testing.T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	load := func() {
-		place := c.Enter(0)
+		place := c.Enter(0, 0)
 		place.Release(Answered, 0)
 	}
 	if n := testing.AllocsPerRun(100, load); n > 0 {

@@ -8,6 +8,9 @@ const Tick = time.Second / second
 // second is the number of ticks per second. Ages and windows are counted in ticks.
 const second = 4
 
+// recently is the number of ticks over which the current state is judged.
+const recently = 2 * second
+
 // historyLength is the number of ticks that a gate remembers.
 const historyLength = 6 * second
 
@@ -26,7 +29,7 @@ type Counts struct {
 	// Left and Refused are the requests that ended in the queue, by the choice of the client or of the gate.
 	Left    float64 `json:"left,omitzero"`
 	Refused float64 `json:"refused,omitzero"`
-	// Excess is the number of requests that the pool has refused because all backends were at max_connections.
+	// Excess is the number of requests that a backend or max_connections has turned away at once.
 	Excess float64 `json:"excess,omitzero"`
 	// Held and Waiting are the requests at the backends and in the queue at the end of the tick.
 	Held    float64 `json:"held,omitzero"`
@@ -60,11 +63,8 @@ func (c Counts) ended() float64        { return c.Answered + c.Lost }
 func (c Counts) arrivalRate() float64  { return ratio(c.Arrived*second, c.Ticks) }
 func (c Counts) answerRate() float64   { return ratio(c.Answered*second, c.Ticks) }
 func (c Counts) meanHeld() float64     { return ratio(c.Held, c.Ticks) }
-func (c Counts) lostShare() float64    { return ratio(c.Lost, c.ended()) }
+func (c Counts) lostShare() float64    { return ratio(c.Lost+c.Excess, c.ended()+c.Excess) }
 func (c Counts) responseTime() float64 { return ratio(c.Took, c.ended()) }
-
-// exceedsCeiling reports whether max_connections has refused a large part of the requests.
-func (c Counts) exceedsCeiling() bool { return c.Excess > c.Arrived/5+2 }
 
 // history holds the counts of consecutive ticks, the latest first.
 type history [historyLength]Counts

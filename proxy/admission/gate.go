@@ -9,10 +9,12 @@ import (
 const (
 	// learnAfter is the age at which a tick counts as normal, so that the onset of an overload does not.
 	learnAfter = 4 * second
-	// newNormalAfter is the time after which trouble that no limit has cured counts as normal.
-	newNormalAfter = 30 * second
 	// normalMemory is the number of ticks over which the normal counts are averaged.
 	normalMemory = 300 * second
+	// A slot expires when its request has taken expiryFactor times as long as the others.
+	expiryFactor = 8
+	// sluggishTime is the response time, in seconds, from which a backlog explains a long wait.
+	sluggishTime = 2.5
 )
 
 // Gate admits the requests of one pool on one node. It is safe for concurrent use, and takes no lock while there is no
@@ -26,13 +28,12 @@ type Gate struct {
 	slots     slots
 
 	mu       sync.Mutex // guards the fields below; Waiter.Ready is never called while it is held
-	queue    queue
+	queue    [Heavy + 1]line
 	share    int // this node's part of the limit
 	tick     Counts
 	history  history
 	normal   Counts
 	learned  int // ticks that have gone into normal
-	skipped  int // ticks since normal was last updated
 	calm     int // ticks without trouble
 	decision Decision
 	leads    bool // this node advances the decision for the others
@@ -94,41 +95,32 @@ func (g *Gate) record() {
 
 // slotAge returns the age at which a slot expires. While no request ends, the slots may belong to a backlog.
 func (g *Gate) slotAge() int {
-	const factor = 8
-	recent := g.history.last(second)
+	age := ticksOf(expiryFactor * g.history.sample(second).responseTime())
 	switch {
-	case recent.Probes > 0: // they have overtaken what is left of the backlog
-		return max(second, ticksOf(factor*recent.ProbesTook/recent.Probes))
-	case recent.ended() > 0:
-		return max(second, ticksOf(factor*recent.responseTime()))
-	case g.decision.Phase != Off:
-		return max(4*second, ticksOf(4*g.decision.Target))
+	case g.history.last(second).ended() > 0:
+		return max(second, age)
+	case g.learned == 0 && g.decision.Phase == Off: // the gate may have begun during a collapse
+		return maxSlotAge
 	}
-	return max(6*second, ticksOf(factor*g.history.last(historyLength).responseTime()))
+	return max(historyLength, age)
 }
 
 // learn updates the normal counts.
 func (g *Gate) learn() {
-	recent := g.history.last(second / 2)
-	slow := recent.responseTime() > max(minSlow/2, 2*g.normal.responseTime())
-	behind := g.history[0].Held > max(2, minBacklog*g.history.last(second).answerRate())
+	c := g.history.last(second / 2)
+	slow := c.ended() == 0 && g.learned == 0 || c.responseTime() > max(minTarget, headroom*g.normal.responseTime())
+	behind := g.history[0].Held > max(minLimit, minBacklog*g.history.last(second).answerRate())
 	backlogged := behind && (slow || g.troubled.Load())
-	// The node stays troubled, and so keeps sending reports, while its refusals are within the period that staysAtCeiling
-	// examines. If it stopped earlier, the other nodes would take the refusals in its last report for current ones.
-	refuses := g.history.last(second).exceedsCeiling() || g.history.last(ceilingTicks).exceedsCeiling()
-	g.troubled.Store(backlogged || refuses)
-	g.sluggish.Store(!g.Calm() && g.history.sample(2*second).responseTime() > 2.5)
+	recent := g.history.sample(recently)
+	g.troubled.Store(backlogged || recent.Excess > manyLost*recent.Arrived+1)
+	g.sluggish.Store(!g.Calm() && recent.responseTime() > sluggishTime)
 	g.calm++
-	g.skipped++
 	if !g.Calm() {
 		g.calm = 0
 	}
-	if g.decision.Phase != Off {
-		g.skipped = 0
-	}
-	if g.calm > learnAfter {
-		g.skipped = 0
-	} else if g.skipped < newNormalAfter {
+	all := g.history.last(historyLength)
+	keepsUp := g.decision.Phase == Off && all.Answered > all.Arrived // slow pages always look like a backlog
+	if g.calm <= learnAfter && !keepsUp {
 		return
 	}
 	g.learned = min(g.learned+1, normalMemory)
@@ -142,7 +134,7 @@ func (g *Gate) Idle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := g.history.last(historyLength)
-	settled := g.decision.Phase == Off && g.decision.Age > max(g.decision.Rest.Ticks, announceEnd)
+	settled := g.decision.Phase == Off && g.decision.Age > max(g.decision.Rest, announceEnd)
 	return settled && c.Arrived+c.Held == 0 && g.slots.arrived.Load() == 0 && len(g.peers) == 0
 }
 

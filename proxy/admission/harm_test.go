@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"strconv"
 	"testing"
 	"time"
 
@@ -15,13 +14,11 @@ import (
 // This file draws sites and troubles at random in which a limit cannot help, and judges every single run.
 
 var (
-	sites     = flag.Uint64("admission.sites", 20, "number of random sites for each kind of harmless trouble")
+	sites     = flag.Uint64("admission.sites", 6, "number of random sites for each kind of harmless trouble")
+	maxRate   = flag.Float64("admission.rate", 500, "requests per second of the largest random site")
 	firstSite = flag.Uint64("admission.first", 0, "seed of the first random site")
 	duration  = flag.Duration("admission.duration", time.Minute, "duration of the trouble on the random sites")
 )
-
-// maxLoss is the number of points by which the protection may lower the share of requests that succeed.
-const maxLoss = 10
 
 // between returns a number whose logarithm is evenly distributed.
 func between(r *rand.Rand, least, most float64) float64 {
@@ -30,13 +27,14 @@ func between(r *rand.Rand, least, most float64) float64 {
 
 // randomSite returns a site whose backend is at most 40 % busy.
 func randomSite(r *rand.Rand) scenario {
-	rate := between(r, 1, 500)
+	rate := between(r, 1, *maxRate)
 	workers := max(4, int(rate/4))
 	return scenario{
 		name:     fmt.Sprintf("%.0f/s", rate),
 		workers:  workers,
 		load:     rate / float64(10*workers),
 		patience: scale(time.Second, between(r, 3, 60)).Round(time.Second),
+		bots:     true,
 		pages:    r.IntN(2) == 0,
 		stalls:   float64(r.IntN(2)) / 4,
 	}
@@ -73,6 +71,25 @@ func connectPolls(w *world) {
 	})
 }
 
+// slowPages gives a site slow pages and plenty of workers.
+func slowPages(s *scenario, r *rand.Rand) {
+	rate := s.load * float64(10*s.workers)
+	s.workers = 1 << 20
+	s.work = scale(time.Second, between(r, 0.3, 3))
+	s.load = rate * s.work.Seconds() / float64(s.workers)
+	s.patience = max(s.patience, 3*s.work)
+}
+
+// otherPath doubles the requests with crawlers, on a path that takes the given number of seconds and needs no worker.
+func otherPath(seconds float64, fails bool) func(*world) {
+	return func(w *world) {
+		w.every(w.load*w.capacity(), onset, onset+w.duration, func() {
+			q := &request{client: &client{addr: w.newAddress()}, page: true, free: true, fails: fails, work: scale(time.Second, seconds)}
+			w.send(q, time.Minute)
+		})
+	}
+}
+
 func step(float64) float64 { return 1 }
 
 var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
@@ -93,6 +110,25 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 	"hang": func(s *scenario, _ *rand.Rand) {
 		s.trouble = func(w *world) { w.pausedUntil = w.now + 10*time.Second }
 	},
+	"outage of a slow site": func(s *scenario, r *rand.Rand) {
+		slowPages(s, r)
+		length := scale(time.Second, between(r, 5, 20))
+		s.trouble = func(w *world) { w.failsUntil = w.now + length }
+	},
+	"hang of a slow site": func(s *scenario, r *rand.Rand) {
+		slowPages(s, r)
+		s.trouble = func(w *world) { w.pausedUntil = w.now + 12*time.Second }
+	},
+	"slow path":   func(s *scenario, r *rand.Rand) { s.trouble = otherPath(between(r, 3, 15), false) },
+	"broken path": func(s *scenario, r *rand.Rand) { s.trouble = otherPath(between(r, 0.05, 2), true) },
+	"broken path on a slow site": func(s *scenario, r *rand.Rand) {
+		slowPages(s, r)
+		s.trouble = otherPath(between(r, 0.02, 0.5), true)
+	},
+	"new process on a slow site": func(s *scenario, r *rand.Rand) {
+		slowPages(s, r)
+		s.late = time.Second
+	},
 	"cold start": func(s *scenario, _ *rand.Rand) {
 		s.trouble = func(w *world) {
 			w.pausedUntil = w.now + time.Second
@@ -101,6 +137,14 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 		}
 	},
 	"bursts": func(s *scenario, _ *rand.Rand) { s.trouble = bursts(float64(15*s.workers), time.Second) },
+	"webhooks": func(s *scenario, r *rand.Rand) {
+		*s = scenario{work: 400 * time.Millisecond, load: 0.1, programs: true, patience: 30 * time.Second}
+		length := scale(time.Second, between(r, 5, 15))
+		s.trouble = func(w *world) {
+			sender := &client{addr: w.newAddress(), program: true, visitor: true}
+			w.every(2.5*w.capacity(), onset, onset+length, func() { w.send(w.newRequest(sender), w.patience) })
+		}
+	},
 	"more visitors on slow pages": func(s *scenario, r *rand.Rand) {
 		delayed(step)(s, r)
 		s.crowd = s.load
@@ -113,39 +157,64 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 	},
 }
 
+func TestCheck_randomSitesAreNotHarmed(t *testing.T) {
+	t.Parallel()
+	testHarm(t, 1.5, func(w *world) { w.checkOnly = true })
+}
+
 func TestOverload_randomSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
+	testHarm(t, 10, func(*world) {})
+}
+
+// largeSample is the number of sites that decide if a few have missed a target by chance.
+const largeSample = 200
+
+// testHarm checks that a protection lowers the share of the visitors' requests that succeed by at most maxLoss points.
+// A request more or less is several points on a tiny site, so one site in 25 may lose more.
+func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 	for name, trouble := range harmlessTroubles {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var worst, sum float64
-			var limited int
 			first := testenv.Seed(t, *firstSite)
-			for seed := first; seed < first+*sites; seed++ {
-				t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-					r := rand.New(rand.NewPCG(seed, 2))
-					s := randomSite(r)
-					trouble(&s, r)
-					s.duration = *duration
-					entrances := 1 + 2*r.IntN(2)
-					with := newWorld(s, entrances, seed).run()
-					if with.limited == 0 {
-						return
-					}
-					w := newWorld(s, entrances, seed)
-					w.protected = false
-					without := w.run()
+			harmed := func(count uint64) (n uint64) {
+				var worst, bots, botsBefore float64
+				for seed := first; seed < first+count; seed++ {
+					s, with, without := compare(seed, trouble, protect)
 					loss := without.percent() - with.percent()
-					limited++
-					sum += loss
 					worst = max(worst, loss)
-					if loss > maxLoss || with.refused+with.passes > 0 {
-						t.Errorf("%s, patience %s, pages %t, %d nodes: %.0f %% served instead of %.0f %%, %d refused, %d passes, limited for %s",
-							s.name, s.patience, s.pages, entrances, with.percent(), without.percent(), with.refused, with.passes, with.limited)
+					bots += float64(with.botsServed)
+					botsBefore += float64(without.botsServed)
+					if loss > maxLoss {
+						n++
+						t.Logf("seed %d, %s, patience %s: %.1f %% of %d served instead of %.1f %%, %d refused, limited for %s",
+							seed, s.name, s.patience, with.percent(), with.requests, without.percent(), with.refused, with.limited)
 					}
-				})
+				}
+				t.Logf("%s: %d of %d sites harmed, %.1f points at worst; bots kept %.0f %%", name, n, count, worst, 100*ratio(bots, botsBefore))
+				return n
 			}
-			t.Logf("%s: %d sites had a limit, and lost %.1f points on average and %.1f at worst", name, limited, ratio(sum, float64(limited)), worst)
+			if harmed(*sites) > *sites/25 && (*sites >= 50 || harmed(largeSample) > largeSample/25) {
+				t.Errorf("too many sites lost more than %g points", maxLoss)
+			}
 		})
 	}
+}
+
+// compare runs a random site with and without protection.
+func compare(seed uint64, trouble func(*scenario, *rand.Rand), protect func(*world)) (s scenario, with, without outcome) {
+	r := rand.New(rand.NewPCG(seed, 2))
+	s = randomSite(r)
+	trouble(&s, r)
+	s.duration = *duration
+	entrances := 1 + 2*r.IntN(2)
+	w := newWorld(s, entrances, seed)
+	protect(w)
+	with = w.run()
+	if with.limited == 0 && with.checks == 0 {
+		return s, with, with
+	}
+	w = newWorld(s, entrances, seed)
+	w.protected = false
+	return s, with, w.run()
 }

@@ -70,7 +70,7 @@ func (g *Gate) decide(now time.Duration) {
 	if g.follow(now) {
 		return
 	}
-	t := traffic{history: g.history, normal: g.knownNormal(), nodes: float64(1 + len(g.peers)), reluctant: g.reluctant.Load()}
+	t := traffic{history: g.history, normal: g.normal, reluctant: g.reluctant.Load()}
 	for _, p := range g.peers {
 		t.normal.add(p.Normal, 1)
 		for i, c := range p.History {
@@ -82,14 +82,6 @@ func (g *Gate) decide(now time.Duration) {
 	d.step(&t)
 	g.leads = d.Phase != Off || d.Age < announceEnd
 	g.apply(d, now)
-}
-
-// knownNormal returns the normal counts, or zero if too few requests have gone into them.
-func (g *Gate) knownNormal() Counts {
-	if g.normal.Answered*float64(g.learned) < 5 {
-		return Counts{}
-	}
-	return g.normal
 }
 
 // apply puts a decision into effect. A node gets an equal part of the limit, or more if it has most of the waiting requests.
@@ -124,7 +116,7 @@ func (g *Gate) report() *Report {
 	if !g.leads && !contributes {
 		return nil
 	}
-	r := &Report{History: new(g.history)[:], Normal: g.knownNormal(), Troubled: g.troubled.Load()}
+	r := &Report{History: new(g.history)[:], Normal: g.normal, Troubled: g.troubled.Load()}
 	if g.leads {
 		r.Decision = new(g.decision)
 	}

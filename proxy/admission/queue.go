@@ -1,8 +1,10 @@
 package admission
 
 import (
-	"container/list"
+	"slices"
 	"time"
+
+	"github.com/lbnode/lbnode/proxy/waitline"
 )
 
 const (
@@ -19,25 +21,20 @@ type Waiter struct {
 	Rank Rank
 	// Polls is set if the request is known to be a long poll.
 	Polls bool
+	// Stays is set for a form or a program, which cannot return from the waiting page.
+	Stays bool
 	// Ready is called once if the request has been queued, from any goroutine, and must not block. A slot that is not held
 	// means that the request is refused.
 	Ready func(Slot)
 
-	since time.Duration
-	place *list.Element // nil unless the request is queued
+	place waitline.Place[*Waiter]
 }
 
 // Exempt reports whether the request needs no slot, and must not call [Gate.Wait]. Visitors' long polls could otherwise
 // take all slots of a small pool. Other clients' requests stay limited, because an overload can look like long polling.
 func (w *Waiter) Exempt() bool { return w.Polls && w.Rank <= Ticketed }
 
-// queue holds the waiting requests of each rank, the oldest first.
-type queue [Heavy + 1]list.List
-
-func waiterAt(e *list.Element) *Waiter {
-	w, _ := e.Value.(*Waiter)
-	return w
-}
+type line = waitline.Line[*Waiter]
 
 // Wait returns a slot if one is free. Otherwise, it queues w and returns a slot that is not held.
 func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
@@ -48,12 +45,12 @@ func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
 		g.visitors.arrived++
 	}
 	g.waiting.Add(1) // before the slots are counted, so that a concurrent Release does not miss the request
-	if !g.hasWaiters(w.Rank) && g.hasRoom(w.Rank) {
+	othersGoFirst := slices.ContainsFunc(g.queue[:w.Rank+1], func(l line) bool { return l.Oldest() != nil })
+	if !othersGoFirst && g.hasRoom(w.Rank) {
 		g.waiting.Add(-1)
 		return g.grant(w, now)
 	}
-	w.since = now
-	w.place = g.queue[w.Rank].PushBack(w)
+	g.queue[w.Rank].Add(&w.place, w, now)
 	return Slot{}
 }
 
@@ -64,22 +61,11 @@ func (g *Gate) Waiting() int { return int(g.waiting.Load()) }
 func (g *Gate) Leave(w *Waiter) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if w.place == nil {
+	if !g.drop(w) {
 		return false
 	}
 	g.tick.Left++
-	g.drop(w)
 	return true
-}
-
-// hasWaiters reports whether requests of rank r or better are queued.
-func (g *Gate) hasWaiters(r Rank) bool {
-	for better := range r + 1 {
-		if g.queue[better].Len() > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // hasRoom reports whether a request of rank r may start. The best ranks may exceed the node's share. Visitors then need
@@ -102,18 +88,16 @@ func (g *Gate) grant(w *Waiter, now time.Duration) Slot {
 	return Slot{gate: g, since: now, tick: g.slots.take(), limited: g.decision.Phase != Off, low: low, visitor: w.Rank <= Visitor}
 }
 
-func (g *Gate) remove(w *Waiter) {
-	g.queue[w.Rank].Remove(w.place)
-	w.place = nil
+// drop removes a request that will not be served, and reports whether it was waiting.
+func (g *Gate) drop(w *Waiter) bool {
+	if !g.queue[w.Rank].Remove(&w.place) {
+		return false
+	}
 	g.waiting.Add(-1)
-}
-
-// drop removes a request that will not be served.
-func (g *Gate) drop(w *Waiter) {
-	g.remove(w)
 	if w.Rank <= Visitor {
 		g.visitors.failed++
 	}
+	return true
 }
 
 // dispatch gives the free slots to waiting requests, and refuses those that have waited too long.
@@ -133,20 +117,22 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 	defer g.mu.Unlock()
 	shedding := g.decision.Phase == Shedding
 	for rank := range Heavy + 1 {
-		line := &g.queue[rank]
-		if line.Len() == 0 {
+		l := &g.queue[rank]
+		if l.Oldest() == nil {
 			continue
 		}
-		w := waiterAt(line.Front())
-		waited := now - w.since
+		waited := now - l.Oldest().Since
 		if g.hasRoom(rank) {
-			if waited > newestFirstAfter && (shedding || g.clientsLeave()) {
-				w = waiterAt(line.Back())
+			recent := g.history.last(recently)
+			clientsLeave := shedding || g.tick.Left+recent.Left+recent.Lost > 0
+			for w := range l.All(clientsLeave && waited > newestFirstAfter) {
+				l.Remove(&w.place)
+				g.waiting.Add(-1)
+				return w, g.grant(w, now)
 			}
-			g.remove(w)
-			return w, g.grant(w, now)
 		}
-		if shedding && waited > g.longestWait(rank) {
+		w := l.Oldest().Request
+		if shedding && waited > g.longestWait(w) {
 			g.tick.Refused++
 			g.refused++
 			g.drop(w)
@@ -156,17 +142,11 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 	return nil, Slot{}
 }
 
-// clientsLeave reports whether clients have recently given up. The oldest requests would then be abandoned at the backend.
-func (g *Gate) clientsLeave() bool {
-	c := g.history.last(2 * second)
-	return g.tick.Left+c.Left+c.Lost > 0
-}
-
 // longestWait returns how long a request may wait in a gate that is shedding. Slow backends free their slots less often.
-func (g *Gate) longestWait(r Rank) time.Duration {
+func (g *Gate) longestWait(w *Waiter) time.Duration {
 	target := time.Duration(g.decision.Target * float64(time.Second))
-	if r <= Ticketed {
-		return max(visitorWait, 2*target)
+	if w.Rank <= Ticketed || w.Stays && w.Rank != Heavy {
+		return max(visitorWait, headroom*target)
 	}
 	return max(otherWait, target)
 }

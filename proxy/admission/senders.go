@@ -17,8 +17,8 @@ type Rank uint8
 const (
 	Backend  Rank = iota // a backend of the pool, which may be calling itself
 	Visitor              // a client that was served before
-	Ticketed             // a browser that returns from the waiting page
-	Repeated             // an address that has asked before, or a visitor that sends a lot
+	Ticketed             // a browser that returns from the waiting page, has a cookie or submits a form
+	Repeated             // a program, an address that has asked before, or a visitor that sends a lot
 	Stranger             // a new address
 	Heavy                // a client that sends far more than it usually does
 )
@@ -104,10 +104,13 @@ func NewSenders() *Senders { return &Senders{seed: maphash.MakeSeed()} }
 
 // Sender identifies the origin of a request.
 type Sender struct {
-	Pool    uint64 // any number that distinguishes the pool
-	Addr    netip.Addr
-	Pass    Pass // the zero value if the request has no valid pass
-	Backend bool // a backend of the pool has the address
+	Pool     uint64 // any number that distinguishes the pool
+	Addr     netip.Addr
+	Pass     Pass // the zero value if the request has no valid pass
+	Backend  bool // a backend of the pool has the address
+	Verified bool // the proxy has authenticated the user
+	Returns  bool // the request has a cookie or submits a form
+	Program  bool // the client does not claim to be a browser
 }
 
 // count adds a request to the usage of a sender, and returns the result.
@@ -155,14 +158,16 @@ func (s *Senders) Rank(from *Sender, now time.Duration) Rank {
 	dominates := address.recent > max(addressAllowance, total.recent/3)
 	rank := Stranger
 	switch {
-	case address.established():
+	case address.established(), from.Verified:
 		rank = visitorRank(address.recent, addressAllowance+4*int(address.usual))
 		if dominates { // a scraper may have been there before the overload
 			rank = max(rank, Repeated)
 		}
 	case address.recent > strangerAllowance:
 		rank = Heavy
-	case address.recent > 1:
+	case from.Returns:
+		rank = Ticketed
+	case address.recent > 1, from.Program:
 		rank = Repeated
 	}
 	if from.Backend && rank != Heavy {

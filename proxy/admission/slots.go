@@ -78,13 +78,13 @@ func (s *Slot) Release(r Result, now time.Duration) {
 func (s *Slot) Cancel() { s.Release(Unknown, s.since) }
 
 func (s *slots) count(slot *Slot, r Result, took time.Duration) {
-	switch r {
-	case Unknown:
+	switch {
+	case r == Unknown:
 		return
-	case Excess:
+	case r == Excess, r == Failed && took.Seconds() < minTarget: // its time would hide a backlog
 		s.excess.Add(1)
 		return
-	case Answered:
+	case r == Answered:
 		s.answered.Add(1)
 	default:
 		s.lost.Add(1)

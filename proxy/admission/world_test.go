@@ -2,7 +2,6 @@ package admission
 
 import (
 	"cmp"
-	"container/heap"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -28,6 +27,7 @@ type scenario struct {
 	aftermath time.Duration // normal time to simulate after the trouble
 	load      float64       // of visitors; 0.4 if zero
 	crowd     float64       // the visitors' load during the trouble, if it differs
+	newcomers float64       // the load of further visitors, who fetch a single page
 	nat       float64       // the share of the visitors that have one address
 	programs  bool          // visitors keep no cookies
 	pages     bool          // each of a visitor's pages is followed by two more requests
@@ -43,7 +43,7 @@ type scenario struct {
 	shared  bool          // the workers are cores that all requests share
 	aborts  bool          // the backend drops abandoned requests
 	maxWait int           // the length of the backend's queue, if it has a limit; further requests fail
-	bots    bool          // one visit in twenty claims to be a browser, but neither keeps cookies nor reloads
+	bots    bool          // one visit in twenty is by a search engine, which neither keeps cookies nor reloads
 	settle  time.Duration // the first part of the trouble, which is not counted
 	late    time.Duration // the first part of the trouble, in which the protection is still off
 
@@ -62,6 +62,8 @@ type flood struct {
 	sharesPass  bool
 	files       float64 // the share of its requests that need no worker
 	browser     bool    // it claims to be a browser
+	programs    bool    // its requests rank as those of programs
+	names       int     // the number of bots that it claims to be
 	cookies     bool    // it keeps cookies and follows the waiting page
 }
 
@@ -71,7 +73,8 @@ type client struct {
 	cookies bool
 	visitor bool
 	inner   bool
-	bot     bool
+	program bool // it claims no browser
+	bot     Bot
 	checked bool // it has the cookie of the check
 }
 
@@ -83,6 +86,7 @@ type request struct {
 	luck     float64 // between 0 and 1; it selects the request's delay
 	free     bool    // it needs no worker
 	polls    bool    // the proxy knows that it is a long poll
+	fails    bool    // the backend responds with a server error
 	counted  bool
 	finished bool
 	waiter   *Waiter
@@ -107,19 +111,39 @@ type event struct {
 	run   func()
 }
 
+func (e event) before(other event) bool {
+	return e.at < other.at || e.at == other.at && e.order < other.order
+}
+
+// agenda is a binary heap. Package container/heap would allocate twice for each event.
 type agenda []event
 
-func (a agenda) Len() int { return len(a) }
-func (a agenda) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].order < a[j].order
+func (a *agenda) push(e event) {
+	*a = append(*a, e)
+	h := *a
+	for i := len(h) - 1; i > 0 && h[i].before(h[(i-1)/2]); i = (i - 1) / 2 {
+		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
+	}
 }
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(e any)   { *a = append(*a, e.(event)) }
 
-func (a *agenda) Pop() any {
-	last := (*a)[len(*a)-1]
-	*a = (*a)[:len(*a)-1]
-	return last
+func (a *agenda) pop() event {
+	h := *a
+	first := h[0]
+	last := len(h) - 1
+	i := 0
+	for child := 1; child < last; child = 2*i + 1 {
+		if h[child+1].before(h[child]) {
+			child++
+		}
+		if !h[child].before(h[last]) {
+			break
+		}
+		h[i] = h[child]
+		i = child
+	}
+	h[i] = h[last]
+	*a = h[:last]
+	return first
 }
 
 // outcome counts the clients' results during the trouble.
@@ -147,24 +171,33 @@ type world struct {
 	nodes     []*simNode
 	entrances []*simNode // the nodes that get requests
 	protected bool
-	checkOnly bool // the protection is the cookie check instead of the limit
+	checkOnly bool // the protection has no limit
 	cutOff    bool // no report reaches another node
 	addresses uint32
 
 	delay       func(luck float64) float64 // seconds of a wait that needs no worker, or nil
 	slowdown    float64
 	pausedUntil time.Duration
+	failsUntil  time.Duration
 	busy        int
 	backlog     []*request
 }
 
 func (w *world) after(d time.Duration, run func()) {
 	w.events++
-	heap.Push(&w.agenda, event{w.now + d, w.events, run})
+	w.agenda.push(event{w.now + d, w.events, run})
 }
 
 func (w *world) inTrouble() bool   { return w.now >= onset && w.now < onset+w.duration }
 func (w *world) capacity() float64 { return float64(w.workers) / w.work.Seconds() }
+
+// switchedAt returns the time at which the protection is turned on.
+func (w *world) switchedAt() time.Duration {
+	if w.late == 0 {
+		return 0
+	}
+	return onset + w.late
+}
 
 func scale(d time.Duration, factor float64) time.Duration { return time.Duration(float64(d) * factor) }
 
@@ -234,7 +267,7 @@ func (w *world) passesCheck(q *request) bool {
 	if !q.page || q.checked || q.pass.ID != 0 {
 		return true
 	}
-	q.place = q.node.check.Enter(w.now)
+	q.place = q.node.check.Enter(q.bot, w.now)
 	if q.place.Held() {
 		return true
 	}
@@ -254,8 +287,8 @@ func (w *world) arrive(q *request) {
 		return
 	}
 	q.node = w.entrances[w.network.IntN(len(w.entrances))]
-	protected := w.protected && (w.late == 0 || w.now > onset+w.late)
-	if protected && w.checkOnly && !w.passesCheck(q) {
+	protected := w.protected && w.now >= w.switchedAt()
+	if protected && !w.passesCheck(q) {
 		return
 	}
 	if !protected || w.checkOnly {
@@ -264,13 +297,13 @@ func (w *world) arrive(q *request) {
 	}
 	g := q.node.gate
 	q.gate = g
-	from := &Sender{Addr: q.addr, Pass: q.pass, Backend: q.inner}
+	from := &Sender{Addr: q.addr, Pass: q.pass, Backend: q.inner, Returns: q.checked, Program: q.program}
 	if g.Phase() == Off {
 		q.node.senders.Note(from, g.Calm(), w.now)
 		w.forward(q, g.Enter(w.now))
 		return
 	}
-	q.waiter = &Waiter{Rank: q.node.senders.Rank(from, w.now), Polls: q.polls, Ready: func(s Slot) {
+	q.waiter = &Waiter{Rank: q.node.senders.Rank(from, w.now), Polls: q.polls, Stays: from.Program, Ready: func(s Slot) {
 		if s.Held() {
 			w.forward(q, s)
 		} else {
@@ -310,6 +343,7 @@ func (w *world) forward(q *request, s Slot) {
 		return
 	}
 	q.node.open++
+	q.fails = q.fails || w.now < w.failsUntil
 	switch {
 	case w.selfCall && !q.inner:
 		inner := w.newRequest(&client{addr: address(2), inner: true})
@@ -390,8 +424,11 @@ func (w *world) respond(q *request, ok bool) {
 		w.givePass(q, true)
 	}
 	w.freeConnection(q.node)
+	if q.fails {
+		w.release(q, Failed)
+	}
 	w.release(q, Answered)
-	w.finish(q, ok)
+	w.finish(q, ok && !q.fails)
 }
 
 func (w *world) finish(q *request, ok bool) {
@@ -402,7 +439,7 @@ func (w *world) finish(q *request, ok bool) {
 	if ok && w.inTrouble() {
 		w.answered++
 	}
-	if ok && q.bot && w.inTrouble() {
+	if ok && q.bot != 0 && q.visitor && w.inTrouble() {
 		w.botsServed++
 	}
 	if q.counted {
@@ -418,12 +455,12 @@ func (w *world) finish(q *request, ok bool) {
 
 // visit starts a visit of ten requests, two seconds apart on average. at is negative for a visit that is under way.
 func (w *world) visit(at time.Duration) {
-	c := &client{addr: w.newAddress(), cookies: !w.programs, visitor: true}
+	c := &client{addr: w.newAddress(), cookies: !w.programs, program: w.programs, visitor: true}
 	if w.rand.Float64() < w.nat {
 		c.addr = address(1)
 	}
 	if w.bots && w.addresses%20 == 0 {
-		c = &client{addr: c.addr, bot: true}
+		c = &client{addr: c.addr, bot: Bot(1 + w.addresses%3), visitor: true}
 	}
 	for range 10 {
 		if at >= 0 {
@@ -472,6 +509,7 @@ func (w *world) startVisitors(end time.Duration) {
 	}
 	start(w.load*visits, 0, end)
 	start(max(w.crowd-w.load, 0)*visits, onset, onset+w.duration)
+	w.every(w.newcomers*w.capacity(), 0, end, func() { w.click(&client{addr: w.newAddress(), cookies: true, visitor: true}) })
 	for range w.pollers {
 		w.poll(&client{addr: w.newAddress(), cookies: true})
 	}
@@ -492,9 +530,12 @@ func (w *world) startFlood() {
 	cost := cmp.Or(f.cost, 1)
 	var send func()
 	send = func() {
-		c := &client{addr: w.newAddress(), cookies: f.cookies}
+		c := &client{addr: w.newAddress(), cookies: f.cookies, program: f.programs}
 		if f.addresses > 0 {
 			c.addr = address(100 + w.rand.Uint32N(uint32(f.addresses)))
+		}
+		if f.names > 0 {
+			c.bot = Bot(100 + w.rand.IntN(f.names))
 		}
 		if f.sharesPass {
 			c.pass = Pass{ID: 7, Served: true}
@@ -572,11 +613,11 @@ func (w *world) run() outcome {
 	}
 	for _, n := range w.nodes {
 		if delay := scale(Tick, w.rand.Float64()); w.protected && !w.checkOnly {
-			w.after(delay, func() { w.tick(n) })
+			w.after(w.switchedAt()+delay, func() { w.tick(n) })
 		}
 	}
 	for w.now < end && len(w.agenda) > 0 {
-		e := heap.Pop(&w.agenda).(event)
+		e := w.agenda.pop()
 		w.now = max(w.now, e.at) // it is late after a stall
 		e.run()
 	}

@@ -16,7 +16,7 @@ import (
 const acceptsHTML = "Accept: text/html,application/xhtml+xml,*/*;q=0.8\r\n"
 
 // overloadedWorld is a world whose pool has overload protection. Its backend responds with the request's cookies, and holds
-// each request for /hold until release receives a value.
+// each request for /hold until release receives a value. Caches may keep all responses but that of /dynamic.
 type overloadedWorld struct {
 	*world
 	guard   *upstream.Guard
@@ -32,8 +32,9 @@ func newOverloadedWorld(t *testing.T, mk New) *overloadedWorld {
 			case <-t.Context().Done():
 			}
 		}
-		out.Header().Set("Cache-Control", "public, max-age=60")
-		out.Header().Set("Cdn-Cache-Control", "max-age=60")
+		if r.URL.Path != "/dynamic" {
+			out.Header().Set("Cache-Control", "public, max-age=60")
+		}
 		_, _ = io.WriteString(out, r.Header.Get("Cookie"))
 	})
 	w.world = newWorld(t, mk, "", backend).pool(`,"overload_protection":"on"`)
@@ -91,9 +92,12 @@ func testOverloadPass(t *testing.T, mk New) {
 	w := newOverloadedWorld(t, mk)
 	wantUnchanged(t, w.get("/", "").want(200, ""))
 	w.decide(admission.Limiting, 0)
-	wantUnchanged(t, w.get("/", "").want(200, ""))
+	if cookies := w.get("/dynamic", "").want(200, "").Cookies(); len(cookies) > 0 {
+		t.Errorf("a limit that refuses nothing sets %v", cookies)
+	}
 	w.decide(admission.Shedding, 0)
-	pass := passIn(t, w.get("/", "").want(200, ""))
+	wantUnchanged(t, w.get("/", "").want(200, ""))
+	pass := passIn(t, w.get("/dynamic", "").want(200, ""))
 
 	w.occupy()
 	wantUnchanged(t, w.get("/", pass).want(200, "own=1"))
@@ -132,7 +136,7 @@ func testOverloadRefusals(t *testing.T, mk New) {
 	}
 }
 
-// A browser that returns from the waiting page goes ahead of earlier requests, and a client that leaves frees its place.
+// A form, and a browser that returns from the waiting page, go ahead of earlier requests. A client that leaves frees its place.
 func testOverloadOrder(t *testing.T, mk New) {
 	w := newOverloadedWorld(t, mk)
 	w.decide(admission.Shedding, 0)
@@ -149,12 +153,15 @@ func testOverloadOrder(t *testing.T, mk New) {
 	w.awaitQueued(0)
 	w.get("/hold", "")
 	w.awaitQueued(1)
-	browser = w.get("/", acceptsHTML+ticket)
+	browser = w.get("/dynamic", acceptsHTML+ticket)
 	w.awaitQueued(2)
 	w.get("/hold", "")
 	w.awaitQueued(3)
+	form := w.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n" + asBrowser + "\r\nx")
+	w.awaitQueued(4)
 	w.release <- struct{}{}
 	first.want(200, "")
+	form.want(200, "")
 	passIn(t, browser.want(200, "own=1"))
 }
 

@@ -47,13 +47,13 @@ func (s *Set) fallsBack(pool string) bool {
 func (p *Pool) wake(backups bool) {
 	p.mu.Lock()
 	var woken []*Ticket
-	for t := p.first; t != nil; {
-		next := t.next
+	for t := range p.line.All(false) {
 		if (backups || !t.Backup) && (t.Only == nil || !t.Only.Allowed(t.Mode)) {
-			p.remove(t)
 			woken = append(woken, t)
 		}
-		t = next
+	}
+	for _, t := range woken {
+		p.remove(t)
 	}
 	p.mu.Unlock()
 	for _, t := range woken {

@@ -98,10 +98,10 @@ func (g *Guard) Note(client netip.Addr, now time.Duration) {
 }
 
 // Rank counts a client's request while there is a limit, and returns its place in the queue.
-func (g *Guard) Rank(client netip.Addr, pass admission.Pass, now time.Duration) admission.Rank {
-	from := admission.Sender{Pool: g.key, Addr: client, Pass: pass}
+func (g *Guard) Rank(from admission.Sender, now time.Duration) admission.Rank {
+	from.Pool = g.key
 	if backends := g.backends.Load(); backends != nil {
-		from.Backend = (*backends)[client.Unmap()]
+		from.Backend = (*backends)[from.Addr.Unmap()]
 	}
 	return g.pool.set.guards.senders().Rank(&from, now)
 }

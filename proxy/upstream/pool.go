@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/admission"
+	"github.com/lbnode/lbnode/proxy/waitline"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -30,8 +31,7 @@ type Pool struct {
 	counts   queueCounts
 	waiting  atomic.Int32
 	mu       sync.Mutex // guards the queue; Ticket.Ready is never called while it is held
-	first    *Ticket
-	last     *Ticket
+	line     waitline.Line[*Ticket]
 	patience patience
 
 	inView bool // false if the pool is referenced but missing from the view; guarded by Set.mu
@@ -57,9 +57,7 @@ type Ticket struct {
 	// Slot is set before Ready is called, if the request has waited for the pool's [Guard] and may now pick a backend.
 	Slot admission.Slot
 
-	prev, next *Ticket
-	queued     bool
-	since      time.Duration // when the request entered the queue, from Set.clock
+	place waitline.Place[*Ticket]
 }
 
 // queueCounts counts the requests that found all backends at their connection limit.
@@ -93,13 +91,7 @@ func (p *Pool) Wait(t *Ticket) bool {
 	p.counts.queued.Add(1)
 	p.waiting.Add(1)
 	p.set.waiting.Add(1)
-	t.queued, t.prev, t.next, t.since = true, p.last, nil, p.set.clock()
-	if p.last == nil {
-		p.first = t
-	} else {
-		p.last.next = t
-	}
-	p.last = t
+	p.line.Add(&t.place, t, p.set.clock())
 	return true
 }
 
@@ -112,20 +104,9 @@ func (p *Pool) Leave(t *Ticket) bool {
 }
 
 func (p *Pool) remove(t *Ticket) bool {
-	if !t.queued {
+	if !p.line.Remove(&t.place) {
 		return false
 	}
-	if t.prev == nil {
-		p.first = t.next
-	} else {
-		t.prev.next = t.next
-	}
-	if t.next == nil {
-		p.last = t.prev
-	} else {
-		t.next.prev = t.prev
-	}
-	t.queued, t.prev, t.next = false, nil, nil
 	p.waiting.Add(-1)
 	p.set.waiting.Add(-1)
 	return true
@@ -143,13 +124,9 @@ func (p *Pool) GaveUp(waited time.Duration) {
 // removes a request.
 func (p *Pool) order(yield func(*Ticket) bool) {
 	now := p.set.clock()
-	if p.first != nil && p.patience.runsOut(now-p.first.since, now) && !p.conf.Load().Queue.FIFO {
-		for t := p.last; t != nil && yield(t); t = t.prev {
-		}
-		return
-	}
-	for t := p.first; t != nil && yield(t); t = t.next {
-	}
+	oldest := p.line.Oldest()
+	newestFirst := oldest != nil && p.patience.runsOut(now-oldest.Since, now) && !p.conf.Load().Queue.FIFO
+	p.line.All(newestFirst)(yield)
 }
 
 // dispatch gives a backend's free slots to queued requests.

@@ -201,7 +201,7 @@ func dashboardSiteGuards(t *testing.T) {
 	n.shows("/cluster/invitations", "[]")
 
 	p.visit("sites/shop.localhost")
-	p.do("Limit requests under overload", "Set overload protection to the limit")
+	p.do("Check and limit under overload", "Set overload protection to the cookie check and the limit")
 	n.shows("/pools/site-shop.localhost", `"overload_protection":"on"`)
 	stranger.gets("/", "200 shop")
 }

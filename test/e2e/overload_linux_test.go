@@ -91,7 +91,7 @@ func TestOverload_swarm(t *testing.T) {
 	exposeWorkers(c, host)
 	tally := sendGroups(c, host, end,
 		flood.Group{Kind: flood.Browsers, Rate: 0.4 * flood.Capacity, Measured: true},
-		flood.Group{Kind: flood.Crawlers, Rate: 3 * flood.Capacity, From: calm})
+		flood.Group{Kind: flood.Programs, Rate: 3 * flood.Capacity, From: calm}) // the cookie check could stop crawlers before the limit does
 	if before := tally.Between(0, calm/2); before.Refused+before.GotCookie > 0 {
 		t.Errorf("before the swarm, visitors were refused or got cookies: %+v", before)
 	}
@@ -170,7 +170,7 @@ func TestOverload_reload(t *testing.T) {
 	clients.Go(func() {
 		err := flood.Run(ctx, flood.Config{
 			Host: host, Addrs: []netip.AddrPort{netip.MustParseAddrPort(n.proxy)}, Duration: 3 * time.Minute,
-			Groups:  []flood.Group{{Kind: flood.Crawlers, Rate: 3 * flood.Capacity, Measured: true}},
+			Groups:  []flood.Group{{Kind: flood.Programs, Rate: 3 * flood.Capacity, Measured: true}},
 			Observe: func(flood.Result) { results.Add(1) },
 		})
 		if err != nil && ctx.Err() == nil {

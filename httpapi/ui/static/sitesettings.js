@@ -166,9 +166,9 @@ function protectionCard(site) {
 
 const overloadModes = [
   { value: 'cookie', name: 'Cookie check', action: 'Check cookies', outcome: 'to the cookie check',
-    text: 'While pages are slow, browsers without a cookie get one and reload. Most crawlers do not come back, and neither do search engines and monitors.' },
-  { value: 'on', name: 'Limit', action: 'Limit requests', outcome: 'to the limit',
-    text: 'It limits the requests to overloaded backends and serves established visitors first.' },
+    text: 'While pages are slow, browsers without a cookie get one and reload. Most crawlers do not come back.' },
+  { value: 'on', name: 'Cookie check and limit', action: 'Check and limit', outcome: 'to the cookie check and the limit',
+    text: 'In addition to the cookie check, it limits the requests to overloaded backends and serves established visitors first.' },
   { value: 'off', name: 'Off', action: 'Turn off', outcome: 'to off', text: 'All requests reach the backends, even while those are overloaded.' },
 ];
 
