@@ -57,7 +57,7 @@ type Pool struct {
 	// The number of backends that should be healthy, if the check selects a role such as a database's primary. The status
 	// reports any other number. The default, 0, means all backends.
 	ExpectedUp int `json:"expected_up,omitempty" min:"0" max:"100000"`
-	// What to do while the backends are overloaded. With `cookie`, page loads without a cookie must
+	// What to do while the backends are overloaded. With `cookie`, the default for new sites, page loads without a cookie must
 	// come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward
 	// authentication are limited unless it is `off`.
 	OverloadProtection string `json:"overload_protection,omitempty" enum:",on,off,cookie"`

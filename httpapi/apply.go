@@ -64,6 +64,11 @@ func applyDocument(c *call) (response, error) {
 			return nil
 		},
 	}
+	lbctl, err := c.lbctlProtocol()
+	if err != nil {
+		return response{}, err
+	}
+	caller.OmitsCookieCheck = lacksCookieCheck(lbctl)
 	d, err := document.Plan(caller, v, body)
 	if missing, ok := errors.AsType[document.MissingSecretsError](err); ok {
 		err = invalid(missing.Error(), missing...)

@@ -97,7 +97,7 @@ func TestDashboard_pathsInherit(t *testing.T) {
 	p.want(p.path("/admin").Overrides, "[access,auth]")
 	p.want(p.path("/admin/upload").Login, "{from:/admin,users:[alice]}")
 	p.want(p.path("/admin/upload").Access, "{from:/admin,allow:[192.0.2.0/24],deny:[192.0.2.9]}")
-	p.want(p.outline().Overload, "{site-shop.test:,site-shop.test_admin.upload:on}")
+	p.want(p.outline().Overload, "{site-shop.test:cookie,site-shop.test_admin.upload:on}")
 
 	seen := p.outline().Version
 	p.write(http.MethodPatch, "shop.test", `{"frontend":{"auth":`+p.login("carol")+`}}`)

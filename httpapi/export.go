@@ -199,6 +199,9 @@ func (c *call) exportSites(v *state.View, lbctl uint8) (map[string]json.RawMessa
 		if !exported[key(o)] {
 			return nil, nil
 		}
+		if o.Kind() == state.KindPool {
+			o = forLbctl(o, lbctl)
+		}
 		return resourceOf(o.Kind()).export(shortForm(o))
 	}
 	reads := func(protocol uint8) bool { return lbctl == 0 || lbctl >= protocol }
@@ -208,6 +211,8 @@ func (c *call) exportSites(v *state.View, lbctl uint8) (map[string]json.RawMessa
 		HealthSite: c.supportsProtocol(6),
 		Related:    reads(site.RelationProtocol) && c.supportsProtocol(site.RelationProtocol),
 		AllFields:  reads(site.AllFieldsProtocol) && c.supportsProtocol(site.AllFieldsProtocol),
+
+		CookieCheck: reads(site.CookieCheckProtocol) && c.supportsProtocol(site.CookieCheckProtocol),
 	})
 	if !reads(site.RelationProtocol) {
 		listSitesWithGaps(v, out)

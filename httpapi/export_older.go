@@ -7,10 +7,16 @@ import (
 )
 
 // lbctl validate rejects the fields that it does not know. The export for an older lbctl therefore omits the fields that
-// the cluster adds by itself, and keeps when it applies that export. It never omits a field that affects requests.
+// the cluster adds by itself, and keeps when it applies that export. The cookie check is the only one of them that affects
+// requests.
 
 // forLbctl returns an object as it is exported for an lbctl of the given protocol, which is 0 for other clients.
 func forLbctl(o state.Object, protocol uint8) state.Object {
+	if p, ok := o.(*state.Pool); ok && lacksCookieCheck(protocol) && p.OverloadProtection == state.OverloadProtectionCookie {
+		plain := *p
+		plain.OverloadProtection = ""
+		return &plain
+	}
 	if protocol == 0 || protocol >= site.RelationProtocol {
 		return o
 	}
@@ -29,12 +35,14 @@ func forLbctl(o state.Object, protocol uint8) state.Object {
 	return o
 }
 
+func lacksCookieCheck(lbctl uint8) bool { return lbctl != 0 && lbctl < site.CookieCheckProtocol }
+
 // adviseOlderExport warns about what an lbctl of the given protocol does not get, or cannot validate.
 func (c *call) adviseOlderExport(v *state.View, protocol uint8) {
 	if protocol >= state.CommandProtocol {
 		return
 	}
-	omits := false
+	omits := map[state.Kind]bool{}
 	var newer state.Object
 	for _, k := range state.KindsByDependency() {
 		for _, o := range document.ConfigResource(k).Exported(v) {
@@ -43,13 +51,16 @@ func (c *call) adviseOlderExport(v *state.View, protocol uint8) {
 				continue
 			}
 			if state.SpecProtocol(state.EffectiveSpec(forLbctl(o, protocol))) <= protocol {
-				omits = true
+				omits[k] = true
 			} else if newer == nil {
 				newer = o
 			}
 		}
 	}
-	if omits {
+	if omits[state.KindPool] {
+		c.warnings.add("the export omits which pools have the cookie check of overload protection; upgrade lbctl before you export for another cluster")
+	}
+	if omits[state.KindRoute] || omits[state.KindFrontend] {
 		c.warnings.add("the export has all settings, but omits which of them the paths of a site inherit; upgrade lbctl before you export for another cluster")
 	}
 	if newer != nil {

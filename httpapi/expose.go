@@ -29,6 +29,7 @@ func (c *call) siteOptions(force bool) (site.Options, error) {
 		return site.Options{}, &failure{status: http.StatusServiceUnavailable, code: api.CodeBusy, retryAfter: time.Second, detail: "this node is still starting; nothing was changed, try again"}
 	}
 	opt := site.Options{Own: *own, Now: c.now(), Force: force, HealthSite: c.supportsProtocol(6), Related: c.supportsProtocol(site.RelationProtocol)}
+	opt.CookieCheck = c.supportsProtocol(site.CookieCheckProtocol)
 	opt.Site = c.caller.site
 	opt.Visible = c.surroundings(c.s.cfg.Store.View())
 	return opt, nil

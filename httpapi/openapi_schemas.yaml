@@ -1603,7 +1603,7 @@ Pool:
     modify_index: {type: integer, format: int64, minimum: 0}
     on_empty: {type: string, enum: [panic, fail], description: 'What happens when no backend is healthy: panic (the default) ignores health and uses all backends, and fail responds with 503.'}
     outlier: {$ref: '#/components/schemas/Outlier'}
-    overload_protection: {type: string, enum: ["", "on", "off", cookie], description: 'What to do while the backends are overloaded. With `cookie`, page loads without a cookie must come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward authentication are limited unless it is `off`.'}
+    overload_protection: {type: string, enum: ["", "on", "off", cookie], description: 'What to do while the backends are overloaded. With `cookie`, the default for new sites, page loads without a cookie must come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward authentication are limited unless it is `off`.'}
     owner: {type: string, description: The ID of the source that owns the object. Empty if the object belongs to the operator.}
     protocol: {type: string, enum: [auto, http1, h2, h2c], description: 'The HTTP version used with backends. The default, auto, negotiates it over TLS and otherwise uses HTTP/1.1, except for gRPC calls. h2c is HTTP/2 without TLS.'}
     proxy_protocol: {type: string, enum: [none, v1, v2, v2_tls], description: The version of the PROXY protocol used to pass the client's address to backends. v2_tls also reports whether lbnode has terminated the client's TLS. The default is none.}
@@ -1658,7 +1658,7 @@ PoolInput:
     max_connections: {type: integer, minimum: 0, maximum: 1000000, description: 'The maximum number of concurrent requests from each node to each backend. The default, 0, means no limit.'}
     on_empty: {type: string, enum: [panic, fail], description: 'What happens when no backend is healthy: panic (the default) ignores health and uses all backends, and fail responds with 503.'}
     outlier: {$ref: '#/components/schemas/OutlierInput'}
-    overload_protection: {type: string, enum: ["", "on", "off", cookie], description: 'What to do while the backends are overloaded. With `cookie`, page loads without a cookie must come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward authentication are limited unless it is `off`.'}
+    overload_protection: {type: string, enum: ["", "on", "off", cookie], description: 'What to do while the backends are overloaded. With `cookie`, the default for new sites, page loads without a cookie must come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward authentication are limited unless it is `off`.'}
     protocol: {type: string, enum: [auto, http1, h2, h2c], description: 'The HTTP version used with backends. The default, auto, negotiates it over TLS and otherwise uses HTTP/1.1, except for gRPC calls. h2c is HTTP/2 without TLS.'}
     proxy_protocol: {type: string, enum: ["", none, v1, v2, v2_tls], description: The version of the PROXY protocol used to pass the client's address to backends. v2_tls also reports whether lbnode has terminated the client's TLS. The default is none.}
     queue: {$ref: '#/components/schemas/QueueInput'}
@@ -1687,7 +1687,7 @@ PoolPatch:
     max_connections: {type: integer, minimum: 0, maximum: 1000000, nullable: true, description: 'The maximum number of concurrent requests from each node to each backend. The default, 0, means no limit.'}
     on_empty: {type: string, enum: [panic, fail], nullable: true, description: 'What happens when no backend is healthy: panic (the default) ignores health and uses all backends, and fail responds with 503.'}
     outlier: {allOf: [{$ref: '#/components/schemas/OutlierInput'}], nullable: true}
-    overload_protection: {type: string, enum: ["", "on", "off", cookie], nullable: true, description: 'What to do while the backends are overloaded. With `cookie`, page loads without a cookie must come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward authentication are limited unless it is `off`.'}
+    overload_protection: {type: string, enum: ["", "on", "off", cookie], nullable: true, description: 'What to do while the backends are overloaded. With `cookie`, the default for new sites, page loads without a cookie must come back with one. `on` also limits all requests, and serves established visitors first. The requests of forward authentication are limited unless it is `off`.'}
     protocol: {type: string, enum: [auto, http1, h2, h2c], nullable: true, description: 'The HTTP version used with backends. The default, auto, negotiates it over TLS and otherwise uses HTTP/1.1, except for gRPC calls. h2c is HTTP/2 without TLS.'}
     proxy_protocol: {type: string, enum: ["", none, v1, v2, v2_tls], nullable: true, description: The version of the PROXY protocol used to pass the client's address to backends. v2_tls also reports whether lbnode has terminated the client's TLS. The default is none.}
     queue: {allOf: [{$ref: '#/components/schemas/QueueInput'}], nullable: true}

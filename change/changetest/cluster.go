@@ -84,7 +84,9 @@ func (c *Cluster) supports(protocol uint8) bool {
 }
 
 func (c *Cluster) siteOptions(force bool) (site.Options, error) {
-	return site.Options{Own: *c.served("n1"), Now: time.Now(), Force: force, HealthSite: c.supports(6), Related: c.supports(site.RelationProtocol)}, nil
+	opt := site.Options{Own: *c.served("n1"), Now: time.Now(), Force: force, HealthSite: c.supports(6), Related: c.supports(site.RelationProtocol)}
+	opt.CookieCheck = c.supports(site.CookieCheckProtocol)
+	return opt, nil
 }
 
 // Outcome is the result of one change.

@@ -29,6 +29,9 @@ type Caller struct {
 	Now           func() time.Time
 	Room          func(bytes int) error // returns an error if the node lacks the memory for that much input
 
+	// OmitsCookieCheck means that the caller's exports lack the cookie check, so a listed pool without the key keeps it.
+	OmitsCookieCheck bool
+
 	SealSecrets  func(v *state.View, k state.Kind, id string, value json.RawMessage) (json.RawMessage, strictjson.Errors)
 	SealKey      func(id string, in *state.CertificateSpec, doc map[string]json.RawMessage, old state.Object) error
 	ProbesSecret func(op state.Op, old state.Object) bool // reports whether skipping op would confirm a guessed secret
@@ -201,12 +204,25 @@ func (d *Planner) addSection(s section) error {
 			at = s.Path
 		}
 		if raw, ok := d.withPoolIDs(s.Kind, raw, at); ok {
-			d.addObject(s.Resource, raw, at)
+			d.addObject(s.Resource, d.withCookieCheck(s.Kind, raw), at)
 		}
 	}
 	d.addDerived(s)
 	d.addPostponed(s.Resource)
 	return nil
+}
+
+// withCookieCheck returns a listed object with the stored cookie check, if the caller cannot state that.
+func (d *Planner) withCookieCheck(k state.Kind, raw json.RawMessage) json.RawMessage {
+	if k != state.KindPool || d.c == nil || !d.c.OmitsCookieCheck {
+		return raw
+	}
+	given := jsontree.Parse(raw)
+	old, exists := d.v.Pool(given.Get("id").Text())
+	if !exists || old.OverloadProtection != state.OverloadProtectionCookie {
+		return raw
+	}
+	return given.WithDefault(jsontree.Of(old.OverloadProtection), "overload_protection").JSON()
 }
 
 // addObject validates one object and adds its operation. at is the object's JSON pointer.

@@ -10,6 +10,9 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
+// CookieCheckProtocol is the command protocol from which new sites get the cookie check.
+const CookieCheckProtocol = 8
+
 // poolObject holds the fields of a pool that a plan derives.
 type poolObject struct {
 	Initial   state.Initial   `json:"initial,omitempty"`
@@ -26,7 +29,21 @@ func (p *Plan) newPool(id string, given value) poolObject {
 	if p.opt.HealthSite {
 		pool.Health = p.siteCheck(id, state.HealthCheck{}, given)
 	}
+	if p.opt.CookieCheck && (id == p.ID || p.rootChecksCookies()) {
+		pool.OverloadProtection = state.OverloadProtectionCookie
+	}
 	return pool
+}
+
+// rootChecksCookies reports whether the site's own pool will have the cookie check. If not, new paths do not get it either.
+func (p *Plan) rootChecksCookies() bool {
+	for _, path := range p.entry.Paths {
+		if given := path.Pool.Get("overload_protection"); path.Prefix == "/" && given.Present() {
+			return state.OverloadProtection(given.Text()).ChecksCookies()
+		}
+	}
+	root, exists := p.View.Pool(p.ID)
+	return !exists || root.OverloadProtection.ChecksCookies()
 }
 
 // expandPool adds the pool of a path, and its backends.

@@ -7,8 +7,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// A site has overload protection only on request, and a file without the key leaves the setting as it is.
-func TestOverloadProtection_onRequest(t *testing.T) {
+// A new site has the cookie check, and a file without the key leaves the setting as it is.
+func TestOverloadProtection_default(t *testing.T) {
 	t.Parallel()
 	const file = `{"sites":{"blog.test":"10.0.0.1:80"}}`
 	c := changetest.New(t)
@@ -20,10 +20,19 @@ func TestOverloadProtection_onRequest(t *testing.T) {
 	}
 	c.Expose(shopSite).OK()
 	c.Apply(file).OK()
-	check("site-shop.test", "")
-	check("site-blog.test", "")
+	check("site-shop.test", state.OverloadProtectionCookie)
+	check("site-blog.test", state.OverloadProtectionCookie)
 
 	c.Apply(`{"sites":{"blog.test":{"backends":"10.0.0.1:80","overload_protection":true}}}`).OK()
 	c.Apply(file).WantChanges()
 	check("site-blog.test", state.OverloadProtectionOn)
+
+	c.Apply(`{"sites":{"blog.test":{"backends":"10.0.0.1:80","overload_protection":null}}}`).OK()
+	c.Apply(file).WantChanges()
+	c.Apply(`{"sites":{"blog.test":{"backends":"10.0.0.1:80","paths":{"/a":"10.0.0.2:80"}}}}`).OK()
+	check("site-blog.test", "")
+	check("site-blog.test_a", "")
+
+	c.Apply(`{"sites":{"off.test":{"backends":"10.0.0.1:80","overload_protection":false,"paths":{"/a":"10.0.0.2:80"}}}}`).OK()
+	check("site-off.test_a", "")
 }

@@ -22,6 +22,9 @@ type Options struct {
 	Related    bool // whether all nodes support RelationProtocol; otherwise, routes hold copies of hosts and settings
 	AllFields  bool // whether the readers of an export support AllFieldsProtocol
 
+	// CookieCheck means that all nodes support CookieCheckProtocol.
+	CookieCheck bool
+
 	// Offline means that the view is empty because no cluster is asked, so unknown hosts may still be sites.
 	Offline bool
 

@@ -242,14 +242,14 @@ func TestExportSites_roundTrip(t *testing.T) {
 	}
 }
 
-// A site without overload protection is exported as before.
+// An older site must not gain the cookie check in another cluster.
 func TestExportSites_withoutOverloadProtection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.settle("sites:\n  old.test: {backends: 10.0.0.1:80, overload_protection: null}\n", "")
 	short := w.must("lbctl export --sites").stdout
-	if !strings.Contains(short, "old.test: 10.0.0.1:80\n") {
-		t.Errorf("the export lacks the short form:\n%s", short)
+	if !strings.Contains(short, "overload_protection: null\n") {
+		t.Errorf("the export lacks the setting:\n%s", short)
 	}
 	w.wantUnchanged(short, "--prune")
 }

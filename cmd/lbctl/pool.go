@@ -51,7 +51,7 @@ func poolResource() *resource {
 			{flag: "initial", path: "initial", usage: "health state to assume until the first health check result: down or up"},
 			{flag: "slow-start", path: "slow_start", usage: "time over which a newly usable backend ramps up to its full weight, such as 30s; 0s disables it"},
 			{flag: "max-connections", path: "max_connections", typ: numberField, usage: "maximum concurrent requests per backend from each node; 0 means no limit"},
-			{flag: "overload-protection", path: "overload_protection", usage: "under overload, cookie turns away crawlers that keep no cookies; on also limits all requests; off does neither"},
+			{flag: "overload-protection", path: "overload_protection", usage: "under overload, cookie turns away crawlers that keep no cookies (default for new sites); on also limits all requests; off does neither"},
 			{flag: "queue-size", path: "queue.size", typ: numberField, usage: "number of requests that can wait on each node when all backends are at max_connections; 0 responds with 503 immediately"},
 			{flag: "queue-timeout", path: "queue.timeout", usage: "maximum time a request waits in the queue (default 5s)"},
 			{flag: "queue-fifo", path: "queue.fifo", typ: toggleField, usage: "always serve the oldest waiting request first, even while waiting clients are giving up"},

@@ -68,7 +68,7 @@ func browserRows() []floodRow {
 		rows = append(rows, floodRow{
 			id: browser, name: "A first visit with " + browser + " during 12 diffs/s", table: noTable,
 			groups: withReaders(diffs(flood.Crawlers, 12)), browser: browser, onset: visitWithBrowser,
-			applies: func(c floodColumn) bool { return c.onlyChecks() && c.oneNode },
+			applies: func(c floodColumn) bool { return c.isDefault() && c.oneNode },
 		})
 	}
 	return rows

@@ -16,13 +16,13 @@ type floodColumn struct {
 	name       string
 	proxy      string // the name of a peer
 	tuned      bool   // HAProxy or nginx has limits that suit the backend
-	protection string // lbnode's overload_protection
+	protection string // lbnode's overload_protection; empty for the default of a new site
 	oneNode    bool   // all clients connect to one of lbnode's three nodes
 }
 
 func (c floodColumn) isProtected() bool { return c.proxy == ours && c.protection != "off" }
 
-func (c floodColumn) onlyChecks() bool { return c.protection == "cookie" }
+func (c floodColumn) isDefault() bool { return c.proxy == ours && c.protection == "" }
 
 func (c floodColumn) isOursOrTuned() bool { return c.proxy == ours || c.tuned }
 
@@ -30,8 +30,8 @@ func (c floodColumn) hasLimits() bool { return c.isProtected() || c.tuned }
 
 func floodColumns() []floodColumn {
 	return []floodColumn{
-		{name: "lbnode", proxy: ours, protection: "cookie"},
-		{name: "lbnode-one", proxy: ours, protection: "cookie", oneNode: true},
+		{name: "lbnode", proxy: ours},
+		{name: "lbnode-one", proxy: ours, oneNode: true},
 		{name: "lbnode-limit", proxy: ours, protection: "on"},
 		{name: "lbnode-off", proxy: ours, protection: "off"},
 		{name: "haproxy-default", proxy: "haproxy"},

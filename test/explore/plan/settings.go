@@ -213,7 +213,6 @@ var Settings = []Variant{
 	{Name: "empty-fail", Args: "--on-empty fail --initial up", Fields: "on_empty=fail initial=up", ObjectFlags: true},
 	{Name: "empty-fallback", Args: "--fallback spare", Fields: "fallback=spare", ObjectFlags: true},
 	{Name: "slow-start", Args: "--slow-start 5s", Fields: "slow_start=5s", ObjectFlags: true},
-	{Name: "overload-cookie", Args: "--overload-protection cookie", Fields: "overload_protection=cookie"},
 	{Name: "overload", Args: "--overload-protection on", Fields: "overload_protection=on"},
 	{
 		Name: "queue", Args: "--max-connections 16 --queue-size 200 --queue-timeout 8s --queue-fifo",
