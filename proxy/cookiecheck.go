@@ -1,8 +1,8 @@
 package proxy
 
 import (
+	"hash/adler32"
 	"hash/maphash"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -97,10 +97,11 @@ func botOf(r *route.Request) admission.Bot {
 	if !isCompatible && !namesCrawler(agent) && !strings.Contains(agent, "http") {
 		return 0
 	}
-	return admission.Bot(1 + maphash.String(botSeed, agent)%math.MaxUint8)
+	return admission.Bot(1 + adler32.Checksum([]byte(agent))%maxBots)
 }
 
-var botSeed = maphash.MakeSeed()
+// maxBots limits the bots that a check tells apart. It is a prime number.
+const maxBots = 1021
 
 func namesCrawler(agent string) bool {
 	return strings.Contains(agent, "bot/") || strings.Contains(agent, "Bot/")

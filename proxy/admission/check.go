@@ -29,7 +29,7 @@ const (
 )
 
 // Bot identifies a client that names itself, such as a search engine or a monitor. It is 0 for what claims to be a browser.
-type Bot uint8
+type Bot uint16
 
 // Check is the cookie check of one pool on one node. It sees only page loads without a cookie. While those wait long, it
 // gives them a few places at the backends, and the others must come back with a cookie.

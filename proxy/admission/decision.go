@@ -1,7 +1,5 @@
 package admission
 
-import "cmp"
-
 // Phase is the state of a pool's protection. Nodes exchange it as a number.
 type Phase uint8
 
@@ -80,14 +78,6 @@ type probe struct {
 	Age   int     `json:"age"`            // ticks since the last probe began or ended
 }
 
-// limit returns the limit in effect, and whether it is the low limit of a trial or a probe.
-func (d *Decision) limit() (limit float64, low bool) {
-	if d.Probe.Limit > 0 {
-		return d.Probe.Limit, true
-	}
-	return d.Limit, d.Phase == Trial
-}
-
 // step advances the decision by one tick.
 func (d *Decision) step(t *traffic) {
 	d.Age++
@@ -145,8 +135,7 @@ func (d *Decision) judgeTrial(t *traffic) {
 	flows := c.Probes*second > keptRate*d.Debt.Rate*c.Ticks // the fast responses come first, so the rate must confirm their time
 	switch {
 	case fast && flows:
-		target := min(headroom*took, max(headroom*cmp.Or(t.normal.responseTime(), took), took)) // took may include some backlog
-		*d = Decision{Phase: Limiting, Target: max(target, minTarget), Limit: d.Limit, Debt: d.Debt, Trial: *tr}
+		*d = Decision{Phase: Limiting, Target: max(headroom*took, minTarget), Limit: d.Limit, Debt: d.Debt, Trial: *tr}
 	case tr.Tested > trialLasts, d.Age > maxTrial:
 		d.giveUp()
 	case fast: // the limit leaves workers idle
@@ -187,7 +176,7 @@ func (d *Decision) clientsGiveUp(t *traffic) bool {
 	c := t.last(d.Age)
 	saturated := d.Age > recently && c.responseTime() > d.Target/maxStep && d.Debt.Missing == 0
 	gaveUp := c.Left + c.Lost
-	return saturated && c.Arrived > c.Answered && gaveUp >= minSamples && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
+	return saturated && c.Arrived > c.Answered && gaveUp >= minSamples/2 && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
 }
 
 // adjust moves the limit toward the target time, once per response time.
@@ -203,10 +192,12 @@ func (d *Decision) adjust(t *traffic) {
 	switch {
 	case c.Waiting > 0 && due:
 		d.Probe = probe{Limit: max(d.Limit*probeShare, 1)}
-	case change < 0:
+	case change < 0 && d.Phase == Shedding: // a burst needs all the capacity
 		d.Limit = max(d.Limit+change, d.Limit/maxStep, 1)
+	case change < 0 && d.Limit < 2*minLimit: // so few requests are no backlog, so the trial has measured cheaper ones
+		d.Target = c.responseTime() * maxStep
 	case c.Waiting > 0:
-		d.Limit += change
+		d.Limit += max(change, 0)
 	}
 }
 

@@ -6,6 +6,5 @@
 // nodes exchange their counts as a [Report], and one of them makes the [Decision] on a limit for all. Requests above the
 // limit wait in the order of their [Rank], which [Senders] derives from the client's address and its [Pass].
 //
-// The package reads no clock, starts no goroutine and sends no message, so tests can simulate a whole cluster. See
-// DESIGN.md.
+// The package reads no clock, starts no goroutine and sends no message, so tests can simulate a whole cluster. See DESIGN.md.
 package admission

@@ -10,7 +10,8 @@ const (
 	// learnAfter is the age at which a tick counts as normal, so that the onset of an overload does not.
 	learnAfter = 4 * second
 	// normalMemory is the number of ticks over which the normal counts are averaged.
-	normalMemory = 300 * second
+	normalMemory  = 300 * second
+	visitorMemory = 10 * second // the same for Status.Visitors
 	// A slot expires when its request has taken expiryFactor times as long as the others.
 	expiryFactor = 8
 	// sluggishTime is the response time, in seconds, from which a backlog explains a long wait.
@@ -40,7 +41,8 @@ type Gate struct {
 	node     string
 	peers    map[string]*peer
 	since    time.Duration // when the limit began
-	visitors visitors
+	visitors float64       // see Status.Visitors
+	unserved float64
 	refused  uint64
 }
 
@@ -90,7 +92,8 @@ func (g *Gate) record() {
 	g.slots.expire(g.slotAge())
 	g.history[0].Held = float64(g.slots.held())
 	g.history[0].Waiting = float64(g.waiting.Load())
-	g.visitors.fade()
+	g.visitors *= 1 - 1.0/visitorMemory
+	g.unserved *= 1 - 1.0/visitorMemory
 }
 
 // slotAge returns the age at which a slot expires. While no request ends, the slots may belong to a backlog.
@@ -101,6 +104,8 @@ func (g *Gate) slotAge() int {
 		return max(second, age)
 	case g.learned == 0 && g.decision.Phase == Off: // the gate may have begun during a collapse
 		return maxSlotAge
+	case g.history.last(historyLength).Answered == 0 && g.decision.Phase != Off: // see whether the backends are back
+		return 2 * recently
 	}
 	return max(historyLength, age)
 }
@@ -138,46 +143,21 @@ func (g *Gate) Idle() bool {
 	return settled && c.Arrived+c.Held == 0 && g.slots.arrived.Load() == 0 && len(g.peers) == 0
 }
 
-// Open ends the limit and admits all waiting requests, because the pool no longer has the protection.
-func (g *Gate) Open(now time.Duration) {
+// Impose replaces the decision, with that of an earlier process, or with the zero value to admit all waiting requests.
+func (g *Gate) Impose(d Decision, now time.Duration) {
 	defer g.dispatch(now)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.apply(Decision{}, now)
-}
-
-// Decision returns the state of the controller, for [Gate.Resume].
-func (g *Gate) Decision() Decision {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.decision
-}
-
-// Resume makes a new gate continue the limit of the process that this one replaces.
-func (g *Gate) Resume(d Decision, now time.Duration) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if d.Phase != Off && d.Phase <= Shedding {
+	if d.Phase <= Shedding {
 		g.leads = true
 		g.apply(d, now)
 	}
 }
 
-// visitors counts the recent requests of established visitors under a limit.
-type visitors struct{ arrived, failed float64 }
-
-// fade makes the counts cover about ten seconds.
-func (v *visitors) fade() {
-	const keep = 1 - 1.0/(10*second)
-	v.arrived *= keep
-	v.failed *= keep
-}
-
 // Status describes a gate for operators.
 type Status struct {
-	Phase   Phase
+	Decision
 	Since   time.Duration // when the limit began
-	Limit   int           // for all nodes together
 	Waiting int
 	Refused uint64 // since the gate was created
 
@@ -193,7 +173,7 @@ func (g *Gate) Status() Status {
 	defer g.mu.Unlock()
 	c := g.history.last(historyLength)
 	return Status{
-		Phase: g.decision.Phase, Since: g.since, Limit: int(g.decision.Limit + 0.5), Waiting: int(g.waiting.Load()), Refused: g.refused,
-		Arriving: c.arrivalRate(), Answering: c.answerRate(), Visitors: g.visitors.arrived, Unserved: g.visitors.failed,
+		Decision: g.decision, Since: g.since, Waiting: int(g.waiting.Load()), Refused: g.refused,
+		Arriving: c.arrivalRate(), Answering: c.answerRate(), Visitors: g.visitors, Unserved: g.unserved,
 	}
 }

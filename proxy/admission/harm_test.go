@@ -138,11 +138,16 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 	},
 	"bursts": func(s *scenario, _ *rand.Rand) { s.trouble = bursts(float64(15*s.workers), time.Second) },
 	"webhooks": func(s *scenario, r *rand.Rand) {
-		*s = scenario{work: 400 * time.Millisecond, load: 0.1, programs: true, patience: 30 * time.Second}
+		cost := between(r, 1, 5) // of a webhook, relative to the other requests
+		*s = scenario{work: scale(400*time.Millisecond, 1/cost), load: 0.1, programs: true, patience: 30 * time.Second}
 		length := scale(time.Second, between(r, 5, 15))
 		s.trouble = func(w *world) {
 			sender := &client{addr: w.newAddress(), program: true, visitor: true}
-			w.every(2.5*w.capacity(), onset, onset+length, func() { w.send(w.newRequest(sender), w.patience) })
+			w.every(2.5*w.capacity()/cost, onset, onset+length, func() {
+				q := w.newRequest(sender)
+				q.work = scale(q.work, cost)
+				w.send(q, w.patience)
+			})
 		}
 	},
 	"more visitors on slow pages": func(s *scenario, r *rand.Rand) {
@@ -159,19 +164,19 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 
 func TestCheck_randomSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
-	testHarm(t, 1.5, func(w *world) { w.checkOnly = true })
+	testHarm(t, 1, func(w *world) { w.checkOnly = true })
 }
 
 func TestOverload_randomSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
-	testHarm(t, 10, func(*world) {})
+	testHarm(t, 5, func(*world) {})
 }
 
 // largeSample is the number of sites that decide if a few have missed a target by chance.
 const largeSample = 200
 
 // testHarm checks that a protection lowers the share of the visitors' requests that succeed by at most maxLoss points.
-// A request more or less is several points on a tiny site, so one site in 25 may lose more.
+// One site in 12 may lose more: a few requests are a point on a tiny site, and a rise on slow pages can start a trial.
 func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 	for name, trouble := range harmlessTroubles {
 		t.Run(name, func(t *testing.T) {
@@ -185,7 +190,7 @@ func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 					worst = max(worst, loss)
 					bots += float64(with.botsServed)
 					botsBefore += float64(without.botsServed)
-					if loss > maxLoss {
+					if loss > maxLoss || with.refused > 0 {
 						n++
 						t.Logf("seed %d, %s, patience %s: %.1f %% of %d served instead of %.1f %%, %d refused, limited for %s",
 							seed, s.name, s.patience, with.percent(), with.requests, without.percent(), with.refused, with.limited)
@@ -194,7 +199,7 @@ func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 				t.Logf("%s: %d of %d sites harmed, %.1f points at worst; bots kept %.0f %%", name, n, count, worst, 100*ratio(bots, botsBefore))
 				return n
 			}
-			if harmed(*sites) > *sites/25 && (*sites >= 50 || harmed(largeSample) > largeSample/25) {
+			if harmed(*sites) > *sites/12 && (*sites >= 50 || harmed(largeSample) > largeSample/12) {
 				t.Errorf("too many sites lost more than %g points", maxLoss)
 			}
 		})

@@ -1,6 +1,9 @@
 package admission
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// peerTimeout is the age at which a node's report no longer counts.
@@ -91,18 +94,13 @@ func (g *Gate) apply(d Decision, now time.Duration) {
 	}
 	g.decision = d
 	g.phase.Store(uint32(d.Phase))
-	limit, _ := d.limit()
-	free := limit
+	limit := cmp.Or(d.Probe.Limit, d.Limit)
 	own := g.history.last(second).Waiting + 1
 	waiting := own
 	for _, p := range g.peers {
-		c := (*history)(p.History).last(second)
-		waiting += c.Waiting
-		if c.Waiting == 0 {
-			free -= c.meanHeld()
-		}
+		waiting += (*history)(p.History).last(second).Waiting
 	}
-	g.share = max(int(max(free*own/waiting, limit/float64(1+len(g.peers)))+0.5), 1)
+	g.share = max(int(limit*max(own/waiting, 1/float64(1+len(g.peers)))+0.5), 1)
 }
 
 // report returns the report of the last tick, or nil if no other node needs it.

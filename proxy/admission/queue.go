@@ -42,7 +42,7 @@ func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if w.Rank <= Visitor {
-		g.visitors.arrived++
+		g.visitors++
 	}
 	g.waiting.Add(1) // before the slots are counted, so that a concurrent Release does not miss the request
 	othersGoFirst := slices.ContainsFunc(g.queue[:w.Rank+1], func(l line) bool { return l.Oldest() != nil })
@@ -84,7 +84,7 @@ func (g *Gate) hasRoom(r Rank) bool {
 }
 
 func (g *Gate) grant(w *Waiter, now time.Duration) Slot {
-	_, low := g.decision.limit()
+	low := g.decision.Phase == Trial || g.decision.Probe.Limit > 0
 	return Slot{gate: g, since: now, tick: g.slots.take(), limited: g.decision.Phase != Off, low: low, visitor: w.Rank <= Visitor}
 }
 
@@ -95,7 +95,7 @@ func (g *Gate) drop(w *Waiter) bool {
 	}
 	g.waiting.Add(-1)
 	if w.Rank <= Visitor {
-		g.visitors.failed++
+		g.unserved++
 	}
 	return true
 }

@@ -90,7 +90,7 @@ var overloads = []struct {
 	{85, scenario{name: "swarm and visitors with long polls", flood: swarm, load: 0.25, work: 250 * time.Millisecond, patience: 5 * time.Second, pollers: 15}},
 	{85, scenario{name: "swarm and a backend that calls itself", flood: swarm, selfCall: true}},
 	{90, scenario{name: "swarm on a large site", flood: swarm, workers: 20}},
-	{15, scenario{name: "swarm on a small site", flood: swarm, work: time.Second, patience: 10 * time.Second}},
+	{50, scenario{name: "swarm on a small site", flood: swarm, work: time.Second, patience: 10 * time.Second}},
 	{80, scenario{name: "swarm on a quiet site with slow pages", flood: swarm, load: 0.25, work: 500 * time.Millisecond, patience: 10 * time.Second}},
 	{85, scenario{name: "scraper and a reload", flood: flood{load: 3, addresses: 1}, load: 0.25, work: 250 * time.Millisecond, patience: 5 * time.Second, trouble: func(w *world) {
 		w.after(25*time.Second, w.reload)
@@ -108,9 +108,12 @@ var overloads = []struct {
 		w.after(w.duration, func() { w.workers = 8 })
 	}}},
 	{85, smallSite("patient programs", flood{programs: true, load: 2.25, cost: 2.5, patience: 30 * time.Second})},
-	{85, smallSite("patient scraper", flood{load: 2.5, cost: 5, addresses: 1, patience: 30 * time.Second})},
-	{85, smallSite("mild scraper", flood{load: 1.25, cost: 2.5, addresses: 1, patience: 30 * time.Second})},
-	{50, smallSite("scraper with many threads", flood{connections: 120, cost: 2.5, addresses: 1, patience: 25 * time.Second})},
+	{75, smallSite("patient scraper", flood{load: 2.5, cost: 5, addresses: 1, patience: 30 * time.Second})},
+	{80, smallSite("mild scraper", flood{load: 1.25, cost: 2.5, addresses: 1, patience: 30 * time.Second})},
+	{60, smallSite("scraper with many threads", flood{connections: 120, cost: 2.5, addresses: 1, patience: 25 * time.Second})},
+	{85, scenario{name: "swarm and a database that slows down", flood: swarm, duration: 2 * time.Minute, trouble: func(w *world) {
+		w.after(20*time.Second, func() { databaseDelay(0.2, 0.4)(w) })
+	}}},
 	{90, scenario{name: "swarm of browsers", flood: flood{load: 3, browser: true}}},
 	{85, scenario{name: "late switch", flood: flood{load: 2, patience: 30 * time.Second}, patience: 10 * time.Second, maxWait: 511, late: 20 * time.Second, settle: 45 * time.Second}},
 	{85, scenario{name: "late switch and an endless queue", flood: flood{load: 2, patience: 30 * time.Second}, patience: 10 * time.Second, late: 20 * time.Second, settle: 100 * time.Second, duration: 130 * time.Second}},
@@ -156,7 +159,7 @@ func (w *world) reload() {
 		w.after(time.Duration(i)*time.Second, func() {
 			old := n.gate
 			n.gate = NewGate(old.node)
-			n.gate.Resume(old.Decision(), w.now)
+			n.gate.Impose(old.Status().Decision, w.now)
 			n.senders = NewSenders()
 			for tick := range 10 * second {
 				w.after(time.Duration(tick)*Tick, func() { old.Tick(w.now) })

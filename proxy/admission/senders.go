@@ -40,8 +40,9 @@ const (
 	forgetAfter = 3600
 
 	maxCount = 1<<14 - 1
-	// everyone is the key that counts all requests to a pool with a limit. It is even, unlike the hash of a client.
-	everyone = math.MaxUint64 - 1
+	// These keys count the requests of many senders to a pool with a limit. They are even, unlike the hash of a client.
+	everyone    = math.MaxUint64 - 1
+	allPrograms = everyone - 2
 )
 
 // usage describes the requests of one address or pass. It fits one word of the table.
@@ -156,6 +157,7 @@ func (s *Senders) Rank(from *Sender, now time.Duration) Rank {
 	address := s.count(from.Pool, clientid.Of(from.Addr).Hash(), false, now)
 	total := s.count(from.Pool, everyone, false, now)
 	dominates := address.recent > max(addressAllowance, total.recent/3)
+	rareProgram := from.Program && s.count(from.Pool, allPrograms, false, now).recent <= 1+total.recent/2 // or they are the flood
 	rank := Stranger
 	switch {
 	case address.established(), from.Verified:
@@ -167,7 +169,7 @@ func (s *Senders) Rank(from *Sender, now time.Duration) Rank {
 		rank = Heavy
 	case from.Returns:
 		rank = Ticketed
-	case address.recent > 1, from.Program:
+	case address.recent > 1, rareProgram:
 		rank = Repeated
 	}
 	if from.Backend && rank != Heavy {

@@ -15,9 +15,10 @@ const (
 	// hopeless is the seconds of work behind which a request to an auth service times out by default.
 	hopeless = 10
 
-	// A count has grown if it exceeds another by the factor growth. Arrivals must also exceed the normal ones by
-	// riseDeviations standard deviations, because a page and its images arrive together.
+	// A count has grown if it exceeds another by the factor growth. Arrivals must exceed the normal ones by riseFactor
+	// and riseDeviations standard deviations, because a page and its images arrive together.
 	growth         = 1.2
+	riseFactor     = 1.5
 	riseDeviations = 5
 
 	// These are shares of the requests that fail. A share below manyLost may be probes with a short timeout.
@@ -41,7 +42,7 @@ func (t *traffic) backlog() float64 {
 func (t *traffic) risen() bool {
 	exceeds := func(c Counts) bool {
 		normal := t.normal.Arrived * c.Ticks
-		return c.Arrived > growth*normal+riseDeviations*math.Sqrt(normal)+minSamples
+		return c.Arrived > riseFactor*normal+riseDeviations*math.Sqrt(normal)+minSamples
 	}
 	return exceeds(t.last(recently)) || exceeds(t.last(historyLength))
 }
@@ -61,8 +62,8 @@ func (t *traffic) fallsBehind() bool {
 	slowsDown := late.responseTime() > growth*early.responseTime()
 	// In a backlog, the requests that were held for longer than a response takes have ended by now.
 	age := max(ticksOf(orderSlack*took), second)
-	inOrder := age >= historyLength || t.history[age].Held <= t.last(age).ended()
-	known := t.normal.Answered > 0 // the first responses of a slow site also get slower and slower
+	inOrder := t.history[min(age, historyLength-1)].Held <= t.last(age).ended()*max(float64(age)/historyLength, 1)
+	known := t.normal.Answered > 0 || late.answerRate() > minSamples*second // a slow site's first few responses slow down too
 	return known && congested && inOrder && steady && slowsDown && grows
 }
 

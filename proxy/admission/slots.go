@@ -62,7 +62,7 @@ func (s *Slot) Release(r Result, now time.Duration) {
 	g.slots.count(s, r, max(now-s.since, 0))
 	if s.visitor && r != Answered && r != Unknown {
 		g.mu.Lock()
-		g.visitors.failed++
+		g.unserved++
 		g.mu.Unlock()
 	}
 	if r == Abandoned && s.limited {

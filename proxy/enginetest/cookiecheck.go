@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats"
 )
 
 const asBrowser = "User-Agent: Mozilla/5.0\r\n" + acceptsHTML
@@ -20,7 +21,7 @@ func newCheckedWorld(t *testing.T, mk New) *overloadedWorld {
 	}
 	eventually(t, "the page loads wait", func() bool { return w.p.Set().InFlight("b0") == waiting })
 	pool := w.p.Set().Pool("web")
-	if place := pool.CookieCheck().Enter(pool.At(time.Now().Add(4 * time.Second))); place.Held() {
+	if place := pool.CookieCheck().Enter(0, pool.At(time.Now().Add(4 * time.Second))); place.Held() {
 		t.Fatal("the check has not begun after 4 s")
 	}
 	return w
@@ -35,6 +36,26 @@ func (w *overloadedWorld) wantCheck(path string) string {
 		w.t.Fatalf("the browser got %d %v %s", resp.StatusCode, resp.Header, page)
 	}
 	return passIn(w.t, resp)
+}
+
+// wantBotsJudgedApart checks that a named bot is refused only after its own page loads were lost.
+func (w *overloadedWorld) wantBotsJudgedApart() {
+	w.t.Helper()
+	const crawler = "User-Agent: Mozilla/5.0 (compatible; ExampleBot/1.0)\r\n"
+	w.get("/other", crawler).want(200, "")
+	var lost []*conn
+	for range 8 {
+		lost = append(lost, w.get("/hold", crawler))
+	}
+	eventually(w.t, "the crawler waits", func() bool { return w.p.Set().InFlight("b0") == 16 })
+	for _, c := range lost {
+		c.Close()
+	}
+	eventually(w.t, "the crawler has left", func() bool { return w.counted(stats.ClientGone) == 8 })
+	if resp, _ := w.get("/other", crawler).answer("GET"); resp.StatusCode != 503 {
+		w.t.Errorf("the crawler got %d", resp.StatusCode)
+	}
+	w.get("/other", acceptsHTML+"User-Agent: Mozilla/5.0 (compatible; Monitor/2)\r\n").want(200, "")
 }
 
 // Only a page load without a cookie is checked, and neither the backend nor a cache notices the check.
@@ -53,9 +74,7 @@ func testCookieCheck(t *testing.T, mk New) {
 	w.get("/other", asBrowser+"Cookie: own=1\r\n").want(200, "own=1")
 	w.dial().send("POST /form HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n"+asBrowser+"\r\nx").want(200, "")
 	w.get("/robots.txt", asBrowser).want(200, "")
-	if resp, _ := w.get("/other", "User-Agent: Mozilla/5.0 (compatible; ExampleBot/1.0)\r\n").answer("GET"); resp.StatusCode != 503 {
-		t.Errorf("a declared crawler got %d", resp.StatusCode)
-	}
+	w.wantBotsJudgedApart()
 	w.pool(`,"overload_protection":"off"`)
 	w.get("/other", asBrowser).want(200, "")
 }

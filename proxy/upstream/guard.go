@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"math/rand/v2"
 	"net/netip"
 	"sync"
@@ -48,7 +49,9 @@ func (p *Pool) Guard() *Guard {
 	g := p.guard.Load()
 	if g == nil {
 		g = &Guard{Gate: admission.NewGate(p.set.cfg.NodeID), pool: p, key: rand.Uint64()}
-		g.Resume(p.inheritedLimit().Decision, g.Now())
+		if d := p.inheritedLimit().Decision; d.Phase != admission.Off {
+			g.Impose(d, g.Now())
+		}
 		p.guard.CompareAndSwap(nil, g)
 		g = p.guard.Load()
 	}
@@ -155,7 +158,7 @@ func (s *Set) tickGuards(busy []*Guard) []byte {
 		setting := g.pool.conf.Load().OverloadProtection
 		g.SetReluctant(setting != state.OverloadProtectionOn) // only the requests to an auth service are protected by default
 		if setting == state.OverloadProtectionOff && g.Phase() != admission.Off {
-			g.Open(s.clock())
+			g.Impose(admission.Decision{}, s.clock())
 		}
 		if r := g.Tick(s.clock()); r != nil {
 			m.Pools[g.pool.id] = r
@@ -180,7 +183,7 @@ func (g *Guard) logPhase() {
 	switch log := g.pool.set.cfg.Logger; {
 	case shedding == g.logged:
 	case shedding:
-		log.Warn("pool is overloaded; refusing the requests that its backends cannot serve", "pool", g.pool.id, "limit", g.Status().Limit)
+		log.Warn("pool is overloaded; refusing the requests that its backends cannot serve", "pool", g.pool.id, "limit", math.Round(g.Status().Limit))
 	default:
 		log.Info("pool is no longer overloaded", "pool", g.pool.id)
 	}

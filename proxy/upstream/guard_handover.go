@@ -29,7 +29,7 @@ func (s *Set) Limits() json.RawMessage {
 	for id, p := range s.pools {
 		l := limit{Checks: p.checkStatus().Active}
 		if g := p.guard.Load(); g != nil && g.Phase() != admission.Off {
-			l.Decision = g.Decision()
+			l.Decision = g.Status().Decision
 		}
 		if l != (limit{}) {
 			all[id] = l

@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/lbnode/lbnode/state"
@@ -63,7 +64,7 @@ func (m Metrics) writeOverloads(w *telemetry.Writer) {
 		write      func(Overload)
 	}{
 		{"overloaded", "1 if the pool has a limit because its backends are overloaded.", telemetry.Gauge, func(o Overload) { w.Bool(o.Lasts()) }},
-		{"overload_limit_requests", "The limit of concurrent requests from all nodes together, or 0 if there is none.", telemetry.Gauge, func(o Overload) { w.Set(float64(o.Limit)) }},
+		{"overload_limit_requests", "The limit of concurrent requests from all nodes together, or 0 if there is none.", telemetry.Gauge, func(o Overload) { w.Set(math.Round(o.Limit)) }},
 		{"overload_waiting_requests", "Requests waiting because of the overload limit.", telemetry.Gauge, func(o Overload) { w.Set(float64(o.Waiting)) }},
 		{"overload_refused_total", "Requests that overload protection has refused.", telemetry.Counter, func(o Overload) { w.Count(o.Refused + o.Check.Refused) }},
 	} {

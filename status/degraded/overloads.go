@@ -1,6 +1,7 @@
 package degraded
 
 import (
+	"math"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
@@ -24,7 +25,7 @@ func Overloads(p *proxy.Proxy) map[string]status.Overload {
 	for id, o := range p.Set().Overloads() {
 		if o.Lasts() {
 			out[id] = status.Overload{
-				Since: o.Began, Limit: o.Limit, Waiting: o.Waiting,
+				Since: o.Began, Limit: int(math.Round(o.Limit)), Waiting: o.Waiting,
 				Arriving: o.Arriving, Answering: o.Answering, Visitors: o.Visitors, Unserved: o.Unserved,
 			}
 		}
