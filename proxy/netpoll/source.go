@@ -3,6 +3,7 @@ package netpoll
 import (
 	"io"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,11 +71,21 @@ func (c *Conn) startRead(size int) {
 	s.reading = true
 	buf := c.poller.chunks.get(size)
 	go func() {
+		growStack()
 		timer := time.AfterFunc(s.timeout, func() { c.finishRead(nil, 0, os.ErrDeadlineExceeded) })
 		n, err := s.reader.Read(buf[:min(max(size, smallChunk), len(buf))])
 		timer.Stop()
 		c.finishRead(buf, n, err)
 	}()
+}
+
+// growStack gives a new goroutine the 8 KiB of stack that opening a file needs. Growing the stack later costs more,
+// because the runtime has to adjust every frame on it.
+//
+//go:noinline
+func growStack() {
+	var frame [4 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // finishRead delivers the first n bytes of buf, which may be nil.
