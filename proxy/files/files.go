@@ -4,7 +4,7 @@
 // backend would. Only its Read method waits for the disk, so the engine calls that on another goroutine.
 //
 // Every request resolves the symbolic links of its path again, so a deployment can swap a link at any time. The resolved
-// path must be below one of [Config.Dirs], and outside [Config.Private]. The file is then opened through an [os.Root], so
+// path must be below one of [Config.Dirs], and outside [Config.Private]. The file is opened one directory at a time, so
 // that a link that changes in between cannot lead elsewhere.
 package files
 

@@ -15,6 +15,8 @@ const (
 	policyLifetime = 2 * time.Second
 	// maxPrivateFiles limits how many files of one private directory are also recognized under other names.
 	maxPrivateFiles = 1000
+
+	openFlags = os.O_RDONLY | syscall.O_NONBLOCK | syscall.O_NOCTTY // opening a FIFO would block
 )
 
 var (
@@ -22,6 +24,8 @@ var (
 	errPrivate  = errors.New("the path leads to the node's own data, settings or keys")
 	errSpecial  = errors.New("the path is neither a regular file nor a directory")
 	errLinkLoop = errors.New("the path has too many symbolic links")
+
+	errUndecided = errors.New("the path must be resolved before it is opened")
 )
 
 // policy holds the paths of a Config as they were on the disk at one time. It is immutable.
@@ -135,28 +139,11 @@ type file struct {
 
 // open opens the regular file or directory at an absolute path, if the policy allows it.
 func (p *policy) open(path string) (*file, error) {
-	resolved, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		_, isPathError := errors.AsType[*fs.PathError](err)
-		if !isPathError && !errors.Is(err, syscall.ENOTDIR) {
-			err = errLinkLoop
-		}
-		return nil, err
+	f, resolved, err := p.openByWalking(path)
+	if errors.Is(err, errUndecided) {
+		f, resolved, err = p.openByResolving(path)
 	}
-	base, err := p.baseOf(resolved)
 	if err != nil {
-		return nil, err
-	}
-	root, err := os.OpenRoot(base)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
-	name := "." + string(filepath.Separator) + resolved[len(base):]
-	f, err := root.OpenFile(filepath.Clean(name), os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0) // opening a FIFO would block
-	if errors.Is(err, syscall.ENXIO) {                                                                // a socket
-		return nil, errSpecial
-	} else if err != nil {
 		return nil, err
 	}
 	info, err := f.Stat()
@@ -171,6 +158,33 @@ func (p *policy) open(path string) (*file, error) {
 	}
 	f.Close()
 	return nil, err
+}
+
+// openByResolving opens path if it leads to an allowed place. resolved is the path without links.
+func (p *policy) openByResolving(path string) (f *os.File, resolved string, err error) {
+	resolved, err = filepath.EvalSymlinks(path)
+	if err != nil {
+		_, isPathError := errors.AsType[*fs.PathError](err)
+		if !isPathError && !errors.Is(err, syscall.ENOTDIR) {
+			err = errLinkLoop
+		}
+		return nil, "", err
+	}
+	base, err := p.baseOf(resolved)
+	if err != nil {
+		return nil, "", err
+	}
+	root, err := os.OpenRoot(base)
+	if err != nil {
+		return nil, "", err
+	}
+	defer root.Close()
+	name := "." + string(filepath.Separator) + resolved[len(base):]
+	f, err = root.OpenFile(filepath.Clean(name), openFlags, 0)
+	if errors.Is(err, syscall.ENXIO) { // a socket
+		return nil, "", errSpecial
+	}
+	return f, resolved, err
 }
 
 // baseOf returns the directory to which the opening of a resolved path is confined. That is the allowed directory, or if it
