@@ -24,13 +24,17 @@ func (c Config) forFiles() Config {
 // filesWorkloads returns the workloads in which the proxy serves files from its disk.
 func filesWorkloads() []workload {
 	return []workload{
-		{ID: "file-small", Name: "File of 4 KiB", Path: "/files/small.bin", Conns: 64, Expect: smallFile, Feature: withFiles},
+		{ID: "file-small-1", Name: "File of 4 KiB, six directories deep, 1 connection", Path: smallFilePath, Conns: 1, Expect: smallFile, Feature: withFiles},
+		{ID: "file-small-32", Name: "File of 4 KiB, six directories deep, 32 connections", Path: smallFilePath, Conns: 32, Expect: smallFile, Feature: withFiles},
 		{ID: "file-large", Name: "File of 1 MiB", Path: "/files/large.bin", Conns: 16, Expect: large, Feature: withFiles},
 		{ID: "file-large-tls", Name: "File of 1 MiB, TLS", Path: "/files/large.bin", Conns: 16, Expect: large, TLS: true, Feature: withFiles},
 	}
 }
 
-const smallFile = 4 << 10
+const (
+	smallFile     = 4 << 10
+	smallFilePath = "/files/a/b/c/small.bin" // six directories deep, counting /tmp and the document root
+)
 
 // writeFiles creates a document root for filesWorkloads. It is outside the scratch directory, which nginx's workers may
 // have no permission to enter.
@@ -40,10 +44,11 @@ func writeFiles() (root string, err error) {
 		return "", err
 	}
 	dir := filepath.Join(root, "files")
+	deep := filepath.Join(root, smallFilePath)
 	return root, errors.Join(
 		os.Chmod(root, 0o755),
-		os.Mkdir(dir, 0o755),
-		os.WriteFile(filepath.Join(dir, "small.bin"), bytes.Repeat([]byte("x"), smallFile), 0o644),
+		os.MkdirAll(filepath.Dir(deep), 0o755),
+		os.WriteFile(deep, bytes.Repeat([]byte("x"), smallFile), 0o644),
 		os.WriteFile(filepath.Join(dir, "large.bin"), bytes.Repeat([]byte("x"), large), 0o644),
 	)
 }
