@@ -218,13 +218,18 @@ func (p *Plan) neededByOthers(name string) bool {
 	return false
 }
 
+// coversOthers reports whether the site's certificate is also for hosts outside the site.
+func (p *Plan) coversOthers(c *state.Certificate) bool {
+	return len(without(c.Names, CertificateNames(p.Frontend.Hosts))) > 0 || slices.ContainsFunc(c.Names, p.neededByOthers)
+}
+
 // removeCertificate deletes the site's certificate, unless it was uploaded or something else depends on it.
 func (p *Plan) removeCertificate() {
 	c, ok := p.View.Certificate(p.ID)
 	if !ok {
 		return
 	}
-	shared := len(c.Issuers) == 0 || len(without(c.Names, CertificateNames(p.Frontend.Hosts))) > 0 || slices.ContainsFunc(c.Names, p.neededByOthers)
+	shared := len(c.Issuers) == 0 || p.coversOthers(c)
 	if shared || !p.optional(func() { p.delete(state.KindCertificate, p.ID, "/https") }) {
 		p.Kept = append(p.Kept, "certificate/"+p.ID)
 	}

@@ -49,8 +49,8 @@ func (p *Plan) checkedSite(pool, old string) string {
 	return "http://" + host
 }
 
-// staysPlain reports whether the checks of a site use plain HTTP although it has a certificate, which it may have kept for
-// another site. A site without a redirect does so, unless all its checks already use HTTPS.
+// staysPlain reports whether the site was switched to plain HTTP, and counts as HTTPS only because it has kept its
+// certificate for another site.
 func (p *Plan) staysPlain() bool {
 	if p.entry.HTTPS != nil || p.entry.Issuer != "" || p.Frontend == nil || p.Frontend.HTTPS.Redirect {
 		return false
@@ -61,7 +61,9 @@ func (p *Plan) staysPlain() bool {
 			return ok && strings.HasPrefix(pool.Health.Site, scheme)
 		})
 	}
-	return uses("http://") || !uses("https://")
+	c, ok := p.View.Certificate(p.ID)
+	isShared := ok && p.coversOthers(c)
+	return uses("http://") || isShared && !uses("https://")
 }
 
 // rewrittenHost returns the rewrite.host that the route of one of the site's pools has after the plan.
