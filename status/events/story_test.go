@@ -181,6 +181,30 @@ func TestStory_crashIsRepaired(t *testing.T) {
 	s.expect(t, "")
 }
 
+// Repeated outages keep the route's finding open for longer than those of its backends.
+func TestStory_strayFailureWhileOutageIsOpen(t *testing.T) {
+	t.Parallel()
+	for pause := 20; pause < 60; pause += 5 {
+		s := newSite(t, testenv.Seed(t, 1), 5)
+		failRoute := func() { // without its backends
+			for range 100 {
+				s.requests.Route("shop").Add(stats.Outcome{Status: http.StatusBadGateway, Kind: stats.ConnectFailed})
+			}
+		}
+		failRoute()
+		s.run(30, fault{})
+		s.run(25, fault{failing: 1})
+		failRoute()
+		s.run(pause, fault{})
+		s.messages = nil
+		s.requests.Backend("a").Add(stats.Outcome{Status: http.StatusBadGateway})
+		s.run(60, fault{})
+		if strings.Contains(s.story(), "started errors a") {
+			t.Errorf("after %d s, the messages are %q", pause, s.story())
+		}
+	}
+}
+
 // A download can break off when the backends of a pool that is no longer used are shut down.
 func TestStory_strayFailureInAbandonedPool(t *testing.T) {
 	t.Parallel()

@@ -211,13 +211,14 @@ func (r *round) followsRepair() bool {
 }
 
 // recentAlarm returns the worst level at which the clients that f concerns were reported as failing, or "". It considers
-// the outages that are waiting for their end, or have ended lately.
+// the open events of those clients' routes and streams, and the outages that are waiting for their end or have ended lately.
 func (r *round) recentAlarm(f status.Finding) (level string) {
 	if r.alarmed == nil {
 		r.alarmed = map[status.Object]string{}
 		for k, e := range r.latest {
 			isOpen := e.Type == api.EventStarted
-			isRecent := isOpen && !r.shown[k] || !isOpen && r.Now.Sub(e.Time) < aftermath
+			isEntrance := e.Kind == "route" || e.Kind == "stream"
+			isRecent := isOpen && (isEntrance || !r.shown[k]) || !isOpen && r.Now.Sub(e.Time) < aftermath
 			if !isRecent || !reportsFailures(e) {
 				continue
 			}
