@@ -25,7 +25,7 @@ const (
 	// tolerableDelay is the time that further places may add to the responses of a fast site.
 	tolerableDelay = 500 * time.Millisecond
 	// A bot needs a place once it has more than maxStrikes. They fade within checkLasts.
-	maxStrikes = 2
+	maxStrikes = 3
 )
 
 // Bot identifies a client that names itself, such as a search engine or a monitor. It is 0 for what claims to be a browser.
@@ -74,9 +74,10 @@ type round struct {
 
 // Place is the permission to send one page load without a cookie to the backends. The zero value is no place.
 type Place struct {
-	check *Check
-	bot   Bot
-	since time.Duration
+	check   *Check
+	bot     Bot
+	limited bool // it had to be free
+	since   time.Duration
 }
 
 // Held reports whether p has been granted and not released.
@@ -91,6 +92,7 @@ func (c *Check) begunAt(t time.Duration) *atomic.Int32 {
 
 // Enter returns a place. If that is not held, the client must come back with a cookie.
 func (c *Check) Enter(bot Bot, now time.Duration) Place {
+	needsPlace := false
 	if c.Active() || now-time.Duration(c.reviewed.Load()) >= Tick {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -98,7 +100,10 @@ func (c *Check) Enter(bot Bot, now time.Duration) Place {
 		if bot != 0 {
 			c.botLoads++
 		}
-		needsPlace := c.Active() && (bot == 0 || c.strikes[bot] > maxStrikes)
+		if c.Active() && c.botsHaveRisen(now) { // a prompt response takes the strike back
+			c.strikes[bot]++
+		}
+		needsPlace = c.Active() && (bot == 0 || c.strikes[bot] > maxStrikes)
 		if needsPlace && int(c.held.Load())+len(c.failures) >= c.places {
 			c.strikes[bot]++
 			c.until = now + checkLasts
@@ -111,7 +116,7 @@ func (c *Check) Enter(bot Bot, now time.Duration) Place {
 	}
 	c.begunAt(now).Add(1)
 	c.held.Add(1)
-	return Place{c, bot, now}
+	return Place{c, bot, needsPlace, now}
 }
 
 // CameBack counts a client that has loaded a page again after it got no place.
@@ -190,21 +195,20 @@ func (p *Place) Release(r Result, now time.Duration) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case !c.Active():
-	case r != Answered, now-p.since > overdueAfter && c.botsHaveRisen(now):
+	if c.Active() && r != Answered {
 		c.strikes[p.bot]++
-	default:
+	} else if c.Active() && (now-p.since < overdueAfter || !c.botsHaveRisen(now)) {
 		c.strikes[p.bot]--
 	}
 	switch {
 	case r != Answered:
 		c.failures = append(c.failures, now)
-		c.setPlaces(c.places / 2)
+		c.places = max(c.places/2, 1)
+		c.round = round{}
 		if r != Abandoned {
 			c.frozenUntil = now + afterFailure
 		}
-	case p.since >= c.since:
+	case p.limited && p.since >= c.since:
 		c.measure(now-p.since, now)
 	}
 }
@@ -231,19 +235,14 @@ func (c *Check) measure(took, now time.Duration) {
 	c.fastest = min(cmp.Or(c.fastest, mean), mean)
 	switch {
 	case slower(mean, c.fastest):
-		c.setPlaces(c.places / 2)
+		c.places = max(c.places/2, 1)
 	case c.round.full && now >= c.frozenUntil:
-		c.setPlaces(c.places + 1 + c.places/minSamples)
+		c.places += 1 + c.places/minSamples
 	}
 	c.round = round{}
 }
 
 func slower(took, best time.Duration) bool { return took > best+max(tolerableDelay, best/2) }
-
-func (c *Check) setPlaces(n int) {
-	c.places = max(n, 1)
-	c.round = round{}
-}
 
 // CheckStatus describes a cookie check for operators.
 type CheckStatus struct {

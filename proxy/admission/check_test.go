@@ -124,3 +124,20 @@ func TestCheck_backendWithoutQueue(t *testing.T) {
 		t.Errorf("%.0f %% of the pages were served", got)
 	}
 }
+
+// Each node must find the bot before its backlog makes the site look slow without load.
+func TestCheck_namedCrawlerOnThreeNodes(t *testing.T) {
+	t.Parallel()
+	s := scenario{
+		load: 0.05, patience: 10 * time.Second, duration: 3 * time.Minute,
+		flood: flood{load: 3, cost: 10, browser: true, names: 1, patience: 30 * time.Second},
+	}
+	var all []outcome
+	for _, w := range worldsOf(t, s, 3, 30) {
+		w.checkOnly = true
+		all = append(all, w.run())
+	}
+	if mean, worst := served(all); mean < 90 || worst < 70 {
+		t.Errorf("%.0f %% of the pages were served, and %.0f %% at worst", mean, worst)
+	}
+}

@@ -186,7 +186,9 @@ func harmlessRows(trouble time.Duration) []floodRow {
 	patient.Patience = readerPatience
 	unmeasured := patient
 	unmeasured.Measured = false
-	engine := flood.Group{Kind: flood.Scrapers, Rate: 1, OneAddress: true, Patience: crawlerPatience, Measured: true}
+	engine := flood.Group{Kind: flood.Bots, Rate: 1, OneAddress: true, Patience: crawlerPatience, Measured: true}
+	disguised := engine
+	disguised.Kind = flood.Scrapers
 	bursts := slices.Clone(usual)
 	for at := floodCalm; at < floodCalm+trouble; at += 15 * time.Second {
 		burst := visitors(2)
@@ -215,6 +217,7 @@ func harmlessRows(trouble time.Duration) []floodRow {
 		{id: "failing", name: "A slower database: 1 to 3.4 s", groups: usual, onset: delayBackend(time.Second, 3400*time.Millisecond)},
 		{id: "patient", name: "A database at 4 to 8 s; patient visitors", groups: []flood.Group{patient}, onset: delayBackend(4*time.Second, 8*time.Second)},
 		{id: "engine", name: "The same; only a search engine counts", groups: []flood.Group{unmeasured, engine}, onset: delayBackend(4*time.Second, 8*time.Second)},
+		{id: "disguised", name: "The same; only a program that poses as a browser counts", groups: []flood.Group{unmeasured, disguised}, onset: delayBackend(4*time.Second, 8*time.Second)},
 		{id: "webhooks", name: "Webhooks at 250 % for 12 s", groups: webhooks(12 * time.Second), shape: backendShape{workers: 1}},
 		{id: "webhooks-long", name: "Webhooks at 250 % for 15 s", groups: webhooks(15 * time.Second), shape: backendShape{workers: 1}},
 	}
