@@ -130,6 +130,21 @@ func TestDenied_remembersGroupsAfterChange(t *testing.T) {
 	}
 }
 
+// A new cluster key encrypts the secrets again, which repairs nothing.
+func TestFailures_outlastKeyRotation(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	e := f.provider().Denied(&User{Subject: "u-2", NoGroups: true}, &state.LoginRule{Groups: []string{"staff"}})
+	f.put("company", "first session key")
+	if len(f.node.Failures()) != 1 {
+		t.Errorf("%v is no longer reported", e)
+	}
+	f.edit(func(s *state.ProviderSpec) { s.GroupsClaim = "roles" })
+	if failures := f.node.Failures(); len(failures) > 0 {
+		t.Errorf("%v is reported after the repair", failures)
+	}
+}
+
 func TestTrustUnverifiedEmail_appliesToSessions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

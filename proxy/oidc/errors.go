@@ -103,7 +103,7 @@ type health struct {
 // report records a failure for [Providers.Failures], and returns it.
 func (p *Provider) report(e *Error) *Error {
 	now := p.all.cfg.Now()
-	h := &p.health
+	h := p.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	isNew := h.err == nil || h.err.problem != e.problem || now.Sub(h.last) > failureLifetime

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -54,7 +55,7 @@ type Provider struct {
 
 	discovery discovery
 	slots     slots
-	health    health
+	health    *health
 	seen      *seenClaims
 }
 
@@ -118,7 +119,7 @@ func (ps *Providers) Get(id string) (*Provider, error) {
 // newProvider returns the version of a provider that follows old, which may be nil.
 func (ps *Providers) newProvider(stored *state.Provider, old *Provider) *Provider {
 	spec := &stored.ProviderSpec
-	p := &Provider{Spec: spec, Epoch: &Epoch{id: epochID(stored)}, all: ps, client: newClient(spec.CA), seen: &seenClaims{}}
+	p := &Provider{Spec: spec, Epoch: &Epoch{id: epochID(stored)}, all: ps, client: newClient(spec.CA), seen: &seenClaims{}, health: &health{}}
 	if old != nil && old.Epoch.id == p.Epoch.id {
 		p.Epoch = old.Epoch
 	}
@@ -131,7 +132,18 @@ func (ps *Providers) newProvider(stored *state.Provider, old *Provider) *Provide
 		fix := fmt.Sprintf("give the node the cluster key, or run `lbctl set provider %s --client-secret-file FILE --end-sessions`", spec.ID)
 		p.broken = operatorError(http.StatusServiceUnavailable, "the provider's secrets cannot be decrypted", fix, err)
 	}
+	if old != nil && p.isResealed(old) {
+		p.health = old.health
+	}
 	return p
+}
+
+// isResealed reports whether p differs from old only in the encryption of its secrets.
+func (p *Provider) isResealed(old *Provider) bool {
+	spec := *p.Spec
+	spec.ClientSecret = old.Spec.ClientSecret
+	spec.SessionKey = old.Spec.SessionKey
+	return p.secret == old.secret && reflect.DeepEqual(&spec, old.Spec)
 }
 
 func (p *Provider) openSecrets(epoch string) error {
