@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -288,15 +289,18 @@ func (l *lane) hadUnsurveyedURL(v *visit, before survey) bool {
 	}
 	is := l.site.Expect(v.Request)[0]
 	r := plan.Request{Client: v.Client, TLS: l.surveyed.HTTPS, Method: v.Method, Host: l.surveyed.Hosts[0]}
+	paths := []string{v.Path}
 	for _, outer := range l.surveyed.Prefixes() {
 		for _, inner := range plan.Prefixes {
-			r.Path = strings.TrimSuffix(outer, "/") + pageAt(inner)
-			was := l.surveyed.Expect(r)[0]
-			sameFile := was.Result == plan.SentFile && was.File == is.File
-			samePage := was.Result == plan.Forwarded && was.Prefix == is.Prefix && was.Path == is.Path
-			if (sameFile || samePage) && before[surveyKey{v.client.name, r.Host, r.Path}] == nil {
-				return true
-			}
+			paths = append(paths, path.Join(outer, pageAt(inner)), path.Join(outer, inner, path.Base(v.Path)))
+		}
+	}
+	for _, r.Path = range paths {
+		was := l.surveyed.Expect(r)[0]
+		sameFile := was.Result == plan.SentFile && was.File == is.File
+		samePage := was.Result == plan.Forwarded && was.Prefix == is.Prefix && was.Path == is.Path
+		if (sameFile || samePage) && before[surveyKey{v.client.name, r.Host, r.Path}] == nil {
+			return true
 		}
 	}
 	return false
@@ -363,7 +367,7 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 			kind = "file-readmits-user"
 		case client != stranger.name:
 			continue
-		case bypassed && !wasRefused && !l.protects(guardedNow[resource]):
+		case guardedNow[resource] != nil && !wasRefused && !l.protects(guardedNow[resource]):
 			continue
 		case v.moveTo != "" && s.Lane == plan.Everyone:
 			continue // a restore repeats no advice about single objects
