@@ -62,8 +62,8 @@ func (p *Plan) staysPlain() bool {
 		})
 	}
 	c, ok := p.View.Certificate(p.ID)
-	isShared := ok && p.coversOthers(c)
-	return uses("http://") || isShared && !uses("https://")
+	isKept := ok && p.coversOthers(c) && !uses("https://")
+	return uses("http://") || isKept
 }
 
 // rewrittenHost returns the rewrite.host that the route of one of the site's pools has after the plan.

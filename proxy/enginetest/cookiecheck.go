@@ -21,7 +21,7 @@ func newCheckedWorld(t *testing.T, mk New) *overloadedWorld {
 	}
 	eventually(t, "the page loads wait", func() bool { return w.p.Set().InFlight("b0") == waiting })
 	pool := w.p.Set().Pool("web")
-	if place := pool.CookieCheck().Enter(0, pool.At(time.Now().Add(4 * time.Second))); place.Held() {
+	if place := pool.CookieCheck().Enter(0, pool.At(time.Now().Add(4*time.Second))); place.Held() {
 		t.Fatal("the check has not begun after 4 s")
 	}
 	return w

@@ -218,7 +218,10 @@ func (r *round) recentAlarm(f status.Finding) (level string) {
 		for k, e := range r.latest {
 			isOpen := e.Type == api.EventStarted
 			isEntrance := e.Kind == "route" || e.Kind == "stream"
-			isRecent := isOpen && (isEntrance || !r.shown[k]) || !isOpen && r.Now.Sub(e.Time) < aftermath
+			isRecent := r.Now.Sub(e.Time) < aftermath
+			if isOpen {
+				isRecent = isEntrance || !r.shown[k]
+			}
 			if !isRecent || !reportsFailures(e) {
 				continue
 			}
