@@ -135,6 +135,7 @@ func (d *Decision) judgeTrial(t *traffic) {
 	flows := c.Probes*second > keptRate*d.Debt.Rate*c.Ticks // the fast responses come first, so the rate must confirm their time
 	switch {
 	case fast && flows:
+		d.Debt.Missing = 0 // the backends were finishing abandoned requests
 		*d = Decision{Phase: Limiting, Target: max(headroom*took, minTarget), Limit: d.Limit, Debt: d.Debt, Trial: *tr}
 	case tr.Tested > trialLasts, d.Age > maxTrial:
 		d.giveUp()
