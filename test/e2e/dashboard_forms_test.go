@@ -210,8 +210,8 @@ func dashboardWholeSite(t *testing.T) {
 	p.see("nav", "Parts of sites Frontends")
 	p.until("() => document.querySelector('.settings').scrollIntoView({block: 'center'})")
 	p.audit()
-	p.do("Limit requests under overload", "Set overload protection to the limit")
-	p.see(".settings", "Limit", "Check cookies")
+	p.do("Check and limit under overload", "Set overload protection to the cookie check and the limit")
+	p.see(".settings", "Cookie check and limit", "Check cookies")
 	p.click("Open route admin")
 	p.see("h1", "Routes / admin")
 }
