@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/stats"
 )
 
 const asBrowser = "User-Agent: Mozilla/5.0\r\n" + acceptsHTML
@@ -38,20 +37,18 @@ func (w *overloadedWorld) wantCheck(path string) string {
 	return passIn(w.t, resp)
 }
 
-// wantBotsJudgedApart checks that a named bot is refused only after its own page loads were lost.
+// wantBotsJudgedApart checks that a named bot is refused only after its own page loads have piled up.
 func (w *overloadedWorld) wantBotsJudgedApart() {
 	w.t.Helper()
 	const crawler = "User-Agent: Mozilla/5.0 (compatible; ExampleBot/1.0)\r\n"
 	w.get("/other", crawler).want(200, "")
-	var lost []*conn
-	for range 8 {
-		lost = append(lost, w.get("/hold", crawler))
+	pool := w.p.Set().Pool("web")
+	refused := func() uint64 { return pool.CookieCheck().Status(pool.At(time.Now())).Refused }
+	before := refused()
+	for range 16 {
+		w.get("/hold", crawler)
 	}
-	eventually(w.t, "the crawler waits", func() bool { return w.p.Set().InFlight("b0") == 16 })
-	for _, c := range lost {
-		c.Close()
-	}
-	eventually(w.t, "the crawler has left", func() bool { return w.counted(stats.ClientGone) == 8 })
+	eventually(w.t, "the crawler is refused", func() bool { return refused() > before })
 	if resp, _ := w.get("/other", crawler).answer("GET"); resp.StatusCode != 503 {
 		w.t.Errorf("the crawler got %d", resp.StatusCode)
 	}
