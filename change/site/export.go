@@ -246,6 +246,9 @@ func (x *exporter) effectiveField(r *state.Route, name string) value {
 func (x *exporter) poolFields(id string, exported value) value {
 	stored, _ := x.View.Pool(id)
 	defaults := x.newPool(id, exported)
+	if stored.OverloadProtection == "" { // an older site keeps its export, and a file without the key leaves the pool as it is
+		defaults.OverloadProtection = ""
+	}
 	stated := poolObject{Algorithm: stored.Algorithm, Initial: stored.Initial}
 	if defaults.Health != nil {
 		stated.Health = &healthObject{}
