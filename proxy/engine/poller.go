@@ -101,6 +101,21 @@ type inbox struct {
 	mu     sync.Mutex
 	funcs  []func()
 	closed bool
+	waking sync.WaitGroup // the callers of add that have yet to wake the loop
+}
+
+// add queues f, which may be nil. If it returns true, the caller must wake the loop and then call b.waking.Done.
+func (b *inbox) add(f func()) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return false
+	}
+	if f != nil {
+		b.funcs = append(b.funcs, f)
+	}
+	b.waking.Add(1)
+	return true
 }
 
 // run passes the functions posted so far to call.
@@ -114,25 +129,23 @@ func (b *inbox) run(call func(func())) {
 	}
 }
 
-// close rejects further functions and runs the remaining ones.
+// close rejects further functions and runs the remaining ones. Afterward, nothing uses the descriptor that wakes the loop.
 func (b *inbox) close(call func(func())) {
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()
+	b.waking.Wait()
 	b.run(call)
 }
 
 // post wakes the loop and schedules f, if not nil, to run on it. If the loop has ended, post returns false and f is not
 // run.
 func (p *poller) post(f func()) bool {
-	p.inbox.mu.Lock()
-	defer p.inbox.mu.Unlock()
-	if p.inbox.closed {
+	if !p.inbox.add(f) {
 		return false
 	}
-	if f != nil {
-		p.inbox.funcs = append(p.inbox.funcs, f)
-	}
+	// No lock may be held here. The loop can preempt this thread, and would then wait until the thread runs again.
+	defer p.inbox.waking.Done()
 	if p.ep != nil {
 		p.ep.wake()
 		return true

@@ -252,10 +252,18 @@ func (c *Conn) room() int {
 
 // notify puts c into the ready list. The caller holds c.mu.
 func (c *Conn) notify() {
-	if !c.queued && !c.closed {
-		c.queued = true
+	if c.markQueued() {
 		c.poller.enqueue(c)
 	}
+}
+
+// markQueued reports whether the caller, which holds c.mu, must put c into the ready list.
+func (c *Conn) markQueued() bool {
+	if c.queued || c.closed {
+		return false
+	}
+	c.queued = true
+	return true
 }
 
 // readLoop reads until the input ends or c is closed.

@@ -90,11 +90,18 @@ func growStack() {
 
 // finishRead delivers the first n bytes of buf, which may be nil.
 func (c *Conn) finishRead(buf []byte, n int, err error) {
+	if c.storeRead(buf, n, err) {
+		c.poller.enqueue(c) // without c.mu, because the loop can preempt this thread and needs that lock at once
+	}
+}
+
+// storeRead keeps the result of a read, and reports whether the caller must put c into the ready list.
+func (c *Conn) storeRead(buf []byte, n int, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.readErr != nil {
 		c.poller.chunks.put(buf)
-		return
+		return false
 	}
 	s := c.source
 	s.reading = false
@@ -104,7 +111,7 @@ func (c *Conn) finishRead(buf []byte, n int, err error) {
 		c.releaseChunk()
 	}
 	c.readErr = err
-	c.notify()
+	return c.markQueued()
 }
 
 func (c *Conn) releaseChunk() {

@@ -68,3 +68,17 @@ func TestSource_stalledReadFails(t *testing.T) {
 		close(disk.ready)
 	})
 }
+
+// A loop can preempt the thread that wakes it, and must not have to wait for that thread.
+func TestSource_wakesWithoutItsLock(t *testing.T) {
+	t.Parallel()
+	var c *Conn
+	unlocked := make(chan bool)
+	p := New(func() { unlocked <- c.mu.TryLock() }, time.Second)
+	r := &endless{ready: make(chan struct{})}
+	c = p.AddSource(r, 1, time.Minute)
+	close(r.ready)
+	if !<-unlocked {
+		t.Error("the connection is locked while the loop wakes")
+	}
+}
