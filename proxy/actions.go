@@ -212,7 +212,11 @@ type wireFields struct{ *http1.Head }
 
 // Remove implements action.Fields.
 func (w wireFields) Remove(name string) {
-	w.DropFunc(func(f *http1.Field) bool { return strings.EqualFold(text(f.Name()), name) })
+	w.DropFunc(func(f *http1.Field) bool { return isNamed(f, name) })
+}
+
+func isNamed(f *http1.Field, name string) bool {
+	return len(f.Name()) == len(name) && strings.EqualFold(text(f.Name()), name)
 }
 
 // Purge implements action.Fields.
@@ -224,7 +228,7 @@ func (w wireFields) Purge(name string) {
 func (w wireFields) Values(name string) (out []string) {
 	fields := w.Fields()
 	for i := range fields {
-		if f := &fields[i]; len(f.Name()) == len(name) && strings.EqualFold(text(f.Name()), name) {
+		if f := &fields[i]; isNamed(f, name) {
 			out = append(out, text(f.Value()))
 		}
 	}
@@ -257,7 +261,10 @@ func dashed(c byte) byte {
 }
 
 // Add implements action.Fields.
-func (w wireFields) Add(name, value string) { w.Head.Add([]byte(name), []byte(value)) }
+func (w wireFields) Add(name, value string) {
+	both := []byte(name + value) // one allocation instead of two
+	w.Head.Add(both[:len(name):len(name)], both[len(name):])
+}
 
 // Forward rewrites a parsed request for a backend. It applies Client.Forward and the route's actions, and adds the Via
 // or CDN-Loop header.
