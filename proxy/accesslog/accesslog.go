@@ -1,18 +1,17 @@
 // Package accesslog writes one JSON line for each finished request.
 //
-// A [Log] implements proxy.AccessLog and never blocks a request. Entries go into a fixed-size queue that one goroutine
-// writes out. If the queue is full, entries are dropped and counted. Requests can be sampled, but 5xx responses are
-// always logged. [Log.Reopen] supports log rotation.
+// A [Log] implements proxy.AccessLog and never blocks a request. The caller formats its line and adds it to a queue,
+// which one goroutine writes out. If the queue is full, lines are dropped and counted. Requests can be sampled, but 5xx
+// responses are always logged. [Log.Reopen] supports log rotation.
 package accesslog
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"sync"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -21,10 +20,8 @@ import (
 )
 
 const (
-	// queueSize is the capacity of the entry queue.
-	queueSize = 4096
-	// flushPause is how long the writer lets entries accumulate after a write, so that requests share one wake-up and
-	// one system call. The queue holds the entries of a pause at up to two million requests per second.
+	// flushPause is the shortest interval at which the writer drains the queue, so that requests share one wake-up and
+	// one system call.
 	flushPause = 2 * time.Millisecond
 	// closeWait is how long Close waits for a blocked writer, such as a pipe without a reader.
 	closeWait = 2 * time.Second
@@ -60,14 +57,11 @@ type Log struct {
 	dropped atomic.Uint64
 	failed  atomic.Uint64
 
-	mu     sync.RWMutex // guards closed and sends on queue
-	closed bool
-	queue  chan proxy.Entry
+	queue  *queue
 	reopen chan chan error
 	done   chan struct{}
 
-	file *os.File // owned by the writer goroutine
-	buf  *bufio.Writer
+	file *os.File // owned by the writer goroutine; nil if Path is empty or could not be opened yet
 }
 
 var _ proxy.AccessLog = (*Log)(nil)
@@ -78,11 +72,9 @@ func New(cfg Config) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	l := &Log{cfg: cfg, queue: make(chan proxy.Entry, queueSize), reopen: make(chan chan error), done: make(chan struct{})}
-	l.buf = bufio.NewWriterSize(cfg.Out, 64<<10)
+	l := &Log{cfg: cfg, queue: newQueue(runtime.GOMAXPROCS(0)), reopen: make(chan chan error), done: make(chan struct{})}
 	if cfg.Path != "" {
 		if err := l.open(); isDiskFault(err) {
-			l.cfg.Out = lateFile{l}
 			l.handleWriteError(err)
 		} else if err != nil {
 			return nil, err
@@ -98,12 +90,8 @@ func (l *Log) open() error {
 	if err != nil {
 		return fmt.Errorf("open access log: %w", err)
 	}
-	if l.file != nil {
-		l.flush()
-		_ = l.file.Close() // flush has already reported any write error
-	}
+	l.closeFile()
 	l.file = f
-	l.buf.Reset(f)
 	return nil
 }
 
@@ -117,14 +105,9 @@ func (l *Log) Wants(status int) bool {
 
 // Log implements proxy.AccessLog.
 func (l *Log) Log(e proxy.Entry) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	if l.closed {
-		return
-	}
-	select {
-	case l.queue <- e:
-	default:
+	defer contain.Recover(l.cfg.Logger, "access log")
+	line := appendEntry(make([]byte, 0, 1024), l.cfg.Node, &e)
+	if !l.queue.add(line) {
 		l.dropped.Add(1)
 	}
 }
@@ -151,12 +134,7 @@ func (l *Log) Counters() (lines, dropped, failed uint64) {
 // Close writes the queued entries and closes the file. If the writer is blocked, Close gives up after two seconds and
 // returns an error.
 func (l *Log) Close() error {
-	l.mu.Lock()
-	if !l.closed {
-		l.closed = true
-		close(l.queue)
-	}
-	l.mu.Unlock()
+	l.queue.close()
 	late := time.NewTimer(closeWait)
 	defer late.Stop()
 	select {
@@ -169,60 +147,59 @@ func (l *Log) Close() error {
 
 func (l *Log) run() {
 	defer close(l.done)
-	line := make([]byte, 0, 1024)
-	write := func(e proxy.Entry) {
-		defer contain.Recover(l.cfg.Logger, "access log")
-		line = appendEntry(line[:0], l.cfg.Node, &e)
-		if len(line) > l.buf.Available() {
-			l.flush() // never split a line: during an upgrade, another process appends to the same file
-		}
-		if _, err := l.buf.Write(line); err != nil {
-			l.handleWriteError(err)
-			return
-		}
-		l.lines.Add(1)
-	}
-	for {
+	defer l.closeFile()
+	for open := true; open; {
 		select {
-		case e, ok := <-l.queue:
-			if !ok {
-				l.flush()
-				if l.file != nil {
-					_ = l.file.Close() // flush has already reported any write error
-				}
-				return
-			}
-			write(e)
+		case <-l.queue.ready:
+			next := time.Now().Add(flushPause)
+			open = l.queue.drain(l.write)
+			time.Sleep(time.Until(next))
 		case answer := <-l.reopen:
-			for range len(l.queue) {
-				if e, ok := <-l.queue; ok {
-					write(e)
-				}
-			}
+			open = l.queue.drain(l.write)
 			answer <- l.open()
-		}
-		if len(l.queue) == 0 {
-			l.flush()
-			time.Sleep(flushPause)
 		}
 	}
 }
 
-func (l *Log) flush() {
-	if err := l.buf.Flush(); err != nil {
+// write writes a block. If that fails, its lines are lost, and logging resumes once a full disk has space again.
+func (l *Log) write(b *block) {
+	defer contain.Recover(l.cfg.Logger, "access log")
+	out, err := l.output()
+	if err == nil {
+		_, err = out.Write(b.text)
+	}
+	if err != nil {
+		l.handleWriteError(err)
+		return
+	}
+	l.lines.Add(b.lines)
+}
+
+// output returns the destination of the lines. It tries again to open a file that could not be opened at startup.
+func (l *Log) output() (io.Writer, error) {
+	if l.cfg.Path == "" {
+		return l.cfg.Out, nil
+	}
+	if l.file == nil {
+		if err := l.open(); err != nil {
+			return nil, err
+		}
+	}
+	return l.file, nil
+}
+
+func (l *Log) closeFile() {
+	if l.file == nil {
+		return
+	}
+	if err := l.file.Close(); err != nil {
 		l.handleWriteError(err)
 	}
 }
 
-// handleWriteError counts a failed write and resets the buffer, discarding its contents, so that logging resumes once a
-// full disk has space again.
+// handleWriteError counts a failed write, and logs the first one.
 func (l *Log) handleWriteError(err error) {
 	if l.failed.Add(1) == 1 {
 		l.cfg.Logger.Error("cannot write the access log; further errors are only counted in lb_access_log_errors_total", "path", l.cfg.Path, "error", err)
 	}
-	if l.file != nil {
-		l.buf.Reset(l.file)
-		return
-	}
-	l.buf.Reset(l.cfg.Out)
 }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -94,6 +96,8 @@ func TestLog_neverBlocks(t *testing.T) {
 	l.Log(proxy.Entry{Status: 200})
 	<-w.entered
 	const more = 100
+	length := len(appendEntry(nil, "n1", &proxy.Entry{Status: 200}))
+	queueSize := (l.queue.limit + length - 1) / length
 	for range queueSize + more {
 		l.Log(proxy.Entry{Status: 200})
 	}
@@ -274,7 +278,7 @@ func TestLog_writesWholeLines(t *testing.T) {
 		}
 		return len(p), nil
 	})))
-	for range queueSize {
+	for range 4096 {
 		l.Log(proxy.Entry{Path: "/"})
 	}
 	close(queued)
@@ -288,5 +292,59 @@ func TestAppendString_invisibleCharacters(t *testing.T) {
 	got, want := string(appendString(nil, "k", "ü\u009b\u202e\u2028\U000e0041")), `,"k":"ü\u009b\u202e\u2028\udb40\udc41"`
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func FuzzTimes(f *testing.F) {
+	for _, nanos := range []int64{0, -1, 999, 1000, 7e6, 999999999, 1e9, 1767322800012345678} {
+		f.Add(nanos)
+	}
+	f.Fuzz(func(t *testing.T, nanos int64) {
+		at := time.Unix(0, nanos)
+		if got, want := string(appendTime(nil, at)), at.UTC().Format("2006-01-02T15:04:05.000Z"); got != want {
+			t.Errorf("time = %s, want %s", got, want)
+		}
+		d := time.Duration(nanos) % (10000 * time.Hour)
+		if got, want := string(appendMillis(nil, "d", d)), fmt.Sprintf(`,"d":%.3f`, float64(max(d, 0).Microseconds())/1000); got != want {
+			t.Errorf("duration = %s, want %s", got, want)
+		}
+	})
+}
+
+func TestLog_keepsTheOrderOfEachLoop(t *testing.T) {
+	t.Parallel()
+	const loops, each = 16, 200
+	var out bytes.Buffer
+	l := open(t, config(&out))
+	var running sync.WaitGroup
+	for loop := range loops {
+		running.Go(func() {
+			for i := range each {
+				e := proxy.Entry{Route: strconv.Itoa(loop), Attempts: i}
+				if i == loop {
+					e.Path = strings.Repeat("x", blockSize)
+				}
+				l.Log(e)
+			}
+		})
+	}
+	running.Wait()
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	next := map[string]int{}
+	for line := range bytes.Lines(out.Bytes()) {
+		var got struct {
+			Route    string
+			Attempts int
+		}
+		if err := json.Unmarshal(line, &got); err != nil || got.Attempts != next[got.Route] {
+			t.Fatalf("line %d of loop %s has the number %d: %v", next[got.Route], got.Route, got.Attempts, err)
+		}
+		next[got.Route]++
+	}
+	counted, _, _ := l.Counters()
+	if written := bytes.Count(out.Bytes(), []byte("\n")); written != loops*each || counted != loops*each {
+		t.Errorf("%d lines were written and %d were counted, want %d", written, counted, loops*each)
 	}
 }

@@ -21,16 +21,3 @@ func openFile(path string) (*os.File, error) {
 func isDiskFault(err error) bool {
 	return errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EIO)
 }
-
-// lateFile is the output of a log whose file could not be opened at startup. Each write tries to open the file.
-type lateFile struct{ l *Log }
-
-// Write implements io.Writer.
-func (w lateFile) Write(p []byte) (n int, err error) {
-	if w.l.file == nil {
-		if w.l.file, err = openFile(w.l.cfg.Path); err != nil {
-			return 0, err
-		}
-	}
-	return w.l.file.Write(p)
-}

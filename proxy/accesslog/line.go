@@ -17,7 +17,7 @@ func appendEntry(dst []byte, node string, e *proxy.Entry) []byte {
 		client = e.Client.String()
 	}
 	dst = append(dst, `{"time":"`...)
-	dst = e.Start.UTC().AppendFormat(dst, "2006-01-02T15:04:05.000Z")
+	dst = appendTime(dst, e.Start)
 	dst = append(dst, '"')
 	for _, f := range [...]struct{ name, value string }{
 		{"node", node}, {"client", client}, {"method", e.Method}, {"host", e.Host}, {"path", e.Path}, {"protocol", e.Proto},
@@ -65,14 +65,40 @@ func appendNumber(dst []byte, key string, n uint64) []byte {
 
 // appendMillis appends a duration in milliseconds with three decimals.
 func appendMillis(dst []byte, key string, d time.Duration) []byte {
-	return strconv.AppendFloat(appendKey(dst, key), float64(max(d, 0).Microseconds())/1000, 'f', 3, 64)
+	micros := uint64(max(d, 0).Microseconds())
+	return appendThousandths(appendNumber(dst, key, micros/1000), micros%1000)
+}
+
+// appendTime appends t in UTC with milliseconds. Package time is several times faster for RFC3339 than for other layouts.
+func appendTime(dst []byte, t time.Time) []byte {
+	dst = t.UTC().AppendFormat(dst, time.RFC3339)
+	dst = appendThousandths(dst[:len(dst)-len("Z")], uint64(t.Nanosecond()/1e6))
+	return append(dst, 'Z')
+}
+
+// appendThousandths appends a decimal point and n, which is below 1000, as three digits.
+func appendThousandths(dst []byte, n uint64) []byte {
+	return append(dst, '.', byte('0'+n/100), byte('0'+n/10%10), byte('0'+n%10))
+}
+
+// plainPrefix returns the length of the prefix of s that needs no escapes.
+func plainPrefix(s string) int {
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c < ' ', c > '~', c == '"', c == '\\':
+			return i
+		}
+	}
+	return len(s)
 }
 
 // appendString appends a key and an untrusted string as JSON (RFC 8259 §7). Invalid UTF-8 is replaced with U+FFFD.
 func appendString(dst []byte, key, s string) []byte {
 	const hex = "0123456789abcdef"
 	dst = append(appendKey(dst, key), '"')
-	for i := 0; i < len(s); {
+	plain := plainPrefix(s)
+	dst = append(dst, s[:plain]...)
+	for i := plain; i < len(s); {
 		c := s[i]
 		if c < utf8.RuneSelf {
 			switch {

@@ -33,6 +33,7 @@ var rules = map[string]rule{
 	"internal/clientid":       {},
 	"internal/crashlog":       {},
 	"internal/btree":          {},
+	"test/alternate":          {},
 	"test/bubble":             {},
 	"internal/memory":         {others: []string{"github.com/KimMachineGun/automemlimit"}},
 	"api":                     {},
@@ -186,7 +187,7 @@ var rules = map[string]rule{
 	"packaging/manual":        {},
 	"test/explore":            {ours: []string{"api", "test/explore/plan"}, others: []string{"github.com/go-jose/go-jose/v4", "github.com/quic-go/quic-go", "golang.org/x/crypto", "golang.org/x/sys"}},
 	"test/explore/plan":       {},
-	"test/bench":              {ours: []string{"state", "internal/flood", "internal/traffic", "test/population"}, others: []string{"golang.org/x/sys", "github.com/quic-go/quic-go", "github.com/vishvananda/netlink"}},
+	"test/bench":              {ours: []string{"api", "state", "internal/flood", "internal/traffic", "test/population"}, others: []string{"golang.org/x/sys", "github.com/quic-go/quic-go", "github.com/vishvananda/netlink"}},
 }
 
 // noConsensus lists the packages that must not depend on Raft or gossip, even indirectly.
