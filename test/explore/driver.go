@@ -92,6 +92,9 @@ func (d *driver) explore(ctx context.Context, jobs iter.Seq[job]) error {
 		if running.Err() != nil {
 			break
 		}
+		if d.manyLoops {
+			j.plan.Options = append(slices.Clone(j.plan.Options), plan.OptionManyLoops)
+		}
 		wg.Go(func() {
 			defer func() { <-slots }()
 			r, err := d.runPlan(running, j.plan, until)

@@ -46,6 +46,7 @@ type options struct {
 	print              bool
 	first              bool
 	keep               bool
+	manyLoops          bool
 }
 
 func main() {
@@ -65,6 +66,7 @@ func main() {
 	flag.BoolVar(&o.print, "print", false, "print the plans instead of running them")
 	flag.BoolVar(&o.first, "first", false, "stop at the first fault that is not known")
 	flag.BoolVar(&o.keep, "keep", false, "also save the plans and logs that show no fault")
+	flag.BoolVar(&o.manyLoops, plan.OptionManyLoops, false, "run every node with 16 event loops")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

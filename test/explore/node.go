@@ -141,6 +141,9 @@ func (l *lab) drainTimeout() time.Duration {
 
 // processors returns GOMAXPROCS for the nodes, which run one event loop less. More threads than that cost CPU time.
 func (l *lab) processors() int {
+	if slices.Contains(l.plan.Options, plan.OptionManyLoops) {
+		return 17
+	}
 	if slices.Contains(l.plan.Options, plan.OptionLoops) {
 		return 5
 	}

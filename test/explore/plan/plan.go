@@ -14,7 +14,7 @@ type Plan struct {
 	Nodes   int
 	VIPs    int      // the virtual IPs that clients use
 	Upgrade bool     // the nodes start on the previous release
-	Options []string // keys of NodeOptions
+	Options []string // keys of NodeOptions, or OptionManyLoops
 	Steps   []Step
 }
 
@@ -34,6 +34,8 @@ var NodeOptions = map[string]string{
 const (
 	OptionMemory = "memory-limit"
 	OptionLoops  = "several-loops"
+	// OptionManyLoops is too costly to be generated. A flag adds it to all plans.
+	OptionManyLoops = "sixteen-loops"
 	// OptionHurry shortens the pauses between steps. Such a plan has few steps that wait, and so many more edits.
 	OptionHurry = "hurry"
 )
@@ -174,7 +176,7 @@ func (p *Plan) parseLine(words []string) (err error) {
 	case "start":
 		p.Upgrade = true
 	case "option":
-		if _, ok := NodeOptions[words[1]]; !ok {
+		if _, ok := NodeOptions[words[1]]; !ok && words[1] != OptionManyLoops {
 			return fmt.Errorf("unknown option %q", words[1])
 		}
 		p.Options = append(p.Options, words[1])
