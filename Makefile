@@ -173,7 +173,7 @@ availability: build-faults ## measure outages alongside keepalived with HAProxy,
 
 # KERNELS lists Debian releases. Delete bin/kernels to get their newest kernels.
 KERNELS ?= bullseye bookworm trixie
-test-kernels: build ## test the eBPF filter, a planned move, disk faults and memory limits on Debian's kernels; needs qemu
+test-kernels: build ## test the eBPF filter, a planned move, files, disk faults and memory limits on Debian's kernels; needs qemu
 	scripts/fetch-kernels bin/kernels $(KERNELS)
 	$(GO) test -vet=off -ldflags '-s -w' -c -o bin/kernels/gate.test ./entry/vip/gate
 	$(GO) test $(TESTFLAGS) -v -timeout 90m -run '^TestKernels$$' ./test/kernels -kernels.dir '$(CURDIR)/bin/kernels' -kernels.releases '$(KERNELS)' -kernels.bin '$(abspath $(BIN))' $(KERNELFLAGS)
@@ -207,8 +207,8 @@ packages: ## build deb and rpm packages and a container image in dist/, for this
 release: ## build packages, images, archives and their checksums for all architectures
 	GO=$(GO) scripts/release
 
-bench: build ## benchmark against other proxies and update docs/performance.md
-	$(GO) run ./test/bench $(BENCHFLAGS)
+bench: build ## benchmark against other proxies and the last release, and update the tables in docs/
+	previous=$$(GO=$(GO) scripts/build-release) && $(GO) run ./test/bench -before "$$previous/lbnode" $(BENCHFLAGS)
 
 clean:
 	rm -rf bin dist test/bench/run

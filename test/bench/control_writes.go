@@ -70,12 +70,24 @@ func (l *controlLab) writes(ctx context.Context) (string, error) {
 			append([]string{fmt.Sprintf("%d, %s", w.clients, w.through), "writes/s"}, ratios(turns, func(w writeResult) float64 { return w.perSecond })...),
 			append([]string{"", "p50 ms"}, ratios(turns, func(w writeResult) float64 { return w.p50 })...),
 			append([]string{"", "CPU µs"}, ratios(turns, func(w writeResult) float64 { return w.cpu })...))
-	}
-	if l.cfg.Before != "" { // the report describes only the current build
-		fmt.Fprint(l.log, t)
+		if l.cfg.Before != "" {
+			t.rows = append(t.rows, compareWrites(all, turns))
+		}
 	}
 	return fmt.Sprintf("\n### Writes\n\nMedians of %d turns of %s, with the median ratio to the first column in parentheses. CPU is the total of all three nodes, per write or per idle second.\n\n%s",
-		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t.without(before)), nil
+		l.cfg.Rounds*writeTurns, l.cfg.Time/writeTurns, t), nil
+}
+
+// compareWrites returns the row that compares lbnode's CPU time with that of the older build, which is the last cluster.
+func compareWrites(all []*controlCluster, turns [][]writeResult) []string {
+	i := slices.IndexFunc(all, func(q *controlCluster) bool { return q.name == ours })
+	var costs []float64
+	for k, older := range turns[len(all)-1] {
+		costs = append(costs, turns[i][k].cpu/older.cpu)
+	}
+	cells := make([]string, len(all))
+	cells[i] = compareCosts(costs)
+	return append([]string{"", "CPU / before"}, cells...)
 }
 
 // writers starts the clusters whose write performance is compared.

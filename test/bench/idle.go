@@ -38,7 +38,7 @@ func (l *lab) measureIdle(ctx context.Context, res *results) error {
 	}
 	for _, kind := range kinds {
 		for _, p := range l.peers {
-			if p.floor || p.name == before || kind == "stream" && !slices.Contains(p.features, withTCP) {
+			if p.floor || kind == "stream" && !slices.Contains(p.features, withTCP) {
 				continue
 			}
 			l.logf("idle connections (%s): %s", kind, p.name)

@@ -20,7 +20,7 @@ func (l *lab) measureIdleH2(ctx context.Context, res *results) error {
 	}
 	res.connsH2 = min(idleTLSConns, l.files-1000)
 	for _, p := range l.peers {
-		if p.floor || p.name == before {
+		if p.floor {
 			continue
 		}
 		l.logf("%s idle connections (HTTP/2): %s", thousands(res.connsH2), p.name)

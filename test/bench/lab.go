@@ -185,7 +185,7 @@ func (l *lab) startPeer(ctx context.Context, p installedPeer, w workload) (*runn
 // startAll starts every proxy that supports workload w, and skips those that fail to start.
 func (l *lab) startAll(ctx context.Context, w workload) error {
 	for _, p := range l.peers {
-		scales := !p.floor && !p.brief && p.name != before
+		scales := !p.floor && !p.brief
 		lacksSize := w.scaled() && !scales && !p.untuned
 		lacksFeature := w.Feature != "" && !slices.Contains(p.features, w.Feature)
 		if lacksSize || lacksFeature {

@@ -18,7 +18,7 @@ import (
 
 // Config holds the settings of a benchmark run. See parseFlags for the flags and [Config.Validate] for the limits.
 type Config struct {
-	Part      string // balance, flood, proxy, files, control or far; empty means all
+	Part      string // balance, flood, proxy, files, ceiling, control or far; empty means all
 	Peers     []string
 	Only      *regexp.Regexp // selects workloads by id
 	Short     bool           // use fewer workloads, sizes and rounds
@@ -44,8 +44,8 @@ type Config struct {
 // Validate returns an error for the first invalid setting.
 func (c Config) Validate() error {
 	switch {
-	case !slices.Contains([]string{"", "balance", "flood", "proxy", filesPart, "control", "far", farInside}, c.Part):
-		return fmt.Errorf("-part %q must be balance, flood, proxy, files, control or far", c.Part)
+	case !slices.Contains([]string{"", "balance", "flood", "proxy", filesPart, ceilingPart, "control", "far", farInside}, c.Part):
+		return fmt.Errorf("-part %q must be balance, flood, proxy, files, ceiling, control or far", c.Part)
 	case len(c.Peers) == 0:
 		return errors.New("-peers must name at least one peer")
 	case c.Rounds < 1 || c.Rounds > 100:
@@ -97,7 +97,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	list := fs.Bool("list", false, "print the workloads and stop")
 	proxyCPUs := fs.String("proxy-cpus", "0", "cores for the proxies, which get one thread per core")
 	loadCPUs := fs.String("load-cpus", "1", "cores for the origin and the load generator")
-	fs.StringVar(&cfg.Part, "part", "", "part to run: balance (ids balance-500, -503, -slow, -pause, -equal and -overload), flood (crowds and crawlers), proxy, files, control (ids writes, in-force, size and growth) or far (high latency) (default all)")
+	fs.StringVar(&cfg.Part, "part", "", "part to run: balance (ids balance-500, -503, -slow, -pause, -equal and -overload), flood (crowds and crawlers), proxy, files, ceiling (the limits on many cores), control (ids writes, in-force, size and growth) or far (high latency) (default all)")
 	fs.BoolVar(&cfg.Short, "short", false, "quick run with fewer workloads and sizes, and 2 rounds of 0.7 s")
 	fs.IntVar(&cfg.Rounds, "rounds", 0, "number of rounds (default 3, or 2 with -short)")
 	fs.IntVar(&cfg.Together, "together", 4, "number of proxies that the part balance measures at the same time; use 1 on a busy machine")
@@ -107,7 +107,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	fs.StringVar(&cfg.Doc, "doc", "docs/performance.md", "file to write the tables to; if empty, they are only printed")
 	fs.StringVar(&cfg.Dir, "dir", "test/bench/run", "scratch directory")
 	fs.StringVar(&cfg.Node, "lbnode", "bin/lbnode", "the lbnode binary")
-	fs.StringVar(&cfg.Before, "before", "", "older lbnode binary to compare with; its results are printed, but not written to -doc")
+	fs.StringVar(&cfg.Before, "before", "", "older lbnode binary to compare with; make bench passes the last release")
 	columns := fs.String("columns", "", "regular expression of the columns of the part flood, such as '^lbnode$'")
 	fs.DurationVar(&cfg.Trouble, "trouble", time.Minute, "how long the part flood measures each site, after 20 s of calm; patient crawlers stay three times as long")
 	fs.IntVar(&cfg.FloodRate, "flood-rate", 2500, "requests per second that the part flood sends to all sites together; lower it on a busy machine")
@@ -192,13 +192,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return measureFarInside(ctx, cfg, stdout, stderr)
 	}
 	host := describeMachine() // read the load average before the benchmark raises it
-	publish := func(m marks, report string) error {
-		fmt.Fprint(stdout, report)
-		if cfg.Doc == "" || report == "" {
-			return nil
-		}
-		return m.replaceReport(cfg.Doc, report)
-	}
+	publish := func(m marks, report string) error { return m.publish(stdout, cfg.Doc, report) }
 	if cfg.Part == "" || cfg.Part == "balance" {
 		for _, c := range comparisons() {
 			report, err := measureBalance(ctx, cfg, c, stderr)
@@ -227,9 +221,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 			return err
 		}
 	}
+	runsEverything := cfg.Part == "" && cfg.Only.String() == ""
+	if runsEverything || cfg.Part == ceilingPart {
+		if err := publishCeilings(ctx, cfg, host, stdout, stderr); err != nil || !runsEverything {
+			return err
+		}
+	}
 	if cfg.Part != filesPart {
 		err := measureProxies(ctx, cfg, host, proxyMarks, stdout, stderr)
-		runsEverything := cfg.Part == "" && cfg.Only.String() == ""
 		if err != nil || !runsEverything {
 			return err
 		}
@@ -253,11 +252,5 @@ func measureProxies(ctx context.Context, cfg Config, host machine, m marks, stdo
 		return err
 	}
 	host.Steal = to.stealSince(from)
-	// The document describes only the current build, so the older build appears only in the printed report.
-	fmt.Fprint(stdout, makeReport(cfg, host, l.peers, res, began))
-	if cfg.Doc == "" {
-		return nil
-	}
-	current := slices.DeleteFunc(slices.Clone(l.peers), func(p installedPeer) bool { return p.name == before })
-	return m.replaceReport(cfg.Doc, makeReport(cfg, host, current, res, began))
+	return m.publish(stdout, cfg.Doc, makeReport(cfg, host, l.peers, res, began))
 }

@@ -30,7 +30,7 @@ type peer struct {
 
 const (
 	ours   = "lbnode"        // the build under test
-	before = "lbnode-before" // an older build
+	before = "lbnode-before" // the last release, or another older build
 	relay  = "relay"         // baseline TCP relay, which copies bytes without parsing them
 )
 
@@ -95,7 +95,7 @@ func peers(cfg Config) []peer {
 	}
 	all = slices.Insert(all, 2, all[0].withDefaults(), all[1].withDefaults())
 	if cfg.Before != "" {
-		all = append(all, peer{name: before, binary: cfg.Before, features: featuresExcept(withFiles), version: []string{"version"}, node: true, behind: true, command: node(cfg.Before, "auto")})
+		all = append(all, peer{name: before, binary: cfg.Before, features: features, version: []string{"version"}, node: true, behind: true, command: node(cfg.Before, "auto")})
 	}
 	return all
 }

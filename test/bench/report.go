@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -79,9 +80,10 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 	r.section(&b, "CPU time per file", "Median µs. The files are in the page cache.", r.bestTable(files, cpuOf))
 	r.section(&b, "Streams", "Median CPU µs per operation.", r.bestTable(streams, cpuOf))
 	r.section(&b, "Stream throughput", "Operations per second. Higher is better.", r.bestTable(streams, rateOf))
-	r.section(&b, "Compared with the older build", "lbnode's CPU time per request relative to `-before`: the median ratio of adjacent turns and its confidence interval.", r.beforeTable(slices.Concat(closed, open, production, files)))
+	r.section(&b, "Compared with the last release", "The median ratio of CPU times in adjacent turns. A row is marked as slower if its whole 95 % confidence interval is above 1.",
+		r.beforeTable(cfg.workloads()))
 	r.section(&b, "Latency at a fixed rate", "Median µs with 64 connections in an open loop, ratio to the first column in parentheses, and range.", r.latency(open))
-	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on keep-alive connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
+	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on open TLS connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
 		stormRate, stormClients), r.stormTable())
 	r.section(&b, "Configuration size", "CPU µs per request for GET 128 B over 64 connections. The route rows run at 20,000 requests per second.", r.table(scaled, func(s sample) float64 { return s.CPU }))
 	idle := "" // -only can select the idle CPU time without the idle connections
@@ -300,6 +302,15 @@ func (r *reporter) list() string {
 		b.WriteString("- " + n + "\n")
 	}
 	return b.String()
+}
+
+// publish prints a report, and writes it between the markers in a document unless file is empty.
+func (m marks) publish(stdout io.Writer, file, report string) error {
+	fmt.Fprint(stdout, report)
+	if file == "" || report == "" {
+		return nil
+	}
+	return m.replaceReport(file, report)
 }
 
 // replaceReport replaces the text between the markers in a document.

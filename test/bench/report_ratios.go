@@ -7,24 +7,6 @@ import (
 	"strings"
 )
 
-// beforeTable compares lbnode with the older build given by -before. It returns "" if there is none.
-func (r *reporter) beforeTable(work []workload) string {
-	if !slices.ContainsFunc(r.peers, func(p installedPeer) bool { return p.name == before }) {
-		return ""
-	}
-	t := table{head: []string{"", "ratio", "95 %"}}
-	for _, w := range work {
-		if ratios := paired(r.res.samples[cell{w.ID, "lbnode"}], r.res.samples[cell{w.ID, before}], cpuOf); len(ratios) > 0 {
-			s := medianWithin(ratios)
-			t.rows = append(t.rows, []string{w.Name, fmt.Sprintf("%.3f", s.Median), fmt.Sprintf("%.2f–%.2f", s.Min, s.Max)})
-		}
-	}
-	if len(t.rows) == 0 {
-		return ""
-	}
-	return t.String()
-}
-
 // bestTable returns a table of CPU times, with lbnode's ratio to the best other proxy in the last column. It omits the
 // proxies that ran none of the workloads.
 func (r *reporter) bestTable(work []workload, f func(sample) float64) string {

@@ -111,18 +111,6 @@ func TestTable(t *testing.T) {
 	}
 }
 
-func TestTable_without(t *testing.T) {
-	t.Parallel()
-	full := table{head: []string{"row", before, "etcd"}, rows: [][]string{{"a", "1", "2"}}}
-	want := table{head: []string{"row", "etcd"}, rows: [][]string{{"a", "2"}}}
-	if got := full.without(before); got.String() != want.String() {
-		t.Errorf("without(%q) =\n%swant\n%s", before, got, want)
-	}
-	if got := want.without(before); got.String() != want.String() {
-		t.Errorf("without a missing column =\n%swant\n%s", got, want)
-	}
-}
-
 func TestSplice(t *testing.T) {
 	t.Parallel()
 	doc := "# Title\n\n" + beginMark + "\nold\n" + endMark + "\nafter\n"
@@ -218,5 +206,18 @@ func TestParsePulse(t *testing.T) {
 	}
 	if got, err := metric("# TYPE a counter\na_b 1\na 2.5e+03\n", "a"); err != nil || got != 2500 {
 		t.Errorf("metric() = %v, %v", got, err)
+	}
+}
+
+func TestCompareCosts(t *testing.T) {
+	t.Parallel()
+	for want, ratios := range map[string][]float64{
+		"**1.04 (1.01–1.09), slower**":    {1.01, 1.02, 1.04, 1.04, 1.05, 1.09},
+		"1.04 (0.99–1.09)":                {0.99, 1.02, 1.04, 1.04, 1.05, 1.09},
+		"1.04 (1.01–1.09), too few turns": {1.01, 1.04, 1.09},
+	} {
+		if got := compareCosts(ratios); got != want {
+			t.Errorf("compareCosts(%v) = %q, want %q", ratios, got, want)
+		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 const (
 	stormID      = "storm"
 	stormClients = 64
-	stormRounds  = 3   // minimum number of rounds, because a single p99 is too noisy
-	stormRate    = 250 // requests per second on keep-alive connections
+	stormRounds  = fewestPairs // minimum number of rounds, because a single p99 is too noisy
+	stormRate    = 250         // requests per second on keep-alive connections
 )
 
 // measureStorm measures the latency of ordinary requests while other clients saturate each proxy with RSA-2048
@@ -68,7 +68,7 @@ func (l *lab) stormOnce(ctx context.Context, r *running, round int) (sample, err
 			}
 		})
 	}
-	s, err := l.measure(ctx, r, workload{Path: smallPath, Conns: 64, Expect: small, Rate: stormRate}, round, l.cfg.Warm, 3*l.cfg.Time)
+	s, err := l.measure(ctx, r, workload{Path: smallPath, Conns: 64, Expect: small, TLS: l.withTLS, Rate: stormRate}, round, l.cfg.Warm, 3*l.cfg.Time)
 	s.Handshakes = float64(done.Load()) / time.Since(begun).Seconds()
 	stop()
 	clients.Wait()

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -10,19 +9,6 @@ import (
 type table struct {
 	head []string
 	rows [][]string
-}
-
-// without returns a copy of the table that lacks the column with the given heading.
-func (t table) without(heading string) table {
-	i := slices.Index(t.head, heading)
-	if i < 0 {
-		return t
-	}
-	rest := table{head: slices.Concat(t.head[:i], t.head[i+1:])}
-	for _, row := range t.rows {
-		rest.rows = append(rest.rows, slices.Concat(row[:i], row[i+1:]))
-	}
-	return rest
 }
 
 // String formats the table with padded columns. The first column is left-aligned and the others are right-aligned.
