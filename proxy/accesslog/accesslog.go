@@ -6,6 +6,7 @@
 package accesslog
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -61,7 +62,9 @@ type Log struct {
 	reopen chan chan error
 	done   chan struct{}
 
-	file *os.File // owned by the writer goroutine; nil if Path is empty or could not be opened yet
+	// The writer goroutine owns these fields.
+	out  output
+	file *os.File // nil if Path is empty or could not be opened yet
 }
 
 var _ proxy.AccessLog = (*Log)(nil)
@@ -73,12 +76,12 @@ func New(cfg Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{cfg: cfg, queue: newQueue(runtime.GOMAXPROCS(0)), reopen: make(chan chan error), done: make(chan struct{})}
-	if cfg.Path != "" {
-		if err := l.open(); isDiskFault(err) {
-			l.handleWriteError(err)
-		} else if err != nil {
-			return nil, err
-		}
+	if cfg.Path == "" {
+		l.out.switchTo(cfg.Out)
+	} else if err := l.open(); isDiskFault(err) {
+		l.handleWriteError(err)
+	} else if err != nil {
+		return nil, err
 	}
 	go l.run() // Close waits for this goroutine
 	return l, nil
@@ -92,6 +95,7 @@ func (l *Log) open() error {
 	}
 	l.closeFile()
 	l.file = f
+	l.out.switchTo(f)
 	return nil
 }
 
@@ -126,7 +130,7 @@ func (l *Log) Reopen() error {
 	}
 }
 
-// Counters returns the number of lines written, entries dropped because the queue was full, and failed writes.
+// Counters returns the number of lines written, lines dropped because of a full queue or an error, and failed writes.
 func (l *Log) Counters() (lines, dropped, failed uint64) {
 	return l.lines.Load(), l.dropped.Load(), l.failed.Load()
 }
@@ -164,28 +168,20 @@ func (l *Log) run() {
 // write writes a block. If that fails, its lines are lost, and logging resumes once a full disk has space again.
 func (l *Log) write(b *block) {
 	defer contain.Recover(l.cfg.Logger, "access log")
-	out, err := l.output()
+	var err error
+	if l.out.w == nil { // the file could not be opened at startup
+		err = l.open()
+	}
+	rest := b.text
 	if err == nil {
-		_, err = out.Write(b.text)
+		rest, err = l.out.write(b.text)
 	}
+	lost := uint64(bytes.Count(rest, newline))
+	l.lines.Add(b.lines - lost)
 	if err != nil {
+		l.dropped.Add(lost)
 		l.handleWriteError(err)
-		return
 	}
-	l.lines.Add(b.lines)
-}
-
-// output returns the destination of the lines. It tries again to open a file that could not be opened at startup.
-func (l *Log) output() (io.Writer, error) {
-	if l.cfg.Path == "" {
-		return l.cfg.Out, nil
-	}
-	if l.file == nil {
-		if err := l.open(); err != nil {
-			return nil, err
-		}
-	}
-	return l.file, nil
 }
 
 func (l *Log) closeFile() {

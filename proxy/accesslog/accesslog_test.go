@@ -97,7 +97,7 @@ func TestLog_neverBlocks(t *testing.T) {
 	<-w.entered
 	const more = 100
 	length := len(appendEntry(nil, "n1", &proxy.Entry{Status: 200}))
-	queueSize := (l.queue.limit + length - 1) / length
+	queueSize := max((l.queue.limit+length-1)/length, minQueueLines) - 1 // without the line that is being written
 	for range queueSize + more {
 		l.Log(proxy.Entry{Status: 200})
 	}
@@ -276,6 +276,9 @@ func TestLog_writesWholeLines(t *testing.T) {
 		if !bytes.HasSuffix(p, []byte("\n")) {
 			t.Errorf("a write of %d bytes ends in the middle of a line", len(p))
 		}
+		if len(p) > 4096 {
+			t.Errorf("a pipe may split a write of %d bytes", len(p))
+		}
 		return len(p), nil
 	})))
 	for range 4096 {
@@ -346,5 +349,47 @@ func TestLog_keepsTheOrderOfEachLoop(t *testing.T) {
 	counted, _, _ := l.Counters()
 	if written := bytes.Count(out.Bytes(), []byte("\n")); written != loops*each || counted != loops*each {
 		t.Errorf("%d lines were written and %d were counted, want %d", written, counted, loops*each)
+	}
+}
+
+func TestLog_diskFillsWithinALine(t *testing.T) {
+	t.Parallel()
+	var disk bytes.Buffer
+	filled := make(chan struct{})
+	l := open(t, config(writerFunc(func(p []byte) (int, error) {
+		if disk.Len() > 0 {
+			return disk.Write(p)
+		}
+		defer close(filled)
+		disk.Write(p[:10])
+		return 10, errors.New("no space left on device")
+	})))
+	l.Log(proxy.Entry{Path: "/lost"})
+	<-filled
+	l.Log(proxy.Entry{Path: "/kept"})
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, next, _ := bytes.Cut(disk.Bytes(), newline); !json.Valid(next) {
+		t.Errorf("the line after the fragment is not whole: %s", &disk)
+	}
+	if lines, dropped, _ := l.Counters(); lines != 1 || dropped != 1 {
+		t.Errorf("%d lines were written and %d dropped, want one each", lines, dropped)
+	}
+}
+
+func TestQueue_holdsLongLines(t *testing.T) {
+	t.Parallel()
+	q := newQueue(1)
+	line := make([]byte, 2500)
+	for range 2 {
+		held := 0
+		for q.add(line) {
+			held++
+		}
+		if held != 4096 {
+			t.Errorf("the queue holds %d lines, want 4096", held)
+		}
+		q.drain(func(*block) {})
 	}
 }

@@ -5,13 +5,12 @@ import "sync"
 const (
 	// blockSize is the capacity of a block, and so the usual limit of one write.
 	blockSize = 64 << 10
-	// The queue has room for about 2,000 lines per core, and for at least 8,000.
+	// The queue has room for about 2,000 ordinary lines per core, and for minQueueLines of any length.
 	queueBytesPerCore = 1 << 20
-	minQueueBytes     = 4 << 20
+	minQueueLines     = 4096
 )
 
-// block holds the lines of one write. A line is never split, because another process appends to the same file during an
-// upgrade.
+// block holds whole lines.
 type block struct {
 	text  []byte
 	lines uint64
@@ -26,12 +25,13 @@ type queue struct {
 
 	mu     sync.Mutex // guards the fields below
 	blocks []*block
-	size   int // of the waiting lines, in bytes
+	lines  uint64 // the lines in blocks, and those that drain has yet to write
+	size   int    // of those lines, in bytes
 	closed bool
 }
 
 func newQueue(cores int) *queue {
-	q := &queue{limit: max(cores*queueBytesPerCore, minQueueBytes), ready: make(chan struct{}, 1)}
+	q := &queue{limit: cores * queueBytesPerCore, ready: make(chan struct{}, 1)}
 	q.free.New = func() any { return &block{text: make([]byte, 0, blockSize)} }
 	return q
 }
@@ -39,14 +39,16 @@ func newQueue(cores int) *queue {
 // add copies a line into the queue. It returns false if the queue is full or closed.
 func (q *queue) add(line []byte) bool {
 	q.mu.Lock()
-	if q.closed || q.size >= q.limit {
+	full := q.size >= q.limit && q.lines >= minQueueLines
+	if q.closed || full {
 		q.mu.Unlock()
 		return false
 	}
-	wasEmpty := q.size == 0
+	wasEmpty := len(q.blocks) == 0
 	b := q.blockFor(line)
 	b.text = append(b.text, line...)
 	b.lines++
+	q.lines++
 	q.size += len(line)
 	q.mu.Unlock()
 	if wasEmpty {
@@ -71,14 +73,22 @@ func (q *queue) drain(write func(*block)) (open bool) {
 	blocks := q.blocks
 	open = !q.closed
 	q.blocks = nil
-	q.size = 0
 	q.mu.Unlock()
 	for _, b := range blocks {
 		write(b)
-		*b = block{text: b.text[:0]}
-		q.free.Put(b)
+		q.release(b)
 	}
 	return open
+}
+
+// release makes the room of a written block available.
+func (q *queue) release(b *block) {
+	q.mu.Lock()
+	q.lines -= b.lines
+	q.size -= len(b.text)
+	q.mu.Unlock()
+	*b = block{text: b.text[:0]}
+	q.free.Put(b)
 }
 
 func (q *queue) close() {
