@@ -147,9 +147,9 @@ func (a *adviser) checkOverrides(r, parent *state.Route) {
 	was, existed := a.before.Route(r.ID)
 	wasParent, parentExisted := a.before.Route(parent.ID)
 	if existed && parentExisted && was.Match.Path == r.Match.Path {
-		known = openings(a.before, was, wasParent)
+		known = a.openings(a.before, was, wasParent)
 	}
-	found := openings(a.after, r, parent)
+	found := a.openings(a.after, r, parent)
 	for above := parent; above != nil; above, _ = a.after.Route(above.Parent) {
 		old, ok := a.before.Route(above.ID)
 		// A route that only inherits its login has lost the account along with an enclosing one.
@@ -218,7 +218,7 @@ func keptAccounts(r *state.Route, was, is *state.Auth, place string) (out []stri
 }
 
 // openings describes the protections of parent that r lacks.
-func openings(v *state.View, r, parent *state.Route) (out []string) {
+func (a *adviser) openings(v *state.View, r, parent *state.Route) (out []string) {
 	access := r.Access
 	asks := r.Auth.Asks()
 	if f, ok := v.FrontendForHost(r.Match.Host); ok {
@@ -238,7 +238,7 @@ func openings(v *state.View, r, parent *state.Route) (out []string) {
 	if len(parent.Listeners) > 0 && onOtherPort {
 		out = append(out, fmt.Sprintf("has its own listeners, so it is served on ports where %s is not; bind it to the same listeners", above))
 	}
-	if parent.Maintenance != nil && r.Maintenance == nil {
+	if a.inMaintenance(parent) && !a.inMaintenance(r) {
 		out = append(out, fmt.Sprintf("has its own maintenance setting, so it stays online while %s is in maintenance; start its maintenance too", above))
 	}
 	for _, header := range parent.RequestHeaders.Remove {
@@ -249,6 +249,11 @@ func openings(v *state.View, r, parent *state.Route) (out []string) {
 		}
 	}
 	return out
+}
+
+// inMaintenance reports whether r is in maintenance now. A maintenance that has ended as planned stays stored.
+func (a *adviser) inMaintenance(r *state.Route) bool {
+	return r.Maintenance != nil && !r.Maintenance.Over(a.now)
 }
 
 // atLeastAsStrict reports whether own rejects all clients that other rejects, as far as single entries show.

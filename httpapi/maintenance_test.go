@@ -57,3 +57,26 @@ func TestMaintenance_expiresByConfiguredClock(t *testing.T) {
 		}
 	}
 }
+
+// A maintenance that has ended stays stored. It must neither cause nor hide the warning about a path that stays online.
+func TestMaintenance_endedOnAnEnclosingOrEnclosedPath(t *testing.T) {
+	t.Parallel()
+	const on, off, ended = `{"on":true}`, `null`, `{"on":true,"until":"2020-01-01T00:00:00Z"}`
+	h := newSiteHarness(t)
+	for i, step := range []struct {
+		route, maintenance string
+		warns              bool
+	}{
+		{adminRoute, ended, false},
+		{uploadRoute, off, false},
+		{adminRoute, `{"on":true,"until":null}`, true},
+		{adminRoute, off, false},
+		{uploadRoute, ended, false},
+		{adminRoute, on, true},
+	} {
+		got := h.do(http.MethodPatch, "/routes/"+step.route, `{"maintenance":`+step.maintenance+`}`).want(http.StatusOK)
+		if warnings := strings.Join(got.header.Values("Warning"), " "); strings.Contains(warnings, "stays online") != step.warns {
+			t.Errorf("step %d warns %q", i+1, warnings)
+		}
+	}
+}
