@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,9 +10,19 @@ import (
 	"github.com/lbnode/lbnode/test/alternate"
 )
 
-// BenchmarkShared_backend picks a pool's only backend, and begins and ends an attempt. More backends spread these writes.
-func BenchmarkShared_backend(b *testing.B) {
-	p := New(state.LeastConnections, newFleet(b, 1).members)
+// With one backend, all requests write the same cache lines.
+func BenchmarkShared_backend(b *testing.B) { benchmarkSharedPool(b, 1) }
+
+// With several, the writes are spread, but each request reads the load of all backends.
+func BenchmarkShared_busyBackends(b *testing.B) { benchmarkSharedPool(b, 16) }
+
+// benchmarkSharedPool picks one of the busy backends of a pool, and begins and ends an attempt.
+func benchmarkSharedPool(b *testing.B, backends int) {
+	p := New(state.LeastConnections, newFleet(b, slices.Repeat([]int{1}, backends)...).members)
+	for range 4 * backends {
+		open, _ := p.Pick(0, upstream.New, nil).Begin(upstream.New)
+		b.Cleanup(open.Abandon)
+	}
 	o := upstream.Outcome{Status: 200, FirstByte: time.Millisecond, Duration: time.Millisecond, At: time.Now()}
 	var cores [2]struct {
 		attempt upstream.Attempt

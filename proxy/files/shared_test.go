@@ -1,7 +1,6 @@
 package files
 
 import (
-	"context"
 	"testing"
 
 	"github.com/lbnode/lbnode/test/alternate"
@@ -13,15 +12,17 @@ func BenchmarkShared_files(b *testing.B) {
 	s := New(Config{})
 	s.tags.put(path, cachedTag{})
 	key := recordKey{root: "/srv/app"}
-	alternate.Run(b, func(int) {
-		ctx, cancel := context.WithCancel(context.Background())
-		defer cancel()
-		err := s.useDisk(ctx, key.root, func() {
-			s.recordOf(key).noteServed()
-			s.tags.get(path)
-		})
-		if err != nil {
-			b.Error(err)
-		}
-	})
+	perRoot := s.callsOf(key.root)
+	alternate.Run(b, // the steps of useDisk, with those of find and start in between
+		func(int) {
+			s.callsOf(key.root) <- struct{}{}
+			s.calls <- struct{}{}
+		},
+		func(int) { s.recordOf(key).noteServed() },
+		func(int) { s.tags.get(path) },
+		func(int) {
+			<-s.calls
+			<-perRoot
+		},
+	)
 }

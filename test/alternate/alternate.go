@@ -13,14 +13,18 @@ import (
 	"time"
 )
 
-// batch is the number of operations that are timed together.
-const batch = 200
+const (
+	batch = 200 // the number of operations that are timed together
+	// fewestBatches is far less than a benchmark completes unless its two threads have to wait for a core.
+	fewestBatches = 30
+)
 
 // Step is a part of an operation. Between two steps, a real request does other work or waits. core is 0 or 1.
 type Step func(core int)
 
 // Run measures an operation on two cores that take turns after each step, so that every step finds the shared memory in
-// the other core's cache. It reports the median time of one operation, without the time for passing the turn.
+// the other core's cache. It reports the median time of one operation, without the time for passing the turn. It
+// reports at least the time of one such pass, because a step's transfer of a cache line can overlap with it.
 func Run(b *testing.B, steps ...Step) {
 	b.Helper()
 	if min(runtime.NumCPU(), runtime.GOMAXPROCS(0)) < 2 {
@@ -29,7 +33,11 @@ func Run(b *testing.B, steps ...Step) {
 	empty := slices.Repeat([]Step{func(int) {}}, len(steps))
 	var times []time.Duration
 	for b.Loop() {
-		times = append(times, timeBatch(steps)-timeBatch(empty))
+		passing := timeBatch(empty)
+		times = append(times, max(timeBatch(steps)-passing, passing/time.Duration(len(steps))))
+	}
+	if len(times) < fewestBatches {
+		b.Skip("the machine is too busy")
 	}
 	slices.Sort(times)
 	b.ReportMetric(float64(times[len(times)/2])/batch, "ns/op")

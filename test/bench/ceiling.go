@@ -51,6 +51,8 @@ func sharedPaths() []sharedPath {
 		{workload{Name: "HTTP/1.1 request with TLS", Path: smallPath, Conns: 64, Expect: small, TLS: true}, []stage{pool}},
 		{h2, []stage{
 			pool,
+			{name: "a pool with 16 busy backends", pkg: "./proxy/balance", benchmark: "busyBackends"},
+			{name: "the cookie check", pkg: "./proxy/admission", benchmark: "cookieCheck"},
 			{name: "a route's counters", pkg: "./stats", benchmark: "counters"},
 			{name: "the retry budget", pkg: "./proxy/upstream", benchmark: "retryBudget"},
 		}},
@@ -64,7 +66,6 @@ func sharedPaths() []sharedPath {
 		}},
 		{workload{Name: "File of 4 KiB", Path: smallFilePath, Conns: 32, Expect: smallFile, Feature: withFiles}, []stage{
 			{name: "the locks", pkg: "./proxy/files", benchmark: "files"},
-			{name: "16 disk calls per directory", function: "files.(*Server).useDisk", width: 16},
 		}},
 		{workload{Name: "UDP round trip", Path: "/", Conns: 64, Mode: "udp", Feature: withUDP}, []stage{
 			{name: "forwarding from one port", function: "udp.(*port).receive"},
@@ -146,7 +147,7 @@ func (l *lab) serialTime(ctx context.Context, s stage, whole float64, profile cp
 	return parseBenchmark(out.String())
 }
 
-// parseBenchmark returns the median time in the output of go test, in microseconds. It is at least a nanosecond.
+// parseBenchmark returns the median time in the output of go test, in microseconds.
 func parseBenchmark(out string) (float64, error) {
 	var times []float64
 	for line := range strings.Lines(out) {
@@ -158,10 +159,10 @@ func parseBenchmark(out string) (float64, error) {
 		if err != nil {
 			return 0, err
 		}
-		times = append(times, max(nanos, 1)/1e3)
+		times = append(times, nanos/1e3)
 	}
 	if len(times) == 0 {
-		return 0, fmt.Errorf("the benchmark did not run:\n%s", out)
+		return 0, fmt.Errorf("the benchmark has no result; it needs two idle cores:\n%s", out)
 	}
 	return median(times), nil
 }
