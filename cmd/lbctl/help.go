@@ -159,8 +159,12 @@ func flagsHelp(cmd *cobra.Command, width int) string {
 			fmt.Fprintf(&b, "\n%s:\n%s", s.title, set.FlagUsagesWrapped(width))
 		}
 	}
-	// Replace pflag's type names with readable placeholders of the same length, which keeps the columns aligned.
-	return strings.NewReplacer(`string[="true"]`, "[STAGE]        ", " stringArray ", " NAME=VALUE  ", "--file stringArray", "--file FILE       ").Replace(b.String())
+	return replaceTypeNames(b.String())
+}
+
+// replaceTypeNames replaces pflag's type names with readable placeholders of the same length, which keeps the columns aligned.
+func replaceTypeNames(usages string) string {
+	return strings.NewReplacer(`string[="true"]`, "[STAGE]        ", " stringArray ", " NAME=VALUE  ", "--file stringArray", "--file FILE       ").Replace(usages)
 }
 
 func sectionOf(f *pflag.Flag) string {

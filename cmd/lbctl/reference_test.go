@@ -18,7 +18,7 @@ func TestReference(t *testing.T) {
 	root := a.root()
 	var b strings.Builder
 	fmt.Fprintf(&b, "<!-- Made by scripts/docs -->\n# lbctl\n\n%s\n\n## Global flags\n\n```text\n%s```\n", fenced(root.Long), root.PersistentFlags().FlagUsages())
-	reference(&b, root)
+	writeCommands(&b, documentedCommands(root))
 	if *update {
 		if err := os.WriteFile(referenceFile, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -30,21 +30,48 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// reference writes the documentation of parent's subcommands.
-func reference(b *strings.Builder, parent *cobra.Command) {
+// documentedCommands returns the commands below parent that have a section in the reference.
+func documentedCommands(parent *cobra.Command) []*cobra.Command {
+	var commands []*cobra.Command
 	for _, c := range parent.Commands() {
 		if !c.IsAvailableCommand() || c.Name() == "help" {
 			continue
 		}
 		if !c.HasAvailableSubCommands() || c.Long != "" || c.HasExample() {
-			fmt.Fprintf(b, "\n## %s\n\n%s\n\n```text\n%s\n", c.CommandPath(), fenced(text(c)), c.UseLine())
-			if c.HasExample() {
-				fmt.Fprintf(b, "\n%s\n", c.Example)
-			}
-			b.WriteString(flagsHelp(c, 0))
-			b.WriteString("```\n")
+			commands = append(commands, c)
 		}
-		reference(b, c)
+		commands = append(commands, documentedCommands(c)...)
+	}
+	return commands
+}
+
+// writeCommands writes a section for each command, and then one for each group of shared flags.
+func writeCommands(b *strings.Builder, commands []*cobra.Command) {
+	shared := sharedFlagGroups(commands)
+	written := map[string]flagGroup{} // the flags in each command's own section
+	for _, c := range commands {
+		groups := shared
+		if kind, ok := strings.CutPrefix(commandName(c), "set "); ok {
+			groups = append([]flagGroup{written["add "+kind]}, shared...)
+		}
+		own, links := splitFlags(visibleFlags(c), groups)
+		written[commandName(c)] = flagGroup{title: c.CommandPath(), flags: own}
+
+		fmt.Fprintf(b, "\n## %s\n\n%s\n\n```text\n%s\n", c.CommandPath(), fenced(text(c)), c.UseLine())
+		if c.HasExample() {
+			fmt.Fprintf(b, "\n%s\n", c.Example)
+		}
+		if len(own) > 0 {
+			fmt.Fprintf(b, "\nFlags:\n%s", flagLines(own...))
+		}
+		b.WriteString("```\n")
+		if len(links) > 0 {
+			fmt.Fprintf(b, "\nShared flags: %s.\n", strings.Join(links, "; "))
+		}
+	}
+	b.WriteString("\n## Shared flags\n\nEach command above names the groups that it takes. If a command describes a flag itself, that description applies.\n`lbctl COMMAND --help` prints all flags of one command.\n")
+	for _, g := range shared {
+		fmt.Fprintf(b, "\n### %s\n\n```text\n%s```\n", g.title, flagLines(g.flags...))
 	}
 }
 

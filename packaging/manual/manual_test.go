@@ -46,8 +46,8 @@ func TestHelp(t *testing.T) {
 
 func TestMarkdown(t *testing.T) {
 	t.Parallel()
-	got := markdown("<!-- x -->\n# lbx\n\nIt does\nthings.\n\n```text\n  a\n\n  b\n```\n\n## lbx add\nAdds.\n")
-	want := []block{{text: "It does\nthings."}, {verbatim: "  a\n\n  b"}, {heading: "lbx add"}, {text: "Adds."}}
+	got := markdown("<!-- x -->\n# lbx\n\nIt does\nthings.\n\n```text\n  a\n\n  b\n```\n\n## lbx add\nSee [Lists](#lists).\n\n### Lists\n")
+	want := []block{{text: "It does\nthings."}, {verbatim: "  a\n\n  b"}, {heading: "lbx add"}, {text: "See Lists."}, {heading: "Lists"}}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(block{}, option{})); diff != "" {
 		t.Error(diff)
 	}

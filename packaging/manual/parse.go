@@ -1,6 +1,9 @@
 package main
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // block is one element of a page. Exactly one field is set.
 type block struct {
@@ -39,16 +42,17 @@ func help(text string) []block {
 	return out
 }
 
-// markdown parses docs/lbctl.md, which contains only headings, paragraphs and code blocks.
+// markdown parses docs/lbctl.md, which contains only headings, paragraphs, code blocks and links to its own headings.
 func markdown(text string) []block {
+	text = regexp.MustCompile(`\[([^]\n]+)\]\(#[\w-]+\)`).ReplaceAllString(text, "$1")
 	var out []block
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
 		switch {
 		case line == "" || strings.HasPrefix(line, "<!--") || strings.HasPrefix(line, "# "):
-		case strings.HasPrefix(line, "## "):
-			out = append(out, block{heading: line[3:]})
+		case strings.HasPrefix(line, "##"):
+			out = append(out, block{heading: strings.TrimLeft(line, "# ")})
 		case strings.HasPrefix(line, "```"):
 			i++
 			out = append(out, block{verbatim: take(lines, &i, func(l string) bool { return !strings.HasPrefix(l, "```") })})
