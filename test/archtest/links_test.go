@@ -80,6 +80,9 @@ func resolves(root fs.FS, target string) bool {
 	if err != nil {
 		return false
 	}
+	if strings.Contains(string(text), `<a id="`+anchor+`">`) { // left behind by a section that has moved
+		return true
+	}
 	seen := map[string]int{}
 	for _, m := range heading.FindAllStringSubmatch(fencedBlock.ReplaceAllString(string(text), ""), -1) {
 		title := strings.ToLower(markdownLink.ReplaceAllString(m[1], ""))

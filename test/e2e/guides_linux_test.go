@@ -24,7 +24,7 @@ const guideVar = "LBNODE_TEST_GUIDE"
 // poisonedChangePage is the page that needs an lbnode with injected bugs.
 const poisonedChangePage = "runbooks/poisoned-change.md"
 
-// TestGuides runs the commands of the tutorial, the guides and the runbooks, and checks the outcome that each page shows.
+// TestGuides runs the commands of the tutorial, the guides, the runbooks and the reference, and checks the outcome that each page shows.
 // Every page runs from top to bottom in its own isolated network (see guideLab), so addresses and paths are used as written.
 // Run one page with -run 'TestGuides$/guides/dns', and add -v to see the real output.
 //
@@ -40,13 +40,13 @@ const poisonedChangePage = "runbooks/poisoned-change.md"
 //
 //	<!-- nodes: 3 -->          start with this many running nodes instead of one
 //	<!-- file: [HOST:]PATH --> write the next block to a file; "append:" appends it
-//	<!-- warnings: none -->    from here on, fail if lbctl prints a warning
+//	<!-- warnings: none -->    from here on, fail if lbctl prints a warning; "allowed" ends that
 //	<!-- not run: TestName --> skip the next block, which the named test covers
 //	<!-- test                  a console block that readers do not see, up to a line with "-->"
 func TestGuides(t *testing.T) {
 	t.Parallel()
 	pages := []string{"getting-started.md"}
-	for _, pattern := range []string{"guides/*.md", "runbooks/*.md"} {
+	for _, pattern := range []string{"guides/*.md", "runbooks/*.md", "reference/*.md"} {
 		found, err := fs.Glob(os.DirFS("../../docs"), pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -55,9 +55,12 @@ func TestGuides(t *testing.T) {
 	}
 	tests := testNames(t)
 	for _, page := range pages {
+		g := readGuide(t, page)
+		if len(g.steps) == 0 && strings.HasPrefix(page, "reference/") {
+			continue
+		}
 		t.Run(strings.TrimSuffix(page, ".md"), func(t *testing.T) {
 			t.Parallel()
-			g := readGuide(t, page)
 			if len(g.steps) == 0 {
 				t.Fatalf("docs/%s runs no command", page)
 			}

@@ -19,16 +19,16 @@ import (
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
-// httpsRecipe returns the arguments of the lbctl command that docs/guides/https.md gives for redirecting HTTP to HTTPS.
+// httpsRecipe returns the arguments of the lbctl command that docs/guides/advanced.md gives for redirecting HTTP to HTTPS.
 func httpsRecipe(t *testing.T) []string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/guides/https.md")
+	page, err := os.ReadFile("../../docs/guides/advanced.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := regexp.MustCompile(`(?m)^\$ lbctl (add route --id to-https .*)$`).FindSubmatch(page)
 	if m == nil {
-		t.Fatal("docs/guides/https.md has no command that adds the route to-https")
+		t.Fatal("docs/guides/advanced.md has no command that adds the route to-https")
 	}
 	return strings.Fields(string(m[1]))
 }

@@ -23,7 +23,7 @@ func (l *lane) checkRateLimit() {
 		return
 	}
 	owner := pick(owners...)
-	// A site's limit applies in addition to a path's (docs/guides/routing.md, "Set defaults for a host").
+	// A site's limit applies in addition to a path's (docs/guides/advanced.md, "Set defaults for a host").
 	covered := slices.DeleteFunc(l.site.Prefixes(), func(prefix string) bool { return owner != "/" && l.site.Owner(prefix, "rate_limit") != owner })
 	f := l.site.Paths[owner].Fields
 	burst := f.Int("rate_limit.burst")

@@ -146,7 +146,7 @@ func (s *Site) applyFields(e Edit) {
 }
 
 // takeOver makes a guard that a path inherits from another path its own. It does not copy the guard of the whole site,
-// which a path's guard replaces (docs/guides/routing.md, "Set defaults for a host").
+// which a path's guard replaces (docs/guides/advanced.md, "Set defaults for a host").
 func (s *Site) takeOver(path, guard string) {
 	if owner := s.Owner(path, guard); owner != "" && owner != "/" {
 		maps.Copy(s.Paths[path].Fields, s.Paths[owner].Fields.Under(guard))
