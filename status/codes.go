@@ -205,7 +205,7 @@ var (
 	})
 	GuardBypassed = declare(Code{
 		Name: "guard_bypassed", Level: api.LevelWarning, NoEvents: true,
-		Summary: "A protected file or backend path has a [second URL](changes.md#second-urls) that admits more clients. A note unless anyone gets the files of a whole protected route, and the open route is not marked as public",
+		Summary: "A protected file or backend path has a [second URL](warnings.md#second-urls) that admits more clients. A note unless anyone gets the files of a whole protected route, and the open route is not marked as public",
 	})
 	RolloutPaused = declare(Code{
 		Name: "rollout_paused", Level: api.LevelWarning,

@@ -32,7 +32,7 @@ func (l *lab) changeAll(o *operator, line string, edit func(*lane) plan.Site) (r
 		}
 		lane.undo = nil
 		lane.repeat = nil
-		// The warnings stop after the first few (docs/reference/changes.md, "Lost protection").
+		// The warnings stop after the first few (docs/reference/warnings.md, "Lost protection").
 		if len(r.warnings) >= 8 {
 			lane.survey = nil
 		}

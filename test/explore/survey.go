@@ -209,7 +209,7 @@ func (l *lane) checkChange(s plan.Step, warnings []string) {
 }
 
 // resource returns the file or the backend's page that a visit has received, or "". lbnode does not know which hosts a
-// backend serves (docs/reference/changes.md, "Lost protection"), so the second site's pages count as others.
+// backend serves (docs/reference/warnings.md, "Lost protection"), so the second site's pages count as others.
 func (l *lane) resource(v *visit) string {
 	seen := v.lastSeen()
 	if to, err := url.Parse(seen.header.Get("Destination")); err == nil && v.moveTo != "" {
@@ -253,7 +253,7 @@ func (l *lane) reach(s survey, client string) map[string]*visit {
 }
 
 // protects reports whether the guard that has refused a visit is meant to keep content private. A list that only denies
-// some addresses is not (docs/reference/changes.md, "Second URLs").
+// some addresses is not (docs/reference/warnings.md, "Second URLs").
 func (l *lane) protects(refused *visit) bool {
 	f := l.site.Effective(refused.Path)
 	return f.NeedsLogin() || f.Has("access.allow") || f.Text("client_auth.mode") == "required"
@@ -312,7 +312,7 @@ func (l *lane) guarded(s survey, client string) map[string]*visit {
 	for key, v := range s {
 		refused := key.client == client && isRefusal(v)
 		member := s[surveyKey{insider.name, key.host, key.path}]
-		// A guard is not meant for the fallback page that stands in for its missing files (docs/reference/changes.md).
+		// A guard is not meant for the fallback page that stands in for its missing files (docs/reference/warnings.md).
 		if refused && member != nil && l.resource(member) != "" && !member.gotFallback() {
 			kept[l.resource(member)] = v
 		}
@@ -333,7 +333,7 @@ func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []strin
 	if s.Op == "reapply" {
 		l.checkOpenings(s, before, after, "bob")
 	}
-	// Maintenance and guards that lock clients out get no warning (docs/reference/changes.md, "Outages").
+	// Maintenance and guards that lock clients out get no warning (docs/reference/warnings.md, "Outages").
 	for key, was := range before {
 		now := after[key]
 		stopped := now != nil && (now.err != nil || now.status == http.StatusNotFound && strings.Contains(string(now.body), "no_route"))
@@ -352,7 +352,7 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
 		exempted := l.site.Effective(v.Path).Has("auth.none") && !l.surveyed.Effective(v.Path).Has("auth.none")
 		hasGuard := guardedBefore[resource] != nil || guardedNow[resource] != nil
-		wasHidden := was != nil && was.status == http.StatusServiceUnavailable // maintenance is no guard (docs/reference/changes.md)
+		wasHidden := was != nil && was.status == http.StatusServiceUnavailable // maintenance is no guard (docs/reference/warnings.md)
 		wasOutOfReach := hasGuard && !wasHidden && reachedBefore[resource] == nil && !l.hadUnsurveyedURL(v, before)
 		opened := guardedBefore[resource] != nil && wasOutOfReach && !(exempted && was != nil && guardedNow[resource] == nil)
 		// A pair of URLs gets its warning when it is configured, even if nobody is served at that time.
