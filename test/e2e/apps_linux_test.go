@@ -41,7 +41,7 @@ var applications = []application{
 	{name: "nginx", heading: "nginx", pool: "www.example.com", old: []string{"10.0.1.1:80"}, new: []string{"10.0.1.2:80"}},
 	{name: "webdav", heading: "WebDAV", pool: "dav.example.com", old: []string{"10.0.1.1:80"}, new: []string{"10.0.1.2:80"}},
 	{name: "socketio", heading: "Socket.IO", pool: "chat.example.com", old: []string{"10.0.1.1:3000", "10.0.1.2:3000"}, new: []string{"10.0.1.3:3000", "10.0.1.4:3000"}, session: true},
-	{name: "oauth2-proxy", heading: "Single sign-on with oauth2-proxy", pool: "sso", old: []string{"10.0.2.1:4180"}, new: []string{"10.0.2.2:4180"}},
+	{name: "oauth2-proxy", heading: "Single sign-on with oauth2-proxy", pool: "docs.example.com/oauth2", old: []string{"10.0.2.1:4180"}, new: []string{"10.0.2.2:4180"}},
 	{name: "etcd", heading: "etcd and other gRPC servers", pool: "etcd.example.com", old: []string{"10.0.1.1:2379"}, new: []string{"10.0.1.2:2379"}, session: true},
 	{name: "patroni", heading: "PostgreSQL with Patroni", old: []string{"10.0.3.1:5432", "10.0.3.2:5432"}, scenario: upgradeAndFailOver},
 	{name: "dovecot", heading: "Dovecot", pool: "imap", old: []string{"10.0.1.1:10143"}, new: []string{"10.0.1.2:10143"}, session: true},
