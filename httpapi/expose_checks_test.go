@@ -128,5 +128,9 @@ func TestSiteStatus_request(t *testing.T) {
 		} else if tt.status == 400 && !strings.Contains(k.Message, "Add a.localhost to the application's allowed hosts") {
 			t.Errorf("%q does not name the setting", k.Message)
 		}
+		h.do(http.MethodPatch, "/frontends/site-a.localhost", `{"maintenance":{"on":true,"until":"2020-01-01T00:00:00Z"}}`).want(http.StatusOK)
+		if status := h.do(http.MethodGet, "/expose/a.localhost", ""); !strings.Contains(status.body, `"kind":"request"`) {
+			t.Errorf("the site is not requested after its maintenance has ended: %s", status.body)
+		}
 	}
 }

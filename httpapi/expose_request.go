@@ -25,7 +25,8 @@ func (c *call) requestChecks(v *state.View, f *state.Frontend, address string) [
 	i := slices.IndexFunc(listeners, func(at netip.AddrPort) bool { return len(ports) > 0 && int(at.Port()) == ports[0].Number })
 	route, routed := v.Route(f.ID)
 	pool, _ := v.Pool(f.ID)
-	if i < 0 || !routed || f.Maintenance != nil || route.Maintenance != nil {
+	isOn := func(m *state.Maintenance) bool { return m != nil && !m.Over(c.s.cfg.Now()) }
+	if i < 0 || !routed || isOn(f.Maintenance) || isOn(route.Maintenance) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), siteRequestTimeout)
