@@ -139,7 +139,7 @@ func (c *Controller) commit(ctx context.Context, r *state.Rollout, u *state.Roll
 		c.cfg.Log.Info("rollout updated", "rollout", r.ID, "pool", r.Pool, "state", u.State, "reason", u.Reason)
 	case !refused:
 		c.cfg.Log.Warn("cannot update a rollout", "rollout", r.ID, "state", u.State, "error", err)
-	case u.State == state.RolloutPromoted && refusal.Code != state.CodeMismatch:
+	case u.State == state.RolloutPromoted && refusal.Code != state.CodeMismatch && !c.awaitsHealth(r.ID):
 		reason := refusal.Message
 		if len(refusal.Errors) > 0 {
 			reason = refusal.Errors[0].Message
@@ -148,6 +148,17 @@ func (c *Controller) commit(ctx context.Context, r *state.Rollout, u *state.Roll
 	default:
 		c.cfg.Log.Info("rollout update rejected", "rollout", r.ID, "state", u.State, "error", refusal)
 	}
+}
+
+// awaitsHealth reports whether a rollout has not begun, and now has an unhealthy new backend. That can be news, because an
+// interval's probes take seconds. The rollout then keeps waiting until its timeout.
+func (c *Controller) awaitsHealth(id string) bool {
+	v := c.cfg.Store.View()
+	r, ok := v.Rollout(id)
+	if !ok || r.State != state.RolloutWaiting {
+		return false
+	}
+	return len(observe(v, r, nil).Health[newVersion].Problems) > 0
 }
 
 // Evidence returns the measurements of a rollout, or nil if this node has none.

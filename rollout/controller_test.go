@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,6 +41,32 @@ func TestController_operatorActsMeanwhile(t *testing.T) {
 		c.tick(t.Context(), time.Duration(r.Timeout))
 		if got, _ := store.view.Rollout(r.ID); got.State != want {
 			t.Errorf("the rollout is %s (%s), want %s", got.State, got.Reason, want)
+		}
+	}
+}
+
+// A new backend that fails briefly, while the leader decides on the promotion, only delays the rollout.
+func TestController_backendFailsMeanwhile(t *testing.T) {
+	t.Parallel()
+	v, r := waitingRollout(t, `{"health":{"type":"tcp"}}`)
+	store := &memoryStore{v}
+	vote := func(to state.Verdict) {
+		_, next := store.view.Versions(r)
+		change := state.StateChange{ID: next[0].ID, Gen: next[0].Gen, From: next[0].Verdict, To: to}
+		if _, err := store.Do(t.Context(), state.Command{Type: state.TypeStates, Changes: []state.StateChange{change}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	failOnce := sync.OnceFunc(func() { vote(state.VerdictDown) })
+	c := New(Config{Store: store, Log: slog.New(slog.DiscardHandler), Collect: func(context.Context) (map[string]Samples, []string) {
+		failOnce()
+		return nil, nil
+	}})
+	for _, want := range []state.RolloutState{state.RolloutWaiting, state.RolloutPromoted} {
+		vote(state.VerdictUp)
+		c.tick(t.Context(), time.Second)
+		if got, _ := store.view.Rollout(r.ID); got.State != want {
+			t.Fatalf("the rollout is %s (%s), want %s", got.State, got.Reason, want)
 		}
 	}
 }
