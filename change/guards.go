@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/lbnode/lbnode/state"
 )
@@ -88,7 +89,7 @@ func (c *Change) claimGuards() (changes bool) {
 		if !ok || r.Parent == "" {
 			continue
 		}
-		claim := state.GuardClaim{Route: id, Own: statedGuards(r, written[id])}
+		claim := state.GuardClaim{Route: id, Own: statedGuards(r, written[id], c.Command.At)}
 		if values := statedValues(r, written[id]); len(values) > 0 && c.Supports(GuardsProtocol) {
 			claim.Own = append(claim.Own, values...)
 		}
@@ -106,14 +107,15 @@ func (c *Change) claimGuards() (changes bool) {
 }
 
 // statedGuards returns the guards that r inherits, although one of the patches states them.
-func statedGuards(r *state.Route, ops []state.Op) (names []string) {
+func statedGuards(r *state.Route, ops []state.Op, now time.Time) (names []string) {
 	for _, op := range ops {
 		if op.Verb != state.VerbPatch {
 			continue
 		}
 		patch := readRouteOp(op)
 		for _, guard := range r.ActiveGuards() {
-			if !r.Overridden(guard) && patch.states(guard) {
+			hasEnded := guard == "maintenance" && r.Maintenance.Over(now)
+			if !r.Overridden(guard) && patch.states(guard) && !hasEnded {
 				names = append(names, guard)
 			}
 		}

@@ -168,6 +168,9 @@ func (a *adviser) storedMaintenance(o state.Object) *state.Maintenance {
 func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	old := a.storedMaintenance(o)
 	hasEnded := m != nil && old != nil && old.Until.Equal(m.Until)
+	if r, ok := o.(*state.Route); ok && r.Parent != "" && !r.Overridden("maintenance") {
+		hasEnded = true // or else the parent gets the warning
+	}
 	if m != nil && m.On && m.Over(a.now) && !hasEnded {
 		a.add("%s %q is not in maintenance mode, because its end time (until: %s) has passed", o.Kind(), a.names.Object(o), m.Until.Format(time.RFC3339))
 	}

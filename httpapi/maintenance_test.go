@@ -68,7 +68,11 @@ func TestMaintenance_endedOnAnEnclosingOrEnclosedPath(t *testing.T) {
 		warns              bool
 	}{
 		{adminRoute, ended, false},
+		{uploadRoute, `{"on":true,"until":null}`, false},
 		{uploadRoute, off, false},
+		{adminRoute, `{"on":true,"until":null}`, false}, // the path follows
+		{uploadRoute, off, true},
+		{adminRoute, ended, false},
 		{adminRoute, `{"on":true,"until":null}`, true},
 		{adminRoute, off, false},
 		{uploadRoute, ended, false},

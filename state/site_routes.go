@@ -214,6 +214,7 @@ func (a *applier) resolveRoute(r *Route, hosts []string, parent *RouteSpec) *Ref
 	}
 	own := r.RouteSpec
 	if w.stated != nil {
+		a.followEndedMaintenance(&own, parent)
 		own.keep(parent, w.stated)
 	}
 	if a.losesParent(r, parent) {
@@ -247,6 +248,16 @@ func (a *applier) resolveRoute(r *Route, hosts []string, parent *RouteSpec) *Ref
 		a.t.put(out)
 	}
 	return nil
+}
+
+// followEndedMaintenance lets a path without maintenance inherit one that has ended, which means the same. The
+// difference would otherwise become an override, and keep the path online during its parent's next maintenance.
+func (a *applier) followEndedMaintenance(own, parent *RouteSpec) {
+	hasEnded := parent != nil && parent.Maintenance.Over(a.at)
+	hasNone := own.Maintenance == nil && !own.Overridden("maintenance")
+	if a.protocol >= 8 && hasEnded && hasNone {
+		own.Maintenance = parent.Maintenance
+	}
 }
 
 func invalidSite(r *Route, message string) *Refusal {
