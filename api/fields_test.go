@@ -237,7 +237,7 @@ func (p *fieldsPage) typeName(s *schema) string {
 	case s.Minimum != nil && s.Maximum != nil:
 		return fmt.Sprintf("%s, %d to %d", s.Type, *s.Minimum, *s.Maximum)
 	}
-	return s.Type
+	return cmp.Or(s.Type, "object")
 }
 
 var escapeMarkdown = strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "~", `\~`, "$", `\$`).Replace
