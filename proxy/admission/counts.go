@@ -37,7 +37,7 @@ type Counts struct {
 }
 
 // add adds the counts of other, multiplied by weight.
-func (c *Counts) add(other Counts, weight float64) {
+func (c *Counts) add(other *Counts, weight float64) {
 	c.Arrived += weight * other.Arrived
 	c.Answered += weight * other.Answered
 	c.Lost += weight * other.Lost
@@ -71,8 +71,8 @@ type history [historyLength]Counts
 
 // sum returns the total of the ticks from the age from up to, but not including, the age to.
 func (h *history) sum(from, to int) (c Counts) {
-	for _, tick := range h[from:min(to, len(h))] {
-		c.add(tick, 1)
+	for age := from; age < min(to, len(h)); age++ {
+		c.add(&h[age], 1)
 		c.Ticks++
 	}
 	return c
@@ -84,9 +84,9 @@ func (h *history) last(ticks int) Counts { return h.sum(0, ticks) }
 // sample returns the total of at least the given number of latest ticks, and of more until it covers minSamples requests.
 func (h *history) sample(ticks int) Counts {
 	c := h.last(ticks)
-	for c.ended() < minSamples && ticks < historyLength {
-		ticks++
-		c = h.last(ticks)
+	for age := ticks; c.ended() < minSamples && age < historyLength; age++ {
+		c.add(&h[age], 1)
+		c.Ticks++
 	}
 	return c
 }

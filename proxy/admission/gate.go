@@ -85,7 +85,7 @@ func (g *Gate) Tick(now time.Duration) *Report {
 // record adds the tick to the history.
 func (g *Gate) record() {
 	c := g.slots.endTick()
-	c.add(g.tick, 1)
+	c.add(&g.tick, 1)
 	g.tick = Counts{}
 	copy(g.history[1:], g.history[:])
 	g.history[0] = c
@@ -130,8 +130,8 @@ func (g *Gate) learn() {
 	}
 	g.learned = min(g.learned+1, normalMemory)
 	weight := 1 / float64(g.learned)
-	g.normal.add(g.normal, -weight)
-	g.normal.add(g.history[learnAfter], weight)
+	g.normal.add(&g.normal, -weight)
+	g.normal.add(&g.history[learnAfter], weight)
 }
 
 // Idle reports whether the gate needs no ticks until its next request or report.

@@ -75,9 +75,9 @@ func (g *Gate) decide(now time.Duration) {
 	}
 	t := traffic{history: g.history, normal: g.normal, reluctant: g.reluctant.Load()}
 	for _, p := range g.peers {
-		t.normal.add(p.Normal, 1)
-		for i, c := range p.History {
-			t.history[i].add(c, 1)
+		t.normal.add(&p.Normal, 1)
+		for i := range p.History {
+			t.history[i].add(&p.History[i], 1)
 		}
 	}
 	t.normal.Ticks = 1
