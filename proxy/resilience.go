@@ -266,7 +266,7 @@ func (x *Exchange) Leave() (handed bool) {
 		return false
 	}
 	if x.waitsAtGate() {
-		handed = !x.guard.Leave(&x.claim.Waiter)
+		handed = !x.guard.Leave(&x.claim.Waiter, x.guard.Now())
 	} else {
 		handed = !x.Target.Runtime.Leave(x.ticket)
 	}

@@ -12,8 +12,6 @@ const (
 	// a new visitor can return with a pass before losing patience.
 	visitorWait = 2 * time.Second
 	otherWait   = 750 * time.Millisecond
-	// newestFirstAfter is the wait from which new requests go first, unless all clients seem willing to wait their turn.
-	newestFirstAfter = 500 * time.Millisecond
 )
 
 // Waiter is a request that needs a slot while there is a limit.
@@ -27,6 +25,7 @@ type Waiter struct {
 	// means that the request is refused.
 	Ready func(Slot)
 
+	since time.Duration // when it arrived
 	place waitline.Place[*Waiter]
 }
 
@@ -38,6 +37,7 @@ type line = waitline.Line[*Waiter]
 
 // Wait returns a slot if one is free. Otherwise, it queues w and returns a slot that is not held.
 func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
+	w.since = now
 	g.slots.arrived.Add(1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,10 +58,10 @@ func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
 func (g *Gate) Waiting() int { return int(g.waiting.Load()) }
 
 // Leave removes a request whose client has left. It returns false if Ready has been or will be called.
-func (g *Gate) Leave(w *Waiter) bool {
+func (g *Gate) Leave(w *Waiter, now time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.drop(w) {
+	if !g.drop(w, now) {
 		return false
 	}
 	g.tick.Left++
@@ -85,19 +85,25 @@ func (g *Gate) hasRoom(r Rank) bool {
 
 func (g *Gate) grant(w *Waiter, now time.Duration) Slot {
 	low := g.decision.Phase == Trial || g.decision.Probe.Limit > 0
-	return Slot{gate: g, since: now, tick: g.slots.take(), limited: g.decision.Phase != Off, low: low, visitor: w.Rank <= Visitor}
+	return Slot{gate: g, since: now, tick: g.slots.take(), limited: g.decision.Phase != Off, low: low, waiter: w}
 }
 
 // drop removes a request that will not be served, and reports whether it was waiting.
-func (g *Gate) drop(w *Waiter) bool {
+func (g *Gate) drop(w *Waiter, now time.Duration) bool {
 	if !g.queue[w.Rank].Remove(&w.place) {
 		return false
 	}
 	g.waiting.Add(-1)
+	g.lose(w, now)
+	return true
+}
+
+// lose counts a request that gets no response.
+func (g *Gate) lose(w *Waiter, now time.Duration) {
+	g.queue[w.Rank].GaveUp(now-w.since, now)
 	if w.Rank <= Visitor {
 		g.unserved++
 	}
-	return true
 }
 
 // dispatch gives the free slots to waiting requests, and refuses those that have waited too long.
@@ -123,10 +129,8 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 		}
 		waited := now - l.Oldest().Since
 		if g.hasRoom(rank) {
-			recent := g.history.last(recently)
-			clientsLeave := shedding || g.tick.Left+recent.Left+recent.Lost > 0
-			for w := range l.All(clientsLeave && waited > newestFirstAfter) {
-				l.Remove(&w.place)
+			for w := range l.InOrder(now) {
+				l.Serve(&w.place)
 				g.waiting.Add(-1)
 				return w, g.grant(w, now)
 			}
@@ -135,7 +139,7 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 		if shedding && waited > g.longestWait(w) {
 			g.tick.Refused++
 			g.refused++
-			g.drop(w)
+			g.drop(w, now)
 			return w, Slot{}
 		}
 	}

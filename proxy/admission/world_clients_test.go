@@ -71,7 +71,7 @@ func (w *world) send(q *request, patience time.Duration) {
 	w.arrive(q)
 	w.after(patience, func() {
 		if q.waiter != nil {
-			q.gate.Leave(q.waiter)
+			q.gate.Leave(q.waiter, w.now)
 		}
 		w.release(q, Abandoned)
 		w.finish(q, false)

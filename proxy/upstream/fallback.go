@@ -47,7 +47,7 @@ func (s *Set) fallsBack(pool string) bool {
 func (p *Pool) wake(backups bool) {
 	p.mu.Lock()
 	var woken []*Ticket
-	for t := range p.line.All(false) {
+	for t := range p.line.All {
 		if (backups || !t.Backup) && (t.Only == nil || !t.Only.Allowed(t.Mode)) {
 			woken = append(woken, t)
 		}

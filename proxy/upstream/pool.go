@@ -28,11 +28,10 @@ type Pool struct {
 	guard atomic.Pointer[Guard]           // nil until a request has used the overload protection
 	check atomic.Pointer[admission.Check] // nil until a page load without a cookie has arrived
 
-	counts   queueCounts
-	waiting  atomic.Int32
-	mu       sync.Mutex // guards the queue; Ticket.Ready is never called while it is held
-	line     waitline.Line[*Ticket]
-	patience patience
+	counts  queueCounts
+	waiting atomic.Int32
+	mu      sync.Mutex // guards the queue; Ticket.Ready is never called while it is held
+	line    waitline.Line[*Ticket]
 
 	inView bool // false if the pool is referenced but missing from the view; guarded by Set.mu
 }
@@ -112,21 +111,25 @@ func (p *Pool) remove(t *Ticket) bool {
 	return true
 }
 
+// serve removes a request that has got a backend.
+func (p *Pool) serve(t *Ticket) {
+	p.line.Serve(&t.place)
+	p.waiting.Add(-1)
+	p.set.waiting.Add(-1)
+}
+
 // GaveUp records that the client of a request that was queued has left without a response, after the given time.
 func (p *Pool) GaveUp(waited time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.patience.noteGaveUp(waited, p.set.clock())
+	p.line.GaveUp(waited, p.set.clock())
 }
 
-// order yields the queued requests in the order in which to serve them. That is oldest first, unless the oldest would
-// probably leave before its response arrives. The newest then go first. The caller must hold p.mu, and must stop after it
+// order yields the queued requests in the order in which to serve them. The caller must hold p.mu, and must stop after it
 // removes a request.
 func (p *Pool) order(yield func(*Ticket) bool) {
-	now := p.set.clock()
-	oldest := p.line.Oldest()
-	newestFirst := oldest != nil && p.patience.runsOut(now-oldest.Since, now) && !p.conf.Load().Queue.FIFO
-	p.line.All(newestFirst)(yield)
+	p.line.FIFO = p.conf.Load().Queue.FIFO
+	p.line.InOrder(p.set.clock())(yield)
 }
 
 // dispatch gives a backend's free slots to queued requests.
@@ -165,8 +168,7 @@ func (p *Pool) takeOverSlot(u *Upstream) (*Ticket, Attempt) {
 			continue
 		}
 		if a, ok := u.start(t.Mode); ok {
-			p.remove(t)
-			p.patience.noteDispatched()
+			p.serve(t)
 			return t, a
 		}
 	}
@@ -186,8 +188,7 @@ func (p *Pool) next(u *Upstream) (*Ticket, Attempt) {
 		a, ok, counted := u.begin(t.Mode)
 		switch {
 		case ok:
-			p.remove(t)
-			p.patience.noteDispatched()
+			p.serve(t)
 			return t, a
 		case counted:
 			u.inflight.Add(-1)

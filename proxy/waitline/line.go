@@ -8,7 +8,13 @@ import (
 )
 
 // Line holds waiting requests. The zero value is empty. It is not safe for concurrent use.
-type Line[T any] struct{ first, last *Place[T] }
+type Line[T any] struct {
+	// FIFO makes the line serve the oldest request first even while clients give up.
+	FIFO bool
+
+	first, last *Place[T]
+	patience    patience
+}
 
 // Place is the position of a request in a [Line]. It is a part of the request, so waiting allocates nothing.
 type Place[T any] struct {
@@ -52,15 +58,30 @@ func (l *Line[T]) Remove(p *Place[T]) bool {
 	return true
 }
 
-// All yields the requests, the oldest or the newest first. The caller must stop after it removes one.
-func (l *Line[T]) All(newestFirst bool) iter.Seq[T] {
+// Serve takes a request that has got a slot out of the line.
+func (l *Line[T]) Serve(p *Place[T]) {
+	l.Remove(p)
+	l.patience.noteDispatched()
+}
+
+// GaveUp records that a request that was in the line has ended without a response, after the given time.
+func (l *Line[T]) GaveUp(waited, now time.Duration) { l.patience.noteGaveUp(waited, now) }
+
+// All yields the requests, the oldest first. The caller must stop after it removes one.
+func (l *Line[T]) All(yield func(T) bool) {
+	for p := l.first; p != nil && yield(p.Request); p = p.next {
+	}
+}
+
+// InOrder yields the requests in the order in which to serve them. That is oldest first, unless the oldest would probably
+// leave before its response arrives. The newest then go first. The caller must stop after it removes a request.
+func (l *Line[T]) InOrder(now time.Duration) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		if newestFirst {
+		if !l.FIFO && l.first != nil && l.patience.runsOut(now-l.first.Since, now) {
 			for p := l.last; p != nil && yield(p.Request); p = p.prev {
 			}
 			return
 		}
-		for p := l.first; p != nil && yield(p.Request); p = p.next {
-		}
+		l.All(yield)
 	}
 }

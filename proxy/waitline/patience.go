@@ -1,4 +1,4 @@
-package upstream
+package waitline
 
 import (
 	"math/bits"
@@ -18,7 +18,7 @@ type patience struct {
 	events uint16           // 1 for a client that gave up and 0 for a request that got a backend, the latest in the lowest bit
 	waits  [5]time.Duration // of the last clients that gave up
 	usual  time.Duration    // the median of waits
-	until  time.Duration    // the end of the overload, from Set.clock
+	until  time.Duration    // the end of the overload
 }
 
 func (p *patience) noteDispatched() { p.events <<= 1 }
