@@ -57,7 +57,8 @@ type episode struct {
 	places       int
 	refusedAt    time.Duration
 	frozenUntil  time.Duration // see afterFailure
-	quickest     time.Duration // the lowest response time
+	backlogged   bool          // several page loads are overdue without having failed
+	before       round         // the overdue page loads that began before the check
 	fastest      time.Duration // the lowest mean response time of a round
 	sent, back   int           // clients of the current sample
 	round        round
@@ -71,6 +72,13 @@ type round struct {
 	took      time.Duration
 	full      bool // a page load found no place
 }
+
+func (r *round) add(took time.Duration) {
+	r.responses++
+	r.took += took
+}
+
+func (r *round) mean() time.Duration { return r.took / time.Duration(r.responses) }
 
 // Place is the permission to send one page load without a cookie to the backends. The zero value is no place.
 type Place struct {
@@ -100,7 +108,7 @@ func (c *Check) Enter(bot Bot, now time.Duration) Place {
 		if bot != 0 {
 			c.botLoads++
 		}
-		if c.Active() && c.botsHaveRisen(now) { // a prompt response takes the strike back
+		if c.Active() && c.backlogged && c.botsHaveRisen(now) { // a prompt response takes the strike back
 			c.strikes[bot]++
 		}
 		needsPlace = c.Active() && (bot == 0 || c.strikes[bot] > maxStrikes)
@@ -155,6 +163,7 @@ func (c *Check) review(now time.Duration) {
 	if overdue >= max(minSamples, int(answered/answeredPerOverdue)) && now >= c.pausedUntil {
 		c.extend(now)
 	}
+	c.backlogged = overdue-len(c.failures) >= minRound
 	c.active.Store(now < c.until)
 }
 
@@ -181,6 +190,7 @@ func (p *Place) Release(r Result, now time.Duration) {
 		return
 	}
 	p.check = nil
+	took := now - p.since
 	others := c.held.Add(-1)
 	c.begunAt(p.since).Add(-1)
 	if r == Answered {
@@ -189,15 +199,16 @@ func (p *Place) Release(r Result, now time.Duration) {
 	if r == Answered && p.bot != 0 && !c.Active() {
 		c.botPages.Add(1)
 	}
-	broken := r == Failed && others == 0 && now-p.since < tolerableDelay // a full backend would hold other page loads
-	if r == Unknown || !c.Active() && (r == Answered || broken) {
+	broken := r == Failed && others == 0 && took < tolerableDelay // a full backend would hold other page loads
+	unremarkable := !c.Active() && (r == Answered || broken)
+	if r == Unknown || unremarkable {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.Active() && r != Answered {
 		c.strikes[p.bot]++
-	} else if c.Active() && (now-p.since < overdueAfter || !c.botsHaveRisen(now)) {
+	} else if c.Active() && (took < overdueAfter || !c.botsHaveRisen(now)) {
 		c.strikes[p.bot]--
 	}
 	switch {
@@ -209,7 +220,9 @@ func (p *Place) Release(r Result, now time.Duration) {
 			c.frozenUntil = now + afterFailure
 		}
 	case p.limited && p.since >= c.since:
-		c.measure(now-p.since, now)
+		c.measure(took, now)
+	case p.since < c.since && took > overdueAfter:
+		c.before.add(took)
 	}
 }
 
@@ -221,17 +234,19 @@ func (c *Check) botsHaveRisen(now time.Duration) bool {
 
 // measure counts a response. After each round, it adds places unless they have made the responses slower.
 func (c *Check) measure(took, now time.Duration) {
-	c.quickest = min(cmp.Or(c.quickest, took), took)
-	if c.quickest > overdueAfter && !slower(took, c.quickest) { // the site is slow without load, and rounds would take minutes
-		c.places = max(c.places, min(c.places+1, 2*int(c.held.Load()+1)))
+	if c.before.responses >= minRound && !slower(c.before.mean(), took) { // the site is as slow without load
+		c.places = max(c.places, c.before.responses)
+		c.fastest = c.before.mean()
+	}
+	c.before = round{}
+	if took > overdueAfter { // a new check would begin with one place again
 		c.until = now + checkLasts
 	}
-	c.round.responses++
-	c.round.took += took
+	c.round.add(took)
 	if c.round.responses < max(c.places, minRound) {
 		return
 	}
-	mean := c.round.took / time.Duration(c.round.responses)
+	mean := c.round.mean()
 	c.fastest = min(cmp.Or(c.fastest, mean), mean)
 	switch {
 	case slower(mean, c.fastest):

@@ -1,18 +1,20 @@
 package admission
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Tick is the interval at which the owner of a [Gate] must call [Gate.Tick].
 const Tick = time.Second / second
 
-// second is the number of ticks per second. Ages and windows are counted in ticks.
-const second = 4
-
-// recently is the number of ticks over which the current state is judged.
-const recently = 2 * second
-
-// historyLength is the number of ticks that a gate remembers.
-const historyLength = 6 * second
+// Ages and windows are counted in ticks.
+const (
+	second        = 4
+	latest        = second / 2 // the shortest window
+	recently      = 2 * second // the window over which the current state is judged
+	historyLength = 6 * second // the ticks that a gate remembers
+)
 
 // Counts describes the requests of one tick, or the sum of several ticks or nodes.
 type Counts struct {
@@ -92,4 +94,4 @@ func (h *history) sample(ticks int) Counts {
 }
 
 // ticksOf converts seconds to ticks, rounding up.
-func ticksOf(seconds float64) int { return int(seconds*second + 0.999) }
+func ticksOf(seconds float64) int { return int(math.Ceil(seconds * second)) }

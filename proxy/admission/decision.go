@@ -30,6 +30,10 @@ const (
 	acceptable   = 1    // seconds of response time with which a trial passes, if requests failed without it
 	headroom     = 2    // the target, as a multiple of the response time without a backlog
 	speedup      = 2.5  // the factor by which a trial must shorten the responses
+	minSpeedup   = 1.5  // the factor below which a trial ends early
+	gain         = 0.5  // the share of the distance from the target that one change corrects
+	minGaveUp    = 4    // clients, before any request is refused
+	smallLimit   = 4    // requests, which are too few to be a backlog
 	maxStep      = 1.25 // the factor by which a limit changes at once
 	probePeriods = 16   // response times between two probes, at least
 	probeShare   = 0.25 // of the limit
@@ -100,8 +104,10 @@ func (d *Decision) step(t *traffic) {
 
 // watch starts a trial if clients suffer in a way that load could explain. Its limit leaves the backends no backlog.
 func (d *Decision) watch(t *traffic) {
-	collapsed := (d.Age >= d.Rest || d.Age > minRest && d.Trial.Served > keptRate) && t.collapses()
-	flooded := d.Age >= d.Rest && t.risen() && (t.suffers() || !t.reluctant && t.fallsBehind())
+	rested := d.Age >= d.Rest
+	wasServing := d.Age > minRest && d.Trial.Served > keptRate
+	collapsed := (rested || wasServing) && t.collapses()
+	flooded := rested && t.risen() && (t.suffers() || t.fallsBehind())
 	if !collapsed && !flooded {
 		return
 	}
@@ -133,11 +139,12 @@ func (d *Decision) judgeTrial(t *traffic) {
 	took := ratio(max(c.ProbesTook, min(c.Held, d.Limit*c.Ticks)/second), c.Probes) // slow requests count before they end
 	fast := c.Probes >= minSamples && took < tr.Slowest/speedup
 	flows := c.Probes*second > keptRate*d.Debt.Rate*c.Ticks // the fast responses come first, so the rate must confirm their time
+	staysSlow := c.Probes >= minSamples && tr.Tested > recently && took > tr.Slowest/minSpeedup
 	switch {
 	case fast && flows:
 		d.Debt.Missing = 0 // the backends were finishing abandoned requests
 		*d = Decision{Phase: Limiting, Target: max(headroom*took, minTarget), Limit: d.Limit, Debt: d.Debt, Trial: *tr}
-	case tr.Tested > trialLasts, d.Age > maxTrial:
+	case staysSlow, tr.Tested > trialLasts, d.Age > maxTrial:
 		d.giveUp()
 	case fast: // the limit leaves workers idle
 		d.Limit *= maxStep
@@ -177,27 +184,31 @@ func (d *Decision) clientsGiveUp(t *traffic) bool {
 	c := t.last(d.Age)
 	saturated := d.Age > recently && c.responseTime() > d.Target/maxStep && d.Debt.Missing == 0
 	gaveUp := c.Left + c.Lost
-	return saturated && c.Arrived > c.Answered && gaveUp >= minSamples/2 && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
+	return saturated && c.Arrived > c.Answered && gaveUp >= minGaveUp && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
 }
 
 // adjust moves the limit toward the target time, once per response time.
 func (d *Decision) adjust(t *traffic) {
-	period := max(ticksOf(d.Target), second/2)
+	period := max(ticksOf(d.Target), latest)
 	c := t.sample(period)
 	if d.Probe.Age%period != 0 || c.Answered == 0 {
 		return
 	}
 	// Only the slots that produce responses count. Others, such as those of long polls, are a constant part of the limit.
-	change := c.answerRate() * (d.Target - c.responseTime()) / 2
+	change := gain * c.answerRate() * (d.Target - c.responseTime())
 	due := d.Phase == Shedding && d.Probe.Age > max(probeEvery, probePeriods*period)
 	switch {
 	case c.Waiting > 0 && due:
 		d.Probe = probe{Limit: max(d.Limit*probeShare, 1)}
-	case change < 0 && d.Phase == Shedding: // a burst needs all the capacity
-		d.Limit = max(d.Limit+change, d.Limit/maxStep, 1)
-	case change < 0 && d.Limit < 2*minLimit: // so few requests are no backlog, so the trial has measured cheaper ones
+	case change < 0 && d.Phase == Shedding:
+		if d.Debt.Missing == 0 { // otherwise the backlog has another source, such as a node that is cut off
+			d.Limit = max(d.Limit+change, d.Limit/maxStep, 1)
+		}
+	case change < 0 && d.Limit < smallLimit: // the trial has measured cheaper requests
 		d.Target = c.responseTime() * maxStep
-	case c.Waiting > 0:
+	case c.Waiting > 0 && d.Phase == Shedding: // further slots may admit costlier requests
+		d.Limit = min(d.Limit+change, d.Limit*maxStep)
+	case c.Waiting > 0: // a burst needs all the capacity
 		d.Limit += max(change, 0)
 	}
 }

@@ -112,8 +112,9 @@ func (g *Gate) slotAge() int {
 
 // learn updates the normal counts.
 func (g *Gate) learn() {
-	c := g.history.last(second / 2)
-	slow := c.ended() == 0 && g.learned == 0 && g.history[1].Held > 0 || c.responseTime() > max(minTarget, headroom*g.normal.responseTime())
+	c := g.history.last(latest)
+	neverAnswered := c.ended() == 0 && g.learned == 0 && g.history[1].Held > 0
+	slow := neverAnswered || c.responseTime() > max(minTarget, headroom*g.normal.responseTime())
 	behind := g.history[0].Held > max(minLimit, minBacklog*g.history.last(second).answerRate())
 	backlogged := behind && (slow || g.troubled.Load())
 	recent := g.history.sample(recently)

@@ -11,7 +11,7 @@ import (
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
-// This file draws sites and troubles at random in which a limit cannot help, and judges every single run.
+// This file draws sites and troubles at random in which a limit cannot help.
 
 var (
 	sites     = flag.Uint64("admission.sites", 6, "number of random sites for each kind of harmless trouble")
@@ -26,8 +26,8 @@ func between(r *rand.Rand, least, most float64) float64 {
 }
 
 // randomSite returns a site whose backend is at most 40 % busy.
-func randomSite(r *rand.Rand) scenario {
-	rate := between(r, 1, *maxRate)
+func randomSite(r *rand.Rand, maxRate float64) scenario {
+	rate := between(r, 1, maxRate)
 	workers := max(4, int(rate/4))
 	return scenario{
 		name:     fmt.Sprintf("%.0f/s", rate),
@@ -90,6 +90,18 @@ func otherPath(seconds float64, fails bool) func(*world) {
 	}
 }
 
+// webhooks sends requests of the given relative cost from one program, at 250 % of the capacity.
+func webhooks(cost, seconds float64) func(*world) {
+	return func(w *world) {
+		sender := &client{addr: w.newAddress(), program: true, visitor: true}
+		w.every(2.5*w.capacity()/cost, onset, onset+scale(time.Second, seconds), func() {
+			q := w.newRequest(sender)
+			q.work = scale(q.work, cost)
+			w.send(q, w.patience)
+		})
+	}
+}
+
 func step(float64) float64 { return 1 }
 
 var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
@@ -140,15 +152,10 @@ var harmlessTroubles = map[string]func(*scenario, *rand.Rand){
 	"webhooks": func(s *scenario, r *rand.Rand) {
 		cost := between(r, 1, 5) // of a webhook, relative to the other requests
 		*s = scenario{work: scale(400*time.Millisecond, 1/cost), load: 0.1, programs: true, patience: 30 * time.Second}
-		length := scale(time.Second, between(r, 5, 15))
-		s.trouble = func(w *world) {
-			sender := &client{addr: w.newAddress(), program: true, visitor: true}
-			w.every(2.5*w.capacity()/cost, onset, onset+length, func() {
-				q := w.newRequest(sender)
-				q.work = scale(q.work, cost)
-				w.send(q, w.patience)
-			})
-		}
+		s.trouble = webhooks(cost, between(r, 5, 15))
+	},
+	"impatient webhooks": func(s *scenario, r *rand.Rand) {
+		*s = scenario{load: 0.05, patience: 10 * time.Second, trouble: webhooks(between(r, 1, 5), between(r, 3, 6))}
 	},
 	"more visitors on slow pages": func(s *scenario, r *rand.Rand) {
 		delayed(step)(s, r)
@@ -175,51 +182,79 @@ func TestOverload_randomSitesAreNotHarmed(t *testing.T) {
 // largeSample is the number of sites that decide if a few have missed a target by chance.
 const largeSample = 200
 
-// testHarm checks that a protection lowers the share of the visitors' requests that succeed by at most maxLoss points.
-// One site in 12 may lose more: a few requests are a point on a tiny site, and a rise on slow pages can start a trial.
+// samples is the number of runs, with different traffic, that decide whether a site was harmed by chance.
+const samples = 20
+
+// testHarm checks that no site loses more than maxLoss points of its visitors' requests on average. Single runs may lose
+// more: a few requests are a point on a tiny site, and a chance pattern can start a trial. To keep such runs rare, the mean
+// loss of all sites must stay below a quarter of maxLoss, and at most one run in 100 may refuse a request.
 func testHarm(t *testing.T, maxLoss float64, protect func(*world)) {
 	for name, trouble := range harmlessTroubles {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			first := testenv.Seed(t, *firstSite)
-			harmed := func(count uint64) (n uint64) {
-				var worst, bots, botsBefore float64
+			isRare := func(count uint64) bool {
+				var total float64
+				var refusing uint64
 				for seed := first; seed < first+count; seed++ {
-					s, with, without := compare(seed, trouble, protect)
-					loss := without.percent() - with.percent()
-					worst = max(worst, loss)
-					bots += float64(with.botsServed)
-					botsBefore += float64(without.botsServed)
-					if loss > maxLoss || with.refused > 0 {
-						n++
-						t.Logf("seed %d, %s, patience %s: %.1f %% of %d served instead of %.1f %%, %d refused, limited for %s",
-							seed, s.name, s.patience, with.percent(), with.requests, without.percent(), with.refused, with.limited)
+					s := newHarmlessSite(seed, *maxRate, trouble)
+					loss, refused := s.compare(0, protect)
+					total += loss
+					if refused > 0 {
+						refusing++
+					}
+					if loss <= maxLoss {
+						continue
+					}
+					mean := s.meanLoss(protect)
+					t.Logf("%s, seed %d (%s): %.1f points lost, and %.1f on average", name, seed, s.name, loss, mean)
+					if mean > maxLoss {
+						t.Errorf("seed %d loses more than %g points on average", seed, maxLoss)
 					}
 				}
-				t.Logf("%s: %d of %d sites harmed, %.1f points at worst; bots kept %.0f %%", name, n, count, worst, 100*ratio(bots, botsBefore))
-				return n
+				t.Logf("%s: %d sites lost %.2f points on average, and %d refused requests", name, count, total/float64(count), refusing)
+				return total/float64(count) <= maxLoss/4 && refusing <= count/100
 			}
-			if harmed(*sites) > *sites/12 && (*sites >= 50 || harmed(largeSample) > largeSample/12) {
-				t.Errorf("too many sites lost more than %g points", maxLoss)
+			if !isRare(*sites) && (*sites >= largeSample || !isRare(largeSample)) {
+				t.Error("too many runs were harmed")
 			}
 		})
 	}
 }
 
-// compare runs a random site with and without protection.
-func compare(seed uint64, trouble func(*scenario, *rand.Rand), protect func(*world)) (s scenario, with, without outcome) {
+// harmlessSite is a random site with its trouble.
+type harmlessSite struct {
+	scenario
+	entrances int
+	seed      uint64
+}
+
+func newHarmlessSite(seed uint64, maxRate float64, trouble func(*scenario, *rand.Rand)) harmlessSite {
 	r := rand.New(rand.NewPCG(seed, 2))
-	s = randomSite(r)
+	s := randomSite(r, maxRate)
 	trouble(&s, r)
 	s.duration = *duration
-	entrances := 1 + 2*r.IntN(2)
-	w := newWorld(s, entrances, seed)
-	protect(w)
-	with = w.run()
-	if with.limited == 0 && with.checks == 0 {
-		return s, with, with
+	return harmlessSite{s, 1 + 2*r.IntN(2), seed}
+}
+
+func (s harmlessSite) meanLoss(protect func(*world)) (mean float64) {
+	for sample := range uint64(samples) {
+		loss, _ := s.compare(sample, protect)
+		mean += loss / samples
 	}
-	w = newWorld(s, entrances, seed)
+	return mean
+}
+
+// compare runs one sample of the site's traffic with and without protection. The loss is in points.
+func (s harmlessSite) compare(sample uint64, protect func(*world)) (loss float64, refused int) {
+	seed := s.seed + sample<<32
+	w := newWorld(s.scenario, s.entrances, seed)
+	protect(w)
+	with := w.run()
+	if with.limited == 0 && with.checks == 0 {
+		return 0, 0
+	}
+	w = newWorld(s.scenario, s.entrances, seed)
 	w.protected = false
-	return s, with, w.run()
+	return w.run().percent() - with.percent(), with.refused
 }

@@ -149,7 +149,8 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 // longestWait returns how long a request may wait in a gate that is shedding. Slow backends free their slots less often.
 func (g *Gate) longestWait(w *Waiter) time.Duration {
 	target := time.Duration(g.decision.Target * float64(time.Second))
-	if w.Rank <= Ticketed || w.Stays && w.Rank != Heavy {
+	cannotReturn := w.Stays && w.Rank != Heavy
+	if w.Rank <= Ticketed || cannotReturn {
 		return max(visitorWait, headroom*target)
 	}
 	return max(otherWait, target)

@@ -50,12 +50,43 @@ func TestSenders_rank(t *testing.T) {
 		{"scraper on a backend's host", 30, func(int) Sender { return Sender{Addr: other, Backend: true} }, Heavy},
 		{"back from the waiting page", 1, func(int) Sender { return Sender{Addr: other, Pass: Pass{ID: 1}} }, Ticketed},
 		{"page with many images", 80, func(int) Sender { return Sender{Addr: other, Pass: served} }, Visitor},
+		{"swarm of programs", 30, func(i int) Sender { return Sender{Addr: address(uint32(i)), Program: true} }, Stranger},
+		{"busy visitor", 200, func(int) Sender { return Sender{Addr: other, Pass: served} }, Repeated},
+		{"new visitors behind a flooding NAT", 30, func(i int) Sender { return Sender{Addr: other, Pass: Pass{ID: uint64(1 + i)}} }, Repeated},
+		{"shared waiting page", 30, func(i int) Sender { return Sender{Addr: address(uint32(i)), Pass: Pass{ID: 1}} }, Heavy},
 		{"shared pass", 400, func(i int) Sender { return Sender{Addr: address(uint32(i)), Pass: served} }, Heavy},
 	} {
 		s := NewSenders()
 		visitCalmly(s, known)
 		if got := rankAfter(s, tt.requests, tt.from); got != tt.want {
 			t.Errorf("%s: rank %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestSenders_rankAfterSteadyUse(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		calm   bool
+		others int // requests from other addresses
+		idle   time.Duration
+		want   Rank
+	}{
+		"office behind a NAT":          {calm: true, others: 1000, want: Visitor},
+		"source of most requests":      {calm: true, want: Repeated},
+		"scraper during the overload":  {others: 1000, want: Heavy},
+		"address that has gone unused": {calm: true, idle: 2 * time.Hour, want: Stranger},
+	} {
+		s := NewSenders()
+		from := &Sender{Addr: address(1)}
+		for at := time.Duration(0); at < time.Minute; at += 100 * time.Millisecond {
+			s.Note(from, tt.calm, at)
+		}
+		for i := range tt.others {
+			s.Rank(&Sender{Addr: address(uint32(2 + i))}, time.Minute)
+		}
+		if got := s.Rank(from, time.Minute+tt.idle); got != tt.want {
+			t.Errorf("%s: rank %d, want %d", name, got, tt.want)
 		}
 	}
 }

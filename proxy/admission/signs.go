@@ -20,6 +20,8 @@ const (
 	growth         = 1.2
 	riseFactor     = 1.5
 	riseDeviations = 5
+	// A count is steady if it exceeds an earlier one by at most this number of standard deviations.
+	steadyDeviations = 0.5
 
 	// These are shares of the requests that fail. A share below manyLost may be probes with a short timeout.
 	manyLost      = 0.2
@@ -50,21 +52,21 @@ func (t *traffic) risen() bool {
 // fallsBehind reports whether a backlog keeps growing while the backends work at a steady rate. A burst adds to it only
 // once, and backends that are slow for another reason catch up as their responses arrive.
 func (t *traffic) fallsBehind() bool {
-	took := t.sample(second / 2).responseTime()
+	took := t.sample(latest).responseTime()
 	congested := took > max(minSlow, slowFactor*t.normal.responseTime()) && t.backlog() > minBacklog
 	// The backlog must grow for longer than a response takes, or the responses may just not have arrived yet.
-	half := min(max(ticksOf(took/2), second/2), historyLength/2)
+	half := min(max(ticksOf(took/2), latest), historyLength/2)
 	early := t.sum(half, 2*half)
 	late := t.last(half)
 	both := t.last(2 * half)
 	grows := both.Answered >= minSamples && both.Arrived > growth*(both.ended()+1)
-	steady := late.Answered <= early.Answered+1+math.Sqrt(early.Answered)/2
+	steady := late.ended() <= early.ended()+1+steadyDeviations*math.Sqrt(early.ended())
 	slowsDown := late.responseTime() > growth*early.responseTime()
 	// In a backlog, the requests that were held for longer than a response takes have ended by now.
 	age := max(ticksOf(orderSlack*took), second)
 	inOrder := t.history[min(age, historyLength-1)].Held <= t.last(age).ended()*max(float64(age)/historyLength, 1)
 	known := t.normal.Answered > 0 || late.answerRate() > minSamples*second // a slow site's first few responses slow down too
-	return known && congested && inOrder && steady && slowsDown && grows
+	return !t.reluctant && known && congested && inOrder && steady && slowsDown && grows
 }
 
 // loses reports whether more than the given share of the requests fail, while the backends hold others.
@@ -83,7 +85,8 @@ func (t *traffic) collapses() bool {
 func (t *traffic) suffers() bool {
 	c := t.last(recently)
 	if t.reluctant {
-		return t.loses(manyLost) || t.backlog() > hopeless && c.Answered >= minSamples
+		willTimeOut := t.backlog() > hopeless && c.Answered >= minSamples
+		return t.loses(manyLost) || willTimeOut
 	}
 	return t.loses(manyLost) && c.Excess > c.Lost
 }

@@ -86,9 +86,6 @@ func (w *world) finish(q *request, ok bool) {
 	if ok && w.inTrouble() {
 		w.answered++
 	}
-	if ok && q.bot != 0 && q.visitor && w.inTrouble() {
-		w.botsServed++
-	}
 	if q.counted {
 		w.requests++
 	}

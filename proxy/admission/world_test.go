@@ -72,7 +72,6 @@ type outcome struct {
 	lastLimited      time.Duration
 	reports          int
 	checks           int // pages of the cookie check
-	botsServed       int
 }
 
 func (o outcome) percent() float64 { return 100 * ratio(float64(o.served), float64(o.requests)) }
