@@ -18,14 +18,14 @@ const (
 	// The check pauses if more than returnsToPause of returnSample clients come back.
 	returnSample   = 16
 	returnsToPause = 13
-	// minRound is the least number of responses after which the number of places changes.
-	minRound = 4
-	// afterFailure is the time for which no place is added once the backends were full.
-	afterFailure = 15 * time.Second
-	// tolerableDelay is the time that further places may add to the responses of a fast site.
-	tolerableDelay = 500 * time.Millisecond
-	// A bot needs a place once it has more than maxStrikes. They fade within checkLasts.
-	maxStrikes = 3
+
+	minRound         = 4                      // responses after which the number of places changes, at least
+	placesDivisor    = 2                      // after a failure or a slow round
+	placesPerExtra   = 8                      // a fast round adds one place, and one more for this many places
+	tolerableDelay   = 500 * time.Millisecond // the time that further places may add to the responses of a fast site
+	tolerablePercent = 150                    // of the best response time, on a slow site
+	maxStrikes       = 3                      // a bot with more strikes needs a place; they fade within checkLasts
+	botRise          = 2                      // the multiple of the bots' usual page loads from which a slow one is a strike
 )
 
 // Bot identifies a client that names itself, such as a search engine or a monitor. It is 0 for what claims to be a browser.
@@ -56,35 +56,29 @@ type episode struct {
 	since, until time.Duration
 	places       int
 	refusedAt    time.Duration
-	frozenUntil  time.Duration // see afterFailure
 	backlogged   bool          // several page loads are overdue without having failed
 	before       round         // the overdue page loads that began before the check
 	fastest      time.Duration // the lowest mean response time of a round
 	sent, back   int           // clients of the current sample
-	round        round
+	round        round         // since the number of places was last decided
 	botLoads     int
-	strikes      map[Bot]float64 // a bot's page loads that were refused, lost or part of a backlog, less its other ones
+	strikes      map[Bot]float64 // a bot's page loads that were refused, lost or part of a backlog, minus its fast ones
 }
 
-// round counts the responses since the number of places was last decided.
+// round holds the times of several responses.
 type round struct {
 	responses int
 	took      time.Duration
-	full      bool // a page load found no place
 }
 
-func (r *round) add(took time.Duration) {
-	r.responses++
-	r.took += took
-}
-
-func (r *round) mean() time.Duration { return r.took / time.Duration(r.responses) }
+func (r round) with(took time.Duration) round { return round{r.responses + 1, r.took + took} }
+func (r round) mean() time.Duration           { return r.took / time.Duration(r.responses) }
 
 // Place is the permission to send one page load without a cookie to the backends. The zero value is no place.
 type Place struct {
 	check   *Check
 	bot     Bot
-	limited bool // it had to be free
+	limited bool // it was granted under the limit on places
 	since   time.Duration
 }
 
@@ -108,7 +102,7 @@ func (c *Check) Enter(bot Bot, now time.Duration) Place {
 		if bot != 0 {
 			c.botLoads++
 		}
-		if c.Active() && c.backlogged && c.botsHaveRisen(now) { // a prompt response takes the strike back
+		if c.Active() && c.backlogged && c.botsHaveRisen(now) { // a fast response cancels the strike
 			c.strikes[bot]++
 		}
 		needsPlace = c.Active() && (bot == 0 || c.strikes[bot] > maxStrikes)
@@ -116,7 +110,6 @@ func (c *Check) Enter(bot Bot, now time.Duration) Place {
 			c.strikes[bot]++
 			c.until = now + checkLasts
 			c.refusedAt = now
-			c.round.full = true
 			c.sent++
 			c.refused++
 			return Place{}
@@ -208,28 +201,25 @@ func (p *Place) Release(r Result, now time.Duration) {
 	defer c.mu.Unlock()
 	if c.Active() && r != Answered {
 		c.strikes[p.bot]++
-	} else if c.Active() && (took < overdueAfter || !c.botsHaveRisen(now)) {
+	} else if c.Active() && took < overdueAfter {
 		c.strikes[p.bot]--
 	}
 	switch {
 	case r != Answered:
 		c.failures = append(c.failures, now)
-		c.places = max(c.places/2, 1)
+		c.places = max(c.places/placesDivisor, 1)
 		c.round = round{}
-		if r != Abandoned {
-			c.frozenUntil = now + afterFailure
-		}
 	case p.limited && p.since >= c.since:
 		c.measure(took, now)
 	case p.since < c.since && took > overdueAfter:
-		c.before.add(took)
+		c.before = c.before.with(took)
 	}
 }
 
-// botsHaveRisen reports whether bots load more than twice as many pages as before the check began.
+// botsHaveRisen reports whether bots load clearly more pages than before the check began.
 func (c *Check) botsHaveRisen(now time.Duration) bool {
 	usual := float64(c.botPages.Load()) * ratio(float64(now-c.since), float64(c.since-c.created))
-	return float64(c.botLoads) > 2*usual+minRound
+	return float64(c.botLoads) > botRise*usual+minRound
 }
 
 // measure counts a response. After each round, it adds places unless they have made the responses slower.
@@ -242,22 +232,23 @@ func (c *Check) measure(took, now time.Duration) {
 	if took > overdueAfter { // a new check would begin with one place again
 		c.until = now + checkLasts
 	}
-	c.round.add(took)
+	c.round = c.round.with(took)
 	if c.round.responses < max(c.places, minRound) {
 		return
 	}
 	mean := c.round.mean()
 	c.fastest = min(cmp.Or(c.fastest, mean), mean)
-	switch {
-	case slower(mean, c.fastest):
-		c.places = max(c.places/2, 1)
-	case c.round.full && now >= c.frozenUntil:
-		c.places += 1 + c.places/minSamples
+	if slower(mean, c.fastest) {
+		c.places = max(c.places/placesDivisor, 1)
+	} else {
+		c.places += 1 + c.places/placesPerExtra
 	}
 	c.round = round{}
 }
 
-func slower(took, best time.Duration) bool { return took > best+max(tolerableDelay, best/2) }
+func slower(took, best time.Duration) bool {
+	return took > max(best+tolerableDelay, best*tolerablePercent/100)
+}
 
 // CheckStatus describes a cookie check for operators.
 type CheckStatus struct {

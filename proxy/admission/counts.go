@@ -85,12 +85,10 @@ func (h *history) last(ticks int) Counts { return h.sum(0, ticks) }
 
 // sample returns the total of at least the given number of latest ticks, and of more until it covers minSamples requests.
 func (h *history) sample(ticks int) Counts {
-	c := h.last(ticks)
-	for age := ticks; c.ended() < minSamples && age < historyLength; age++ {
-		c.add(&h[age], 1)
-		c.Ticks++
+	for ended := h.last(ticks).ended(); ended < minSamples && ticks < historyLength; ticks++ {
+		ended += h[ticks].ended()
 	}
-	return c
+	return h.last(ticks)
 }
 
 // ticksOf converts seconds to ticks, rounding up.

@@ -23,22 +23,21 @@ const (
 )
 
 const (
-	minSamples   = 8    // requests from which a time or a rate is computed
-	minLimit     = 2    // requests, in a trial
-	normalRoom   = 1.5  // a trial admits at least this multiple of the requests that the backends normally hold
-	minTarget    = 0.2  // seconds; a shorter response time would gain nothing that clients notice
-	acceptable   = 1    // seconds of response time with which a trial passes, if requests failed without it
-	headroom     = 2    // the target, as a multiple of the response time without a backlog
-	speedup      = 2.5  // the factor by which a trial must shorten the responses
-	minSpeedup   = 1.5  // the factor below which a trial ends early
-	gain         = 0.5  // the share of the distance from the target that one change corrects
-	minGaveUp    = 4    // clients, before any request is refused
-	smallLimit   = 4    // requests, which are too few to be a backlog
-	maxStep      = 1.25 // the factor by which a limit changes at once
-	probePeriods = 16   // response times between two probes, at least
-	probeShare   = 0.25 // of the limit
-	gaveUpShare  = 0.03 // of the clients, in addition to the normal share, from which requests are refused
-	restFactor   = 20   // ticks of rest for each tick of responses that a failed trial may have cost
+	minSamples  = 8    // requests from which a time or a rate is computed
+	minLimit    = 2    // requests, in a trial
+	normalRoom  = 1.5  // a trial admits at least this multiple of the requests that the backends normally hold
+	minTarget   = 0.2  // seconds; a shorter response time would gain nothing that clients notice
+	acceptable  = 1    // seconds of response time with which a trial passes, if requests failed without it
+	headroom    = 2    // the target, as a multiple of the response time without a backlog
+	speedup     = 2.5  // the factor by which a trial must shorten the responses
+	minSpeedup  = 1.5  // the factor below which a trial ends early
+	gain        = 0.5  // the share of the distance from the target that one change corrects
+	minGaveUp   = 4    // clients, before any request is refused
+	smallLimit  = 4    // requests, which are too few to be a backlog
+	maxStep     = 1.25 // the factor by which a limit changes at once
+	probeShare  = 0.25 // of the limit
+	gaveUpShare = 0.03 // of the clients, in addition to the normal share, from which requests are refused
+	restFactor  = 20   // ticks of rest for each tick of responses that a failed trial may have cost
 
 	// Under a limit, the backends must keep the share keptRate of their rate without it. The limit ends when the missing
 	// responses amount to the requests of maxDebt seconds.
@@ -129,7 +128,7 @@ func (d *Decision) judgeTrial(t *traffic) {
 	tr := &d.Trial
 	if tr.Tested > 0 || t.history[1].Probes > 0 { // the first responses have waited for the end of the backlog
 		tr.Tested++
-	} else if d.Debt.Missing == 0 && t.history[0].Answered*second > keptRate*d.Debt.Rate { // a backlog drains at full speed
+	} else {
 		tr.Slowest = max(tr.Slowest, t.last(second).responseTime())
 	}
 	var c Counts
@@ -137,16 +136,17 @@ func (d *Decision) judgeTrial(t *traffic) {
 		c = t.last(ticks)
 	}
 	took := ratio(max(c.ProbesTook, min(c.Held, d.Limit*c.Ticks)/second), c.Probes) // slow requests count before they end
-	fast := c.Probes >= minSamples && took < tr.Slowest/speedup
+	enough := c.Probes >= minSamples
+	fast := c.Probes > 1 && took < tr.Slowest/speedup
 	flows := c.Probes*second > keptRate*d.Debt.Rate*c.Ticks // the fast responses come first, so the rate must confirm their time
-	staysSlow := c.Probes >= minSamples && tr.Tested > recently && took > tr.Slowest/minSpeedup
+	staysSlow := enough && tr.Tested > recently && took > tr.Slowest/minSpeedup
 	switch {
-	case fast && flows:
+	case enough && fast && flows:
 		d.Debt.Missing = 0 // the backends were finishing abandoned requests
 		*d = Decision{Phase: Limiting, Target: max(headroom*took, minTarget), Limit: d.Limit, Debt: d.Debt, Trial: *tr}
 	case staysSlow, tr.Tested > trialLasts, d.Age > maxTrial:
 		d.giveUp()
-	case fast: // the limit leaves workers idle
+	case fast && (enough || d.Limit < smallLimit): // the limit leaves workers idle
 		d.Limit *= maxStep
 	}
 }
@@ -163,7 +163,7 @@ func (d *Decision) maintain(t *traffic) {
 	d.Probe.Age++
 	d.Debt.Demand = max(d.Debt.Demand, t.last(historyLength).arrivalRate())
 	queues := now.Waiting > 0 && d.Phase == Limiting
-	if queues || now.Refused > 0 || now.Waiting > d.Limit {
+	if queues || now.Refused > 0 {
 		d.Quiet = 0
 	}
 	switch {
@@ -172,19 +172,22 @@ func (d *Decision) maintain(t *traffic) {
 	case d.Phase == Limiting && d.clientsGiveUp(t):
 		d.Phase = Shedding
 		d.Age = 0
-	case d.Probe.Limit > 0:
-		d.judgeProbe(t)
-	default:
+	case d.Probe.Limit == 0:
 		d.adjust(t)
+	case d.Probe.Age >= probeLasts+ticksOf(headroom*d.Target):
+		if c := t.last(d.Probe.Age); c.Probes > 0 {
+			d.Target = max(headroom*c.ProbesTook/c.Probes, minTarget)
+		}
+		d.Probe = probe{}
 	}
 }
 
-// clientsGiveUp reports whether waiting is no longer enough, although the backends are fully used.
+// clientsGiveUp reports whether waiting is no longer enough, although the limit costs no responses.
 func (d *Decision) clientsGiveUp(t *traffic) bool {
 	c := t.last(d.Age)
-	saturated := d.Age > recently && c.responseTime() > d.Target/maxStep && d.Debt.Missing == 0
+	settled := d.Age > recently && d.Debt.Missing == 0
 	gaveUp := c.Left + c.Lost
-	return saturated && c.Arrived > c.Answered && gaveUp >= minGaveUp && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
+	return settled && c.Arrived > c.Answered && gaveUp >= minGaveUp && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
 }
 
 // adjust moves the limit toward the target time, once per response time.
@@ -196,32 +199,18 @@ func (d *Decision) adjust(t *traffic) {
 	}
 	// Only the slots that produce responses count. Others, such as those of long polls, are a constant part of the limit.
 	change := gain * c.answerRate() * (d.Target - c.responseTime())
-	due := d.Phase == Shedding && d.Probe.Age > max(probeEvery, probePeriods*period)
+	due := d.Phase == Shedding && d.Probe.Age > probeEvery
 	switch {
 	case c.Waiting > 0 && due:
 		d.Probe = probe{Limit: max(d.Limit*probeShare, 1)}
+	case change < 0 && d.Phase == Shedding && d.Debt.Missing > 0: // the backlog has another source, such as a cut-off node
 	case change < 0 && d.Phase == Shedding:
-		if d.Debt.Missing == 0 { // otherwise the backlog has another source, such as a node that is cut off
-			d.Limit = max(d.Limit+change, d.Limit/maxStep, 1)
-		}
+		d.Limit = max(d.Limit+change, d.Limit/maxStep, 1)
 	case change < 0 && d.Limit < smallLimit: // the trial has measured cheaper requests
 		d.Target = c.responseTime() * maxStep
 	case c.Waiting > 0 && d.Phase == Shedding: // further slots may admit costlier requests
 		d.Limit = min(d.Limit+change, d.Limit*maxStep)
 	case c.Waiting > 0: // a burst needs all the capacity
 		d.Limit += max(change, 0)
-	}
-}
-
-// judgeProbe ends a probe that has had its time, and derives the target from its responses.
-func (d *Decision) judgeProbe(t *traffic) {
-	c := t.last(d.Probe.Age)
-	if d.Probe.Age < probeLasts+ticksOf(headroom*d.Target) {
-		return
-	}
-	d.Probe = probe{}
-	// A time between these bounds may include a backlog that others cause, such as a node that is cut off.
-	if took := ratio(c.ProbesTook, c.Probes); took > 0 && (took < d.Target/headroom || took > d.Target) {
-		d.Target = max(headroom*took, minTarget)
 	}
 }

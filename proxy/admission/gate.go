@@ -7,22 +7,20 @@ import (
 )
 
 const (
-	// learnAfter is the age at which a tick counts as normal, so that the onset of an overload does not.
-	learnAfter = 4 * second
-	// normalMemory is the number of ticks over which the normal counts are averaged.
-	normalMemory  = 300 * second
-	visitorMemory = 10 * second // the same for Status.Visitors
-	// A slot expires when its request has taken expiryFactor times as long as the others.
-	expiryFactor = 8
-	// sluggishTime is the response time, in seconds, from which a backlog explains a long wait.
-	sluggishTime = 2.5
+	learnAfter    = 4 * second   // the age at which a tick counts as normal, so that the onset of an overload does not
+	normalMemory  = 300 * second // the time over which the normal counts are averaged
+	visitorMemory = 10 * second  // the same for Status.Visitors
+	hungSlotAge   = 4 * second   // the age at which a slot expires under a limit, while the backends answer nothing
+	expiryFactor  = 8            // response times after which a slot expires otherwise
+	minBacklog    = 1.5          // seconds of work that troubled backends hold
+	sluggishTime  = 2.5          // seconds of response time from which a backlog explains a long wait
 )
 
 // Gate admits the requests of one pool on one node. It is safe for concurrent use, and takes no lock while there is no
 // limit. All times are readings of one monotonic clock.
 type Gate struct {
 	phase     atomic.Uint32 // a copy of decision.Phase
-	troubled  atomic.Bool   // this node sees a backlog, or many refusals by max_connections
+	troubled  atomic.Bool   // this node sees a backlog
 	sluggish  atomic.Bool   // that backlog makes the average request wait for seconds
 	reluctant atomic.Bool   // see SetReluctant
 	waiting   atomic.Int32  // the length of queue
@@ -84,11 +82,10 @@ func (g *Gate) Tick(now time.Duration) *Report {
 
 // record adds the tick to the history.
 func (g *Gate) record() {
-	c := g.slots.endTick()
-	c.add(&g.tick, 1)
-	g.tick = Counts{}
 	copy(g.history[1:], g.history[:])
-	g.history[0] = c
+	g.history[0] = g.slots.endTick()
+	g.history[0].add(&g.tick, 1)
+	g.tick = Counts{}
 	g.slots.expire(g.slotAge())
 	g.history[0].Held = float64(g.slots.held())
 	g.history[0].Waiting = float64(g.waiting.Load())
@@ -105,7 +102,7 @@ func (g *Gate) slotAge() int {
 	case g.learned == 0 && g.decision.Phase == Off: // the gate may have begun during a collapse
 		return maxSlotAge
 	case g.history.last(historyLength).Answered == 0 && g.decision.Phase != Off: // see whether the backends are back
-		return 2 * recently
+		return hungSlotAge
 	}
 	return max(historyLength, age)
 }
@@ -116,10 +113,8 @@ func (g *Gate) learn() {
 	neverAnswered := c.ended() == 0 && g.learned == 0 && g.history[1].Held > 0
 	slow := neverAnswered || c.responseTime() > max(minTarget, headroom*g.normal.responseTime())
 	behind := g.history[0].Held > max(minLimit, minBacklog*g.history.last(second).answerRate())
-	backlogged := behind && (slow || g.troubled.Load())
-	recent := g.history.sample(recently)
-	g.troubled.Store(backlogged || recent.Excess > manyLost*recent.Arrived+1)
-	g.sluggish.Store(!g.Calm() && recent.responseTime() > sluggishTime)
+	g.troubled.Store(behind && (slow || g.troubled.Load()))
+	g.sluggish.Store(!g.Calm() && g.history.sample(recently).responseTime() > sluggishTime)
 	g.calm++
 	if !g.Calm() {
 		g.calm = 0

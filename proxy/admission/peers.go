@@ -80,7 +80,6 @@ func (g *Gate) decide(now time.Duration) {
 			t.history[i].add(&p.History[i], 1)
 		}
 	}
-	t.normal.Ticks = 1
 	d := g.decision
 	d.step(&t)
 	g.leads = d.Phase != Off || d.Age < announceEnd

@@ -8,10 +8,13 @@ import (
 )
 
 const (
-	// While a gate is shedding, a request is refused after one of these waits. Others than visitors are refused early, so that
+	// While a gate is shedding, a request is refused after one of these waits. Strangers are refused early, so that
 	// a new visitor can return with a pass before losing patience.
 	visitorWait = 2 * time.Second
 	otherWait   = 750 * time.Millisecond
+	// The best ranks may use these multiples of a node's share of the limit.
+	visitorRoom = 1.5
+	backendRoom = 3
 )
 
 // Waiter is a request that needs a slot while there is a limit.
@@ -25,7 +28,6 @@ type Waiter struct {
 	// means that the request is refused.
 	Ready func(Slot)
 
-	since time.Duration // when it arrived
 	place waitline.Place[*Waiter]
 }
 
@@ -37,7 +39,6 @@ type line = waitline.Line[*Waiter]
 
 // Wait returns a slot if one is free. Otherwise, it queues w and returns a slot that is not held.
 func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
-	w.since = now
 	g.slots.arrived.Add(1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -47,7 +48,6 @@ func (g *Gate) Wait(w *Waiter, now time.Duration) Slot {
 	g.waiting.Add(1) // before the slots are counted, so that a concurrent Release does not miss the request
 	othersGoFirst := slices.ContainsFunc(g.queue[:w.Rank+1], func(l line) bool { return l.Oldest() != nil })
 	if !othersGoFirst && g.hasRoom(w.Rank) {
-		g.waiting.Add(-1)
 		return g.grant(w, now)
 	}
 	g.queue[w.Rank].Add(&w.place, w, now)
@@ -71,48 +71,42 @@ func (g *Gate) Leave(w *Waiter, now time.Duration) bool {
 // hasRoom reports whether a request of rank r may start. The best ranks may exceed the node's share. Visitors then need
 // not wait for a flood's requests to end, and a backend's own requests never wait for the requests that wait for them.
 func (g *Gate) hasRoom(r Rank) bool {
-	room := g.share
+	room := float64(g.share)
 	switch {
 	case g.decision.Phase == Off:
 		return true
 	case r == Backend:
-		room = 3*room + 2
+		room = backendRoom * (room + 1)
 	case r == Visitor:
-		room += (room + 1) / 2
+		room *= visitorRoom
 	}
-	return g.slots.held() < room
+	return float64(g.slots.held()) < room
 }
 
 func (g *Gate) grant(w *Waiter, now time.Duration) Slot {
+	g.waiting.Add(-1)
 	low := g.decision.Phase == Trial || g.decision.Probe.Limit > 0
-	return Slot{gate: g, since: now, tick: g.slots.take(), limited: g.decision.Phase != Off, low: low, waiter: w}
+	return Slot{gate: g, since: now, tick: g.slots.take(), limited: g.decision.Phase != Off, low: low, visitor: w.Rank <= Visitor}
 }
 
-// drop removes a request that will not be served, and reports whether it was waiting.
+// drop removes a request that will not be served, and reports whether it was waiting. A refusal counts as giving
+// up, because the next request in the line is about to be refused too.
 func (g *Gate) drop(w *Waiter, now time.Duration) bool {
+	waited := now - w.place.Since
 	if !g.queue[w.Rank].Remove(&w.place) {
 		return false
 	}
 	g.waiting.Add(-1)
-	g.lose(w, now)
-	return true
-}
-
-// lose counts a request that gets no response.
-func (g *Gate) lose(w *Waiter, now time.Duration) {
-	g.queue[w.Rank].GaveUp(now-w.since, now)
+	g.queue[w.Rank].GaveUp(waited, now)
 	if w.Rank <= Visitor {
 		g.unserved++
 	}
+	return true
 }
 
 // dispatch gives the free slots to waiting requests, and refuses those that have waited too long.
 func (g *Gate) dispatch(now time.Duration) {
-	for {
-		w, slot := g.next(now)
-		if w == nil {
-			return
-		}
+	for w, slot := g.next(now); w != nil; w, slot = g.next(now) {
 		w.Ready(slot)
 	}
 }
@@ -121,22 +115,19 @@ func (g *Gate) dispatch(now time.Duration) {
 func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	shedding := g.decision.Phase == Shedding
 	for rank := range Heavy + 1 {
 		l := &g.queue[rank]
 		if l.Oldest() == nil {
 			continue
 		}
-		waited := now - l.Oldest().Since
 		if g.hasRoom(rank) {
 			for w := range l.InOrder(now) {
 				l.Serve(&w.place)
-				g.waiting.Add(-1)
 				return w, g.grant(w, now)
 			}
 		}
 		w := l.Oldest().Request
-		if shedding && waited > g.longestWait(w) {
+		if g.decision.Phase == Shedding && now-w.place.Since > w.longestWait() {
 			g.tick.Refused++
 			g.refused++
 			g.drop(w, now)
@@ -146,12 +137,11 @@ func (g *Gate) next(now time.Duration) (*Waiter, Slot) {
 	return nil, Slot{}
 }
 
-// longestWait returns how long a request may wait in a gate that is shedding. Slow backends free their slots less often.
-func (g *Gate) longestWait(w *Waiter) time.Duration {
-	target := time.Duration(g.decision.Target * float64(time.Second))
+// longestWait returns how long a request may wait in a gate that is shedding.
+func (w *Waiter) longestWait() time.Duration {
 	cannotReturn := w.Stays && w.Rank != Heavy
 	if w.Rank <= Ticketed || cannotReturn {
-		return max(visitorWait, headroom*target)
+		return visitorWait
 	}
-	return max(otherWait, target)
+	return otherWait
 }

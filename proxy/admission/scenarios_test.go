@@ -67,41 +67,41 @@ var overloads = []struct {
 	want float64
 	scenario
 }{
-	{55, scenario{name: "crowd", crowd: 1.5}},
+	{60, scenario{name: "crowd", crowd: 1.5}},
 	{95, scenario{name: "scraper", flood: flood{load: 3, addresses: 1}}},
-	{85, scenario{name: "scraper that was there before", load: 0.2, flood: flood{before: 0.6, load: 2.25, addresses: 1}}},
-	{90, scenario{name: "swarm", flood: swarm}},
+	{90, scenario{name: "scraper that was there before", load: 0.2, flood: flood{before: 0.6, load: 2.25, addresses: 1}}},
+	{95, scenario{name: "swarm", flood: swarm}},
 	{90, scenario{name: "swarm and pages", flood: swarm, pages: true}},
-	{55, scenario{name: "crowd behind a NAT", crowd: 1.5, nat: 0.25}},
+	{60, scenario{name: "crowd behind a NAT", crowd: 1.5, nat: 0.25}},
 	{55, scenario{name: "crowd and mixed traffic", crowd: 1.5, mixed: true, workers: 12}},
 	{55, scenario{name: "crowd and pages", crowd: 1.5, pages: true}},
-	{55, scenario{name: "patient crowd", crowd: 1.5, patience: 30 * time.Second}},
+	{70, scenario{name: "patient crowd", crowd: 1.5, patience: 30 * time.Second}},
 	{85, scenario{name: "scraper with fixed connections", flood: flood{connections: 200, addresses: 1, patience: time.Minute}}},
-	{45, scenario{name: "scrapers on costly pages", flood: flood{load: 3, addresses: 50, cost: 10}, workers: 12}},
+	{50, scenario{name: "scrapers on costly pages", flood: flood{load: 3, addresses: 50, cost: 10}, workers: 12}},
 	{80, scenario{name: "tenfold swarm", flood: flood{load: 10}}},
-	{90, scenario{name: "patient swarm", flood: flood{load: 3, patience: time.Minute}}},
+	{85, scenario{name: "patient swarm", flood: flood{load: 3, patience: time.Minute}}},
 	{80, scenario{name: "impatient swarm", flood: flood{load: 3, patience: time.Second}}},
 	{85, scenario{name: "swarm that shares a pass", flood: flood{load: 3, sharesPass: true}}},
-	{40, scenario{name: "swarm that keeps cookies", flood: flood{load: 3, cookies: true}}},
+	{80, scenario{name: "swarm that keeps cookies", flood: flood{load: 3, cookies: true}}},
 	{90, scenario{name: "swarm and a NAT", flood: swarm, nat: 0.5}},
-	{55, scenario{name: "swarm and programs", flood: swarm, programs: true}},
+	{90, scenario{name: "swarm and programs", flood: swarm, programs: true}},
 	{85, scenario{name: "swarm and mixed traffic", flood: swarm, mixed: true, workers: 12}},
 	{85, scenario{name: "swarm and long polls", flood: swarm, polls: 10}},
 	{85, scenario{name: "swarm and visitors with long polls", flood: swarm, load: 0.25, work: 250 * time.Millisecond, patience: 5 * time.Second, pollers: 15}},
 	{85, scenario{name: "swarm and a backend that calls itself", flood: swarm, selfCall: true}},
 	{90, scenario{name: "swarm on a large site", flood: swarm, workers: 20}},
-	{50, scenario{name: "swarm on a small site", flood: swarm, work: time.Second, patience: 10 * time.Second}},
+	{70, scenario{name: "swarm on a small site", flood: swarm, work: time.Second, patience: 10 * time.Second}},
 	{80, scenario{name: "swarm on a quiet site with slow pages", flood: swarm, load: 0.25, work: 500 * time.Millisecond, patience: 10 * time.Second}},
 	{85, scenario{name: "scraper and a reload", flood: flood{load: 3, addresses: 1}, load: 0.25, work: 250 * time.Millisecond, patience: 5 * time.Second, trouble: func(w *world) {
 		w.after(25*time.Second, w.reload)
 	}}},
 	{80, scenario{name: "swarm on a slow site", flood: swarm, workers: 16, work: 500 * time.Millisecond, patience: 10 * time.Second}},
-	{90, scenario{name: "swarm and a tight ceiling", flood: swarm, ceiling: 4}},
+	{93, scenario{name: "swarm and a tight ceiling", flood: swarm, ceiling: 4}},
 	{90, scenario{name: "swarm and a loose ceiling", flood: swarm, ceiling: 20}},
 	{90, scenario{name: "swarm and a very loose ceiling", flood: swarm, ceiling: 100}},
 	{90, scenario{name: "scraper and a ceiling", flood: flood{load: 3, addresses: 1}, ceiling: 4}},
-	{55, scenario{name: "crowd and a ceiling", crowd: 1.5, ceiling: 4}},
-	{55, scenario{name: "swarm on nodes that are cut off", flood: swarm, trouble: func(w *world) { w.cutOff = true }}},
+	{60, scenario{name: "crowd and a ceiling", crowd: 1.5, ceiling: 4}},
+	{75, scenario{name: "swarm on nodes that are cut off", flood: swarm, trouble: func(w *world) { w.cutOff = true }}},
 	{85, scenario{name: "swarm and a failover", flood: swarm, trouble: func(w *world) { w.after(20*time.Second, w.failOver) }}},
 	{45, scenario{name: "half of the workers lost", load: 0.8, workers: 8, trouble: func(w *world) {
 		w.workers = 4
@@ -110,9 +110,14 @@ var overloads = []struct {
 	{85, smallSite("patient programs", flood{programs: true, load: 2.25, cost: 2.5, patience: 30 * time.Second})},
 	{75, smallSite("patient scraper", flood{load: 2.5, cost: 5, addresses: 1, patience: 30 * time.Second})},
 	{80, smallSite("mild scraper", flood{load: 1.25, cost: 2.5, addresses: 1, patience: 30 * time.Second})},
-	{60, smallSite("scraper with many threads", flood{connections: 120, cost: 2.5, addresses: 1, patience: 25 * time.Second})},
-	{85, scenario{name: "swarm and a database that slows down", flood: swarm, duration: 2 * time.Minute, trouble: func(w *world) {
+	{70, smallSite("scraper with many threads", flood{connections: 120, cost: 2.5, addresses: 1, patience: 25 * time.Second})},
+	{92, scenario{name: "swarm and a database that slows down", flood: swarm, duration: 2 * time.Minute, trouble: func(w *world) {
 		w.after(20*time.Second, func() { databaseDelay(0.2, 0.4)(w) })
+	}}},
+	{90, scenario{name: "swarm that pauses", load: 0.1, duration: 80 * time.Second, trouble: func(w *world) {
+		send := func() { w.send(w.newRequest(&client{addr: w.newAddress()}), w.patience) }
+		w.every(3*w.capacity(), onset, onset+20*time.Second, send)
+		w.every(3*w.capacity(), onset+45*time.Second, onset+w.duration, send)
 	}}},
 	{90, scenario{name: "swarm of browsers", flood: flood{load: 3, browser: true}}},
 	{85, scenario{name: "late switch", flood: flood{load: 2, patience: 30 * time.Second}, patience: 10 * time.Second, maxWait: 511, late: 20 * time.Second, settle: 45 * time.Second}},

@@ -26,10 +26,14 @@ const (
 // The numbers of recent requests, over about ten seconds and on one node, above which a sender loses its rank.
 const (
 	strangerAllowance = 20
-	addressAllowance  = 30  // in addition to a multiple of the address's usual requests
+	addressAllowance  = 30  // in addition to usualFactor times the address's usual requests
 	passAllowance     = 100 // a page with all its images
 	// A visitor that exceeds its allowance by this factor is heavy.
 	heavyFactor = 3
+	usualFactor = 4
+	// An address, or all programs together, lose their rank if they send more than one in this many requests.
+	dominantOneIn = 3
+	programsOneIn = 2
 )
 
 const (
@@ -37,7 +41,9 @@ const (
 	// first requests arrive while the pool still looks calm.
 	establishedAfter = 3
 	// forgetAfter is the number of seconds without a request after which a sender is unknown again.
-	forgetAfter = 3600
+	forgetAfter   = 3600
+	recentSeconds = 10
+	usualWeight   = 0.125 // of one calm second in usage.usual
 
 	maxCount = 1<<14 - 1
 	// These keys count the requests of many senders to a pool with a limit. They are even, unlike the hash of a client.
@@ -49,7 +55,7 @@ const (
 type usage struct {
 	tag    uint16 // part of the sender's hash; 0 for an empty entry
 	seen   uint16 // the second of the last request
-	recent uint16 // requests, fading within about ten seconds
+	recent uint16 // requests, fading within recentSeconds
 	usual  uint16 // the average of recent in calm times
 	age    uint8  // calm seconds since the first request, up to establishedAfter
 }
@@ -71,12 +77,12 @@ func (u usage) advance(now uint16, calm bool) usage {
 		return usage{tag: u.tag, seen: now}
 	}
 	if calm && u.established() {
-		u.usual = (7*(u.usual/2) + u.recent/2 + 3) / 4
+		u.usual = uint16(math.Round(usualWeight*float64(u.recent) + (1-usualWeight)*float64(u.usual)))
 	}
 	if calm {
 		u.age = uint8(min(int(u.age)+elapsed, establishedAfter))
 	}
-	u.recent = uint16(float64(u.recent)*math.Exp(-float64(elapsed)/10) + 0.5)
+	u.recent = uint16(float64(u.recent)*math.Exp(-float64(elapsed)/recentSeconds) + 0.5)
 	u.seen = now
 	return u
 }
@@ -90,7 +96,7 @@ func (u usage) worth(now uint16) int {
 	case u.established():
 		return 2*forgetAfter - idle
 	}
-	return 1 + int(u.recent)>>min(idle/8, 16)
+	return 1
 }
 
 // Senders remembers how much each address and each pass sends, for all pools of a node. Its size is fixed at 2 MiB. It takes
@@ -156,12 +162,12 @@ func (s *Senders) Note(from *Sender, calm bool, now time.Duration) {
 func (s *Senders) Rank(from *Sender, now time.Duration) Rank {
 	address := s.count(from.Pool, clientid.Of(from.Addr).Hash(), false, now)
 	total := s.count(from.Pool, everyone, false, now)
-	dominates := address.recent > max(addressAllowance, total.recent/3)
-	rareProgram := from.Program && s.count(from.Pool, allPrograms, false, now).recent <= 1+total.recent/2 // or they are the flood
+	dominates := address.recent > max(addressAllowance, total.recent/dominantOneIn)
+	rareProgram := from.Program && s.count(from.Pool, allPrograms, false, now).recent <= 1+total.recent/programsOneIn
 	rank := Stranger
 	switch {
 	case address.established(), from.Verified:
-		rank = visitorRank(address.recent, addressAllowance+4*int(address.usual))
+		rank = visitorRank(address.recent, addressAllowance+usualFactor*int(address.usual))
 		if dominates { // a scraper may have been there before the overload
 			rank = max(rank, Repeated)
 		}

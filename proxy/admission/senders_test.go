@@ -91,6 +91,16 @@ func TestSenders_rankAfterSteadyUse(t *testing.T) {
 	}
 }
 
+func TestSenders_overloadEstablishesNobody(t *testing.T) {
+	t.Parallel()
+	s := NewSenders()
+	from := &Sender{Addr: address(1)}
+	s.Rank(from, 0)
+	if got := s.Rank(from, 5*time.Second); got != Repeated {
+		t.Errorf("rank %d, want %d", got, Repeated)
+	}
+}
+
 func TestSenders_millionAddresses(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -28,10 +28,9 @@ type slots struct {
 	tick   atomic.Uint32 // the current tick
 	oldest atomic.Uint32 // the earliest tick whose slots have not expired
 
-	arrived, answered, lost atomic.Int64
-	excess                  atomic.Int64
-	took                    atomic.Int64 // a time.Duration
-	probes, probesTook      atomic.Int64
+	arrived, answered, lost, excess atomic.Int64
+	took                            atomic.Int64 // a time.Duration
+	probes, probesTook              atomic.Int64
 
 	byTick [256]atomic.Int32
 }
@@ -39,10 +38,10 @@ type slots struct {
 // Slot is the permission to send one request to the backends. The zero value is no slot.
 type Slot struct {
 	gate    *Gate
-	waiter  *Waiter // nil if the request arrived while there was no limit
 	since   time.Duration
 	tick    uint32
 	limited bool // it was granted under a limit
+	visitor bool // it was granted under a limit to an established visitor
 	low     bool // it was granted under the limit of a trial or a probe
 }
 
@@ -60,9 +59,9 @@ func (s *Slot) Release(r Result, now time.Duration) {
 		return
 	}
 	g.slots.count(s, r, max(now-s.since, 0))
-	if s.waiter != nil && r != Answered && r != Unknown {
+	if s.visitor && r != Answered && r != Unknown {
 		g.mu.Lock()
-		g.lose(s.waiter, now)
+		g.unserved++
 		g.mu.Unlock()
 	}
 	if r == Abandoned && s.limited {
