@@ -1,9 +1,6 @@
 package admission
 
-import (
-	"math"
-	"time"
-)
+import "time"
 
 // Tick is the interval at which the owner of a [Gate] must call [Gate.Tick].
 const Tick = time.Second / second
@@ -90,6 +87,3 @@ func (h *history) sample(ticks int) Counts {
 	}
 	return h.last(ticks)
 }
-
-// ticksOf converts seconds to ticks, rounding up.
-func ticksOf(seconds float64) int { return int(math.Ceil(seconds * second)) }

@@ -23,21 +23,22 @@ const (
 )
 
 const (
-	minSamples  = 8    // requests from which a time or a rate is computed
-	minLimit    = 2    // requests, in a trial
-	normalRoom  = 1.5  // a trial admits at least this multiple of the requests that the backends normally hold
-	minTarget   = 0.2  // seconds; a shorter response time would gain nothing that clients notice
-	acceptable  = 1    // seconds of response time with which a trial passes, if requests failed without it
-	headroom    = 2    // the target, as a multiple of the response time without a backlog
-	speedup     = 2.5  // the factor by which a trial must shorten the responses
-	minSpeedup  = 1.5  // the factor below which a trial ends early
-	gain        = 0.5  // the share of the distance from the target that one change corrects
-	minGaveUp   = 4    // clients, before any request is refused
-	smallLimit  = 4    // requests, which are too few to be a backlog
-	maxStep     = 1.25 // the factor by which a limit changes at once
-	probeShare  = 0.25 // of the limit
-	gaveUpShare = 0.03 // of the clients, in addition to the normal share, from which requests are refused
-	restFactor  = 20   // ticks of rest for each tick of responses that a failed trial may have cost
+	minSamples   = 8    // requests from which a time or a rate is computed
+	minLimit     = 2    // requests, in a trial
+	normalRoom   = 1.5  // a trial admits at least this multiple of the requests that the backends normally hold
+	minTarget    = 0.2  // seconds; a shorter response time would gain nothing that clients notice
+	acceptable   = 1    // seconds of response time with which a trial passes, if requests failed without it
+	headroom     = 2    // the target, as a multiple of the response time without a backlog
+	speedup      = 2.5  // the factor by which a trial must shorten the responses
+	minSpeedup   = 1.5  // the factor below which a trial ends early
+	gain         = 0.5  // the share of the distance from the target that one change corrects
+	minGaveUp    = 4    // clients, before any request is refused
+	smallLimit   = 4    // requests, which are too few to be a backlog
+	maxStep      = 1.25 // the factor by which a limit changes at once
+	probePeriods = 16   // response times between two probes, at least
+	probeShare   = 0.25 // of the limit
+	gaveUpShare  = 0.03 // of the clients, in addition to the normal share, from which requests are refused
+	restFactor   = 20   // ticks of rest for each tick of responses that a failed trial may have cost
 
 	// Under a limit, the backends must keep the share keptRate of their rate without it. The limit ends when the missing
 	// responses amount to the requests of maxDebt seconds.
@@ -128,7 +129,7 @@ func (d *Decision) judgeTrial(t *traffic) {
 	tr := &d.Trial
 	if tr.Tested > 0 || t.history[1].Probes > 0 { // the first responses have waited for the end of the backlog
 		tr.Tested++
-	} else {
+	} else if d.Debt.Missing == 0 && t.history[0].Answered*second > keptRate*d.Debt.Rate { // a backlog drains at full speed
 		tr.Slowest = max(tr.Slowest, t.last(second).responseTime())
 	}
 	var c Counts
@@ -182,12 +183,12 @@ func (d *Decision) maintain(t *traffic) {
 	}
 }
 
-// clientsGiveUp reports whether waiting is no longer enough, although the limit costs no responses.
+// clientsGiveUp reports whether waiting is no longer enough, although the backends are fully used.
 func (d *Decision) clientsGiveUp(t *traffic) bool {
 	c := t.last(d.Age)
-	settled := d.Age > recently && d.Debt.Missing == 0
+	saturated := d.Age > recently && c.responseTime() > d.Target/maxStep && d.Debt.Missing == 0
 	gaveUp := c.Left + c.Lost
-	return settled && c.Arrived > c.Answered && gaveUp >= minGaveUp && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
+	return saturated && c.Arrived > c.Answered && gaveUp >= minGaveUp && gaveUp > c.Arrived*(gaveUpShare+t.normal.lostShare())
 }
 
 // adjust moves the limit toward the target time, once per response time.
@@ -199,7 +200,7 @@ func (d *Decision) adjust(t *traffic) {
 	}
 	// Only the slots that produce responses count. Others, such as those of long polls, are a constant part of the limit.
 	change := gain * c.answerRate() * (d.Target - c.responseTime())
-	due := d.Phase == Shedding && d.Probe.Age > probeEvery
+	due := d.Phase == Shedding && d.Probe.Age > max(probeEvery, probePeriods*period)
 	switch {
 	case c.Waiting > 0 && due:
 		d.Probe = probe{Limit: max(d.Limit*probeShare, 1)}

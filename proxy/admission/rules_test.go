@@ -7,21 +7,24 @@ import (
 
 // This file has the situations that are too rare on random sites to show that a rule is needed.
 
-// Each of these sites starts a needless trial, and is harmed without the rules in its comment.
+// Each of these sites looks overloaded, and is harmed without the rules in its comment.
 func TestOverload_hardSitesAreNotHarmed(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		trouble string
 		seed    uint64
 	}{
-		{"waves", 55},                        // a new limit refuses nothing, and an unused one ends
-		{"webhooks", 38},                     // no refusals in debt, and no probes before refusals
-		{"impatient webhooks", 34},           // a small limit raises its target
-		{"hang of a slow site", 29},          // room for the normal requests, and no refusals while the queue shrinks
-		{"more visitors on slow pages", 72},  // the debt, and the rate that confirms a trial
-		{"more visitors on slow pages", 84},  // the end of a limit is announced
-		{"more visitors on slow pages", 122}, // unfinished requests count, and the limit grows
-		{"more visitors on slow pages", 162}, // a slow trial ends early
+		{"waves", 55},                          // a new limit refuses nothing, and an unused one ends
+		{"webhooks", 38},                       // no refusals in debt, and no probes before refusals
+		{"impatient webhooks", 34},             // a small limit raises its target
+		{"hang of a slow site", 29},            // room for the normal requests, and no refusals while the queue shrinks
+		{"hang of a slow site", 50018},         // no refusals while the backends have room
+		{"more visitors on slow pages", 50008}, // a trial needs enough responses
+		{"more visitors on slow pages", 50196}, // only a draining backlog raises the baseline
+		{"more visitors on slow pages", 72},    // the debt, and the rate that confirms a trial
+		{"more visitors on slow pages", 84},    // the end of a limit is announced
+		{"more visitors on slow pages", 122},   // unfinished requests count, and the limit grows
+		{"more visitors on slow pages", 162},   // a slow trial ends early
 	} {
 		loss, refused := newHarmlessSite(tt.seed, 40, harmlessTroubles[tt.trouble]).compare(0, func(*world) {})
 		if loss > 5 || refused > 0 {
@@ -79,6 +82,15 @@ func TestGate_fewImpatientClientsCauseNoRefusals(t *testing.T) {
 		if o := newWorld(s, 1, 1).run(); o.limited == 0 || o.refused > 0 {
 			t.Errorf("%d workers: %d requests were refused, and the limit lasted %s", workers, o.refused, o.limited)
 		}
+	}
+}
+
+func TestDecision_oneClientCausesNoRefusals(t *testing.T) {
+	t.Parallel()
+	d := Decision{Phase: Limiting, Age: historyLength, Limit: 2, Target: 1}
+	d.step(&traffic{history: history{{Arrived: 20, Answered: 10, Took: 10, Left: 1, Waiting: 9}}})
+	if d.Phase != Limiting {
+		t.Errorf("one client on a small site has led to phase %d", d.Phase)
 	}
 }
 

@@ -38,6 +38,7 @@ func TestOverload_lastingAtAuthService(t *testing.T) {
 	for _, s := range []scenario{
 		{name: "slight", crowd: 1.2, patience: 3 * time.Second},
 		{name: "twice", crowd: 2, patience: 3 * time.Second},
+		{name: "twice, and abandoned work is dropped", crowd: 2, patience: 3 * time.Second, aborts: true},
 		{name: "fivefold", crowd: 5, patience: 3 * time.Second},
 		{name: "twice and patient", crowd: 2, patience: authTimeout},
 	} {
@@ -47,8 +48,12 @@ func TestOverload_lastingAtAuthService(t *testing.T) {
 		simulate(t, s, func(t *testing.T, run func(bool) []outcome) {
 			mean, _ := served(run(true))
 			t.Logf("%.0f %% of the capacity", mean*s.crowd)
-			if mean*s.crowd < 80 {
-				t.Error("want at least 80 %")
+			want := 80.0
+			if s.aborts { // no capacity is spent on the backlog
+				want = 86
+			}
+			if mean*s.crowd < want {
+				t.Errorf("want at least %g %%", want)
 			}
 		})
 	}

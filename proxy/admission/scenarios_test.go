@@ -297,7 +297,7 @@ func TestOverload_limitEnds(t *testing.T) {
 	s := scenario{name: "swarm", flood: swarm, duration: 20 * time.Second, aftermath: time.Minute}
 	simulate(t, s, func(t *testing.T, run func(bool) []outcome) {
 		for seed, o := range run(true) {
-			if late := o.lastLimited - onset - s.duration; late < 0 || late > 40*time.Second {
+			if late := o.lastLimited - onset - s.duration; late < 25*time.Second || late > 40*time.Second {
 				t.Errorf("seed %d: the limit ended %s after the swarm", seed, late)
 			}
 		}

@@ -10,7 +10,7 @@ const (
 	slowFactor = 3
 
 	busyRate   = 32  // responses per second from which a backlog can be recognized without normal counts
-	slowdown   = 1.3 // the factor by which a growing backlog lengthens the responses within half a response time
+	slowdown   = 1.4 // the factor by which a growing backlog lengthens the responses within half a response time
 	orderSlack = 1.5 // response times within which all requests of a backlog end
 	hopeless   = 10  // seconds of backlog that exceed the default timeout of an auth service
 
@@ -32,6 +32,9 @@ type traffic struct {
 	normal    Counts // the average tick in normal times; zero if unknown
 	reluctant bool   // see Gate.SetReluctant
 }
+
+// ticksOf converts seconds to ticks, rounding up.
+func ticksOf(seconds float64) int { return int(math.Ceil(seconds * second)) }
 
 // isSlow reports whether a response time, in seconds, is far above the normal one.
 func (t *traffic) isSlow(took float64) bool {
@@ -56,7 +59,7 @@ func (t *traffic) fallsBehind() bool {
 	early := t.sum(half, 2*half)
 	late := t.last(half)
 	both := t.last(2 * half)
-	grows := both.Arrived > growth*(both.ended()+1)
+	grows := both.Answered >= minSamples && both.Arrived > growth*(both.ended()+1)
 	steady := late.ended() <= early.ended()+1+steadyDeviations*math.Sqrt(early.ended())
 	slowsDown := late.responseTime() > slowdown*early.responseTime()
 	// In a backlog, the requests that were held for longer than a response takes have ended by now.
