@@ -22,6 +22,7 @@ const (
 	minRound         = 4                      // responses after which the number of places changes, at least
 	placesDivisor    = 2                      // after a failure or a slow round
 	placesPerExtra   = 8                      // a fast round adds one place, and one more for this many places
+	afterFailure     = 15 * time.Second       // no place is added for this time once the backends were full
 	tolerableDelay   = 500 * time.Millisecond // the time that further places may add to the responses of a fast site
 	tolerablePercent = 150                    // of the best response time, on a slow site
 	maxStrikes       = 3                      // a bot with more strikes needs a place; they fade within checkLasts
@@ -55,6 +56,7 @@ type Check struct {
 type episode struct {
 	since, until time.Duration
 	places       int
+	frozenUntil  time.Duration // see afterFailure
 	refusedAt    time.Duration
 	backlogged   bool          // several page loads are overdue without having failed
 	before       round         // the overdue page loads that began before the check
@@ -209,6 +211,9 @@ func (p *Place) Release(r Result, now time.Duration) {
 		c.failures = append(c.failures, now)
 		c.places = max(c.places/placesDivisor, 1)
 		c.round = round{}
+		if r != Abandoned {
+			c.frozenUntil = now + afterFailure
+		}
 	case p.limited && p.since >= c.since:
 		c.measure(took, now)
 	case p.since < c.since && took > overdueAfter:
@@ -240,7 +245,7 @@ func (c *Check) measure(took, now time.Duration) {
 	c.fastest = min(cmp.Or(c.fastest, mean), mean)
 	if slower(mean, c.fastest) {
 		c.places = max(c.places/placesDivisor, 1)
-	} else {
+	} else if now >= c.frozenUntil {
 		c.places += 1 + c.places/placesPerExtra
 	}
 	c.round = round{}

@@ -61,7 +61,6 @@ func ratio(a, b float64) float64 {
 func (c Counts) ended() float64        { return c.Answered + c.Lost }
 func (c Counts) arrivalRate() float64  { return ratio(c.Arrived*second, c.Ticks) }
 func (c Counts) answerRate() float64   { return ratio(c.Answered*second, c.Ticks) }
-func (c Counts) meanHeld() float64     { return ratio(c.Held, c.Ticks) }
 func (c Counts) lostShare() float64    { return ratio(c.Lost+c.Excess, c.ended()+c.Excess) }
 func (c Counts) responseTime() float64 { return ratio(c.Took, c.ended()) }
 

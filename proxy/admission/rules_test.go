@@ -146,6 +146,25 @@ func TestCheck_ignoresARareSlowPath(t *testing.T) {
 	}
 }
 
+// Each attempt to fill a backend without a queue fails visitors too.
+func TestCheck_addsNoPlaceSoonAfterAFailure(t *testing.T) {
+	t.Parallel()
+	const later = 5 * time.Second
+	for result, want := range map[Result]int{Failed: 1, Abandoned: 2} {
+		var c Check
+		c.Resume(0)
+		place := c.Enter(0, 0)
+		place.Release(result, 0)
+		for range minRound {
+			place = c.Enter(0, later)
+			place.Release(Answered, later)
+		}
+		if c.places != want {
+			t.Errorf("result %d: %d places, want %d", result, c.places, want)
+		}
+	}
+}
+
 func TestCheck_forgivesABot(t *testing.T) {
 	t.Parallel()
 	var c Check

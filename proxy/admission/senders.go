@@ -139,13 +139,11 @@ func (s *Senders) count(pool, key uint64, calm bool, at time.Duration) usage {
 func (s *Senders) find(hash uint64, now uint16) (*atomic.Uint64, usage) {
 	bucket := &s.buckets[uint16(hash)]
 	tag := uint16(hash>>48) | 1
+	least := &bucket[0]
 	for i := range bucket {
 		if u := unpack(bucket[i].Load()); u.tag == tag {
 			return &bucket[i], u
 		}
-	}
-	least := &bucket[0]
-	for i := range bucket {
 		if unpack(bucket[i].Load()).worth(now) < unpack(least.Load()).worth(now) {
 			least = &bucket[i]
 		}

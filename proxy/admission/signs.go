@@ -72,7 +72,7 @@ func (t *traffic) fallsBehind() bool {
 // loses reports whether more than the given share of the requests fail, while the backends hold others.
 func (t *traffic) loses(share float64) bool {
 	fails := func(c Counts) bool { return c.Lost+c.Excess > share*(c.ended()+c.Excess+1) }
-	return t.last(recently).meanHeld() > 1 && fails(t.last(second)) && fails(t.sum(second, recently))
+	return t.last(recently).Held/recently > 1 && fails(t.last(second)) && fails(t.sum(second, recently))
 }
 
 // collapses reports whether nearly all requests fail after a long wait. Errors that take the normal time are an outage.
