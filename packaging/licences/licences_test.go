@@ -21,6 +21,19 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// Some modules are linked only on Windows.
+func TestRun_windows(t *testing.T) {
+	t.Chdir("../..")
+	t.Setenv("GOOS", "windows")
+	var b strings.Builder
+	if err := run(&b, []string{"./cmd/lbctl"}); err != nil {
+		t.Fatal(err)
+	}
+	if want := "github.com/inconshreveable/mousetrap v"; !strings.Contains(b.String(), want) {
+		t.Errorf("the notices lack %q", want)
+	}
+}
+
 func TestCollect_findsPartsOfOthers(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

@@ -2,10 +2,11 @@
 //
 //	licences [-C DIR] PACKAGE…
 //
-// With -C, the packages belong to the module in DIR.
+// With -C, the packages belong to the module in DIR. GOOS selects the operating system, which is Linux by default.
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,7 +69,7 @@ func list(packages []string) ([]linked, error) {
 		dirFlag, packages = packages[:2], packages[2:]
 	}
 	cmd := exec.Command("go", slices.Concat([]string{"list"}, dirFlag, []string{"-deps", "-json=Dir,Standard,Module"}, packages)...)
-	cmd.Env = append(os.Environ(), "GOOS=linux")
+	cmd.Env = append(os.Environ(), "GOOS="+cmp.Or(os.Getenv("GOOS"), "linux"))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
