@@ -16,8 +16,8 @@ BIN ?= $(CURDIR)/bin
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
-.PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release bench clean
-.PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-manuals test-packages test-plain
+.PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release site bench clean
+.PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-manuals test-packages test-plain test-release
 .PHONY: explore explore-replay last-release precompile test-seeds test-dashboard test-e2e-all test-race-all
 .PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
@@ -48,7 +48,7 @@ test-full: test test-e2e test-dashboard test-e2e-portable test-race test-race-se
 release-check: export REQUIRE_TEST_PROGRAMS := 1
 release-check: TABLE :=
 release-check: FOR := 1h
-release-check: cross test-plain test-race-all test-e2e-all explore test-seeds test-advice test-manuals test-apps test-install test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
+release-check: cross test-plain test-race-all test-e2e-all explore test-seeds test-advice test-manuals test-apps test-install test-release test-containers test-kernels availability conformance soak fuzz ## run what .ci/run leaves out; needs root and takes hours
 
 # These packages test with real timers and are sensitive to CPU contention, so they run apart from the others under the race detector.
 SERIAL := ./cluster/... ./entry/vip/gate ./entry/vip/guard
@@ -122,11 +122,15 @@ test-apps: build ## run real applications behind lbnode
 	GO=$(GO) scripts/test-apps
 
 bin/debian.tar:
-	mmdebstrap --format=tar --include=systemd-sysv,dbus stable $@.new
+	mmdebstrap --format=tar --include=systemd-sysv,dbus,curl,ca-certificates stable $@.new
 	mv $@.new $@
 
 test-install: build packages bin/debian.tar ## follow the installation guide on hosts with systemd; needs root and systemd-nspawn
 	$(GOTEST) $(TESTFLAGS) -timeout 30m -run '^Test(Install|FirstWeek)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.debian '$(CURDIR)/bin/debian.tar'
+
+test-release: build bin/debian.tar ## build a release of HEAD twice, then install and upgrade from its repositories; needs root and systemd-nspawn
+	GO=$(GO) scripts/release-twice bin/test-release
+	$(GOTEST) $(TESTFLAGS) -timeout 15m -run '^TestRepositories$$' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.debian '$(CURDIR)/bin/debian.tar' -e2e.release '$(CURDIR)/bin/test-release'
 
 ENGINE ?= dockerd
 test-containers: build packages ## test labels with private instances of ENGINE, and the Compose example on the engine at DOCKER_HOST; needs root
@@ -204,8 +208,11 @@ docs: ## regenerate the generated pages in docs/
 packages: ## build deb and rpm packages and a container image in dist/, for this machine or for ARCHS (see docs/guides/install.md)
 	GO=$(GO) ARCHS="$${ARCHS:-$$($(GO) env GOHOSTARCH)}" scripts/release packages images
 
-release: ## build packages, images, archives and their checksums for all architectures
-	GO=$(GO) scripts/release
+release: ## build signed repositories, archives and the manual in dist/; needs VERSION and SIGNING_KEY (see docs/internals/releasing.md)
+	GO=$(GO) scripts/release-site
+
+site: ## build only the manual's web pages, in bin/site
+	scripts/release-manual bin/site
 
 bench: build ## benchmark against other proxies and the last release, and update the tables in docs/
 	previous=$$(GO=$(GO) scripts/build-release) && $(GO) run ./test/bench -before "$$previous/lbnode" $(BENCHFLAGS)

@@ -34,6 +34,8 @@ type guideLab struct {
 	t   *testing.T
 	dir string // contains one subdirectory per host
 	env []string
+
+	machines map[string]*machine // the hosts that run a real Debian instead, by name
 }
 
 const (

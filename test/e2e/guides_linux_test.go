@@ -116,6 +116,15 @@ func testNames(t *testing.T) []string {
 // process exits, the kernel removes the network and kills everything that the page started.
 func runIsolated(t *testing.T, page, bin string, env ...string) {
 	t.Helper()
+	env = slices.Concat(env, []string{guideVar + "=" + page})
+	if err := isolate(t, env, "-test.run=^TestGuides_isolated$", "-test.timeout=5m", "-e2e.bin="+bin); err != nil {
+		t.Errorf("docs/%s: %v", page, err)
+	}
+}
+
+// isolate runs the test binary with the given variables and flags in the network of a guideLab, and logs its output.
+func isolate(t *testing.T, env []string, flags ...string) error {
+	t.Helper()
 	for _, program := range []string{"unshare", "ip", "bash", "curl", "dig", "jq", "openssl", "rsync"} {
 		testenv.Program(t, program)
 	}
@@ -127,15 +136,14 @@ func runIsolated(t *testing.T, page, bin string, env ...string) {
 		testenv.Missingf(t, "cannot create namespaces here: %v: %s", err, out)
 	}
 	// The shell stays as process 1, which reaps orphans.
-	args = append(args, "sh", "-c", `testdata/guides/network && "$@"; exit`, "sh",
-		os.Args[0], "-test.run=^TestGuides_isolated$", "-test.v", "-test.timeout=5m", "-e2e.bin="+bin)
+	args = append(args, "sh", "-c", `testdata/guides/network && "$@"; exit`, "sh", os.Args[0], "-test.v")
+	args = append(args, flags...)
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
-	cmd.Env, cmd.SysProcAttr = slices.Concat(os.Environ(), env, []string{guideVar + "=" + page}), childAttr()
+	cmd.Env = append(os.Environ(), env...)
+	cmd.SysProcAttr = childAttr()
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
-	if err != nil {
-		t.Errorf("docs/%s: %v", page, err)
-	}
+	return err
 }
 
 // TestGuides_isolated is the part of TestGuides that runs inside the namespaces.
@@ -150,15 +158,20 @@ func TestGuides_isolated(t *testing.T) {
 		lab.usePackage(deb)
 		g = packagedTutorial(t, lab.read("../../docs/"+page))
 	}
+	lab.follow(page, append(lab.clusterSteps(g.nodes), g.steps...))
+}
+
+// follow runs the steps of a page and checks their outcomes.
+func (l *guideLab) follow(page string, steps []guideStep) {
 	token, invitation := "", regexp.MustCompile(`(?m)^lbnode join \S+ (\w+)$`)
-	for _, step := range append(lab.clusterSteps(g.nodes), g.steps...) {
+	for _, step := range steps {
 		if strings.Contains(step.command, "lbnode join ") {
 			step.command = strings.ReplaceAll(step.command, "TOKEN", token)
 		}
 		var output string
 		attempt := func() error {
 			var exit int
-			exit, output = lab.run(step.host, step.command)
+			exit, output = l.run(step.host, step.command)
 			return step.check(exit, output)
 		}
 		err := attempt()
@@ -170,8 +183,8 @@ func TestGuides_isolated(t *testing.T) {
 		}
 		fmt.Printf("%s$ %s\n%s", step.host, step.command, output)
 		if err != nil {
-			_, log := lab.run(step.host, "journalctl | tail -n 15")
-			t.Errorf("docs/%s:%d: %v\nthe log of %s ends with:\n%s", page, step.line, err, step.host, log)
+			_, log := l.run(step.host, "journalctl | tail -n 15")
+			l.t.Errorf("docs/%s:%d: %v\nthe log of %s ends with:\n%s", page, step.line, err, step.host, log)
 			if os.Getenv(guideFileVar) == "" { // a released page continues, so that one run shows all differences
 				return
 			}
@@ -182,6 +195,9 @@ func TestGuides_isolated(t *testing.T) {
 // run runs a shell command on a host and returns its exit code and output.
 func (l *guideLab) run(host, command string) (exit int, output string) {
 	l.t.Helper()
+	if m := l.machines[host]; m != nil {
+		return m.exitCode(command)
+	}
 	// With a pipe instead of a file, Run would wait for background commands.
 	out, err := os.CreateTemp(l.dir, "output")
 	if err != nil {

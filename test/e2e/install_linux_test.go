@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -92,6 +93,19 @@ func (m *machine) run(commands string) string {
 	return out
 }
 
+// exitCode is like try, but returns the exit code.
+func (m *machine) exitCode(commands string) (exit int, output string) {
+	m.t.Helper()
+	output, err := m.try("set -o pipefail\n" + commands)
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
+		return failed.ExitCode(), output
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return 0, output
+}
+
 // killNode ends the node with SIGKILL, and keeps systemd from restarting it.
 func (m *machine) killNode() {
 	m.t.Helper()
@@ -116,7 +130,7 @@ func newSite(t *testing.T) *site {
 	for i := range 3 {
 		m := boot(t, fmt.Sprintf("host%d", i+1), s.host(i))
 		m.put(s.deb, filepath.Base(s.deb))
-		m.run(manualBlock(t, "guides/install.md", "apt install"))
+		m.run(manualBlock(t, "guides/install.md", "apt install ./"))
 		s.hosts = append(s.hosts, m)
 	}
 	return s
