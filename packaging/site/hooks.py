@@ -2,8 +2,10 @@
 
 import posixpath
 import re
+import string
 from pathlib import Path
 
+from markdown import Extension, Markdown
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.pages import Page
 from mkdocs.utils import get_relative_url
@@ -15,12 +17,24 @@ FILE_LINK = re.compile(r"\[([^]\n]+)\]\(([\w./-]+)\)")
 PAGE_LINK = re.compile(r"\[([^]]+)\]\(([^):#]+\.md)(#[^)]*)?\)")
 
 
+class Escapes(Extension):
+    """Lets a backslash escape any punctuation, as on GitHub."""
+
+    def extendMarkdown(self, md: Markdown) -> None:
+        md.ESCAPED_CHARS = [c for c in string.punctuation if c not in "<&"]  # those two would become HTML
+
+
 def on_config(config: MkDocsConfig) -> None:
+    config.markdown_extensions.append(Escapes())
+    config.nav = navigation(Path(config.docs_dir, INDEX).read_text(encoding="utf-8"))
+
+
+def navigation(index: str) -> Navigation:
     """Takes the navigation from the index. Headings become sections, and table rows become groups."""
     nav: Navigation = [{"Overview": "README.md"}, {"Contents": INDEX}]
     listed = {"README.md", INDEX}
     section = nav
-    for line in Path(config.docs_dir, INDEX).read_text(encoding="utf-8").splitlines():
+    for line in index.splitlines():
         if line.startswith("## "):
             section = []
             nav.append({line.removeprefix("## "): section})
@@ -34,7 +48,7 @@ def on_config(config: MkDocsConfig) -> None:
         if pages and line.startswith("|"):
             pages = [{line.split("|")[1].strip(): pages}]
         section.extend(pages)
-    config.nav = nav
+    return nav
 
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:

@@ -22,7 +22,6 @@ markdown_extensions:
   - toc:
       permalink: true
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # the same anchors as on GitHub
-  - pymdownx.tilde: {subscript: false}
   - pymdownx.highlight
   - pymdownx.superfences:
       custom_fences:
