@@ -103,7 +103,7 @@ func parseFlags(args []string, stderr io.Writer) (Config, error) {
 	fs.IntVar(&cfg.Together, "together", 4, "number of proxies that the part balance measures at the same time; use 1 on a busy machine")
 	fs.DurationVar(&cfg.Time, "time", 0, "duration of one measurement, which may be split into turns (default 1s, or 700ms with -short)")
 	fs.DurationVar(&cfg.Warm, "warm", 0, "warm-up before each long measurement (default 300ms)")
-	fs.DurationVar(&cfg.Timeout, "timeout", 90*time.Minute, "time limit for the whole run")
+	fs.DurationVar(&cfg.Timeout, "timeout", 3*time.Hour, "time limit for the whole run")
 	fs.StringVar(&cfg.Doc, "doc", "docs/performance.md", "file to write the tables to; if empty, they are only printed")
 	fs.StringVar(&cfg.Dir, "dir", "test/bench/run", "scratch directory")
 	fs.StringVar(&cfg.Node, "lbnode", "bin/lbnode", "the lbnode binary")
