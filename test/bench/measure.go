@@ -122,7 +122,9 @@ func (l *lab) measurePeers(ctx context.Context, w workload, round int, res *resu
 	n, warm, long := turns, turnWarm, l.cfg.Time/turns
 	switch {
 	case w.Streams > 0:
-		n, warm, long = 3, l.cfg.Warm, l.cfg.Time*2/3
+		n = 3
+		warm = l.cfg.Warm
+		long = l.cfg.Time * 2 / 3
 	case w.Rate > 0:
 		n *= 2 // p99 latency is noisier than throughput, so take more samples
 	}
