@@ -1,6 +1,7 @@
 package enginetest
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/lbnode/lbnode/stats"
@@ -51,6 +52,8 @@ func testHalfCloseSlow(t *testing.T, mk New) {
 		}
 	})
 	w := newWorld(t, mk, "", b.addr)
+	stopAnswering := sync.OnceFunc(func() { close(release) })
+	defer stopAnswering()
 	probed := func(c *conn) {
 		t.Helper()
 		<-arrived
@@ -59,7 +62,7 @@ func testHalfCloseSlow(t *testing.T, mk New) {
 		}
 	}
 	c := w.dial().send(get + get + "GET /last HTTP/1.0\r\n\r\n")
-	c.closeWrite()
+	c.sendFIN()
 	for _, early := range []string{"", "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n", ""} {
 		probed(c)
 		release <- early + hello
@@ -71,9 +74,9 @@ func testHalfCloseSlow(t *testing.T, mk New) {
 	c.wantEnd()
 
 	c = w.dial().send(get)
-	c.closeWrite()
+	c.sendFIN()
 	probed(c)
-	close(release)
+	stopAnswering()
 	c.Close() // the FIN was already sent, so the engine is not notified of this close
 	<-gone
 	eventually(t, "it is counted", func() bool { return w.counted(stats.ClientGone) == 1 })

@@ -225,6 +225,16 @@ func (c *conn) closeWrite() {
 	}
 }
 
+// sendFIN is like closeWrite, but also half-closes the socket below TLS, which closeWrite leaves open.
+func (c *conn) sendFIN() {
+	c.closeWrite()
+	if secure, ok := c.Conn.(*tls.Conn); ok {
+		if err := secure.NetConn().(*net.TCPConn).CloseWrite(); err != nil {
+			c.t.Errorf("close the sending side of the socket: %v", err)
+		}
+	}
+}
+
 func (c *conn) send(s string) *conn {
 	c.t.Helper()
 	if _, err := io.WriteString(c, s); err != nil {
