@@ -14,14 +14,13 @@ var update = flag.Bool("update", false, "regenerate docs/internals/packages.md")
 const packagesHeader = `<!-- Made by scripts/docs -->
 # Packages
 
-The last column lists the lbnode packages that each package may import. The rules are in ` + "`test/archtest`" + `.
+The import table in ` + "`test/archtest/arch_test.go`" + ` lists what each package may import.
 
-| Package | Summary | May import |
-|---|---|---|
+| Package | Summary |
+|---|---|
 `
 
-// TestReference checks that the table of packages in the documentation matches the package comments and the import
-// rules.
+// TestReference checks that the table of packages in the documentation matches the package comments.
 func TestReference(t *testing.T) {
 	t.Parallel()
 	const file = "../../docs/internals/packages.md"
@@ -29,11 +28,8 @@ func TestReference(t *testing.T) {
 	var want strings.Builder
 	want.WriteString(packagesHeader)
 	for _, p := range list(t) {
-		name, imports := strings.TrimPrefix(p.ImportPath, module), "–"
-		if ours := rules[name].ours; len(ours) > 0 {
-			imports = strings.ReplaceAll("`"+strings.Join(ours, "`, `")+"`", "`"+anyOurs+"`", "all")
-		}
-		fmt.Fprintf(&want, "| `%s` | %s | %s |\n", name, strings.TrimSuffix(subject.ReplaceAllString(p.Doc, ""), "."), imports)
+		name := strings.TrimPrefix(p.ImportPath, module)
+		fmt.Fprintf(&want, "| `%s` | %s |\n", name, strings.TrimSuffix(subject.ReplaceAllString(p.Doc, ""), "."))
 	}
 	if *update {
 		if err := os.WriteFile(file, []byte(want.String()), 0o644); err != nil {
