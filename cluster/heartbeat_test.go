@@ -208,7 +208,7 @@ func threeWithSlowDisks(t *testing.T, delay *atomic.Int64) (all []*member) {
 	return all
 }
 
-// TestSoak_slowDisks measures how slow disks affect elections. The figures are in docs/internals/reliability.md.
+// TestSoak_slowDisks measures how slow disks affect elections.
 func TestSoak_slowDisks(t *testing.T) {
 	if os.Getenv("SOAK_SECONDS") == "" {
 		t.Skip("part of make soak")

@@ -31,15 +31,15 @@ func measureControl(ctx context.Context, cfg Config, host machine, log io.Writer
 	}
 	defer os.RemoveAll(dir)
 	l, began := &controlLab{cfg: cfg, dir: dir, log: log}, time.Now()
-	var body strings.Builder
-	for _, part := range []func(context.Context) (string, error){l.writes, l.propagation, l.sizes, l.growth} {
-		text, err := part(ctx)
-		if err != nil {
-			return "", err
-		}
-		body.WriteString(text)
+	body, err := joinTables(ctx, l.writes, l.sizes)
+	if err != nil {
+		return "", err
 	}
-	if body.Len() == 0 {
+	details, err := joinTables(ctx, l.propagation, l.growth)
+	if err != nil {
+		return "", err
+	}
+	if body == "" && details == "" {
 		return "", nil
 	}
 	node, _ := peerNamed(ours, cfg)
@@ -55,7 +55,20 @@ func measureControl(ctx context.Context, cfg Config, host machine, log io.Writer
 	for _, note := range l.notes {
 		head += "- " + note + ".\n"
 	}
-	return head + body.String(), nil
+	return head + body + detailsMark + details, nil
+}
+
+// joinTables runs the measurements in order, and returns their tables.
+func joinTables(ctx context.Context, measurements ...func(context.Context) (string, error)) (string, error) {
+	var tables strings.Builder
+	for _, measure := range measurements {
+		text, err := measure(ctx)
+		if err != nil {
+			return "", err
+		}
+		tables.WriteString(text)
+	}
+	return tables.String(), nil
 }
 
 // scratch creates the given parent directory if necessary, and a temporary directory inside it.

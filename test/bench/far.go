@@ -17,9 +17,6 @@ import (
 // This file compares HTTP/2 and HTTP/1.1 for large bodies over a high-latency link. Whole packets are delayed, so TCP
 // slow start and windows behave as on a real path.
 
-// farMarks are the marker lines around the high-latency table in the Markdown report.
-var farMarks = marks{"<!-- far: begin, written by make bench -->", "<!-- far: end -->"}
-
 const (
 	nearHost = "192.0.2.1"
 	farHost  = "192.0.2.2"

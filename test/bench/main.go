@@ -211,8 +211,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		}
 	}
 	if cfg.Part == "" || cfg.Part == "far" {
-		if err := publish(farMarks, measureFar(ctx, cfg, stderr)); err != nil || cfg.Part == "far" {
-			return err
+		fmt.Fprint(stdout, measureFar(ctx, cfg, stderr))
+		if cfg.Part == "far" {
+			return nil
 		}
 	}
 	if cfg.Part == "" || cfg.Part == "control" { // measure the control plane before the proxy benchmark pins this process

@@ -19,6 +19,9 @@ const (
 	endMark   = "<!-- bench: end -->"
 )
 
+// detailsMark starts the part of a report that is printed, but not written to the document.
+const detailsMark = "\n<!-- details -->\n"
+
 // marks is a pair of marker lines.
 type marks struct{ begin, end string }
 
@@ -79,21 +82,22 @@ func makeReport(cfg Config, host machine, peers []installedPeer, res *results, b
 		r.bestTable(production, cpuOf)+r.gzipSizes())
 	r.section(&b, "CPU time per file", "Median µs. The files are in the page cache.", r.bestTable(files, cpuOf))
 	r.section(&b, "Streams", "Median CPU µs per operation.", r.bestTable(streams, cpuOf))
-	r.section(&b, "Stream throughput", "Operations per second. Higher is better.", r.bestTable(streams, rateOf))
-	r.section(&b, "Compared with the last release", "The median ratio of CPU times in adjacent turns. A row is marked as slower if its whole 95 % confidence interval is above 1.",
-		r.beforeTable(cfg.workloads()))
 	r.section(&b, "Latency at a fixed rate", "Median µs with 64 connections in an open loop, ratio to the first column in parentheses, and range.", r.latency(open))
 	r.section(&b, "Handshake storm", fmt.Sprintf("Latency of %d requests per second on open TLS connections, while %d clients make full TLS 1.3 handshakes (RSA-2048, X25519) as fast as they can.",
 		stormRate, stormClients), r.stormTable())
-	r.section(&b, "Configuration size", "CPU µs per request for GET 128 B over 64 connections. The route rows run at 20,000 requests per second.", r.table(scaled, func(s sample) float64 { return s.CPU }))
 	idle := "" // -only can select the idle CPU time without the idle connections
 	if res.conns > 0 {
 		idle = fmt.Sprintf("%s keep-alive connections (%s with TLS, half as many for streams) after one request each.", thousands(res.conns), thousands(res.connsH2))
 	}
 	r.section(&b, "Idle connections", idle, r.memory())
-	r.section(&b, "Scheduling and allocations", "", r.pulse())
 	r.errors()
 	r.section(&b, "Failed requests", "", r.list())
+	b.WriteString(detailsMark)
+	r.section(&b, "Stream throughput", "Operations per second. Higher is better.", r.bestTable(streams, rateOf))
+	r.section(&b, "Compared with the last release", "The median ratio of CPU times in adjacent turns. A row is marked as slower if its whole 95 % confidence interval is above 1.",
+		r.beforeTable(cfg.workloads()))
+	r.section(&b, "Configuration size", "CPU µs per request for GET 128 B over 64 connections. The route rows run at 20,000 requests per second.", r.table(scaled, func(s sample) float64 { return s.CPU }))
+	r.section(&b, "Scheduling and allocations", "", r.pulse())
 	return b.String()
 }
 
@@ -304,9 +308,10 @@ func (r *reporter) list() string {
 	return b.String()
 }
 
-// publish prints a report, and writes it between the markers in a document unless file is empty.
+// publish prints a report, and writes it without its details between the markers in a document, unless file is empty.
 func (m marks) publish(stdout io.Writer, file, report string) error {
 	fmt.Fprint(stdout, report)
+	report, _, _ = strings.Cut(report, detailsMark)
 	if file == "" || report == "" {
 		return nil
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"math"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -126,6 +128,26 @@ func TestSplice(t *testing.T) {
 		if _, err := proxyMarks.splice([]byte(bad), "new"); !errors.Is(err, errNoMarks) {
 			t.Errorf("splice(%q) = %v, want %v", bad, err, errNoMarks)
 		}
+	}
+}
+
+func TestPublish_onlyPrintsDetails(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(file, []byte(beginMark+endMark), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const report = "table\n" + detailsMark + "detail\n"
+	var printed strings.Builder
+	if err := proxyMarks.publish(&printed, file, report); err != nil {
+		t.Fatal(err)
+	}
+	if printed.String() != report {
+		t.Errorf("printed %q, want %q", &printed, report)
+	}
+	page, err := os.ReadFile(file)
+	if want := beginMark + "\ntable\n" + endMark; err != nil || string(page) != want {
+		t.Errorf("page = %q, %v, want %q", page, err, want)
 	}
 }
 

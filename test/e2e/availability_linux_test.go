@@ -68,16 +68,28 @@ func TestAvailability(t *testing.T) {
 		pause(t.Context(), time.Second) // setting up is the busiest part of a scenario
 	}
 	wg.Wait()
-	table := availabilityTable(rows)
-	fmt.Print("\n", table, "\n")
+	fmt.Print("\n", availabilityTable(rows), "\n")
 	if *tableFlag != "" {
 		version, err := exec.Command(filepath.Join(binDir, "lbnode"), "version").Output()
 		if err != nil {
 			t.Fatal(err)
 		}
 		source := fmt.Sprintf("\nMeasured with %s on %s.\n", bytes.TrimSpace(version), time.Now().UTC().Format(time.DateOnly))
-		replaceTable(t, *tableFlag, table+source)
+		replaceTable(t, *tableFlag, availabilityTable(rowsForManual(rows))+source)
 	}
+}
+
+// rowsForManual returns typical rows for each kind of fault, and every row in which lbnode missed its target.
+func rowsForManual(rows []availabilityRow) []availabilityRow {
+	typical := []string{
+		"holder-lost", "holder-lost-lease", "proxy-killed", "proxy-frozen", "standbys-lost", "two-lost", "pair-holder-lost", "drained-voter",
+		"holder-unplugged", "cluster-network", "loss-20", "stall-holder-lost", "full-holder-lost", "boot-one", "boot-all",
+		"panic-apply", "crash-commit", "crash-request", "upgrade", "restart-holder", "restart-all", "wrong-health-port",
+		"starved", "pauses", "pauses-lease", "slow-headers", "hung-pool", "full-link", "slow-clients", "handshakes",
+	}
+	return slices.DeleteFunc(slices.Clone(rows), func(r availabilityRow) bool {
+		return !slices.Contains(typical, r.id) && len(r.misses()) == 0
+	})
 }
 
 // In a few scenarios, service returns and the default mode never has two holders. This test checks no times, so it
