@@ -48,6 +48,8 @@ func rules() []rule {
 		{warns: operators, warn: (*adviser).adviseWaysIntoCluster},
 		{warns: operators, warn: (*adviser).adviseHiddenPaths},
 		{warns: edits | Rollback, warn: (*adviser).advisePaths},
+		// A document may be an export, which only recreates such a route.
+		{warns: Object | Txn, warn: (*adviser).adviseSecondRoots},
 		{warns: operators | Unattended, warn: (*adviser).adviseInheritedGuards},
 		{warns: operators | Unattended, warn: (*adviser).advisePublicCaching},
 		{warns: edits | Rollback, warn: (*adviser).adviseAliases},

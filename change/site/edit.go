@@ -186,6 +186,7 @@ func (e Edit) finish(p *Plan) error {
 		return err
 	}
 	p.noteUnreached(next, routes)
+	p.noteKeptTarget(routes[0])
 	if e.redirects() {
 		return e.checkRedirect(p, Routes(next, f), routes)
 	}

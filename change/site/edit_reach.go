@@ -41,6 +41,18 @@ func (p *Plan) noteUnreached(next *state.View, routes []*state.Route) {
 	}
 }
 
+// noteKeptTarget adds a note if the edit lists backends, but the edited route r still sends requests elsewhere.
+func (p *Plan) noteKeptTarget(r *state.Route) {
+	path := p.entry.Paths[0]
+	splitsAway := slices.ContainsFunc(r.Split, func(t state.Share) bool { return t.Weight > 0 && t.Pool != p.Pool() })
+	usesOnlyPool := !splitsAway && slices.Contains(r.Destinations(), p.Pool())
+	if usesOnlyPool || !path.Backends.Given() || path.namesTarget() {
+		return
+	}
+	p.Notes = append(p.Notes, fmt.Sprintf("%s keeps its %s, so requests still go elsewhere; to use only the listed backends, run `lbctl set site %[1]s --set backend_pool=%[3]s`",
+		Ref{p.entry.Hosts[0], path.Prefix}, strings.Join(targetsOf(r), " and "), p.Pool()))
+}
+
 // differing returns the members of a patch that name a value in which two objects differ.
 func differing(patch, a, b value) []string {
 	return slices.DeleteFunc(patch.Names(), func(name string) bool {

@@ -258,3 +258,31 @@ func TestSite_checksKeepARewrittenHost(t *testing.T) {
 		}
 	}
 }
+
+func TestSite_namesKeptTarget(t *testing.T) {
+	t.Parallel()
+	const fix = "set site shop.test --set backend_pool=site-shop.test"
+	newSiteWorld(t).follow([]siteStep{
+		{"add site other.test 10.0.0.2:80 --https=false --wait=false", 0, nil},
+		{"set route shop.test --split shop.test=1 --split other.test=1", 0, nil},
+		{"set site shop.test 10.0.0.1:80 --wait=false --fail-on-warning", exitUnchanged, texts("shop.test keeps its split", "`lbctl "+fix+"`")},
+		{"set site shop.test --max-body 1MB", 0, texts("!keeps its")},
+		{fix + " --wait=false", 0, nil},
+		{"set site shop.test 10.0.0.1:80 --wait=false", exitUnchanged, texts("!keeps its")},
+		{"set route shop.test --pool other.test", 0, nil},
+		{"expose shop.test 10.0.0.1:80 --wait=false", 0, texts("shop.test keeps its backend_pool")},
+	})
+}
+
+func TestSite_secondRouteForRoot(t *testing.T) {
+	t.Parallel()
+	const add = "add route --site shop.test --pool shop.test "
+	newSiteWorld(t).follow([]siteStep{
+		{add + "get --method GET", 0, texts("!inherit")},
+		{"set site shop.test --max-body 1MB --allow 10.9.0.0/16", 0, nil},
+		{add + "post --method POST", 0, texts("does not inherit these settings of shop.test: max_body;")},
+		{"set route post --priority 1", 0, texts("!inherit")},
+		{add + "put --method PUT --max-body 2MB", 0, texts("!inherit")},
+		{add + "path --method PUT --path /a", 0, texts("!inherit")},
+	})
+}
