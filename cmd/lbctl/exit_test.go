@@ -34,6 +34,7 @@ func TestExitCodes(t *testing.T) {
 		{"near command", "lbctl enabel backend x", nil, exitUsage, "did you mean enable?"},
 		{"verb only", "lbctl add", nil, exitUsage, "add requires a subcommand"},
 		{"unknown noun", "lbctl show backnds", nil, exitUsage, "did you mean backend?"},
+		{"two flags for a field", "lbctl add network n --address 10.0.0.1", nil, exitUsage, "did you mean --addresses?"},
 		{"unknown flag", "lbctl show backends --wait", nil, exitUsage, "unknown flag: --wait"},
 		{"flag without value", "lbctl show backends --pool", nil, exitUsage, "needs an argument"},
 		{"flag of wrong type", "lbctl set backend b1 --weight heavy", nil, exitUsage, "heavy"},

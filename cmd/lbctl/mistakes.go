@@ -131,11 +131,11 @@ func siteFlagHint(cmd *cobra.Command, flag string) string {
 func nearestFlag(cmd *cobra.Command, name string) string {
 	flags := map[string]string{"dry-run": "dry"}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		flags[f.Name] = f.Name
 		if at := firstOf(f.Annotations[setsField]...); at != "" {
 			flags[strings.NewReplacer("/", "-", "_", "-").Replace(at[1:])] = f.Name
 		}
 	})
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { flags[f.Name] = f.Name }) // a flag's name takes precedence over a field's
 	return firstOf(flags[name], flags[strictjson.Nearest(name, sortedKeys(flags))])
 }
 
