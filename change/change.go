@@ -29,7 +29,7 @@ type Member struct {
 	Self                 bool
 }
 
-// Cluster provides the state and the facts about the nodes that the rules need. All fields but Visible and CheckFiles are required.
+// Cluster provides the state and the facts about the nodes that the rules need. All fields but APIAddr, Visible and CheckFiles are required.
 type Cluster struct {
 	Store      Store
 	Latest     func() *state.View // returns the view after catching up with the leader; it may block
@@ -38,6 +38,8 @@ type Cluster struct {
 	Listeners  func() []netip.AddrPort       // returns the addresses on which this node's proxy listens
 	FixedPorts func() []int                  // returns the ports that this node's own settings open
 	Supports   func(protocol uint8) bool     // reports whether all members support a command protocol
+	// APIAddr is the address on which this node's admin API listens.
+	APIAddr string
 	// Visible returns the part of a view from which the writer's warnings are derived. If it is nil, they cover everything.
 	Visible func(*state.View) *state.View
 	// Probe runs a pool's health check against a backend once.

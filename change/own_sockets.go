@@ -69,6 +69,18 @@ func (a *adviser) ownSockets() (s ownSockets) {
 	return s
 }
 
+// adminSockets returns the sockets of the nodes' admin API. hosts holds the nodes' addresses.
+func (a *adviser) adminSockets(hosts []string) ownSockets {
+	s := ownSockets{hosts: slices.Clone(hosts)}
+	for _, m := range a.members() {
+		s.addHostPort(m.API)
+	}
+	if at, err := netip.ParseAddrPort(a.change.APIAddr); err == nil { // a node advertises one address even if it listens on all
+		s.add(at.Addr().String(), int(at.Port()), int(at.Port()))
+	}
+	return s
+}
+
 // mayHavePort reports whether a port is one of the nodes', or a default port that may be mapped to one.
 func (s ownSockets) mayHavePort(port uint16) bool {
 	return port == 80 || port == 443 || slices.ContainsFunc(s.sockets, func(o ownSocket) bool { return o.hasPort(port) })

@@ -125,10 +125,11 @@ func (s senders) addRoute(r *state.Route) {
 }
 
 // NewWayIntoCluster returns an address or a host name by which a site's requests can newly reach the cluster's own
-// ports, and thereby other sites. It returns "" if there is none.
+// ports, and thereby other sites or the admin API. It returns "" if there is none.
 func (c *Change) NewWayIntoCluster(before, after *state.View, site string) string {
 	a := &adviser{change: c, after: after, members: sync.OnceValue(c.Members), listeners: c.Listeners}
 	sockets := sync.OnceValue(a.ownSockets)
+	admin := sync.OnceValue(func() ownSockets { return a.adminSockets(sockets().hosts) })
 	known := outgoingOf(before, site)
 	var ways []string
 	for o := range outgoingOf(after, site) {
@@ -136,7 +137,8 @@ func (c *Change) NewWayIntoCluster(before, after *state.View, site string) strin
 		case known[o]:
 		case o.namesOtherSite(after, site, sockets()):
 			ways = append(ways, cmp.Or(o.host, o.to.Host))
-		case o.to.Host != "" && a.isOwnSocket(o.to, sockets()):
+		case o.to.Host == "":
+		case a.isOwnSocket(o.to, sockets()), a.isOwnSocket(o.to, admin()):
 			ways = append(ways, o.to.HostPort())
 		}
 	}

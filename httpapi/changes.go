@@ -21,7 +21,7 @@ func (c *call) cluster() change.Cluster {
 	return change.Cluster{
 		Store: cfg.Store, Latest: c.latestView, Served: cfg.Ports.Served, Listeners: cfg.Listeners, Probe: cfg.Probe, Supports: c.supportsProtocol, Visible: c.surroundings,
 		NotifierURL: c.s.notifierURL, FixedPorts: cfg.FixedPorts, BehindProxy: len(cfg.TrustedProxies) > 0, DefaultCertificate: cfg.DefaultCertificate,
-		OwnProxies: cfg.TrustedProxies, CheckFiles: cfg.CheckFiles,
+		OwnProxies: cfg.TrustedProxies, CheckFiles: cfg.CheckFiles, APIAddr: cfg.Access.Listens,
 		Members: func() (out []change.Member) {
 			for _, m := range cfg.Cluster.Members() {
 				out = append(out, change.Member{ID: m.ID, Addr: m.Addr, API: m.API, Proxy: m.Proxy, Self: m.Self})

@@ -20,7 +20,7 @@ func beyondSite(ch *change.Change, before, after *state.View, site string) strin
 		return "serve a route's requests on other listeners than it is bound to"
 	}
 	if way := ch.NewWayIntoCluster(before, after, site); way != "" {
-		return "send requests to " + way + ", because they could reach other sites through a node's own port"
+		return "send requests to " + way + ", because they could reach other sites or the admin API through a node's own port"
 	}
 	return ""
 }

@@ -56,6 +56,8 @@ func TestSiteToken_cannotUseOwnPorts(t *testing.T) {
 		backend("https://0.0.0.0", own),
 		backend("localhost:8443", own),
 		backend("192.0.2.1:5432", own),
+		backend("127.0.0.1:9080", own), // the admin API
+		backend("localhost:9080", own),
 		{http.MethodPost, "/rollouts", `{"pool":"site-shop.test","backends":[{"address":"https://bank.test"}]}`, own},
 		{http.MethodPatch, pool, `{"health":{"host":"bank.test"}}`, own},
 		{http.MethodPatch, pool, `{"health":{"site":"https://a.corp.invalid"}}`, own},
@@ -64,6 +66,8 @@ func TestSiteToken_cannotUseOwnPorts(t *testing.T) {
 		backend("192.0.2.1:9000", ""),
 		backend("127.0.0.1:80", ""), // the node's port 80 has one address
 		backend("bank.test:9000", ""),
+		backend("10.0.0.5:9080", ""),
+		{http.MethodPatch, pool, `{"health":{"port":9080}}`, own},
 		{http.MethodPatch, pool, `{"health":{"port":443}}`, own},
 
 		// A wildcard may cover the names of ordinary servers, so only the Host header counts.
