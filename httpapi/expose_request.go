@@ -15,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/top"
 )
 
 // requestChecks requests a site's URL through this node's proxy, as a client would. It returns nothing if this node does
@@ -38,7 +39,7 @@ func (c *call) requestChecks(v *state.View, f *state.Frontend, address string) [
 			return new(net.Dialer).DialContext(ctx, "tcp", listeners[i].String()) // an unspecified address means this host
 		},
 	}
-	req := &http.Request{URL: &url.URL{Scheme: scheme, Host: strings.Trim(host, "/"), Path: "/"}, Header: http.Header{"User-Agent": {"lbnode-expose"}, "Accept": {"*/*"}}}
+	req := &http.Request{URL: &url.URL{Scheme: scheme, Host: strings.Trim(host, "/"), Path: "/"}, Header: http.Header{"User-Agent": {top.SiteCheckAgent}, "Accept": {"*/*"}}}
 	if slices.ContainsFunc(c.s.cfg.Cluster.Members(), func(m Member) bool { return m.Self && change.LeadsToAPI(v, route, m.API) }) {
 		req.Header.Set("Accept", "text/html") // only browsers are redirected to the dashboard
 	}

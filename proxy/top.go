@@ -12,7 +12,7 @@ import (
 func (p *Proxy) BeginSample(x *Exchange, r *route.Request, head *http1.Head, now time.Time) top.Sample {
 	routed := x.Target != nil
 	weight := p.top.Pick(r.Host, routed, now)
-	if weight == 0 {
+	if weight == 0 || isSiteCheck(r, head) {
 		return top.Sample{}
 	}
 	sampled := top.Request{Host: r.HostName(), Path: r.Path, UserAgent: head.Lookup("User-Agent"), Client: r.Client}
@@ -22,6 +22,12 @@ func (p *Proxy) BeginSample(x *Exchange, r *route.Request, head *http1.Head, now
 		sampled.FallbackFrom = x.FallbackFrom()
 	}
 	return p.top.Add(sampled, weight, now)
+}
+
+// isSiteCheck reports whether a request is this node's check of a site. The user agent alone would let any client hide.
+func isSiteCheck(r *route.Request, head *http1.Head) bool {
+	isLocal := r.Client.IsLoopback() && !r.Relayed && head.Lookup("X-Forwarded-For") == nil
+	return isLocal && string(head.Lookup("User-Agent")) == top.SiteCheckAgent
 }
 
 // Top returns this node's busiest hosts, clients, networks, user agents and paths.

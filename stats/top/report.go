@@ -10,6 +10,9 @@ import (
 	"github.com/lbnode/lbnode/internal/clientid"
 )
 
+// SiteCheckAgent is the user agent with which a node requests its own sites to check them.
+const SiteCheckAgent = "lbnode-expose"
+
 // List identifies one of the lists of a report. Nodes exchange the lists by position, so add new ones at the end.
 type List int
 
