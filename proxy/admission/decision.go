@@ -24,7 +24,7 @@ const (
 
 const (
 	minSamples   = 8    // requests from which a time or a rate is computed
-	minLimit     = 2    // requests, in a trial
+	minLimit     = 3    // requests, in a trial
 	normalRoom   = 1.5  // a trial admits at least this multiple of the requests that the backends normally hold
 	minTarget    = 0.2  // seconds; a shorter response time would gain nothing that clients notice
 	acceptable   = 1    // seconds of response time with which a trial passes, if requests failed without it

@@ -10,9 +10,11 @@ const (
 	learnAfter    = 4 * second   // the age at which a tick counts as normal, so that the onset of an overload does not
 	normalMemory  = 300 * second // the time over which the normal counts are averaged
 	visitorMemory = 10 * second  // the same for Status.Visitors
+	maxSlotAge    = 60 * second  // the longest time for which a request can hold a slot
 	hungSlotAge   = 4 * second   // the age at which a slot expires under a limit, while the backends answer nothing
 	expiryFactor  = 8            // response times after which a slot expires otherwise
 	minBacklog    = 1.5          // seconds of work that troubled backends hold
+	fewRequests   = 2            // troubled backends hold more than these
 	sluggishTime  = 2.5          // seconds of response time from which a backlog explains a long wait
 )
 
@@ -112,15 +114,16 @@ func (g *Gate) learn() {
 	c := g.history.last(latest)
 	neverAnswered := c.ended() == 0 && g.learned == 0 && g.history[1].Held > 0
 	slow := neverAnswered || c.responseTime() > max(minTarget, headroom*g.normal.responseTime())
-	behind := g.history[0].Held > max(minLimit, minBacklog*g.history.last(second).answerRate())
+	behind := g.history[0].Held > max(fewRequests, minBacklog*g.history.last(second).answerRate())
 	g.troubled.Store(behind && (slow || g.troubled.Load()))
 	g.sluggish.Store(!g.Calm() && g.history.sample(recently).responseTime() > sluggishTime)
+	stalled := behind && g.history.last(recently).ended() == 0 // the slots of a backlog may expire before its responses arrive
 	g.calm++
-	if !g.Calm() {
+	if !g.Calm() || stalled {
 		g.calm = 0
 	}
 	all := g.history.last(historyLength)
-	keepsUp := g.decision.Phase == Off && all.Answered > all.Arrived // slow pages always look like a backlog
+	keepsUp := g.decision.Phase == Off && all.Answered > all.Arrived && all.Excess == 0 // slow pages always look like a backlog
 	if g.calm <= learnAfter && !keepsUp {
 		return
 	}

@@ -61,6 +61,37 @@ func TestGate_needlessLimitIsShort(t *testing.T) {
 	}
 }
 
+// A new visitor's static files overtake a backlog, so its slots expire and the gate sees no slow response. If the gate
+// took that time for normal, its trial would admit enough requests to keep the backlog.
+func TestGate_trialIsLowDespiteStaticFiles(t *testing.T) {
+	t.Parallel()
+	s := scenario{
+		load: 0.05, files: 20, cached: true, maxWait: 115, patience: 10 * time.Second,
+		flood: flood{load: 3, cost: 10, browser: true, cookies: true, patience: 30 * time.Second},
+	}
+	var trials, high int
+	for _, w := range worldsOf(t, s, 3, 100) {
+		var watch func()
+		watch = func() {
+			status := w.nodes[0].gate.Status()
+			if status.Phase == Off {
+				w.after(Tick, watch)
+				return
+			}
+			trials++
+			if status.Limit > float64(2*w.workers) {
+				high++
+			}
+		}
+		w.after(onset, watch)
+		w.run()
+	}
+	t.Logf("%d of %d trials began with more than two requests per worker", high, trials)
+	if high >= trials/8 {
+		t.Error("want fewer than one in eight")
+	}
+}
+
 func TestGate_trialEndsWithoutRequests(t *testing.T) {
 	t.Parallel()
 	g := NewGate("n1")
@@ -106,6 +137,30 @@ func TestGate_burstAtOneNode(t *testing.T) {
 	}
 	if mean, _ := served(all); mean < 95 {
 		t.Errorf("%.1f %% of the requests succeeded", mean)
+	}
+}
+
+// The backend needs 15 s for this burst, and the last sender leaves after 16 s. Idle workers therefore cost requests.
+func TestGate_burstThatBarelyFits(t *testing.T) {
+	t.Parallel()
+	s := scenario{load: 0.05, patience: 10 * time.Second, duration: 7 * time.Second, trouble: func(w *world) {
+		sender := &client{addr: w.newAddress(), program: true, visitor: true}
+		for range 200 {
+			w.after(scale(6*time.Second, w.rand.Float64()), func() {
+				q := w.newRequest(sender)
+				q.work = scale(300*time.Millisecond, 0.7+0.6*q.luck)
+				w.send(q, w.patience)
+			})
+		}
+	}}
+	var all []outcome
+	for _, w := range worldsOf(t, s, 1, 100) {
+		all = append(all, w.run())
+	}
+	mean, _ := served(all)
+	t.Logf("%.1f %% of the requests succeeded", mean)
+	if mean < 96 {
+		t.Error("want 96 %")
 	}
 }
 

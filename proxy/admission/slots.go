@@ -17,9 +17,6 @@ const (
 	Excess                  // the request was refused, because all backends were at max_connections
 )
 
-// maxSlotAge is the longest time for which a request can hold a slot.
-const maxSlotAge = 60 * second
-
 // slots counts the requests that the backends hold, by the tick in which they were admitted.
 //
 // A request that takes far longer than the others, such as a long poll, is not part of a backlog. Its slot therefore

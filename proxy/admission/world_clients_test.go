@@ -19,6 +19,8 @@ type client struct {
 	program bool // it claims no browser
 	bot     Bot
 	checked bool // it has the cookie of the check
+
+	hasFiles bool // see scenario.cached
 }
 
 type request struct {
@@ -118,8 +120,11 @@ func (w *world) click(c *client) {
 	q := w.newRequest(c)
 	q.page = !w.programs && !q.free
 	q.then = func(ok bool) {
-		for i := 0; ok && i < w.files; i++ {
+		for i := 0; ok && !c.hasFiles && i < w.files; i++ {
 			w.send(&request{client: c, free: true, work: time.Millisecond}, w.patience)
+		}
+		if ok {
+			c.hasFiles = w.cached
 		}
 	}
 	if w.pages {

@@ -36,6 +36,7 @@ type scenario struct {
 	ceiling   int           // max_connections, without a queue
 
 	files   int           // the number of files that follow a page, and need no worker
+	cached  bool          // a visitor loads those files only once
 	shared  bool          // the workers are cores that all requests share
 	aborts  bool          // the backend drops abandoned requests
 	maxWait int           // the length of the backend's queue, if it has a limit; further requests fail
