@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"reflect"
 	"slices"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/naming"
+	"github.com/lbnode/lbnode/change/site"
 	"github.com/lbnode/lbnode/internal/auth"
 	"github.com/lbnode/lbnode/internal/manifest"
 	"github.com/lbnode/lbnode/internal/password"
@@ -67,6 +69,9 @@ func previewable() []endpoint {
 // dashboardPreview runs a write handler against a previewStore, so that a form shows exactly the errors, warnings and
 // differences that submitting it would produce.
 func dashboardPreview(c *call) (response, error) {
+	if c.params.get("of") == patchSite {
+		return previewSite(c)
+	}
 	all := previewable()
 	i := slices.IndexFunc(all, func(e endpoint) bool { return e.method+" "+e.path == c.params.get("of") })
 	if i < 0 {
@@ -93,6 +98,36 @@ func dashboardPreview(c *call) (response, error) {
 		}
 	}
 	return response{body: out, view: before}, nil
+}
+
+const patchSite = "PATCH /sites/{site}"
+
+// sitePreview adds the effects on pools to the dry run of a site's change.
+type sitePreview struct {
+	api.ExposeResult
+	Pools []*row `json:"pools"`
+}
+
+// previewSite previews a change of the site or path in the parameter id.
+func previewSite(c *call) (response, error) {
+	const dry = true
+	if _, err := c.s.authorize(c.r, c.s.access[patchSite]); err != nil {
+		return response{}, err
+	}
+	c.r = mux.SetURLVars(c.r, map[string]string{"site": url.PathEscape(c.params.get(paramID))})
+	edit, err := c.readEdit(site.Set)
+	if err != nil {
+		return response{}, err
+	}
+	plan, err := c.planEdit(edit, dry)
+	if err != nil {
+		return response{}, relocated(err, edit.Locate)
+	}
+	out, next, err := c.commitSite(plan, partOf(edit), dry, 0)
+	if err != nil {
+		return response{}, relocated(err, edit.Locate)
+	}
+	return response{body: sitePreview{out, c.poolEffects(plan.View, next)}}, nil
 }
 
 // preview describes the effects that a write would have.

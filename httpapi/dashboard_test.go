@@ -177,6 +177,24 @@ func TestDashboard_previewChangesNothing(t *testing.T) {
 	h.do(http.MethodPost, previewOf("POST /nodes/{id}/drain")+"&id=n1", "").problem(http.StatusBadRequest, api.CodeInvalid)
 }
 
+func TestDashboard_previewOfSiteCountsUsableBackends(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.expose(`{"hosts":["shop.test"],"backends":["10.0.0.1:80"]}`)
+	h.do(http.MethodPost, "/sites/shop.test%2Fapi", `{"backends":["10.0.0.2:80","10.0.0.3:80"]}`).want(http.StatusOK)
+	target := previewOf("PATCH /sites/{site}") + "&id=shop.test/api"
+	const body = `{"backends":["10.0.0.2:80"]}`
+	for range 2 { // the first preview must change nothing
+		var got struct{ Pools []struct{ Usable int } }
+		lenient(t, h.do(http.MethodPost, target, body), &got)
+		if len(got.Pools) != 1 || got.Pools[0].Usable != 1 {
+			t.Errorf("preview = %+v, want a pool with one usable backend", got)
+		}
+	}
+	scoped := bearer(h.token("o", state.RoleOperator, `,"pools":["site-shop.test_api"]`))
+	h.do(http.MethodPost, target, body, scoped).problem(http.StatusForbidden, api.CodeForbidden)
+}
+
 func TestDashboard_previewWithOldMember(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

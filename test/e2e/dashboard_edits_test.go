@@ -99,6 +99,14 @@ func dashboardSitePaths(t *testing.T) {
 	p.see(".settings", "alice from /admin")
 	p.see(".bar", "only /admin")
 
+	spare := newBackend(t, "spare")
+	p.do("Add path", "Added /two", "Path", "/two", "Goes to", "backends", "Backends", uploads.addr+", "+spare.addr)
+	p.click("Edit /two")
+	p.fill("Backends", spare.addr)
+	p.see(".plan", "is left with 1 usable backend")
+	p.click("Cancel")
+	p.do("Remove /two", "Removed /two")
+
 	p.click("Edit /admin", "Remove alice")
 	p.fill("New user", "bob", "Password", "bob")
 	p.submit("Saved /admin")

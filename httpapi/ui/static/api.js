@@ -31,7 +31,7 @@ const endpoints = {
   expose: 'POST /expose?dry_run&force',
   getSite: 'GET /sites/{site}',
   createSite: 'POST /sites/{site}?dry_run&force',
-  patchSite: 'PATCH /sites/{site}?dry_run&force',
+  patchSite: 'PATCH /sites/{site}?force',
   deleteSite: 'DELETE /sites/{site}?dry_run',
   siteStatus: 'GET /expose/{host}',
   top: 'GET /top?host',
@@ -166,9 +166,9 @@ export const ask = async (what, values, body) => (await call({ what, values, bod
 
 // dryRun returns the request that previews the given one, or null if it has no preview.
 export function dryRun({ what, values = {}, body, ifMatch }) {
-  if (['apply', 'restore', 'expose', 'createSite', 'patchSite', 'deleteSite'].includes(what)) return { what, body, ifMatch, values: { ...values, dry_run: true } };
-  if (!['create', 'patch', 'remove', 'txn', 'patchSettings', 'block'].includes(what)) return null;
-  return { what: 'preview', body, ifMatch, values: { of: endpoints[what].split('?')[0].replace('{kinds}', values.kinds), id: values.id, force: values.force } };
+  if (['apply', 'restore', 'expose', 'createSite', 'deleteSite'].includes(what)) return { what, body, ifMatch, values: { ...values, dry_run: true } };
+  if (!['create', 'patch', 'remove', 'txn', 'patchSettings', 'patchSite', 'block'].includes(what)) return null;
+  return { what: 'preview', body, ifMatch, values: { of: endpoints[what].split('?')[0].replace('{kinds}', values.kinds), id: values.id ?? values.site, force: values.force } };
 }
 
 // newKey returns a random idempotency key. crypto.randomUUID is unavailable on pages served over plain HTTP.
