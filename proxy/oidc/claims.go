@@ -12,8 +12,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// optionalTimeout limits the wait for userinfo that a login can do without.
-const optionalTimeout = 500 * time.Millisecond
+// optionalTimeout limits the wait for userinfo that a login can do without. The session then lacks those claims until it ends.
+const optionalTimeout = 3 * time.Second
 
 // userOf returns the user of an ID token. Some providers have the other claims only at the userinfo endpoint.
 func (l *Pending) userOf(ctx context.Context, m *metadata, claims jwks.Claims, accessToken string) (*User, error) {

@@ -60,7 +60,7 @@ func TestFinish_discardsUnneededUserInfo(t *testing.T) {
 		"slow": func(oidctest.Claims) {
 			select {
 			case <-ended:
-			case <-time.After(2500 * time.Millisecond):
+			case <-time.After(2 * optionalTimeout):
 			}
 		},
 	} {
@@ -72,6 +72,18 @@ func TestFinish_discardsUnneededUserInfo(t *testing.T) {
 		if u, err := f.finish(f.node, f.authorize()); err != nil || u.Username != "" || u.Email == "" {
 			t.Errorf("%s: Finish = %+v, %v", name, u, err)
 		}
+	}
+}
+
+func TestFinish_waitsForDistantUserInfo(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.idp.Set(func(s *oidctest.Settings) {
+		s.UserInfoOnly = []string{"preferred_username"}
+		s.EditUserInfo = func(oidctest.Claims) { time.Sleep(600 * time.Millisecond) }
+	})
+	if u := f.session(); u.Username != "ada" {
+		t.Errorf("the user is %+v, want the name from userinfo", u)
 	}
 }
 
