@@ -65,8 +65,12 @@ func (f *fileRun) limitCaching(r *action.Response) {
 		limit = "private, no-cache"
 	}
 	limit = strings.Clone(limit) // directives may point into the header
-	for _, name := range [...]string{"Cache-Control", "Expires", "CDN-Cache-Control", "Cloudflare-CDN-Cache-Control", "Surrogate-Control", "X-Accel-Expires"} {
-		r.Header.Remove(name)
+	r.Header.Remove("Cache-Control")
+	r.Header.Remove("Expires")
+	for _, name := range [...]string{"CDN-Cache-Control", "Cloudflare-CDN-Cache-Control", "Surrogate-Control", "X-Accel-Expires"} {
+		if !action.ForbidsSharedCaches(strings.Join(r.Header.Values(name), ",")) {
+			r.Header.Remove(name)
+		}
 	}
 	r.Header.Add("Cache-Control", limit)
 }

@@ -75,7 +75,9 @@ func (s *actionRun) editResponse(r *http1.Response, u *upstream.Upstream) BodyFi
 		return nil
 	}
 	if s.q.Privacy == action.Private {
-		r.DropFunc(func(f *http1.Field) bool { return action.OverridesCacheControl(text(f.Name())) })
+		r.DropFunc(func(f *http1.Field) bool {
+			return action.OverridesCacheControl(text(f.Name())) && !action.ForbidsSharedCaches(text(f.Value()))
+		})
 	}
 	response := action.Response{Source: action.FromBackend, Status: r.Status, Length: r.Length, Header: wireFields{&r.Head}}
 	if s.Files != nil {

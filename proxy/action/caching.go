@@ -15,7 +15,7 @@ type Caching struct {
 	// meant for the enclosing path.
 	Inherited bool
 
-	cdnHeaders []string // see OverridesCacheControl
+	cdnHeaders []string // those that may let a shared cache store the response; see OverridesCacheControl
 }
 
 // CachingOf returns the Caching of a route in the effective form.
@@ -26,7 +26,7 @@ func CachingOf(r *state.RouteSpec) (c Caching) {
 	read := func(setting string, headers map[string]string) {
 		for name, value := range headers {
 			switch {
-			case OverridesCacheControl(name):
+			case OverridesCacheControl(name) && !ForbidsSharedCaches(value):
 				c.cdnHeaders = append(c.cdnHeaders, name)
 			case isAnyOf(name, "Cache-Control") && saysPublic(value):
 				c.Public = true
@@ -65,4 +65,13 @@ func (s *Site) IgnoresPublic(p *Plan) bool {
 func OverridesCacheControl(name string) bool {
 	name = strings.ToLower(name)
 	return strings.HasSuffix(name, "-cache-control") || name == "surrogate-control" || name == "edge-control" || name == "x-accel-expires"
+}
+
+// ForbidsSharedCaches reports whether the value of a header that overrides Cache-Control keeps the response out of the cache.
+func ForbidsSharedCaches(value string) bool {
+	forbids := func(directive string) bool {
+		return isAnyOf(directive, "0", "no-store", "private", "max-age=0", "no-cache")
+	}
+	directives := listElements([]string{value})
+	return len(directives) > 0 && len(slices.DeleteFunc(directives, forbids)) == 0
 }

@@ -32,6 +32,7 @@ func testLoginCaching(t *testing.T, mk New) {
 	b := newLoginBrowser(t, mk, httpBackend(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Cache-Control", "public, max-age=60")
 		w.Header().Set("Cdn-Cache-Control", "max-age=600")
+		w.Header().Set("X-Accel-Expires", "0")
 	}))
 	b.logIn("/staff")
 	const login = `"auth":{"login":{"provider":"company","everyone":true}}`
@@ -43,6 +44,7 @@ func testLoginCaching(t *testing.T, mk New) {
 		{`"backend_pool":"web","response_headers":{"set":{"cache-control":"public"}},` + login, "[public] [] []"},
 		{`"backend_pool":"web","response_headers":{"add":{"cache-control":"no-transform"}},` + login, "[private, max-age=60, no-transform] [] [Cookie]"},
 		{`"backend_pool":"web","response_headers":{"set":{"cache-control":"max-age=9","cdn-cache-control":"max-age=9"}},` + login, "[private, max-age=9] [] [Cookie]"},
+		{`"backend_pool":"web","response_headers":{"set":{"cdn-cache-control":"no-store"}},` + login, "[private, max-age=60] [no-store] [Cookie]"},
 		{`"backend_pool":"web",` + forward, "[public, max-age=60] [max-age=600] []"},
 		{`"backend_pool":"web","response_headers":{"remove":["cache-control"]},` + forward, "[private] [max-age=600] []"},
 		{`"respond":{"status":200,"body":"secret"},` + login, "[private] [] [Cookie]"},
@@ -53,6 +55,9 @@ func testLoginCaching(t *testing.T, mk New) {
 		resp, _ := b.open("/page", http.StatusOK)
 		if got := fmt.Sprint(resp.Header["Cache-Control"], resp.Header["Cdn-Cache-Control"], resp.Header["Vary"]); got != c.want {
 			t.Errorf("the route with %s sends %s, want %s", c.route, got, c.want)
+		}
+		if strings.Contains(c.route, "backend_pool") && resp.Header.Get("X-Accel-Expires") != "0" {
+			t.Errorf("the route with %s drops a header that forbids caching", c.route)
 		}
 	}
 
