@@ -77,6 +77,10 @@ func (k *Keeper) countConnections(work *sync.WaitGroup, vip *state.VIP, address 
 	if wasPatient && !h.patient {
 		k.cfg.Drain(address, true)
 	}
+	if !wasPatient && h.patient { // the node has recovered in time
+		k.cfg.Drain(address, false)
+		k.cfg.Reconnect(address)
+	}
 	extends := p != h.permit
 	k.callGate(work, h, func(g Gate, link gate.Link) func() {
 		var setErr error
