@@ -142,6 +142,21 @@ func testRestartReplaced(t *testing.T, mk New) {
 	c.want(200, "")
 }
 
+// testRestartGuarded checks that a waiting request does not reach a backend that was never open to its client.
+func testRestartGuarded(t *testing.T, mk New) {
+	old := stopped(t)
+	w := newWorld(t, mk, patient, old)
+	w.put(state.KindFrontend, `{"id":"a","hosts":["a"]}`)
+	c := w.dial().send(get)
+	w.awaitPaused(1)
+	secret := httpBackend(t, func(http.ResponseWriter, *http.Request) { t.Error("the request has reached the new backend") })
+	w.put(state.KindFrontend, `{"id":"a","hosts":["a"],"access":{"allow":["192.0.2.1"]}}`)
+	w.put(state.KindBackend, fmt.Sprintf(`{"id":"new","address":%q,"pool":"web"}`, secret))
+	time.Sleep(500 * time.Millisecond) // several attempts
+	w.startAt(old, echo)
+	c.want(200, "")
+}
+
 func testRestartAuthService(t *testing.T, mk New) {
 	addr := stopped(t)
 	w := newWorld(t, mk, `,"auth":{"forward":{"pool":"auth","timeout":"1m"}}`, httpBackend(t, echo))

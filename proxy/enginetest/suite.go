@@ -68,6 +68,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"restart_upgrade", testRestartUpgrade},
 		{"restart_all", testRestartAll},
 		{"restart_replaced", testRestartReplaced},
+		{"restart_guarded", testRestartGuarded},
 		{"restart_auth_service", testRestartAuthService},
 		{"restart_health", testRestartHealth},
 		{"restart_never", testRestartNever},

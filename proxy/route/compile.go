@@ -106,6 +106,7 @@ func (c *Compiler) Compile(v *state.View) *Table {
 		t.identity = c.table.identity
 	}
 	t.identity = updateIdentity(t.identity, v, routes)
+	t.view = v
 	t.newest = &c.newest
 	c.newest.Store(t)
 	c.view, c.keys, c.table = v, keys, t
