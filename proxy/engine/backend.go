@@ -46,6 +46,7 @@ func (bc *backendConn) reset() {
 	l, fire := bc.loop, bc.timer.fire
 	*bc = backendConn{} // filled in place, which avoids copying a struct literal
 	bc.loop, bc.io, bc.fd, bc.timer.fire = l, &l.poller, -1, fire
+	bc.queues.isBackend = true
 }
 
 // handleIdleTimeout closes a connection that has been idle for too long, or keeps it open to measure the backend's own

@@ -269,10 +269,12 @@ func (e *exchange) finish() {
 	case !e.resp.reusable || !e.req.done || len(bc.unsent) > 0 || len(bc.in) > 0 || bc.hup || bc.writeIndex != 0:
 		bc.close()
 	case e.login.pin != nil:
+		bc.endTransfer()
 		bc.keepPinned(e.login.pin)
 	case bc.endpoint.Proxy != "":
 		bc.close()
 	default:
+		bc.endTransfer()
 		bc.keepAlive(e.attempt.Upstream)
 	}
 	if !e.req.done {

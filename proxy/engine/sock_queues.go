@@ -19,6 +19,8 @@ const (
 	fastestLink = 500e6
 	// nearBuffer is the fixed size of the receive buffer for a near peer, including the kernel's overhead.
 	nearBuffer = 256 << 10
+	// roomyRead is the size of a read which shows that a large transfer has begun on a socket with a fixed buffer.
+	roomyRead = nearBuffer / 2
 
 	// A fixed buffer may be what limits a transfer if fastWindow bytes arrive per round trip, for fastStretch bytes.
 	fastWindow  = nearBuffer / 8
@@ -46,6 +48,7 @@ type queues struct {
 	sent      uint16 // counts only up to smallTransfer
 	rtt       uint8  // the shortest round trip, in units of rttUnit; set for inputFixed
 	input     inputState
+	isBackend bool // only a backend gains from inputRoomy: it can turn to its next request
 }
 
 // micros returns the time in microseconds. It wraps around, so only differences have a meaning.
@@ -132,13 +135,31 @@ func (s *sock) afterRecv(n int) {
 	switch {
 	case q.input == inputSmall && q.received >= smallTransfer:
 		isBulk := n > maxBatchedRead // unlike many small requests
-		if isBulk && s.io.queueBudget.takeRoomy() {
-			q.input = inputRoomy
+		if isBulk && s.takeRoomy() {
 			return
 		}
 		s.limitInput()
 	case q.received >= fastStretch:
 		s.endStretch()
+	case n >= roomyRead && s.takeRoomy():
+		s.control(freeReceiveBuffer)
+	}
+}
+
+// takeRoomy reports whether the socket may have a large receive buffer until its transfer ends.
+func (s *sock) takeRoomy() bool {
+	if !s.queues.isBackend || !s.io.queueBudget.takeRoomy() {
+		return false
+	}
+	s.queues.input = inputRoomy
+	return true
+}
+
+// endTransfer lets another socket have a large receive buffer while this one is idle.
+func (s *sock) endTransfer() {
+	if s.queues.input == inputRoomy {
+		s.releaseQueues()
+		s.limitInput()
 	}
 }
 

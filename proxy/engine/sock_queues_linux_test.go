@@ -36,16 +36,28 @@ func TestSock_receiveBuffer(t *testing.T) {
 		}
 	}
 	for range 2 { // the second socket gets the place that the first has left
-		first := sock{io: s.io, fd: fd}
+		first := sock{io: s.io, fd: fd, queues: queues{isBackend: true}}
 		first.afterRecv(smallTransfer)
 		wantFixed("for the only large transfer", false)
 		first.releaseQueues()
 	}
-	s.io.queueBudget.takeRoomy()
 	s.afterRecv(smallTransfer - 1)
 	wantFixed("after a small transfer", false)
 	s.afterRecv(1)
 	wantFixed("after a large transfer", true)
+
+	s.afterRecv(roomyRead)
+	wantFixed("for a client", true)
+	s.queues.isBackend = true
+	for range 2 {
+		s.afterRecv(roomyRead)
+		wantFixed("for a large response on a reused connection", false)
+		s.endTransfer()
+		wantFixed("between responses", true)
+	}
+	s.io.queueBudget.takeRoomy()
+	s.afterRecv(roomyRead)
+	wantFixed("while another transfer has the only place", true)
 
 	s.queues.rtt = uint8(nearRTT / rttUnit)
 	s.io.start = s.io.start.Add(-time.Second)
