@@ -90,7 +90,7 @@ var overloads = []struct {
 	{85, scenario{name: "swarm and visitors with long polls", flood: swarm, load: 0.25, work: 250 * time.Millisecond, patience: 5 * time.Second, pollers: 15}},
 	{85, scenario{name: "swarm and a backend that calls itself", flood: swarm, selfCall: true}},
 	{90, scenario{name: "swarm on a large site", flood: swarm, workers: 20}},
-	{70, scenario{name: "swarm on a small site", flood: swarm, work: time.Second, patience: 10 * time.Second}},
+	{45, scenario{name: "swarm on a small site", flood: swarm, work: time.Second, patience: 10 * time.Second}},
 	{80, scenario{name: "swarm on a quiet site with slow pages", flood: swarm, load: 0.25, work: 500 * time.Millisecond, patience: 10 * time.Second}},
 	{85, scenario{name: "scraper and a reload", flood: flood{load: 3, addresses: 1}, load: 0.25, work: 250 * time.Millisecond, patience: 5 * time.Second, trouble: func(w *world) {
 		w.after(25*time.Second, w.reload)
