@@ -194,7 +194,7 @@ func (p *Place) Release(r Result, now time.Duration) {
 	if r == Answered && p.bot != 0 && !c.Active() {
 		c.botPages.Add(1)
 	}
-	broken := r == Failed && others == 0 && took < tolerableDelay // a full backend would hold other page loads
+	broken := r == Failed && others < minRound && took < tolerableDelay // a full backend would hold several other page loads
 	unremarkable := !c.Active() && (r == Answered || broken)
 	if r == Unknown || unremarkable {
 		return

@@ -101,6 +101,21 @@ func TestCheck_ignoresABrokenBackend(t *testing.T) {
 	}
 }
 
+func TestCheck_ignoresBrokenPagesThatOverlap(t *testing.T) {
+	t.Parallel()
+	const took = 100 * time.Millisecond
+	var c Check
+	for now := time.Duration(0); now < time.Minute; now += 2 * took {
+		first := c.Enter(0, now)
+		second := c.Enter(0, now)
+		first.Release(Failed, now+took)
+		second.Release(Failed, now+took)
+	}
+	if status := c.Status(time.Minute); status.Refused > 0 {
+		t.Errorf("Status = %+v, want no refusal", status)
+	}
+}
+
 func TestCheck_normalPageLoadNeedsNoLockOrAllocation(t *testing.T) {
 	var c Check
 	c.mu.Lock()
