@@ -15,7 +15,7 @@ type Files struct {
 	Prefix string `json:"prefix"`
 	// The extension that is tried for a path that names no file. With html, /guide/install finds guide/install.html. The
 	// access list and the login of either path apply to both.
-	Extension string `json:"extension"`
+	Extension string `json:"extension,omitempty"`
 }
 
 // FilesInput is the writable form of [Files].

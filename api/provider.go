@@ -20,7 +20,7 @@ type Provider struct {
 	// The claim with the user's groups. It may be a path, such as realm_access.roles. The default is groups.
 	GroupsClaim string `json:"groups_claim"`
 	// Whether email addresses count as verified, whatever the provider reports. Set it only if users cannot choose their own address.
-	TrustUnverifiedEmail bool `json:"trust_unverified_email"`
+	TrustUnverifiedEmail bool `json:"trust_unverified_email,omitempty"`
 	// How long a login lasts, from 1m to 720h. The default is 12h.
 	SessionLifetime string `json:"session_lifetime" ref:"Duration"`
 	// The users who may log in to the dashboard, by role.

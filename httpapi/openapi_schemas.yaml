@@ -697,7 +697,7 @@ FieldError:
 Files:
   type: object
   description: Makes each node serve a directory of its own disk instead of forwarding the request. Access lists, logins, rate limits, response headers and compression still apply.
-  required: [extension, fallback, index, prefix, root]
+  required: [fallback, index, prefix, root]
   additionalProperties: false
   properties:
     extension: {type: string, description: 'The extension that is tried for a path that names no file. With html, /guide/install finds guide/install.html. The access list and the login of either path apply to both.'}
@@ -1725,7 +1725,7 @@ Problem:
 Provider:
   type: object
   description: An OpenID Connect provider at which users log in. Its secrets are never shown.
-  required: [ca, client_id, create_index, dashboard, groups_claim, id, issuer, modify_index, redirect_uris, scopes, session_lifetime, trust_unverified_email]
+  required: [ca, client_id, create_index, dashboard, groups_claim, id, issuer, modify_index, redirect_uris, scopes, session_lifetime]
   additionalProperties: false
   properties:
     ca: {type: string, description: 'The CA certificates that verify the provider, as PEM. If empty, the system''s roots are used.'}
