@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -64,24 +65,43 @@ func loosensListeners(before, after *state.View, site string) bool {
 		was, existed := before.Route(id)
 		is, exists := after.Route(id)
 		staysInPlace := existed && exists && was.Match.Path == is.Match.Path && was.Match.PathType == is.Match.PathType
-		if staysInPlace {
-			if !bindsWithin(is, was) {
-				return true
-			}
+		if staysInPlace && !bindsWithin(is, was) {
+			return true
+		}
+		if !staysInPlace && existed && was.Site == site && !bindingSurvives(was, before, after) {
+			return true
+		}
+		if !exists {
 			continue
 		}
-		if existed && was.Site == site { // its parent gets its requests
-			if parent, ok := after.Route(was.Parent); ok && !bindsWithin(parent, was) {
-				return true
-			}
+		parent, hasParent := after.Route(is.Parent)
+		if hasParent && !staysInPlace && !bindsWithin(is, parent) { // it takes requests from its parent
+			return true
 		}
-		if exists { // it takes requests from its parent
-			if parent, ok := after.Route(is.Parent); ok && !bindsWithin(is, parent) {
-				return true
-			}
+		keepsRequests := existed && reflect.DeepEqual(was.Match, is.Match)
+		exceeds := func(top *state.Route) bool { return !bindsWithin(is, top) }
+		if !hasParent && !keepsRequests && slices.ContainsFunc(topRoutes(before, site), exceeds) {
+			return true
 		}
 	}
 	return false
+}
+
+// bindingSurvives reports whether the requests of a deleted or moved route stay limited to its listeners. Without an
+// enclosing route, another one must keep the limit, or a later change could add the route again without it.
+func bindingSurvives(was *state.Route, before, after *state.View) bool {
+	for r, ok := before.Route(was.Parent); ok; r, ok = before.Route(r.Parent) {
+		if heir, remains := after.Route(r.ID); remains {
+			return bindsWithin(heir, was)
+		}
+	}
+	keepsLimit := func(top *state.Route) bool { return bindsWithin(top, was) }
+	return len(was.Listeners) == 0 || slices.ContainsFunc(topRoutes(after, was.Site), keepsLimit)
+}
+
+// topRoutes returns the routes of a site that have no parent, such as those for /.
+func topRoutes(v *state.View, site string) []*state.Route {
+	return slices.DeleteFunc(slices.Collect(v.SiteRoutes(site)), func(r *state.Route) bool { return r.Parent != "" })
 }
 
 // bindsWithin reports whether r is bound to no other listeners than limit. A route without listeners is not limited.

@@ -140,3 +140,32 @@ func TestSiteToken_keepsListeners(t *testing.T) {
 		{http.MethodDelete, path + "%2Fb", "", ""},
 	})
 }
+
+func TestSiteToken_keepsSiteInternal(t *testing.T) {
+	t.Parallel()
+	h, shop, admin := newTwoSites(t)
+	const (
+		root  = "/routes/site-shop.test"
+		get   = `{"site":"site-shop.test","backend_pool":"site-shop.test","match":{"method":"GET"}%s}`
+		bound = "other listeners"
+	)
+	h.wantSiteWrites(shop, []siteWrite{
+		{http.MethodPut, "/routes/get", fmt.Sprintf(get, ""), ""},
+		{http.MethodDelete, "/routes/get", "", ""},
+	})
+	h.do(http.MethodPut, "/listeners/in", `{"port":8081}`, admin).want(http.StatusCreated)
+	h.do(http.MethodPatch, root, `{"listeners":["in"]}`, admin).want(http.StatusOK)
+	h.wantSiteWrites(shop, []siteWrite{
+		{http.MethodPut, "/routes/get", fmt.Sprintf(get, ""), bound},
+		{http.MethodPut, "/routes/get", fmt.Sprintf(get, `,"listeners":["in"]`), ""},
+		{http.MethodDelete, "/routes/get", "", ""},
+		{http.MethodPost, "/sites/shop.test%2Fa", `{"route":{"max_body":2000}}`, ""},
+		{http.MethodDelete, "/sites/shop.test%2Fa", "", ""},
+		{http.MethodDelete, root, "", bound},
+	})
+	h.do(http.MethodPut, "/routes/get", fmt.Sprintf(get, ""), admin).want(http.StatusCreated)
+	h.wantSiteWrites(shop, []siteWrite{
+		{http.MethodPatch, "/routes/get", `{"max_body":1000}`, ""},
+		{http.MethodPatch, "/routes/get", `{"match":{"method":"POST"}}`, bound},
+	})
+}
