@@ -100,7 +100,7 @@ func (c *call) planEdit(e site.Edit, dry bool) (*site.Plan, error) {
 	return c.repeatedPlan(v, e, prior)
 }
 
-// checkSiteVersion checks If-Match. Each operation of the plan then fails if its object changes before the commit.
+// checkSiteVersion checks If-Match. [site.Plan.Exclusive] covers the time until the commit.
 func (c *call) checkSiteVersion(v *state.View, e site.Edit) error {
 	tags := strings.Join(c.r.Header.Values("If-Match"), ",")
 	if tags == "" {
@@ -198,6 +198,12 @@ func (c *call) commitSite(p *site.Plan, part string, dry bool, confirmWithin tim
 	case retried && len(changes) == 0:
 		out.Applied, out.Index, changes = true, prior.Index, prior.Objects
 	case len(changes) > 0:
+		if tag := c.r.Header.Get("If-Match"); tag != "" && tag != "*" {
+			if err := c.addSiteOps(b, p.View, p.Exclusive(next)); err != nil {
+				return out, nil, err
+			}
+			write.Command.Ops = b.Ops
+		}
 		if res, err = c.submit(write, part); err != nil {
 			return out, nil, b.LocateRefusal(err)
 		}

@@ -6,7 +6,9 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/hostname"
+	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -19,6 +21,27 @@ func Version(v *state.View, f *state.Frontend) uint64 {
 		fmt.Fprintln(h, o.Kind(), o.ObjectID(), o.Stamps().ModifyIndex)
 	}
 	return h.Sum64()%(1<<bits) + 1
+}
+
+// Exclusive returns the operations to append so that only one of several plans for the same [Version] can commit, on
+// whichever nodes. next is the plan's result.
+//
+// No precondition notices an object that another plan has added, so each plan must require and advance the modify_index of
+// the route for /. If the plan leaves that route as it is, the operations change a field and restore it. The transaction is
+// atomic, so neither requests nor the history see the other value. The frontend is unsuitable, because a new index would
+// prevent the undo of its earlier changes.
+func (p *Plan) Exclusive(next *state.View) []Op {
+	was, existed := p.View.Route(p.ID)
+	is, exists := next.Route(p.ID)
+	staysUnchanged := existed && exists && is.ModifyIndex == was.ModifyIndex
+	if !staysUnchanged || is.Parent != "" { // below a parent, the field would become an override
+		return nil
+	}
+	setOmitVia := func(on bool, ifMatch uint64) Op {
+		patch := jsontree.Object().With("omit_via", jsontree.Of(on))
+		return Op{api.TxnOp{Op: api.OpPatch, Kind: string(state.KindRoute), ID: p.ID, IfMatch: ifMatch, Value: patch.JSON()}, "/route"}
+	}
+	return []Op{setOmitVia(!was.OmitVia, was.ModifyIndex), setOmitVia(was.OmitVia, 0)}
 }
 
 // Objects returns the frontend and the routes of a site, and the pools and backends that it has created.
