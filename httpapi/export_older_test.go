@@ -26,3 +26,16 @@ func TestExport_cookieCheckForOlderLbctl(t *testing.T) {
 		}
 	}
 }
+
+func TestExport_publicSiteForOlderLbctl(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPost, "/apply", `{"sites":{"a.test":{"backends":"10.0.0.1:80","https":false,"auth":{"none":true}}}}`).want(http.StatusOK)
+	for agent, sites := range map[header]int{"User-Agent: lbctl/0.5.0": 0, "User-Agent: curl": 1} {
+		var export api.ApplyInput
+		r := h.do(http.MethodGet, "/apply?sites=true", "", agent).want(http.StatusOK).into(&export)
+		if len(export.Sites) != sites || !strings.Contains(r.body, `"none"`) {
+			t.Errorf("%s gets %s, want auth.none and %d sites in the short form", agent, r.body, sites)
+		}
+	}
+}

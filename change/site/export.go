@@ -111,7 +111,8 @@ func (x *exporter) site(root *state.Route) json.RawMessage {
 	frontend := x.fieldsOf(state.KindFrontend, x.ID)
 	path, ok := x.path(root)
 	guards := path.Only(keys().guards...)
-	if isPublic(guards.Get("auth")) && !frontend.Has("auth") {
+	statesPublic := isPublic(guards.Get("auth")) && !frontend.Has("auth")
+	if statesPublic && x.opt.AllFields { // version 0.5.0 rejects auth.none on a site
 		guards = guards.Without("auth")
 	}
 	if !ok || guards.Len() > 0 || !x.fits(frontend, keys().frontend, "hosts", "main_host") {
