@@ -99,3 +99,30 @@ func TestSiteToken_apply(t *testing.T) {
 	h.do(http.MethodPost, "/apply", "{"+own(granted)+"}", admin).want(http.StatusOK)
 	h.do(http.MethodPost, "/apply", "{"+own(granted+`, "retries": 1`)+"}", shop).want(http.StatusOK)
 }
+
+func TestSites_resetAuthNone(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do(http.MethodPost, "/sites/a.test", `{"backends":["10.0.0.1:80"],"https":false}`).want(http.StatusOK)
+	for patch, want := range map[string]bool{
+		`{"entry":{"auth":{"none":false}}}`:    false,
+		`{"entry":{"auth":{"none":null}}}`:     false,
+		`{"entry":{"auth":null}}`:              false,
+		`{"frontend":{"auth":{"none":false}}}`: false,
+		`{"frontend":{"auth":null}}`:           true,
+		`{"entry":{"auth":{"none":true}}}`:     true,
+		`{"entry":{"max_body":1000}}`:          true,
+	} {
+		h.do(http.MethodPatch, "/sites/a.test", `{"entry":{"auth":{"none":true}}}`).want(http.StatusOK)
+		h.do(http.MethodPatch, "/sites/a.test", patch).want(http.StatusOK)
+		if root, _ := h.store.View().Route("site-a.test"); root.Auth.None != want {
+			t.Errorf("after %s, auth.none = %t, want %t", patch, root.Auth.None, want)
+		}
+	}
+}
+
+func TestSites_addWithoutClientCA(t *testing.T) {
+	t.Parallel()
+	const body = `{"backends":["10.0.0.1:80"],"entry":{"client_auth":{"mode":"required"}}}`
+	newHarness(t).do(http.MethodPost, "/sites/a.test", body).want(http.StatusBadRequest).at("/entry/client_auth/ca", "is missing")
+}

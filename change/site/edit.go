@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
@@ -98,6 +99,12 @@ func (e Edit) planSite(v *state.View, f *state.Frontend, opt Options) (*Plan, er
 			p.formerMain = PrimaryHost(f)
 		}
 		p.entry.Frontend = p.removeAccounts(p.entry.Frontend, &f.Auth, Routes(v, f))
+	}
+	if old, ok := v.Route(p.ID); ok && old.Auth.None && e.resetsAuthNone() {
+		root.Route = root.Route.WithDefault(jsontree.Null(), "auth", "none")
+	}
+	if p.Frontend == nil && e.keys.Has("client_auth") && p.lacksClientCA() {
+		p.bad("/frontend/client_auth/ca", "%s", change.MissingClientCA)
 	}
 	if err := cmp.Or(p.err(), p.checkSources(p.ID)); err != nil {
 		return nil, err

@@ -11,6 +11,14 @@ import (
 // hasOwn reports whether a route stores a setting instead of inheriting it.
 func hasOwn(r *state.Route, setting string) bool { return r.Parent == "" || r.Overridden(setting) }
 
+// resetsAuthNone reports whether an edit of a site turns off auth.none, which the route for / stores. A frontend's whole
+// auth does not count, because it may be a copy of a response.
+func (e Edit) resetsAuthNone() bool {
+	auth := e.Frontend.Get("auth")
+	isStated := e.keys.Get("auth").Present() || auth.Len() == 1
+	return isStated && (auth.IsNull() || auth.Get("none").Present())
+}
+
 // removeAccounts extends the removal of users and keys in a patch to the routes below the patched object that have their
 // own logins. auth is the object's login. It returns the patch without the accounts that only those routes have.
 func (p *Plan) removeAccounts(patch value, auth *state.Auth, below []*state.Route) value {

@@ -59,4 +59,24 @@ func (p *Plan) adviseClientCA() {
 		return
 	}
 	p.warn("frontend %q: client_auth.ca %s", p.entry.Hosts[0], change.MissingClientCA)
+	p.keepClosed()
+}
+
+// keepClosed makes a site without its CA deny all clients, unless it already serves them. Rejecting the file would stop its
+// other sites too, and version 0.4.0 accepts it.
+func (p *Plan) keepClosed() {
+	closed := state.Access{Deny: []string{"0.0.0.0/0", "::/0"}}
+	isServing := p.Frontend != nil && len(without(closed.Deny, p.Frontend.Access.Deny)) > 0
+	if isServing || p.opt.Offline {
+		return
+	}
+	if access := p.entry.Frontend.Get("access"); access.IsObject() || !access.Given() { // validation rejects anything else
+		p.entry.Frontend = p.entry.Frontend.With("access", jsontree.Of(closed))
+	}
+	for _, path := range p.entry.Paths {
+		if path.Route.Get("access").IsObject() { // it replaces the site's list
+			path.Route = path.Route.With("access", jsontree.Of(closed))
+		}
+	}
+	p.warn("%s denies all clients until its file has client_auth.ca, or no client_auth", p.entry.Hosts[0])
 }

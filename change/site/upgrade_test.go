@@ -148,3 +148,27 @@ func TestApply_editedExport(t *testing.T) {
 		}
 	}
 }
+
+func TestRead_newSiteWithoutCAStaysClosed(t *testing.T) {
+	t.Parallel()
+	const file = `{"sites":{"a.test":{"backends":"h:1","client_auth":%s,"paths":{"/a":{"access":{"allow":["10.0.0.0/8"]}}}}}}`
+	c := changetest.New(t)
+	for i, step := range []struct {
+		auth   string
+		closed bool
+	}{
+		{`{"mode":"required"}`, true},
+		{`{"mode":"required"}`, true},
+		{`null`, false},
+		{`{"mode":"required"}`, false}, // as for a site that version 0.4.0 has stored
+	} {
+		out := c.Apply(fmt.Sprintf(file, step.auth)).OK()
+		f, _ := c.View().Frontend("site-a.test")
+		for _, access := range []state.Access{f.Access, route(t, c, "site-a.test_a").Access} {
+			closed := strings.Join(access.Deny, " ") == "0.0.0.0/0 ::/0"
+			if closed != step.closed || out.Warns("denies all clients") != step.closed {
+				t.Errorf("step %d gives %+v and the warnings %q, want closed = %t", i, access, out.Warnings, step.closed)
+			}
+		}
+	}
+}
