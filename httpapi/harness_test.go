@@ -130,7 +130,7 @@ func (h *harness) checkAlways(r reply) {
 	if strings.Contains(r.name, "/apply?sites=true") { // null resets a setting that a path would inherit
 		return
 	}
-	if rest := nullable.ReplaceAllString(r.body, ""); nullValue.MatchString(rest) && !strings.Contains(r.body, "got null") && !strings.Contains(r.name, "openapi") && !strings.Contains(r.name, "/snapshot/schedule") {
+	if rest := nullable.ReplaceAllString(r.body, ""); nullValue.MatchString(rest) && !strings.Contains(r.body, "got null") && !strings.Contains(r.name, "openapi") && !strings.Contains(r.name, "GET /snapshot") {
 		h.t.Errorf("%s: null in the answer: %s", r.name, r.body)
 	}
 }

@@ -51,7 +51,9 @@ func getSnapshot(c *call) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	if backup.Wraps(v, reader) {
+	if reader == 0 { // the lbctl that will restore the backup is unknown
+		h.Reader = backup.LastStrictReader
+	} else if backup.Wraps(v, reader) {
 		h.Reader = reader
 		c.warnings.add("the backup is complete, but this lbctl is older than some of its objects and counts them as tokens; restoring it needs nodes of version %s or later", c.s.cfg.Version)
 	}

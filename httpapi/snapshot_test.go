@@ -135,3 +135,19 @@ func TestSnapshot_bounds(t *testing.T) {
 		t.Error("packages backup and api differ")
 	}
 }
+
+// lbctl 0.5.0 decodes a backup before it restores it, and does not know the default of new sites.
+func TestSnapshot_forUnknownReader(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.do("POST", "/apply", `{"sites":{"a.test":{"backends":"10.0.0.1:80","https":false}}}`).want(200)
+	saved := h.do("GET", "/snapshot", "").want(200).body
+	if !strings.Contains(saved, `"protocol":7`) || strings.Contains(saved, "overload_protection") {
+		t.Errorf("lbctl 0.5.0 cannot read %s", saved)
+	}
+	other := newHarness(t)
+	other.do("PUT", "/snapshot?other_cluster=true", saved, noType, ofBackup).want(200)
+	if got, want := other.do("GET", "/apply", "").body, h.do("GET", "/apply", "").body; got != want {
+		t.Errorf("the restored configuration is %s, want %s", got, want)
+	}
+}

@@ -125,7 +125,7 @@ func (s *Scheduler) save(now time.Time) (*Backup, string, error) {
 	}
 	name := fmt.Sprintf("lbnode-%s-%s-%d.lbbackup", s.cfg.NodeID, now.UTC().Format("20060102T150405.000Z"), v.Index)
 	path := filepath.Join(dir, name)
-	h := Header{Lbnode: s.cfg.Version, Node: s.cfg.NodeID, Time: now, OpenKey: open, OmitDeployed: omitDeployed, Reader: lastStrictReader}
+	h := Header{Lbnode: s.cfg.Version, Node: s.cfg.NodeID, Time: now, OpenKey: open, OmitDeployed: omitDeployed, Reader: LastStrictReader}
 	made, err := WriteFile(path, KeepFile, func(w io.Writer) error { return Write(w, h, v, keyring) })
 	if err != nil {
 		return nil, "", err

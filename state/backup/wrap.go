@@ -16,8 +16,9 @@ import (
 // whose secret is the line's JSON. That lbctl verifies, decrypts and uploads the token like any other, and the node unwraps
 // it. An older node rejects the token, so it cannot restore only a part of the backup.
 
-// lastStrictReader is the protocol of lbctl 0.5.0. Scheduled backups are written for it, because every new site is newer.
-const lastStrictReader = 7
+// LastStrictReader is the protocol of lbctl 0.5.0. A backup that no lbctl has requested is written for it, because every
+// new site is newer.
+const LastStrictReader = 7
 
 // wrapperPrefix starts the id of a wrapper, which continues with the kind of the object, a dot and a number. An older
 // node's error shows the id.
