@@ -45,13 +45,21 @@ jobs:
       - name: Download and verify the previous release
         env:
           GH_TOKEN: ${{ github.token }}
+          PREVIOUS_KEY: ${{ vars.PREVIOUS_KEY }}
         run: |
           previous=$(gh release list --json tagName,isLatest --jq '.[] | select(.isLatest) | .tagName')
           [ -n "$previous" ] || exit 0
-          gh release download "$previous" --dir "$RUNNER_TEMP/earlier" -p '*.deb' -p '*.rpm' -p '*.tgz' -p 'SHA256SUMS*'
+          gh release download "$previous" --dir "$RUNNER_TEMP/earlier" -p '*.deb' -p '*.rpm' -p '*.tgz' -p 'SHA256SUMS*' -p 'Packages.*'
           cd "$RUNNER_TEMP/earlier"
-          gpg --verify SHA256SUMS.asc SHA256SUMS
+          [ -z "$PREVIOUS_KEY" ] || gpg --batch --import <<<"$PREVIOUS_KEY"
+          if ! gpg --verify SHA256SUMS.asc SHA256SUMS; then
+            echo "::error::$previous has no valid signature. If you have replaced the key, set the variable PREVIOUS_KEY to the old public key."
+            exit 1
+          fi
           diff <(grep -E '\.(deb|rpm|tgz)$' SHA256SUMS | sort) <(sha256sum -- *.deb *.rpm *.tgz | sort)
+          for list in Packages.*; do # apt verifies these by their hashes
+            install -D "$list" "dists/stable/main/${list#*.}/Packages"
+          done
           echo "EARLIER=$PWD" >>"$GITHUB_ENV"
       - run: make release VERSION="${GITHUB_REF_NAME#v}"
       - uses: actions/upload-pages-artifact@v4
@@ -75,8 +83,11 @@ jobs:
         run: |
           tar -xf artifact.tar
           cd download
+          for dir in dists/stable/main/binary-*; do # the next release still serves these
+            cp "$dir/Packages" "Packages.${dir##*/}"
+          done
           awk '{ print $2 }' SHA256SUMS | xargs gh release create "$GITHUB_REF_NAME" --verify-tag \
-            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." SHA256SUMS SHA256SUMS.asc key.asc
+            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." SHA256SUMS SHA256SUMS.asc key.asc Packages.*
 
   site:
     needs: files

@@ -209,15 +209,14 @@ func (l *releaseLab) checkAptRejectsChanges() {
 	// apt identifies a cached or partial file by its time in seconds, and this test changes files faster than that.
 	const forget = "apt-get clean\nrm -rf /var/lib/apt/lists/*\n"
 	const upgrade = forget + "apt update\napt upgrade -y"
-	for _, file := range []string{
-		fmt.Sprintf("lbnode_%s_%s.deb", l.version, runtime.GOARCH),
-		"dists/stable/main/binary-" + runtime.GOARCH + "/Packages",
-	} {
-		restore := l.change(file, flipMiddleBit)
-		l.fails("lb1", upgrade, "Hash Sum mismatch")
-		restore()
-	}
-	restore := l.change("dists/stable/InRelease", strings.NewReplacer("Label: lbnode", "Label: other").Replace)
+	restore := l.change(fmt.Sprintf("lbnode_%s_%s.deb", l.version, runtime.GOARCH), flipMiddleBit)
+	l.fails("lb1", upgrade, "Hash Sum mismatch")
+	restore()
+	restore = l.change("dists/stable/main/binary-"+runtime.GOARCH+"/Packages", flipMiddleBit)
+	l.fails("lb1", forget+"apt update -o Acquire::By-Hash=no", "Hash Sum mismatch")
+	l.succeeds("lb1", forget+"apt update") // it requests the list by its hash
+	restore()
+	restore = l.change("dists/stable/InRelease", strings.NewReplacer("Label: lbnode", "Label: other").Replace)
 	l.fails("lb1", upgrade, "is not signed")
 	restore()
 	l.succeeds("lb1", forget+"lbnode version", "lbnode "+l.last)
