@@ -78,6 +78,9 @@ func (l *lab) oldestConfiguration(v *visit) time.Time {
 	return oldest
 }
 
+// configured returns the span whose configurations the visit may have met.
+func (c comparison) configured() span { return span{c.lane.lab.oldestConfiguration(c.visit), c.end} }
+
 // excuse returns the reason why a mismatch is no fault, or "".
 func (c comparison) excuse(m *mismatch) string {
 	switch m.kind {
@@ -90,7 +93,7 @@ func (c comparison) excuse(m *mismatch) string {
 		if len(c.versions) > 1 && c.status == http.StatusBadRequest && strings.HasSuffix(c.Path, encodedName) {
 			return "a new rewrite may match its encoded slash" // docs/reference/actions.md, "Rewrites and redirects"
 		}
-		if c.status == http.StatusBadRequest && c.poolHas(c.lasted(), slices.Equal, broken) {
+		if c.status == http.StatusBadRequest && c.poolHas(c.configured(), slices.Equal, broken) {
 			c.lane.outage.failed(c.visit)
 			return "its backends do not speak the pool's protocol" // docs/reference/fields.md, proxy_protocol
 		}
@@ -196,7 +199,7 @@ func (c comparison) excuseByTarget() string {
 	some := func(_, troubled []string) bool { return len(troubled) > 0 }
 	var why string
 	switch {
-	case c.Guest && t.any(c.lasted(), blocked, string(c.lane.name)):
+	case c.Guest && t.any(c.configured(), blocked, string(c.lane.name)):
 		return "the client was blocked" // docs/reference/actions.md, "Blocks"
 	case c.Session != "" && t.any(c.lasted(), loggingOut):
 		return "its session was ended" // docs/guides/company-login.md, "End sessions"
@@ -208,7 +211,7 @@ func (c comparison) excuseByTarget() string {
 		return "the provider was down" // docs/reference/errors.md, auth_unavailable and login_unavailable
 	case len(reached) > 0 && t.any(c.lasted(), broken|restarting, reached...), !c.lastSeen().behavior.IsGood():
 		why = "its backend failed"
-	case c.poolHas(span{c.lane.lab.oldestConfiguration(c.visit), c.end}, slices.Equal, broken|gone):
+	case c.poolHas(c.configured(), slices.Equal, broken|gone):
 		why = "all backends failed"
 	case c.justCrashed():
 		// docs/reference/protocols.md, "Keep-alive connections to backends"; docs/reference/timeouts.md, "Restarts"

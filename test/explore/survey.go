@@ -324,7 +324,9 @@ func (l *lane) guarded(s survey, client string) map[string]*visit {
 func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []string) {
 	namesSite := func(w string) bool {
 		isAboutOthers := s.Op != "reapply" && strings.Contains(w, "the file undoes") // it would excuse most steps with a file
-		return strings.Contains(w, string(l.name)+".") && !isAboutOthers
+		namesHost := strings.Contains(w, string(l.name)+".")
+		namesRoute := strings.Contains(w, `route "`+string(l.name)+"-") // one with an ID of its own
+		return (namesHost || namesRoute) && !isAboutOthers
 	}
 	if slices.ContainsFunc(warnings, namesSite) {
 		return
