@@ -140,7 +140,7 @@ func (c *Change) Check(ctx context.Context) error {
 			}
 			c.advise(ctx, c.from, next)
 		}
-		if !retry && (c.FailOn == api.FailOnWarning && len(c.Warnings.texts) > 0 || c.FailOn == api.FailOnOutage && c.outage) {
+		if !retry && c.fails() {
 			return ErrWarnings
 		}
 	}

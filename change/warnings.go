@@ -29,6 +29,7 @@ type Warnings struct {
 	texts []string
 	first int // the number of high-priority warnings at the start of texts
 	known map[string]bool
+	notes int // the number of warnings in known that Change.FailOn ignores
 	views []*state.View
 }
 
@@ -117,7 +118,32 @@ func (c *Change) advise(ctx context.Context, before, after *state.View) {
 			r.warn(&a)
 		}
 	}
+	for _, text := range a.pendingNotes {
+		c.addNote(text)
+	}
 	c.advised = true
+}
+
+// addNote adds a high-priority warning that FailOn ignores.
+func (c *Change) addNote(text string) {
+	w := c.Warnings
+	switch {
+	case w.known[text]:
+		return
+	case c.fails(): // the note must not displace the reason
+		w.Add(text)
+	default:
+		w.addFirst(text)
+	}
+	w.notes++
+}
+
+// fails reports whether the change has a warning that FailOn rejects.
+func (c *Change) fails() bool {
+	if c.FailOn == api.FailOnWarning {
+		return len(c.Warnings.known) > c.Warnings.notes
+	}
+	return c.FailOn == api.FailOnOutage && c.outage
 }
 
 // isolate makes the change the only difference between the two views. Once the change is committed, the view before it
@@ -218,6 +244,7 @@ type adviser struct {
 	usable         map[string]bool // cache for isUsable, by pool ID
 	webDAV         map[string]bool // caches servesWebDAV
 	lost           map[string]bool // the pools that lose their last working backend
+	pendingNotes   []string        // for Change.addNote, once all other warnings are known
 	namedPaths     map[namedPath]bool
 	members        func() []Member
 	served         map[string]*api.Served // caches Change.Served for proxyAt, by node ID

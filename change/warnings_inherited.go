@@ -31,8 +31,8 @@ func (a *adviser) adviseInheritedGuards() {
 					missed = append(missed, r)
 				}
 			}
-			if len(opened) > 0 {
-				a.addFirst(fmt.Sprintf("this change also lets more clients into the paths that inherit the %s: %s; to keep a path closed, give it its own",
+			if len(opened) > 0 { // admitting another client is routine, and a guard that stops protecting has its own warning
+				a.pendingNotes = append(a.pendingNotes, fmt.Sprintf("this change also lets more clients into the paths that inherit the %s: %s; to keep a path closed, give it its own",
 					guardName(guard), a.pathList(opened)))
 			}
 			if len(missed) > 0 {

@@ -2,11 +2,13 @@ package site_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/change/changetest"
 	"github.com/lbnode/lbnode/change/site"
@@ -340,5 +342,28 @@ func TestGuards_onlyNewPathsShareALimit(t *testing.T) {
 		c.Apply(staffSite(first, "")).OK()
 		c.Apply(staffSite(limit, "")).OK()
 		wantShared(c, true)
+	}
+}
+
+func TestWarnings_widerGuardFailsOnlyIfLost(t *testing.T) {
+	t.Parallel()
+	bcrypt := strings.NewReplacer("{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=", "$2y$10$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a")
+	for _, tc := range []struct {
+		strict, wide string
+		want         error
+	}{
+		{office, partner, nil},
+		{users("olga"), users("bob", "olga"), nil},
+		{office, `"access":{"allow":["0.0.0.0/0"]}`, change.ErrWarnings},
+		{office, "", change.ErrWarnings},
+		{users("olga"), "", change.ErrWarnings},
+	} {
+		c := changetest.New(t)
+		c.Apply(staffSite(bcrypt.Replace(tc.strict), "")).OK()
+		c.FailOn = api.FailOnWarning
+		out := c.Apply(staffSite(bcrypt.Replace(tc.wide), ""))
+		if !errors.Is(out.Err, tc.want) || !out.Warns("more clients into the paths") {
+			t.Errorf("%q after %s: got %v with %q, want %v", tc.wide, tc.strict, out.Err, out.Warnings, tc.want)
+		}
 	}
 }

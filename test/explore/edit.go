@@ -280,8 +280,8 @@ func (l *lane) changeSafely(o *operator, after plan.Site, send func() reply) boo
 		final = after.Restored(before)
 	case !changed:
 	case o.step.Safety == plan.FailOnWarning:
-		if len(r.warnings) > 0 {
-			l.violate(violation{Rule: truthful, Kind: "warning-does-not-fail"}, "%s: the change was made despite %q", o.step, r.warnings[0])
+		if failing := slices.DeleteFunc(slices.Clone(r.warnings), mayPass); len(failing) > 0 {
+			l.violate(violation{Rule: truthful, Kind: "warning-does-not-fail"}, "%s: the change was made despite %q", o.step, failing[0])
 		}
 	case o.step.Safety == plan.UndoOnFailure:
 		// A host with little traffic is watched for minutes. The lane goes on, and notices if a good change is undone.

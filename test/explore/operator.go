@@ -46,7 +46,17 @@ func (r reply) accepted() bool { return r.code == 0 || r.code == exitUnchanged }
 // isReminder reports whether a warning announces no harm. --fail-on-warning ignores those (docs/guides/change-sites.md), and
 // they excuse nothing.
 func isReminder(warning string) bool {
-	return strings.Contains(warning, "comes from a file") || strings.Contains(warning, "does not change the paths")
+	return hasPhrase(warning, "comes from a file", "does not change the paths", "requests still go elsewhere")
+}
+
+// mayPass reports whether --fail-on-warning may accept a change with a warning that is no reminder
+// (docs/reference/warnings.md, docs/guides/sites.md).
+func mayPass(warning string) bool {
+	return hasPhrase(warning, "lets more clients into the paths that inherit")
+}
+
+func hasPhrase(text string, phrases ...string) bool {
+	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })
 }
 
 // unsure reports whether the change may or may not have been made.
