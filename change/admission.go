@@ -147,7 +147,10 @@ func (c *comparer) exceeds(a, other admission) bool {
 // escapes reports whether a admits a client that another guard has begun to reject by changing from was to is. That
 // includes a client with a replaced password or key.
 func (c *comparer) escapes(a, was, is admission) bool {
-	if c.lists.AdmitsMore(was.addresses, is.addresses) && c.exceeds(a, is) {
+	if was.admitsAll() {
+		return c.exceeds(was, is) && c.exceeds(a, is)
+	}
+	if c.lists.AdmitsMore(was.addresses, is.addresses) && c.lists.AdmitsRevoked(a.addresses, was.addresses, is.addresses) {
 		return true
 	}
 	if reflect.DeepEqual(was.grants, is.grants) || reflect.DeepEqual(a.grants, is.grants) {

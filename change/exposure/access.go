@@ -94,6 +94,12 @@ func (f filter) admitsMore(old filter) bool {
 	return anyAddress(func(a netip.Addr) bool { return f.admits(a) && !old.admits(a) }, f.allow, f.deny, old.allow, old.deny)
 }
 
+// admitsRevoked reports whether f admits an address that was admits and is rejects.
+func (f filter) admitsRevoked(was, is filter) bool {
+	escapes := func(a netip.Addr) bool { return f.admits(a) && was.admits(a) && !is.admits(a) }
+	return anyAddress(escapes, f.allow, f.deny, was.allow, was.deny, is.allow, is.deny)
+}
+
 // allowsFamily reports whether g's allow list covers every IPv4 address or, if ipv4 is false, every IPv6 address.
 func (g guard) allowsFamily(ipv4 bool) bool {
 	return len(g.access.Allow) == 0 || g.config.addresses(g.access.Allow).hasFamily(ipv4)

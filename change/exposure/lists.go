@@ -16,7 +16,7 @@ type List struct {
 // ready for use.
 type Lists struct {
 	configs map[*state.View]*config
-	results map[[2]listKey]bool
+	results map[[3]listKey]bool
 }
 
 type listKey struct {
@@ -29,18 +29,21 @@ func (l List) key() listKey {
 }
 
 // AdmitsMore reports whether list admits an address that other rejects.
-func (c *Lists) AdmitsMore(list, other List) bool {
-	if !other.Restricts() {
+func (c *Lists) AdmitsMore(list, other List) bool { return c.AdmitsRevoked(list, List{}, other) }
+
+// AdmitsRevoked reports whether list admits an address that was admits and is rejects.
+func (c *Lists) AdmitsRevoked(list, was, is List) bool {
+	if !is.Restricts() {
 		return false
 	}
 	if c.results == nil {
 		c.configs = map[*state.View]*config{}
-		c.results = map[[2]listKey]bool{}
+		c.results = map[[3]listKey]bool{}
 	}
-	key := [2]listKey{list.key(), other.key()}
+	key := [3]listKey{list.key(), was.key(), is.key()}
 	more, known := c.results[key]
 	if !known {
-		more = c.filter(list).admitsMore(c.filter(other))
+		more = c.filter(list).admitsRevoked(c.filter(was), c.filter(is))
 		c.results[key] = more
 	}
 	return more

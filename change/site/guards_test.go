@@ -367,3 +367,15 @@ func TestWarnings_widerGuardFailsOnlyIfLost(t *testing.T) {
 		}
 	}
 }
+
+func TestWarnings_revokedAddress(t *testing.T) {
+	t.Parallel()
+	for allowed, want := range map[string]bool{"198.51.100.0/24": false, "10.0.0.0/31": false, "10.0.0.0/24": true} {
+		own := `"access":{"allow":["` + allowed + `"]}`
+		c := changetest.New(t)
+		c.Apply(staffSite(partner, own)).OK()
+		if out := c.Apply(staffSite(office, own)).OK(); out.Warns("a.test/staff/pay") != want {
+			t.Errorf("a path that allows %s gets the warnings %q", allowed, out.Warnings)
+		}
+	}
+}
