@@ -140,7 +140,7 @@ func (c *comparer) settles(before, after *state.View, r *state.Route, guard stri
 	return slices.ContainsFunc(ops, func(op state.Op) bool {
 		value := readRouteOp(op)
 		if op.Verb != state.VerbPatch {
-			return !value.hasHosts()
+			return !value.hasHosts() && doubt != CountsApart // an unrelated edit of a file must not merge the counts
 		}
 		onlyOverrides := len(value) == 1 && value["overrides"] != nil
 		confirms := onlyOverrides && slices.Equal(was.Overrides, r.Overrides) && slices.Contains(c.doubtsOf(before, was).Guards, guard)

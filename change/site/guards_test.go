@@ -334,6 +334,9 @@ func TestGuards_onlyNewPathsShareALimit(t *testing.T) {
 	migrate(t, old)
 	old.Patch(state.KindRoute, staffID, `{"max_body":1000}`).OK()
 	wantShared(old, false)
+	old.Apply(staffSite(limit, `"retries":1`)).OK()
+	old.Apply(staffSite(limit, "")).OK()
+	wantShared(old, false)
 	old.Patch(state.KindRoute, payID, `{"overrides":[]}`).OK()
 	wantShared(old, true)
 
