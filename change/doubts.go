@@ -48,7 +48,7 @@ func (c *comparer) doubtsOf(v *state.View, r *state.Route) DoubtfulPath {
 		doubt := c.doubtOf(v, r, guard)
 		switch {
 		case doubt == 0 || slices.Contains(r.Settled, guard):
-		case doubt != CountsApart && v.CreatedInSite(r):
+		case doubt >= AdmitsMore && v.CreatedInSite(r): // only 0.4.0 missed paths
 		case doubt > path.Doubt:
 			path.Doubt = doubt
 			path.Guards = []string{guard}

@@ -52,7 +52,7 @@ func doubtFinding(p change.DoubtfulPath, names naming.Names) status.Finding {
 		return status.PathGuardUnclear.Finding("route", r.ID, problem, fix)
 	}
 	if p.Doubt == change.MayHaveLost {
-		problem := fmt.Sprintf("%s inherits the %s of %s, but may have stated its own before version 0.5.0, so check whom it admits", path, guards, above)
+		problem := fmt.Sprintf("%s inherits the %s of %s, but may have stated its own before version 0.6.0, so check whom it admits", path, guards, above)
 		fix := fmt.Sprintf("to make it the path's own, run %s; to go on inheriting, run %s", command(slices.Concat(r.Overrides, p.Guards)), command(r.Overrides))
 		return status.PathGuardUnclear.Finding("route", r.ID, problem, fix)
 	}

@@ -382,3 +382,14 @@ func TestWarnings_revokedAddress(t *testing.T) {
 		}
 	}
 }
+
+// Version 0.5.0 stored a new path in this way even if its file stated the parent's guard.
+func TestDoubtfulPaths_createdWithoutClaims(t *testing.T) {
+	t.Parallel()
+	for own, want := range map[string]string{"": "/staff/pay lost [access]", partner: ""} {
+		c := changetest.New(t)
+		c.Protocol = 7
+		c.Apply(staffSite(office, own)).OK()
+		wantDoubts(t, c, want)
+	}
+}
