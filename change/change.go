@@ -169,6 +169,9 @@ func (c *Change) Commit(ctx context.Context) (state.Result, error) {
 func (c *Change) do(ctx context.Context) (state.Result, error) {
 	if c.writesPaths() {
 		c.Trial()
+		if prior, ok := c.from.ResultOf(c.Command.RequestID); ok && c.repeats(prior) {
+			return withoutPatches(prior, len(c.Command.Ops)), nil
+		}
 	}
 	if (c.Command.KeepGuards || len(c.Command.Claims) > 0) && !c.Supports(GuardsProtocol) {
 		return c.commitWithOldMember(ctx)

@@ -3,7 +3,6 @@ package change
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -150,44 +149,107 @@ func (c *comparer) settles(before, after *state.View, r *state.Route, guard stri
 }
 
 // commitWithOldMember commits a command whose KeepGuards or Claims a member does not support. The paths get their own
-// guards through separate commands, which change no effective value. Nothing is recorded as settled.
+// guards through patches, which change no effective value. Nothing is recorded as settled.
 func (c *Change) commitWithOldMember(ctx context.Context) (state.Result, error) {
 	cmd := c.Command
 	cmd.KeepGuards = false
 	cmd.Claims = nil
+	var err error
+	if cmd.Ops, err = c.opsWithClaims(); err != nil {
+		return state.Result{}, err
+	}
 	if c.Command.KeepGuards {
 		if c.result.Refusal != nil {
 			return c.result, nil
 		}
-		first, err := c.override(ctx, c.from.Adopted(cmd.Adopt), c.from.GuardsKeptBy(cmd.Adopt), cmd.Adopt)
+		first, err := c.adoptWithGuards(ctx)
 		if err != nil {
 			return state.Result{}, err
 		}
 		cmd.Ops = withIndexes(cmd.Ops, c.from, first.Ops)
 	}
 	res, err := c.Store.Do(ctx, cmd)
-	if err != nil || res.Refusal != nil {
-		return res, err
-	}
-	if _, err := c.override(ctx, c.Store.View(), c.Command.Claims, nil); err != nil {
-		return res, fmt.Errorf("the change was made, but a path still inherits a guard that it states; repeat the change: %w", err)
-	}
-	return res, nil
+	return withoutPatches(res, len(c.Command.Ops)), err
 }
 
-// override commits a command that adopts sites, and makes the routes in v override the guards that they claim.
-func (c *Change) override(ctx context.Context, v *state.View, claims []state.GuardClaim, adopt []state.Adoption) (state.Result, error) {
+// opsWithClaims returns the command's operations, followed by a patch for each path that claims a guard.
+func (c *Change) opsWithClaims() ([]state.Op, error) {
+	ops := slices.Clone(c.Command.Ops)
+	for _, claim := range c.Command.Claims {
+		r, ok := c.next.Route(claim.Route)
+		if !ok || len(claim.Own) == 0 {
+			continue
+		}
+		patch, err := overridesPatch(r.ID, r.Overrides)
+		if err != nil {
+			return nil, err
+		}
+		ops = append(ops, patch)
+		// The patch replaces the whole list, so it must not follow a concurrent change of the route.
+		first := slices.IndexFunc(ops, func(op state.Op) bool { return op.Kind == state.KindRoute && op.ID == r.ID })
+		if was, existed := c.from.Route(r.ID); existed && ops[first].IfMatch == 0 {
+			ops[first].IfMatch = was.ModifyIndex
+		}
+	}
+	return ops, nil
+}
+
+func overridesPatch(route string, overrides []string) (state.Op, error) {
+	value, err := json.Marshal(map[string][]string{"overrides": overrides})
+	return state.Op{Verb: state.VerbPatch, Kind: state.KindRoute, ID: route, Value: value}, err
+}
+
+// withoutPatches folds the results of the patches from opsWithClaims into those of the writer's n operations.
+func withoutPatches(res state.Result, n int) state.Result {
+	if len(res.Ops) <= n {
+		return res
+	}
+	patches := res.Ops[n:]
+	res.Ops = slices.Clone(res.Ops[:n])
+	for i, op := range res.Ops {
+		at := slices.IndexFunc(patches, func(p state.OpResult) bool { return p.Kind == op.Kind && p.ID == op.ID })
+		if at >= 0 && op.Effect == state.EffectUnchanged {
+			res.Ops[i] = patches[at]
+		}
+	}
+	return res
+}
+
+// repeats reports whether the command is a retry of one that had patches from opsWithClaims. A retry has nothing left to
+// claim, so state.Apply would take it for a different request.
+func (c *Change) repeats(prior state.Result) bool {
+	ops := c.Command.Ops
+	if len(prior.Ops) <= len(ops) {
+		return false
+	}
+	for i, op := range ops {
+		o := c.from.Get(op.Kind, op.ID)
+		isAsLeft := o != nil && o.Stamps().ModifyIndex <= prior.Index
+		changesMore := isAsLeft && c.result.Refusal == nil && c.result.Ops[i].Effect != state.EffectUnchanged
+		if op.Kind != prior.Ops[i].Kind || op.ID != prior.Ops[i].ID || changesMore {
+			return false
+		}
+	}
+	written := RefsOf(ops)
+	return !slices.ContainsFunc(prior.Ops[len(ops):], func(p state.OpResult) bool { return !slices.Contains(written, Ref{p.Kind, p.ID}) })
+}
+
+// adoptWithGuards commits a separate command that adopts the sites, and has the effect of state.Command.KeepGuards.
+func (c *Change) adoptWithGuards(ctx context.Context) (state.Result, error) {
+	adopt := c.Command.Adopt
+	v := c.from.Adopted(adopt)
 	cmd := state.Command{Type: state.TypeTxn, Actor: c.Command.Actor, At: c.Command.At, Open: c.Command.Open, Note: "paths keep their own guards", Adopt: adopt}
-	for _, claim := range claims {
+	for _, claim := range c.from.GuardsKeptBy(adopt) {
 		r, ok := v.Route(claim.Route)
 		if !ok || len(claim.Own) == 0 {
 			continue
 		}
-		patch, err := json.Marshal(map[string][]string{"overrides": slices.Concat(r.Overrides, claim.Own)})
+		patch, err := overridesPatch(r.ID, slices.Concat(r.Overrides, claim.Own))
 		if err != nil {
 			return state.Result{}, err
 		}
-		cmd.Ops = append(cmd.Ops, state.Op{Verb: state.VerbPatch, Kind: state.KindRoute, ID: r.ID, IfMatch: r.ModifyIndex, Value: patch})
+		patch.IfMatch = r.ModifyIndex
+		cmd.Ops = append(cmd.Ops, patch)
 	}
 	if len(cmd.Ops) == 0 {
 		return state.Result{}, nil

@@ -393,3 +393,23 @@ func TestDoubtfulPaths_createdWithoutClaims(t *testing.T) {
 		wantDoubts(t, c, want)
 	}
 }
+
+func TestGuards_claimIsPartOfTheChange(t *testing.T) {
+	t.Parallel()
+	for _, patch := range []string{`{` + office + `}`, `{` + office + `,"retries":1}`} {
+		c := changetest.New(t)
+		c.Protocol = 7
+		c.Apply(staffSite(office, "")).OK()
+		index := c.View().Index + 1
+		c.RequestID = "retried"
+		for range 2 {
+			c.Patch(state.KindRoute, payID, patch).OK()
+			if r := route(t, c, payID); r.ModifyIndex != index || !r.Overridden(state.SettingAccess) {
+				t.Errorf("%s: the path overrides %q at index %d, want access at %d", patch, r.Overrides, r.ModifyIndex, index)
+			}
+		}
+		if out := c.Patch(state.KindRoute, payID, `{"retries":4}`); out.Err == nil {
+			t.Errorf("%s: a different request may use the same ID", patch)
+		}
+	}
+}
