@@ -38,6 +38,7 @@ func (a *adviser) adviseUndone() {
 		}
 	}
 	undone := a.returningHosts()
+	guarded := map[uint64]bool{} // the changes of which a guard is undone
 	for _, r := range refs {
 		for index, fields := range a.undoneFields(r, edits[r]) {
 			text := fmt.Sprintf("%s %s", r.Kind, naming.Names{a.after, a.before}.Of(r.Kind, r.ID))
@@ -45,6 +46,7 @@ func (a *adviser) adviseUndone() {
 				text = strings.Join(slices.Sorted(maps.Keys(fields)), " and ") + " of " + text
 			}
 			undone[index] = append(undone[index], text)
+			guarded[index] = guarded[index] || r.Kind == state.KindNetwork || decidesAccess(fields)
 		}
 	}
 	for _, index := range slices.Sorted(maps.Keys(undone)) {
@@ -54,11 +56,27 @@ func (a *adviser) adviseUndone() {
 			what += fmt.Sprintf(" and %d more", more)
 		}
 		which := "may undo a change since it was last applied, which the history no longer has"
+		isGuess := true
 		if ch, ok := a.wholeBefore.Change(index); ok {
 			which = fmt.Sprintf("undoes change %d, which %s made at %s", index, ch.Actor, ch.At.UTC().Format("2006-01-02 15:04 UTC"))
+			// One pipeline can apply a file under several names: along with other files, or through an older lbctl.
+			isGuess = isApply(ch) && ch.Actor == a.change.Command.Actor
+			if isGuess {
+				which += " by applying a file"
+			}
 		}
-		a.addFirst(fmt.Sprintf("the file %s: %s; to keep that change, make it in the file too", which, what))
+		text := fmt.Sprintf("the file %s: %s; to keep that change, make it in the file too", which, what)
+		if isGuess && !guarded[index] {
+			a.pendingNotes = append(a.pendingNotes, text)
+		} else {
+			a.addFirst(text)
+		}
 	}
+}
+
+// decidesAccess reports whether one of the fields of an object decides which clients it admits.
+func decidesAccess(fields map[string]bool) bool {
+	return fields[state.SettingAccess] || fields[state.SettingAuth] || fields["client_auth"] || fields["listeners"]
 }
 
 // returningHosts returns the hosts that somebody has taken from a site with a file, and that now become a new site. The key is

@@ -147,3 +147,28 @@ func TestApply_undoesAfterOtherApplies(t *testing.T) {
 		{strictly, exitConflict, texts("the new name of a.test")},
 	})
 }
+
+func TestApply_undoesOwnApply(t *testing.T) {
+	t.Parallel()
+	w := newSharedWorld(t)
+	renamed := filepath.Join(t.TempDir(), "renamed.yaml")
+	if err := os.WriteFile(renamed, []byte(sharedFile("max_body: 5", "ann", "bob")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	w.must("lbctl apply -f " + renamed)
+	w.follow([]siteStep{{strictly, 0, texts("by applying a file: max_body of route a.test")}})
+}
+
+func TestApply_guessDoesNotFail(t *testing.T) {
+	t.Parallel()
+	w := newSharedWorld(t)
+	w.must("lbctl maintenance on a.test")
+	w.must("lbctl maintenance off a.test")
+	for last := w.store.View().Index; w.store.View().HistoryBase() < last; {
+		if _, err := w.store.Do(t.Context(), state.Command{Type: state.TypeEvent, Event: "something else"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.stdin = sharedFile("aliases: [b.test]", "ann", "bob")
+	w.follow([]siteStep{{strictly, 0, texts("may undo a change")}})
+}

@@ -52,7 +52,7 @@ func isReminder(warning string) bool {
 // mayPass reports whether --fail-on-warning may accept a change with a warning that is no reminder
 // (docs/reference/warnings.md, docs/guides/sites.md).
 func mayPass(warning string) bool {
-	return hasPhrase(warning, "lets more clients into the paths that inherit")
+	return hasPhrase(warning, "lets more clients into the paths that inherit", "by applying a file", "may undo a change")
 }
 
 func hasPhrase(text string, phrases ...string) bool {
