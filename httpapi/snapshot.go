@@ -169,6 +169,7 @@ func (c *call) readRestoration() (*state.Restoration, *backup.Backup, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	r.Settled = contents.Settled
 	r.Force, r.Keep = force, keep
 	r.Deployed = contents.Deployed
 	return r, b, nil

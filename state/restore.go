@@ -24,7 +24,8 @@ type Restoration struct {
 	Force bool   `json:"force,omitempty"` // restore even if no admin token would remain
 	Data  []byte `json:"data"`            // gzip-compressed JSON lines of restoredObject
 
-	Deployed []Deployed `json:"deployed,omitempty" since:"7"`
+	Deployed []Deployed    `json:"deployed,omitempty" since:"7"`
+	Settled  SettledGuards `json:"settled,omitempty" since:"8"`
 
 	needs uint8 // protocol that the objects in Data require; used by Encode
 	count int   // number of objects in Data; used by View.Growth
@@ -167,6 +168,9 @@ func (a *applier) restore(r *Restoration) *Refusal {
 		}
 	}
 	a.restoreSources(sources, keep)
+	for _, id := range sortedKeys(r.Settled) {
+		a.claim([]GuardClaim{{Route: id, Settled: r.Settled[id]}}, nil)
+	}
 	for _, d := range r.Deployed {
 		if refusal := a.restoreDeployed(d); refusal != nil {
 			return refusal

@@ -117,7 +117,7 @@ type Route struct {
 	Stamp
 	Parent string `json:"-"` // the id of the route that this one inherits from; see [Parents]
 	// Settled lists the guards for which the operator has decided whether the path inherits them. Older versions did not
-	// record that. It has no effect on requests, and is not part of the configuration.
+	// record that. An inherited rate limit shares its counts only if it is listed. It is not part of the spec.
 	Settled []string `json:"settled,omitempty"`
 }
 

@@ -86,6 +86,23 @@ func onlyGuards(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !contains(Guards(), name) })
 }
 
+// SettledGuards holds [Route.Settled] by route ID, for a backup.
+type SettledGuards map[string][]string
+
+// SettledProtocol is the command protocol that a restore needs if it has any [SettledGuards].
+const SettledProtocol = 8
+
+// SettledGuards returns the settled guards of all paths.
+func (v *View) SettledGuards() SettledGuards {
+	out := SettledGuards{}
+	for r := range v.Routes() {
+		if len(r.Settled) > 0 {
+			out[r.ID] = r.Settled
+		}
+	}
+	return out
+}
+
 // stillSettled returns the entries of r.Settled that remain true when s replaces r. A backup may be older than the
 // decision, so a restore unsettles each guard that it changes.
 func (r *Route) stillSettled(s *RouteSpec, restores bool) []string {

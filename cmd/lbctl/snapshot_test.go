@@ -232,3 +232,17 @@ func TestSnapshot_askEndsWithTheCommand(t *testing.T) {
 		t.Error("ask took a cancelled command for a yes")
 	}
 }
+
+func TestSnapshot_keepsSettledGuards(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.stdin = `sites: {a.test: {backends: "h:1", https: false, paths: {/api: {rate_limit: {requests_per_second: 1}}, /api/a: {retries: 1}}}}`
+	w.must("lbctl apply -f -")
+	file := filepath.Join(t.TempDir(), "b.lbbackup")
+	w.must("lbctl snapshot save " + file)
+	other := newWorld(t)
+	other.must("lbctl snapshot restore --other-cluster --yes " + file)
+	if r, ok := other.store.View().Route("site-a.test_api.a"); !ok || strings.Join(r.Settled, " ") != "rate_limit" {
+		t.Errorf("the restored path does not share its limit: %+v", r)
+	}
+}

@@ -75,10 +75,11 @@ type Header struct {
 }
 
 type line struct {
-	Kind     state.Kind      `json:"kind,omitempty"`
-	Spec     any             `json:"spec,omitempty"`
-	Deployed *state.Deployed `json:"deployed,omitempty"`
-	End      *trailer        `json:"end,omitempty"`
+	Kind     state.Kind          `json:"kind,omitempty"`
+	Spec     any                 `json:"spec,omitempty"`
+	Deployed *state.Deployed     `json:"deployed,omitempty"`
+	Settled  state.SettledGuards `json:"settled,omitempty"`
+	End      *trailer            `json:"end,omitempty"`
 }
 
 type trailer struct {
@@ -93,6 +94,7 @@ type Backup struct {
 	Size   int64  // file size in bytes
 
 	Deployed []state.Deployed
+	Settled  state.SettledGuards
 
 	// Newer is set if this version cannot decode the objects, and has verified only the checksum. It wraps [ErrNewer].
 	Newer error
@@ -104,10 +106,8 @@ type Backup struct {
 
 // Len returns the number of objects.
 func (b *Backup) Len() (n int) {
-	for kind, count := range b.counts {
-		if kind != wrappedDeployment {
-			n += count
-		}
+	for _, count := range b.Counts() {
+		n += count
 	}
 	return n
 }
@@ -116,6 +116,7 @@ func (b *Backup) Len() (n int) {
 func (b *Backup) Counts() map[state.Kind]int {
 	out := maps.Clone(b.counts)
 	delete(out, wrappedDeployment)
+	delete(out, wrappedSettled)
 	return out
 }
 
@@ -133,6 +134,7 @@ func (b *Backup) Of(v *state.View) bool {
 type Contents struct {
 	Specs    []state.Spec
 	Deployed []state.Deployed
+	Settled  state.SettledGuards
 }
 
 // Open returns the backup's contents with their secrets decrypted. Secrets that the state stores encrypted are instead
@@ -141,7 +143,7 @@ func (b *Backup) Open(keyring *seal.Keyring) (Contents, error) {
 	if b.Newer != nil {
 		return Contents{}, b.Newer
 	}
-	out := Contents{Deployed: slices.Clone(b.Deployed)}
+	out := Contents{Deployed: slices.Clone(b.Deployed), Settled: b.Settled}
 	for _, s := range b.sealed {
 		if err := b.addOpened(&out, s, keyring); err != nil {
 			return Contents{}, err
@@ -160,6 +162,10 @@ func (b *Backup) addOpened(out *Contents, s state.Spec, keyring *seal.Keyring) e
 		w, err := b.unwrap(text)
 		if err != nil {
 			return err
+		}
+		if w.Settled != nil {
+			out.Settled = w.Settled
+			return nil
 		}
 		if w.Deployed != nil {
 			out.Deployed = append(out.Deployed, *w.Deployed)

@@ -363,7 +363,7 @@ func TestWrite_protocol(t *testing.T) {
 			t.Errorf("objects of protocol %d are written as version %d", protocol, h.Version)
 		}
 		var buf bytes.Buffer
-		if err := write(&buf, h, nil, func(func(state.Spec, error) bool) {}); err != nil {
+		if err := write(&buf, h, records{}, func(func(state.Spec, error) bool) {}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Read(&buf); !errors.Is(err, want) {

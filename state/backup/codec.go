@@ -38,14 +38,23 @@ func (w *writer) line(v any) error {
 	return err
 }
 
+// records is what a backup holds in addition to the objects.
+type records struct {
+	deployed []state.Deployed
+	settled  state.SettledGuards
+}
+
 // Write writes a backup of v to w. The caller sets Lbnode, Time, Node, OpenKey, OmitDeployed and Reader in h; Write sets the other fields.
 func Write(w io.Writer, h Header, v *state.View, keyring *seal.Keyring) error {
 	protocol := max(v.SpecsProtocol(), userinfoProtocol(v))
-	var deployed []state.Deployed
-	if !h.OmitDeployed {
-		deployed = v.DeployedPools()
+	var more records
+	if protocol >= state.SettledProtocol { // otherwise, they alone would keep older nodes from restoring the backup
+		more.settled = v.SettledGuards()
 	}
-	if len(deployed) > 0 {
+	if !h.OmitDeployed {
+		more.deployed = v.DeployedPools()
+	}
+	if len(more.deployed) > 0 {
 		protocol = max(protocol, state.DeployedProtocol)
 	}
 	h.setVersion(protocol)
@@ -54,11 +63,11 @@ func Write(w io.Writer, h Header, v *state.View, keyring *seal.Keyring) error {
 	if Wraps(v, h.Reader) {
 		h.setVersion(h.Reader)
 		if h.Reader >= state.DeployedProtocol {
-			return write(w, h, deployed, wrappedSpecs(v, nil, h.Reader, keyring))
+			return write(w, h, records{deployed: more.deployed}, wrappedSpecs(v, records{settled: more.settled}, h.Reader, keyring))
 		}
-		return write(w, h, nil, wrappedSpecs(v, deployed, h.Reader, keyring))
+		return write(w, h, records{}, wrappedSpecs(v, more, h.Reader, keyring))
 	}
-	return write(w, h, deployed, func(yield func(state.Spec, error) bool) {
+	return write(w, h, more, func(yield func(state.Spec, error) bool) {
 		for s := range v.Specs() {
 			if !yield(sealSpec(s, keyring)) {
 				return
@@ -83,7 +92,7 @@ func (b *Backup) WriteOpened(w io.Writer, keyring *seal.Keyring) error {
 	}
 	h := b.Header
 	h.SealedWith, h.OpenKey = "", false
-	return write(w, h, b.Deployed, func(yield func(state.Spec, error) bool) {
+	return write(w, h, records{b.Deployed, b.Settled}, func(yield func(state.Spec, error) bool) {
 		for _, s := range b.sealed {
 			if !yield(b.openSpec(s, keyring)) {
 				return
@@ -92,7 +101,7 @@ func (b *Backup) WriteOpened(w io.Writer, keyring *seal.Keyring) error {
 	})
 }
 
-func write(w io.Writer, h Header, deployed []state.Deployed, specs iter.Seq2[state.Spec, error]) error {
+func write(w io.Writer, h Header, more records, specs iter.Seq2[state.Spec, error]) error {
 	out := newWriter(w)
 	err := out.line(h)
 	n := 0
@@ -108,7 +117,11 @@ func write(w io.Writer, h Header, deployed []state.Deployed, specs iter.Seq2[sta
 		}
 		n++
 	}
-	for _, d := range deployed {
+	if err == nil && len(more.settled) > 0 {
+		err = out.line(line{Settled: more.settled})
+		n++
+	}
+	for _, d := range more.deployed {
 		if err == nil {
 			err = out.line(line{Deployed: &d})
 		}
@@ -207,16 +220,23 @@ func Read(in io.Reader) (*Backup, error) {
 			return nil, err
 		}
 		var l struct {
-			Kind     state.Kind      `json:"kind"`
-			Spec     json.RawMessage `json:"spec"`
-			Deployed *state.Deployed `json:"deployed"`
-			End      *trailer        `json:"end"`
+			Kind     state.Kind          `json:"kind"`
+			Spec     json.RawMessage     `json:"spec"`
+			Deployed *state.Deployed     `json:"deployed"`
+			Settled  state.SettledGuards `json:"settled"`
+			End      *trailer            `json:"end"`
 		}
 		if err := decodeStrict(raw, &l); err != nil {
 			return nil, r.damaged("%s", err)
 		}
 		if l.End != nil {
 			return b, r.end(b, raw, *l.End)
+		}
+		if l.Settled != nil {
+			b.Settled = l.Settled
+			b.objects++
+			r.consume(raw)
+			continue
 		}
 		if l.Deployed != nil {
 			b.Deployed = append(b.Deployed, *l.Deployed)

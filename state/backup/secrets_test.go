@@ -64,7 +64,7 @@ func TestSpecs_validatesOpenedSecrets(t *testing.T) {
 	h := Header{SealedWith: box(t, 1).KeyID()}
 	h.setVersion(state.CommandProtocol)
 	var buf bytes.Buffer
-	if err := write(&buf, h, nil, func(yield func(state.Spec, error) bool) { yield(sealSpec(route, box(t, 1))) }); err != nil {
+	if err := write(&buf, h, records{}, func(yield func(state.Spec, error) bool) { yield(sealSpec(route, box(t, 1))) }); err != nil {
 		t.Fatal(err)
 	}
 	_, err := read(t, buf.Bytes()).Specs(box(t, 1))

@@ -24,16 +24,20 @@ const LastStrictReader = 7
 // node's error shows the id.
 const wrapperPrefix = "needs-lbnode-0.6.0-or-later."
 
-// wrappedDeployment stands for the kind in the wrapper of a deployment.
-const wrappedDeployment state.Kind = "deployed"
+// These stand for the kind in the wrappers that hold no object.
+const (
+	wrappedDeployment state.Kind = "deployed"
+	wrappedSettled    state.Kind = "settled"
+)
 
-// wrapped is the secret of a wrapper. It holds an object or a deployment.
+// wrapped is the secret of a wrapper. It holds an object, a deployment or the settled guards.
 type wrapped struct {
-	Protocol uint8           `json:"protocol"`
-	Kind     state.Kind      `json:"kind"`
-	Spec     json.RawMessage `json:"spec,omitempty"`   // with all secrets decrypted
-	Stored   json.RawMessage `json:"stored,omitempty"` // as the state has it, if that differs; see resealSpec
-	Deployed *state.Deployed `json:"deployed,omitempty"`
+	Protocol uint8               `json:"protocol"`
+	Kind     state.Kind          `json:"kind"`
+	Spec     json.RawMessage     `json:"spec,omitempty"`   // with all secrets decrypted
+	Stored   json.RawMessage     `json:"stored,omitempty"` // as the state has it, if that differs; see resealSpec
+	Deployed *state.Deployed     `json:"deployed,omitempty"`
+	Settled  state.SettledGuards `json:"settled,omitempty"`
 }
 
 // Wraps reports whether a backup of v has objects that a reader of the given protocol cannot decode. See [Header.Reader].
@@ -61,7 +65,7 @@ func wrapSpec(s state.Spec, keyring *seal.Keyring) (w wrapped, err error) {
 }
 
 // wrappedSpecs yields the lines of a backup for a reader of the given protocol.
-func wrappedSpecs(v *state.View, deployed []state.Deployed, reader uint8, keyring *seal.Keyring) iter.Seq2[state.Spec, error] {
+func wrappedSpecs(v *state.View, more records, reader uint8, keyring *seal.Keyring) iter.Seq2[state.Spec, error] {
 	number := 0
 	lineOf := func(s state.Spec) (state.Spec, error) {
 		if state.SpecProtocol(s) <= reader {
@@ -80,12 +84,16 @@ func wrappedSpecs(v *state.View, deployed []state.Deployed, reader uint8, keyrin
 				return
 			}
 		}
-		for _, d := range deployed {
+		for _, d := range more.deployed {
 			number++
 			w := wrapped{Protocol: state.DeployedProtocol, Kind: wrappedDeployment, Deployed: &d}
 			if !yield(w.token(number, keyring)) {
 				return
 			}
+		}
+		if len(more.settled) > 0 {
+			w := wrapped{Protocol: state.SettledProtocol, Kind: wrappedSettled, Settled: more.settled}
+			yield(w.token(number+1, keyring))
 		}
 	}
 }

@@ -100,3 +100,42 @@ func TestWrite_forOlderReader(t *testing.T) {
 		}
 	}
 }
+
+func TestWrite_settledGuards(t *testing.T) {
+	t.Parallel()
+	settled := state.SettledGuards{"admin": {state.SettingAccess}}
+	for pool, want := range map[string]state.SettledGuards{`{}`: nil, `{"overload_protection":"cookie"}`: settled} {
+		v := viewWithSite(t)
+		v, res := state.Apply(v, v.Index+1, 1, state.Command{
+			Type: state.TypeTxn, Protocol: 8, At: at,
+			Ops:    []state.Op{{Verb: state.VerbPut, Kind: state.KindPool, ID: "new", Value: []byte(pool)}},
+			Claims: []state.GuardClaim{{Route: "admin", Settled: settled["admin"]}},
+		})
+		if res.Refusal != nil {
+			t.Fatal(res.Refusal)
+		}
+		for _, reader := range []uint8{0, 6, 7} {
+			var file, opened bytes.Buffer
+			if err := Write(&file, Header{Time: at, Reader: reader}, v, box(t, 1)); err != nil {
+				t.Fatal(err)
+			}
+			b, err := Read(&file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if reader != 0 && b.Settled != nil {
+				t.Errorf("reader %d gets a line that it cannot decode", reader)
+			}
+			if err := b.WriteOpened(&opened, box(t, 1)); err != nil {
+				t.Fatal(err)
+			}
+			if b, err = Read(&opened); err != nil {
+				t.Fatal(err)
+			}
+			got, err := b.Open(box(t, 2))
+			if err != nil || !reflect.DeepEqual(got.Settled, want) || b.Len() != len(got.Specs) {
+				t.Errorf("reader %d, pool %s: got %v, %d of %d objects and %v, want %v", reader, pool, got.Settled, len(got.Specs), b.Len(), err, want)
+			}
+		}
+	}
+}
