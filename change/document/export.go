@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
 )
 
@@ -38,13 +37,6 @@ func (res Resource) Export(o state.Object, fromSpec func(state.Spec) any) (json.
 	defaults, err := renderSpec(empty, fromSpec)
 	if err != nil {
 		return nil, err
-	}
-	if res.Kind == state.KindRoute { // the response for a route without files omits their defaults
-		files, err := json.Marshal(api.Files{})
-		if err != nil {
-			return nil, err
-		}
-		defaults = append(defaults, documentField{"files", files})
 	}
 	whole = slices.DeleteFunc(whole, func(m documentField) bool { return slices.Contains(res.ReadOnly, m.Name) && !IsSecretIndicator(m.Name) })
 	if s, ok := spec.(*state.IssuerSpec); ok && (s.DNS.Webhook != "" && s.DNS.Secret != "" || s.IsLocal() && s.AccountKey != "") { // the GET response for an issuer has no secret_set field, so add it

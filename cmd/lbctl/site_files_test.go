@@ -75,14 +75,3 @@ func TestSite_filesAndOtherTargets(t *testing.T) {
 		{"show routes", 0, texts("files /srv/r2")},
 	})
 }
-
-// Version 0.5.0 rejects the key extension, even if it is empty.
-func TestExport_omitsEmptyKeysOfFiles(t *testing.T) {
-	t.Parallel()
-	want := texts("root: /srv/app", "fallback: index.html", "!index:", "!prefix:", "!extension:")
-	newSiteWorld(t).follow([]siteStep{
-		{"add site shop.test/app --files /srv/app --files-fallback index.html --wait=false", 0, nil},
-		{"export --sites", 0, want},
-		{"export", 0, want},
-	})
-}
