@@ -16,6 +16,8 @@ type Site struct {
 	Clients             *ClientAuth  // nil if no client certificate is requested
 	HTTPS               *HTTPS       // nil if the frontend has neither an HTTPS redirect nor HSTS
 
+	Frontend *state.FrontendSpec // nil for hosts that belong to no frontend
+
 	hasLogin bool
 	borrows  bool     // the Site is the result of WithGuards
 	identity []string // the headers that the frontend's authentication sets
@@ -24,7 +26,7 @@ type Site struct {
 // CompileSite returns the Site for a frontend and the cluster settings, or nil if they have no actions. f is nil for
 // hosts that belong to no frontend.
 func CompileSite(f *state.FrontendSpec, s *state.SettingsSpec, env *Env) *Site {
-	out := &Site{}
+	out := &Site{Frontend: f}
 	if m := newMaintenance(s.Maintenance, env); m != nil {
 		m.spare = env.LeadsToAPI
 		out.Before = append(out.Before, Step{Name: "cluster_maintenance", Action: m, text: s.Maintenance.String()})

@@ -136,11 +136,14 @@ func testRestartAll(t *testing.T, mk New) {
 
 // testRestartReplaced checks that a waiting request finds a backend that returns with another address.
 func testRestartReplaced(t *testing.T, mk New) {
-	w := newWorld(t, mk, patient, stopped(t))
-	c := w.dial().send(get)
-	w.awaitPaused(1)
-	w.put(state.KindBackend, fmt.Sprintf(`{"id":"new","address":%q,"pool":"web"}`, httpBackend(t, echo)))
-	c.want(200, "")
+	for _, guard := range []string{"", `,"access":{"deny":["192.0.2.1"]}`} {
+		w := newWorld(t, mk, patient+guard, stopped(t))
+		w.put(state.KindFrontend, `{"id":"a","hosts":["a"]`+guard+`}`)
+		c := w.dial().send(get)
+		w.awaitPaused(1)
+		w.put(state.KindBackend, fmt.Sprintf(`{"id":"new","address":%q,"pool":"web"}`, httpBackend(t, echo)))
+		c.want(200, "")
+	}
 }
 
 // testRestartGuarded checks that a waiting request does not reach a backend that was never open to its client.

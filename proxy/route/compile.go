@@ -36,7 +36,7 @@ type Compiler struct {
 	reg *stats.Registry
 
 	env    action.Env
-	newest atomic.Pointer[Table] // see Match.Refresh
+	newest atomic.Pointer[compiled] // see Match.Refresh
 
 	mu    sync.Mutex // guards the fields below
 	view  *state.View
@@ -106,9 +106,8 @@ func (c *Compiler) Compile(v *state.View) *Table {
 		t.identity = c.table.identity
 	}
 	t.identity = updateIdentity(t.identity, v, routes)
-	t.view = v
 	t.newest = &c.newest
-	c.newest.Store(t)
+	c.newest.Store(&compiled{t, v})
 	c.view, c.keys, c.table = v, keys, t
 	return t
 }
@@ -120,6 +119,9 @@ func (c *Compiler) Skip(v *state.View) {
 	defer c.mu.Unlock()
 	if v.ClusterID == c.view.ClusterID { // otherwise keep the old view, so that the next Compile detects the changed cluster id
 		c.view = v
+	}
+	if c.table != nil {
+		c.newest.Store(&compiled{c.table, v})
 	}
 }
 

@@ -14,10 +14,17 @@ func (m *Match) Rewind() {
 	m.Group = m.table.group(m.first, m.tags)
 }
 
+// compiled is a table and its source. A table has no view of its own, which long connections would keep alive.
+type compiled struct {
+	table *Table
+	view  *state.View
+}
+
 // Refresh makes the request choose among the backends that its pool has in the newest table, and reports whether those
 // have changed. Its settings stay the same. It gets no new backends if the guards that have admitted it have changed too.
 func (m *Match) Refresh() bool {
-	t := m.table.newest.Load()
+	newest := m.table.newest.Load()
+	t := newest.table
 	if t == m.table {
 		return false
 	}
@@ -27,11 +34,30 @@ func (m *Match) Refresh() bool {
 	if slot < 0 || tags < 0 || t.balancers[slot].pool == m.Group.pool {
 		return false
 	}
-	if !reflect.DeepEqual(m.guardsIn(m.table.view), m.guardsIn(t.view)) {
+	if m.guardsDifferIn(newest.view) {
 		return false
 	}
 	m.Group = t.balancers[slot].group(tags)
 	return true
+}
+
+// guardsDifferIn reports whether the request's route or frontend may admit other clients in v.
+func (m *Match) guardsDifferIn(v *state.View) bool {
+	if m.entry == nil {
+		return false
+	}
+	var route state.RouteSpec
+	if r, ok := v.Route(m.Target.RouteID); ok {
+		route = r.RouteSpec
+	}
+	var siteWas, siteIs state.FrontendSpec
+	if m.Site != nil && m.Site.Frontend != nil {
+		siteWas = *m.Site.Frontend
+	}
+	if f, ok := v.Frontend(m.Frontend); ok {
+		siteIs = f.FrontendSpec
+	}
+	return !reflect.DeepEqual(guardsOf(&m.entry.rule.route.RouteSpec, &siteWas), guardsOf(&route, &siteIs))
 }
 
 // clientGuards holds the settings of a route and its frontend that decide which clients they admit.
@@ -41,17 +67,8 @@ type clientGuards struct {
 	certificates       state.ClientAuth
 }
 
-func (m *Match) guardsIn(v *state.View) (g clientGuards) {
-	if r, ok := v.Route(m.Target.RouteID); ok {
-		g.access = r.Access
-		g.auth = r.Auth
-	}
-	if f, ok := v.Frontend(m.Frontend); ok {
-		g.siteAccess = f.Access
-		g.siteAuth = f.Auth
-		g.certificates = f.ClientAuth
-	}
-	return g
+func guardsOf(r *state.RouteSpec, f *state.FrontendSpec) clientGuards {
+	return clientGuards{r.Access, f.Access, r.Auth, f.Auth, f.ClientAuth}
 }
 
 // ShortestOutage returns how long the backend that went down last has been down, among all that could serve the request.

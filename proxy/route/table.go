@@ -136,8 +136,7 @@ type Table struct {
 	identity      map[string][]string // see Match.IdentityHeaders; keyed by pool id
 	logins        *logins             // nil without providers
 
-	view   *state.View            // what the table was compiled from
-	newest *atomic.Pointer[Table] // the last table of the same Compiler
+	newest *atomic.Pointer[compiled] // the last result of the same Compiler
 }
 
 type frontend struct {
