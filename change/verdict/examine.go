@@ -188,7 +188,7 @@ func (t *trial) convict(ctx context.Context, suspects []*subject, worse []*compa
 	requested := slices.DeleteFunc(slices.Clone(suspects), func(s *subject) bool { return !s.requested() })
 	text := f.Problem
 	if len(requested) > 0 {
-		kept, err := t.undo(ctx, requested, worse, f.Sources)
+		kept, err := t.undo(ctx, requested, affectedBy(requested, worse), f.Sources)
 		if err != nil {
 			t.Log.Warn("cannot undo a change that made requests fail; retrying", "index", f.Index, "error", err)
 		}
@@ -203,6 +203,16 @@ func (t *trial) convict(ctx context.Context, suspects []*subject, worse []*compa
 	}
 	t.Log.Warn("a change made requests fail", "index", f.Index, "problem", text)
 	t.report(f)
+}
+
+// affectedBy returns the comparisons of the hosts that any of the subjects affects.
+func affectedBy(subjects []*subject, all []*comparison) (out []*comparison) {
+	for _, c := range all {
+		if slices.ContainsFunc(subjects, func(s *subject) bool { return s.affects(c.host) }) {
+			out = append(out, c)
+		}
+	}
+	return out
 }
 
 // undo undoes the suspects. kept is the reason why they must stay. If err is set, the outcome is unknown.

@@ -64,6 +64,41 @@ func TestJudge_undoesRepeatedMistake(t *testing.T) {
 	})
 }
 
+// Two sites get a mistake each, just after a change that affects all hosts.
+func TestJudge_keepsSitesApart(t *testing.T) {
+	for _, blogStatus := range []int{500, 403} {
+		runLab(t, func(l *lab) {
+			l.write(false, put(state.KindRoute, "blog", `{"match":{"host":"blog.test"},"backend_pool":"shop"}`))
+			l.clients = crowd(10, 40)
+			for _, c := range crowd(5, 10) {
+				c.host = "blog.test"
+				l.clients = append(l.clients, c)
+			}
+			shop := l.respond
+			l.respond = func(v *state.View, c client) stats.Outcome {
+				if c.host == "" {
+					return shop(v, c)
+				}
+				if r, _ := v.Route("blog"); r.Retries == 9 {
+					return status(blogStatus)
+				}
+				return status(200)
+			}
+			l.run(60)
+			l.write(false, put(state.KindListener, "a", `{"port":8081}`))
+			ofShop := l.write(true, route(mistake))
+			ofBlog := l.write(true, patch(state.KindRoute, "blog", mistake))
+			if got, _ := l.await(ofShop); got.State != state.JudgmentUndone || strings.Contains(got.Text, "2 hosts") {
+				l.t.Errorf("with status %d for the blog, the change of the shop is %s: %s", blogStatus, got.State, got.Text)
+			}
+			if blogStatus == 500 {
+				l.expect(ofBlog, state.JudgmentUndone, "")
+				l.expect(l.write(true, patch(state.KindRoute, "blog", mistake)), state.JudgmentUndone, "")
+			}
+		})
+	}
+}
+
 func TestJudge_sparesChangesJustBeforeAnUndoneMistake(t *testing.T) {
 	for _, attempts := range []int{1, 3} {
 		runLab(t, func(l *lab) {

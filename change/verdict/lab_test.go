@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -43,6 +44,7 @@ type client struct {
 	address int // 0 for a new address in each request
 	rate    float64
 	scans   bool
+	host    string // shop.test if empty
 }
 
 func crowd(size int, rate float64) (out []client) {
@@ -218,7 +220,7 @@ func (l *lab) send(v *state.View, c client) {
 		address = l.random.IntN(1 << 24)
 	}
 	from := netip.AddrFrom4([4]byte{10, byte(address >> 16), byte(address >> 8), byte(address)})
-	visit := l.judges[address%3].cfg.Visits.Begin(visits.Request{Host: "shop.test", Client: from, Routed: true}, time.Now())
+	visit := l.judges[address%3].cfg.Visits.Begin(visits.Request{Host: cmp.Or(c.host, "shop.test"), Client: from, Routed: true}, time.Now())
 	o := l.respond(v, c)
 	o.End = time.Now().Add(o.Duration)
 	if o.Duration == 0 {
