@@ -101,7 +101,7 @@ func (h *habit) noteStayed() { h.staying = min(h.staying+1, maxStaying) }
 func (h *habit) noteEnded() { h.staying = max(h.staying-1, -maxStaying) }
 
 // habits is a fixed-size table of habits that all event loops share. An endpoint whose requests keep going the same way
-// causes no writes. Concurrent updates may lose a request.
+// causes no writes.
 type habits [1 << 15]atomic.Uint64
 
 // tagShift is the position of the key's highest bits in a slot. They tell apart the endpoints that share the slot.
@@ -117,26 +117,38 @@ func unpackHabit(slot uint64) habit {
 
 func (t *habits) slot(key endpointKey) *atomic.Uint64 { return &t[uint64(key)%uint64(len(t))] }
 
-func (t *habits) get(key endpointKey) habit {
-	slot := t.slot(key).Load()
+func (t *habits) get(key endpointKey) habit { return habitIn(t.slot(key).Load(), key) }
+
+// habitIn returns an endpoint's habit, which is unknown if another endpoint has the slot.
+func habitIn(slot uint64, key endpointKey) habit {
 	if slot>>tagShift != uint64(key)>>tagShift {
 		return habit{}
 	}
 	return unpackHabit(slot)
 }
 
-// put stores a habit. If another endpoint has the slot, put only weakens that habit until it has faded, so that a crawler
-// with endless new paths does not displace the endpoints that are in use.
-func (t *habits) put(key endpointKey, h habit) {
+// update replaces a habit with the result of change, which it may call more than once. Long polls often end together
+// on several loops, and each of them must count.
+func (t *habits) update(key endpointKey, change func(habit) habit) {
 	slot := t.slot(key)
-	old := slot.Load()
-	next := h.pack(key)
-	if other := unpackHabit(old); old>>tagShift != next>>tagShift && (other.promptness != 0 || other.staying != 0) {
-		other.promptness -= int8(cmp.Compare(other.promptness, 0))
-		other.staying -= int8(cmp.Compare(other.staying, 0))
-		next = other.pack(endpointKey(old))
+	for {
+		old := slot.Load()
+		next := displace(old, change(habitIn(old, key)).pack(key))
+		if next == old || slot.CompareAndSwap(old, next) {
+			return
+		}
 	}
-	if next != old {
-		slot.Store(next)
+}
+
+// displace returns the new content of a slot. If another endpoint has the slot, its habit only weakens until it has faded,
+// so that a crawler with endless new paths does not displace the endpoints that are in use.
+func displace(old, next uint64) uint64 {
+	other := unpackHabit(old)
+	hasFaded := other.promptness == 0 && other.staying == 0
+	if hasFaded || old>>tagShift == next>>tagShift {
+		return next
 	}
+	other.promptness -= int8(cmp.Compare(other.promptness, 0))
+	other.staying -= int8(cmp.Compare(other.staying, 0))
+	return other.pack(endpointKey(old))
 }

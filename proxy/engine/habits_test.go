@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"sync"
 	"testing"
 	"time"
 )
@@ -61,20 +62,39 @@ func TestHabit_followsMajority(t *testing.T) {
 func TestHabits_sharedSlot(t *testing.T) {
 	t.Parallel()
 	table := new(habits)
+	put := func(key endpointKey, h habit) { table.update(key, func(habit) habit { return h }) }
 	const page, other = endpointKey(1<<tagShift | 7), endpointKey(2<<tagShift | 7)
 	want := habit{promptness: 8, staying: -2, longest: 300, leftBy: 200}
-	table.put(page, want)
+	put(page, want)
 	if got := table.get(page); got != want {
 		t.Fatalf("get = %+v, want %+v", got, want)
 	}
-	table.put(other, habit{promptness: 1})
+	put(other, habit{promptness: 1})
 	if !table.get(page).prompt() || table.get(other) != (habit{}) {
 		t.Error("one request has displaced an endpoint that is in use")
 	}
 	for range 8 {
-		table.put(other, habit{promptness: 1})
+		put(other, habit{promptness: 1})
 	}
 	if table.get(other).promptness != 1 {
 		t.Error("an unused endpoint keeps its slot")
+	}
+}
+
+func TestHabits_concurrentUpdates(t *testing.T) {
+	t.Parallel()
+	table := new(habits)
+	const poll = endpointKey(1<<tagShift | 7)
+	respondLate := func(h habit) habit {
+		h.noteResponse(6*time.Second, 1)
+		return h
+	}
+	otherLoop := sync.OnceFunc(func() { table.update(poll, respondLate) })
+	table.update(poll, func(h habit) habit {
+		otherLoop()
+		return respondLate(h)
+	})
+	if h := table.get(poll); !h.slow() {
+		t.Errorf("one of two late responses is missing in %+v", h)
 	}
 }

@@ -283,9 +283,10 @@ func (e *exchange) reviewOverdue() {
 // stay records that the attempt stays open by design.
 func (e *exchange) stay() {
 	e.startLasting()
-	h := e.habit()
-	h.noteStayed()
-	e.loop.engine.habits.put(e.endpoint, h)
+	e.loop.engine.habits.update(e.endpoint, func(h habit) habit {
+		h.noteStayed()
+		return h
+	})
 }
 
 func (e *exchange) addOverdue(n int64) {

@@ -54,26 +54,28 @@ func (e *exchange) recognize() {
 
 // learnHabit adds an attempt that ends with k to the habit of its endpoint.
 func (e *exchange) learnHabit(k upstream.Kind) {
-	if e.endpoint == 0 {
-		return
+	responded := e.resp.started && e.resp.status < 400 && e.grpcCode == 0
+	abandoned := !e.resp.started && k == upstream.ClientGone
+	if e.endpoint != 0 && (responded || abandoned) {
+		e.loop.engine.habits.update(e.endpoint, func(h habit) habit { return e.addToHabit(h, k) })
 	}
-	h := e.habit()
+}
+
+func (e *exchange) addToHabit(h habit, k upstream.Kind) habit {
 	backend := uint8(e.attempt.Upstream.Number()%255) + 1
 	waited := e.waitBeforeLeaving()
 	switch {
-	case e.resp.started && e.resp.status < 400 && e.grpcCode == 0:
+	case e.resp.started:
 		if e.req.bytes < maxPollSize { // the wait includes the upload
 			h.noteResponse(e.resp.firstByte, backend)
 		}
 		if !e.judged && k == upstream.OK {
 			h.noteEnded()
 		}
-	case k != upstream.ClientGone || e.resp.started:
-		return
 	case e.allowsLongWaits() && waited >= patience:
 		h.noteLeft(backend)
 	case waited < shortestPoll && h.staying < maxStaying: // established long polls may all be left at once
 		h.noteEnded()
 	}
-	e.loop.engine.habits.put(e.endpoint, h)
+	return h
 }

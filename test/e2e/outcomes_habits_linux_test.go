@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -42,26 +43,33 @@ func TestOutcomes_clientsThatLeave(t *testing.T) {
 	n.must(2, http.MethodPost, "/routes", `{"id":"learned","backend_pool":"learned","match":{"host":"learned.test"}}`)
 	n.must(2, http.MethodPost, "/routes", `{"id":"deadline","backend_pool":"deadline","match":{"host":"deadline.test"}}`)
 	n.must(2, http.MethodPost, "/streams", `{"id":"probed","backend_pool":"probed","address":"127.0.0.1","port":`+port+`}`)
+	n.must(http.StatusOK, http.MethodGet, "/backends/probed/wait?wait=applied", nil)
 
 	// visit sends a request from its own address, and leaves at the first byte of the response or after the timeout.
-	visit := func(client int, addr, request string, timeout time.Duration) {
+	visit := func(client int, addr, request string, timeout time.Duration) (response string) {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, 0, byte(client))}}
 		c, err := dialer.Dial("tcp", addr)
 		if err != nil {
 			t.Error(err)
-			return
+			return ""
 		}
 		defer c.Close()
 		_, _ = fmt.Fprint(c, request)
 		_ = c.SetReadDeadline(time.Now().Add(timeout))
-		_, _ = c.Read(make([]byte, 4096))
+		buf := make([]byte, 4096)
+		size, _ := c.Read(buf)
+		return string(buf[:size])
 	}
 	get := func(id, query string) string {
 		return "GET /?" + query + " HTTP/1.1\r\nHost: " + id + ".test\r\n\r\n"
 	}
 	var clients sync.WaitGroup
 	for client := 32; client < 35; client++ {
-		clients.Go(func() { visit(client, n.proxy, get("learned", "6s"), time.Minute) })
+		clients.Go(func() {
+			if response := visit(client, n.proxy, get("learned", "6s"), time.Minute); !strings.HasPrefix(response, "HTTP/1.1 200") {
+				t.Errorf("a long poll got %q", response)
+			}
+		})
 	}
 	clients.Wait()
 	for client := 2; client < 32; client++ {
