@@ -29,6 +29,7 @@ type farPeer struct {
 	most         int    // most bytes sent in one round trip
 	answer       []byte // DATA payloads received so far
 	ended        bool
+	ignoresPings bool
 }
 
 const farTrip = 40 * time.Millisecond
@@ -74,7 +75,7 @@ func (f *farPeer) processFrames() (out []byte) {
 				}
 			}
 			out = http2.AppendSettingsAck(out)
-		case h.Type == http2.Ping && h.Flags&http2.FlagAck == 0:
+		case h.Type == http2.Ping && h.Flags&http2.FlagAck == 0 && !f.ignoresPings:
 			out = http2.AppendPing(out, http2.FlagAck, [8]byte(p))
 		case h.Type == http2.WindowUpdate && h.Stream == 0:
 			f.conn += int(http2.Uint31(p))
@@ -290,16 +291,24 @@ func TestWindow_lent(t *testing.T) {
 	e := startOn(t, proxyOf(t, viewWithBackends(t, "http1", "", b.Listener.Addr().String())))
 	body := noise(maxWindowSize)
 	f := newFarPeer(startRequest(t, "http://"+e.Addrs()[0].String(), "POST", "/", 0, "content-length", fmt.Sprint(len(body))))
-	<-time.After(farTrip) // delay the SETTINGS acknowledgment to simulate network latency
+	// The late acknowledgment of SETTINGS is the only sample of the round-trip time. A PING that arrives just before the
+	// client's turn would make the client look near.
+	f.ignoresPings = true
+	for end := time.Now().Add(enginetest.TestTimeout); len(f.frames) == 0 && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
+	time.Sleep(farTrip)
+	want := maxWindowSize - windowConn
 	for id := uint32(1); id < 7; id += 2 {
 		if id > 1 {
+			want = maxWindowSize / 2 // a window that has grown for good is refilled in steps, and may not be full
 			f.stream, f.answer, f.ended, f.most = f.first, nil, false, 0
 			head := literal(":method", "POST", ":scheme", "http", ":path", "/", ":authority", "a", "content-length", fmt.Sprint(len(body)))
 			if _, err := f.Write(frame(http2.Headers, http2.FlagEndHeaders, id, head)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if sent := f.send(id, body, len(body)); sent != len(body) || f.most < maxWindowSize-windowConn {
+		if sent := f.send(id, body, len(body)); sent != len(body) || f.most < want {
 			t.Fatalf("stream %d: %d bytes went, at most %d in a round trip", id, sent, f.most)
 		}
 		if _, err := f.Write(frame(http2.Data, http2.FlagEndStream, id, nil)); err != nil {
