@@ -2,11 +2,17 @@ package main
 
 import (
 	"fmt"
+	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/lbnode/lbnode/api"
+	"github.com/lbnode/lbnode/client"
+	"github.com/lbnode/lbnode/state"
 )
 
 func routeResource() *resource {
@@ -67,9 +73,39 @@ func routeResource() *resource {
 		}, append(responseFields(), admissionFields()...)...),
 		filters:  []field{{flag: "pool", path: "pool", usage: "filter by pool"}},
 		place:    placeID,
+		prepare:  listOverrides,
 		describe: textOf(describeRoute),
 		table:    tableOf(routeColumns),
 	}
+}
+
+// listOverrides makes the settings that flags give a new route of a site its own. The API takes a default value, as in
+// --timeout-total 0s, for an omitted one, so the route would inherit the enclosing path's. An empty guard stays inherited.
+func listOverrides(a *app, cmd *cobra.Command, id string, doc map[string]any) error {
+	if id != "" || !cmd.Flags().Changed("site") || doc["overrides"] != nil {
+		return nil
+	}
+	var names []string
+	for _, f := range routeResource().fields {
+		isStated := cmd.Flags().Changed(f.flag) && cmd.Flag(f.flag).Value.String() != ""
+		isSingle := state.IsSetting(f.path) && !state.IsSettingGroup(f.path)
+		if isStated && isSingle && !slices.Contains(state.Guards(), f.path) {
+			names = append(names, f.path)
+		}
+	}
+	// Repeating the command must not conflict with the route that an earlier version has created from it.
+	if given, _ := doc["id"].(string); given != "" && len(names) > 0 {
+		stored, err := fetch[api.Route](cmd.Context(), a, client.Path("routes", given), nil)
+		if err == nil {
+			names = slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(stored.Overrides, name) })
+		} else if p, _ := problemOf(err); p.Status != http.StatusNotFound {
+			return err
+		}
+	}
+	if len(names) > 0 {
+		doc["overrides"] = names
+	}
+	return nil
 }
 
 // admissionFields returns the flags shared by routes and frontends: access lists, authentication, rate limits and error

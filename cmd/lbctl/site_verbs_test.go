@@ -274,6 +274,26 @@ func TestSite_namesKeptTarget(t *testing.T) {
 	})
 }
 
+func TestSite_newRouteStatesDefaults(t *testing.T) {
+	t.Parallel()
+	w := newSiteWorld(t)
+	w.must("lbctl set route shop.test --timeout-total 5s --timeout-idle 7s --retries 5 --max-body 1MB --rewrite-host backend --rate-limit 9")
+	w.must("lbctl add route events --site shop.test --path /events --timeout-total 0s --retries 2 --max-body 0 --rewrite-host preserve --omit-via=false --rate-limit 0")
+	r, _ := w.store.View().Route("events")
+	if got, want := strings.Join(r.Overrides, " "), "max_body omit_via retries rewrite.host timeouts.total"; got != want {
+		t.Errorf("the route overrides %q, want %q", got, want)
+	}
+	if r.Timeouts.Total != 0 || r.Timeouts.Idle == 0 {
+		t.Errorf("timeouts = %+v, want no total timeout, and the site's idle timeout", r.Timeouts)
+	}
+	w.follow([]siteStep{
+		{"add route new --site shop.test --path /new --retries 2 --priority 3", 0, nil},
+		{"add route new --site shop.test --path /new --retries 2 --priority 3", exitUnchanged, nil},
+		{"add route old --site shop.test --path /old --priority 3", 0, nil}, // what version 0.5.0 stored for the next command
+		{"add route old --site shop.test --path /old --retries 2 --priority 3", exitUnchanged, nil},
+	})
+}
+
 func TestSite_secondRouteForRoot(t *testing.T) {
 	t.Parallel()
 	const add = "add route --site shop.test --pool shop.test "
