@@ -132,6 +132,8 @@ func (c comparison) excuseByNode() string {
 		return "its node accepted it late in its drain" // docs/guides/virtual-ips.md, "Planned moves"
 	case throughVIP && len(l.vips.during(c.client.entry.address, c.connected())) > 2 && l.vips.movedOnPurpose(c.client.entry.address, c.connected()):
 		return "its address moved twice" // docs/guides/virtual-ips.md, "Planned moves"
+	case throughVIP && c.end.Sub(c.start) >= l.drainTimeout()/5 && l.vips.endsConnections(c.client.entry.address, c.connected()):
+		return "it outlasted the drain of its address" // docs/guides/virtual-ips.md, "Planned moves"
 	}
 	// docs/runbooks/upgrade.md, "What happens during an upgrade"; docs/guides/virtual-ips.md, "Planned moves"
 	wasIdle := !c.conn.used.IsZero() && !reached && c.end.Sub(c.start) < time.Second
