@@ -199,7 +199,8 @@ func overridesPatch(route string, overrides []string) (state.Op, error) {
 	return state.Op{Verb: state.VerbPatch, Kind: state.KindRoute, ID: route, Value: value}, err
 }
 
-// withoutPatches folds the results of the patches from opsWithClaims into those of the writer's n operations.
+// withoutPatches returns only the results of the first n operations, which the client sent. If one of them changed
+// nothing, it gets the result of the patch that opsWithClaims added for the same route.
 func withoutPatches(res state.Result, n int) state.Result {
 	if len(res.Ops) <= n {
 		return res

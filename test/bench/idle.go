@@ -38,7 +38,8 @@ func (l *lab) measureIdle(ctx context.Context, res *results) error {
 	}
 	for _, kind := range kinds {
 		for _, p := range l.peers {
-			if p.floor || kind == "stream" && !slices.Contains(p.features, withTCP) {
+			unsupported := kind == "stream" && !slices.Contains(p.features, withTCP)
+			if p.floor || unsupported {
 				continue
 			}
 			l.logf("idle connections (%s): %s", kind, p.name)
