@@ -38,7 +38,7 @@ func (l *lane) deploy(s plan.Step) bool {
 	switched := during.Clone()
 	switched.Paths[s.Path].EndRollout(addresses, true)
 	l.begin(switched)
-	endClosing := l.closeAtDeadline(v.Args, old...)
+	endClosing := l.closeAtDeadline(v.Args, before.Paths[s.Path].Addresses(plan.Serving, plan.Draining)...)
 	defer endClosing()
 	r := o.lines(v.Lines()...)
 	rollout := l.endRollout(o, id)
