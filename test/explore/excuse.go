@@ -128,7 +128,7 @@ func (c comparison) excuseByNode() string {
 		return "the holder lost its lease" // docs/guides/virtual-ips.md, "Without a quorum"
 	case !throughVIP && !reached && l.troubles.any(c.connected(), nodeStopping, nodes...):
 		return "its node was stopped" // docs/runbooks/upgrade.md, "When to restart instead"
-	case l.troubles.any(span{c.end.Add(-l.drainTimeout()), c.end.Add(-l.drainTimeout())}, nodeStopping, nodes...) && l.plan.VIPs > 0:
+	case l.troubles.any(span{c.end.Add(-l.drainTimeout()), c.end.Add(-l.drainTimeout())}, nodeStopping, nodes...) && l.mayHaveVIP():
 		return "its node accepted it late in its drain" // docs/guides/virtual-ips.md, "Planned moves"
 	case throughVIP && len(l.vips.during(c.client.entry.address, c.connected())) > 2 && l.vips.movedOnPurpose(c.client.entry.address, c.connected()):
 		return "its address moved twice" // docs/guides/virtual-ips.md, "Planned moves"
@@ -142,6 +142,11 @@ func (c comparison) excuseByNode() string {
 		return "its idle connection was closed just then"
 	}
 	return ""
+}
+
+// mayHaveVIP reports whether the plan has a virtual IP, if only during a chore.
+func (l *lab) mayHaveVIP() bool {
+	return l.plan.VIPs > 0 || slices.ContainsFunc(l.plan.Steps, func(s plan.Step) bool { return s.Op == "chore" && s.With == "vip" })
 }
 
 // excuseByRelease excuses the failures that the previous release causes by itself (CHANGELOG.md, "Fixed").

@@ -78,8 +78,8 @@ func (s Site) Expect(r Request) []Outcome {
 		return outcomes
 	}
 	blocked := []Outcome{{Result: Refused, Status: http.StatusForbidden}}
-	if outcomes[0].Result == Unserved { // the handshake may fail first
-		return append(blocked, outcomes...)
+	if slices.ContainsFunc(outcomes, func(o Outcome) bool { return o.Result == Unserved }) { // the handshake may fail first
+		return append(blocked, Outcome{Result: Unserved})
 	}
 	return blocked
 }
