@@ -216,7 +216,7 @@ func (n *Node) release(next *handover.Successor, stopLoops func()) (vips []byte)
 	n.yieldHTTP3(next)
 	n.endStreams(context.Background())
 	n.closeAPI()
-	vips = n.bequeathVIPs() // from here on, no process renews the leases
+	n.stopVIPs()
 	stopLoops()
 	if !finishes(loopsTimeout, n.loops.Wait) {
 		n.log.Warn("some background tasks have not stopped; handing over without them")
@@ -224,7 +224,7 @@ func (n *Node) release(next *handover.Successor, stopLoops func()) (vips []byte)
 	if err := n.cleanup.close(); err != nil {
 		n.log.Warn("error while releasing resources for the new process", "error", err)
 	}
-	return vips
+	return n.bequeathVIPs() // last, because another holder needs this node's vote while a third node is down
 }
 
 // take lets next take over, and waits until it is serving.

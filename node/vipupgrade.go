@@ -7,14 +7,19 @@ import (
 	"github.com/lbnode/lbnode/internal/handover"
 )
 
+// stopVIPs stops renewing this node's own leases.
+func (n *Node) stopVIPs() {
+	ctx, cancel := context.WithTimeout(context.Background(), vipGrace)
+	defer cancel()
+	n.vips.Stop(ctx)
+}
+
 // bequeathVIPs ends this process's part in the leases, and returns their state for the new process.
 func (n *Node) bequeathVIPs() []byte {
 	if runtime.GOOS != "linux" { // elsewhere, processes do not share a monotonic clock
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), vipGrace)
-	defer cancel()
-	return n.vips.Bequeath(ctx)
+	return n.vips.Bequeath()
 }
 
 // keepOrMoveVIPs prepares this node's virtual IPs for an upgrade. They stay on the node if the new process can inherit

@@ -129,14 +129,18 @@ func (k *Keeper) Pause(ctx context.Context) bool {
 	return k.pausing
 }
 
-// Bequeath makes Run return, waits for that until ctx is done, and returns the state for [DecodeInheritance] in the next
-// process. It may be called only once.
-func (k *Keeper) Bequeath(ctx context.Context) []byte {
+// Stop makes Run return, and waits for that until ctx is done. The node still grants leases to others. Stop may be called
+// only once.
+func (k *Keeper) Stop(ctx context.Context) {
 	close(k.quit)
 	select {
 	case <-k.stopped:
 	case <-ctx.Done():
 	}
+}
+
+// Bequeath stops granting leases, and returns the state for [DecodeInheritance] in the next process. Call it once, after Stop.
+func (k *Keeper) Bequeath() []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.dormant = true

@@ -220,7 +220,8 @@ func (l *lab) upgradeInPlace(host string) {
 	if !k.Pause(l.t.Context()) {
 		l.t.Fatal("the keeper does not pause")
 	}
-	in, err := DecodeInheritance(k.Bequeath(l.t.Context()))
+	k.Stop(l.t.Context())
+	in, err := DecodeInheritance(k.Bequeath())
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -392,7 +392,8 @@ func (l *lab) upgrade(id string) {
 	if k.Holds() && !k.Pause(l.t.Context()) {
 		l.t.Fatal("Pause failed")
 	}
-	in, err := DecodeInheritance(k.Bequeath(l.t.Context()))
+	k.Stop(l.t.Context())
+	in, err := DecodeInheritance(k.Bequeath())
 	if err != nil {
 		l.t.Fatal(err)
 	}
