@@ -273,6 +273,12 @@ func (l *lab) quorumInDoubt(s span) bool {
 	for _, t := range l.troubles.during(s, nodeFault|nodeStopping) {
 		troubled[t.subject] = true
 	}
+	// The previous release stops voting early in a handover, which matters if another node is down (CHANGELOG.md).
+	for _, t := range l.troubles.during(s, nodeReloading) {
+		if l.ranPrevious(t.from) && l.troubles.any(s, nodeFault|nodeStopping) {
+			troubled[t.subject] = true
+		}
+	}
 	return 2*len(troubled) >= len(l.nodes)
 }
 
