@@ -51,6 +51,12 @@ func (l *lane) checkFile(s plan.Step) {
 	}
 }
 
+// isBeingDeleted reports whether a deleted backend with an address is still draining.
+func (l *lab) isBeingDeleted(address string) bool {
+	all, _ := get[[]api.Backend](l.calmNode(0), "/backends?limit=1000")
+	return slices.ContainsFunc(all, func(b api.Backend) bool { return b.Address == address && b.AdminState == "decommissioned" })
+}
+
 // checkProbes checks that the health checks which backends receive are those that the site's file would give a new site.
 func (l *lane) checkProbes() {
 	const copyPrefix = "copy-"
@@ -83,7 +89,9 @@ func (l *lane) checkProbes() {
 		l.lab.must(err)
 		host := cmp.Or(pool.Health.Host, site.Host, strings.TrimPrefix(probe.backend, "https://"))
 		scheme := probe.header.Get("X-Forwarded-Proto")
-		if probe.host != host || probe.path != pool.Health.Path || scheme != site.Scheme {
+		differs := probe.host != host || probe.path != pool.Health.Path || scheme != site.Scheme
+		// A deleted backend stays in its own pool, with that pool's checks, until it has drained (docs/guides/drain.md).
+		if differs && !l.lab.isBeingDeleted(probe.backend) {
 			l.violate(violation{Rule: equivalent, Kind: "probe-differs"}, "%s gets health checks for %s://%s%s, but the site's file asks for %s://%s%s",
 				probe.backend, scheme, probe.host, probe.path, site.Scheme, host, pool.Health.Path)
 		}
