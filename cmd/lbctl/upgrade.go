@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -71,6 +72,9 @@ func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeU
 	if err != nil {
 		return err
 	}
+	if err := a.warnOfLeases(ctx, before); err != nil {
+		a.notef("cannot check whether a virtual IP needs the vote of node %s: %s", sanitize(id), sanitize(err.Error()))
+	}
 	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: client.Path("nodes", id, "upgrade")})
 	if err != nil {
 		return err
@@ -94,6 +98,32 @@ func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeU
 		return fmt.Errorf("version %s failed to start on node %s, which is still running %s; see the node's log", sanitize(up.To), sanitize(up.ID), sanitize(now.Version))
 	}
 	fmt.Fprintln(a.stdout, sanitize(summary(up)))
+	return nil
+}
+
+// warnOfLeases names the virtual IPs that other nodes cannot keep without the vote of n, which pauses during a restart.
+func (a *app) warnOfLeases(ctx context.Context, n api.Node) error {
+	if !n.Voter || n.Status != "alive" {
+		return nil
+	}
+	vips, err := fetchAll[api.VIP](ctx, a, "/vips", url.Values{})
+	if err != nil {
+		return err
+	}
+	vips = slices.DeleteFunc(vips, func(v api.VIP) bool {
+		return v.Holder == "" || v.Holder == n.ID || v.WithoutQuorum != api.QuorumRelease
+	})
+	if len(vips) == 0 {
+		return nil
+	}
+	c, err := fetch[api.Cluster](ctx, a, "/cluster", nil)
+	if err != nil || c.FailureTolerance > 0 {
+		return err
+	}
+	for _, v := range vips {
+		a.notef("warning: the cluster has no spare voter, so node %s drops %s and its connections if this restart outlasts the lease; to avoid that, restore or add a voter first",
+			sanitize(v.Holder), sanitize(v.Address))
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 )
 
@@ -59,6 +61,44 @@ func TestUpgrade_waitsForTheDrain(t *testing.T) {
 			}
 			if code := a.run(t.Context(), strings.Fields(tt.args)); code != tt.want {
 				t.Errorf("lbctl %s with a restart of %s: exit code %d, want %d\n%s", tt.args, tt.takes, code, tt.want, stderr)
+			}
+		})
+	}
+}
+
+func TestUpgrade_warnsOfLeases(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name                  string
+		spareVoters           int
+		holder, withoutQuorum string
+		warns                 bool
+	}{
+		{"needed vote", 0, "n2", api.QuorumRelease, true},
+		{"spare voter", 1, "n2", api.QuorumRelease, false},
+		{"own address", 0, "n1", api.QuorumRelease, false},
+		{"no holder", 0, "", api.QuorumRelease, false},
+		{"kept without a quorum", 0, "n2", api.QuorumKeep, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.fake.Update(func(f *apitest.Fake) { f.ClusterStatus.FailureTolerance = tt.spareVoters })
+			mux := http.NewServeMux()
+			mux.Handle("/", w.srv.Config.Handler)
+			mux.HandleFunc("/vips", func(rw http.ResponseWriter, _ *http.Request) {
+				rw.Header().Set("Content-Type", "application/json")
+				vip := api.VIP{Address: "192.0.2.10", Holder: tt.holder, WithoutQuorum: tt.withoutQuorum}
+				if err := json.NewEncoder(rw).Encode([]api.VIP{vip}); err != nil {
+					t.Error(err)
+				}
+			})
+			srv := httptest.NewServer(mux)
+			defer srv.Close()
+			for _, command := range []string{"upgrade", "reload"} {
+				got := w.run("--api", srv.URL, "node", command, "n1")
+				if warned := strings.Contains(got.stderr, "node n2 drops 192.0.2.10"); got.code != exitDone || warned != tt.warns || !warned && got.stderr != "" {
+					t.Errorf("node %s: got %+v, want success, with a warning: %t", command, got, tt.warns)
+				}
 			}
 		})
 	}
