@@ -181,6 +181,7 @@ func (c *client) opened(key string, at time.Time) {
 func (c *client) using(key string, v *visit) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	v.sent = time.Now()
 	times := c.conns[key]
 	if times == nil {
 		return

@@ -227,9 +227,14 @@ func (c comparison) pool(want plan.Outcome) (backends []plan.Backend) {
 
 // checkBackend checks that each attempt went to a backend that may get it.
 func (c comparison) checkBackend(want plan.Outcome) *mismatch {
-	pool := c.pool(want)
 	hasSession := c.client.cookies && want.Fields.Has("sticky")
 	for _, seen := range c.seen() {
+		pool := c.pool(want)
+		if seen.at.Before(c.sent) { // the client's earlier try may have met another version
+			for _, earlier := range c.outcomes(plan.Forwarded) {
+				pool = append(pool, c.pool(earlier)...)
+			}
+		}
 		is := func(test func(plan.Backend) bool) bool {
 			return slices.ContainsFunc(pool, func(b plan.Backend) bool { return b.Address == seen.backend && test(b) })
 		}

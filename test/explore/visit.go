@@ -51,6 +51,7 @@ type visit struct {
 	flood    bool          // the client may exceed rate limits
 
 	start, end time.Time
+	sent       time.Time // when the client last sent it; net/http repeats a request whose connection is reset
 	conn       connTimes
 	err        error
 	status     int
