@@ -81,6 +81,16 @@ func (l *lab) oldestConfiguration(v *visit) time.Time {
 // configured returns the span whose configurations the visit may have met.
 func (c comparison) configured() span { return span{c.lane.lab.oldestConfiguration(c.visit), c.end} }
 
+// excuseAny returns the reason why one of the mismatches is no fault, or "".
+func (c comparison) excuseAny(all []*mismatch) string {
+	for _, m := range all {
+		if why := c.excuse(m); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
 // excuse returns the reason why a mismatch is no fault, or "".
 func (c comparison) excuse(m *mismatch) string {
 	switch m.kind {
@@ -186,6 +196,13 @@ func (c comparison) poolHas(s span, relate func(regular, troubled []string) bool
 	return false
 }
 
+// poolHad is like poolHas, for an effect that lasts even if a change has since removed the backends that caused it.
+func (c comparison) poolHad(lasts time.Duration, relate func(regular, troubled []string) bool, kinds troubleKind) bool {
+	lately := span{c.start.Add(-lasts), c.end}
+	c.versions = slices.Concat(c.lane.timeline.during(lately), c.versions)
+	return c.poolHas(lately, relate, kinds)
+}
+
 // cookieCheckLasts is the time for which the cookie check continues after page loads have failed.
 const cookieCheckLasts = 35 * time.Second
 
@@ -210,8 +227,10 @@ func (c comparison) excuseByTarget() string {
 		return "the client was blocked" // docs/reference/actions.md, "Blocks"
 	case c.Session != "" && t.any(c.lasted(), loggingOut):
 		return "its session was ended" // docs/guides/company-login.md, "End sessions"
-	case c.askedForCookie() && c.poolHas(span{c.start.Add(-cookieCheckLasts), c.end}, some, broken):
+	case c.askedForCookie() && c.poolHad(cookieCheckLasts, some, broken):
 		return "failing backends began the cookie check" // docs/guides/overload.md
+	case c.askedForCookie() && t.any(span{c.start.Add(-cookieCheckLasts), c.end}, nodeFailing, c.lane.lab.nodesOf(c.client, c.connected())...):
+		return "its node's fault began the cookie check" // docs/guides/overload.md
 	case len(reached) > 0 && t.any(c.lasted(), closing, reached...):
 		return "a deadline closed it" // docs/guides/drain.md, "Set a deadline"
 	case t.any(span{c.start.Add(-afterFault), c.end}, broken, providerService) && c.status == http.StatusServiceUnavailable && len(reached) == 0:

@@ -50,13 +50,19 @@ func (l *lane) judge(v *visit) {
 		l.noteEarlyFailure(v)
 		return
 	}
+	all := append([]*mismatch{m}, m.others...)
+	why := c.excuseAny(all)
+	if why == "" && v.client.entry.node == nil {
+		l.lab.sleep(3 * askEvery) // the watch notices a move later than the clients
+		why = c.excuseAny(all)
+	}
+	if why != "" {
+		l.lab.count(func(c *counts) { c.Excused++ })
+		l.lab.logf(l.name, "excused, because %s: %s", why, v)
+		return
+	}
 	var texts []string
-	for _, one := range append([]*mismatch{m}, m.others...) {
-		if why := c.excuse(one); why != "" {
-			l.lab.count(func(c *counts) { c.Excused++ })
-			l.lab.logf(l.name, "excused, because %s: %s", why, v)
-			return
-		}
+	for _, one := range all {
 		texts = append(texts, one.text)
 	}
 	found := violation{Rule: m.rule, Kind: m.kind, since: v.start, origin: v.conn.opened}
