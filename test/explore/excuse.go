@@ -140,7 +140,7 @@ func (c comparison) excuseByNode() string {
 		return "its node was stopped" // docs/runbooks/upgrade.md, "When to restart instead"
 	case l.troubles.any(span{c.end.Add(-l.drainTimeout()), c.end.Add(-l.drainTimeout())}, nodeStopping, nodes...) && l.mayHaveVIP():
 		return "its node accepted it late in its drain" // docs/guides/virtual-ips.md, "Planned moves"
-	case throughVIP && len(l.vips.during(c.client.entry.address, c.connected())) > 2 && l.vips.movedOnPurpose(c.client.entry.address, c.connected()):
+	case throughVIP && l.vips.movedTwice(c.client.entry.address, c.connected()) && l.vips.movedOnPurpose(c.client.entry.address, c.connected()):
 		return "its address moved twice" // docs/guides/virtual-ips.md, "Planned moves"
 	case throughVIP && c.end.Sub(c.start) >= l.drainTimeout()/5 && l.vips.endsConnections(c.client.entry.address, c.connected()):
 		return "it outlasted the drain of its address" // docs/guides/virtual-ips.md, "Planned moves"

@@ -173,6 +173,18 @@ func (w *vipWatch) movedOnPurpose(address string, s span) bool {
 	return false
 }
 
+// movedTwice reports whether an address may have moved more than once during a span. The watch sees only one move if two
+// steps cause theirs at the same moment.
+func (w *vipWatch) movedTwice(address string, s span) bool {
+	moves := w.during(address, s)
+	if len(moves) != 2 {
+		return len(moves) > 2
+	}
+	moment := span{moves[1].at.Add(-4 * askEvery), moves[1].at}
+	causes := slices.Concat(w.lab.troubles.during(moment, moving, address), w.lab.troubles.during(moment, nodeDrained|nodeStopping))
+	return len(slices.DeleteFunc(causes, func(t trouble) bool { return t.from.Before(moment.from) })) > 1
+}
+
 // endsConnections reports whether moves that a step has caused may have ended a connection that lasted for a span. The
 // previous holder serves it for drain-timeout, or until a second move (docs/guides/virtual-ips.md, "Planned moves").
 func (w *vipWatch) endsConnections(address string, s span) bool {
@@ -184,7 +196,7 @@ func (w *vipWatch) endsConnections(address string, s span) bool {
 	drained := w.lab.troubles.any(span{moves[1].at, s.to}, nodeDrained, moves[0].holder)
 	overdue := s.to.Sub(moves[1].at) > w.lab.drainTimeout()-2*time.Second
 	if w.movedOnPurpose(address, s) {
-		return overdue || len(moves) > 2
+		return overdue || w.movedTwice(address, s)
 	}
 	return drained && overdue
 }
