@@ -135,6 +135,7 @@ func moveVIP(c *call) (response, error) {
 	if err != nil {
 		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: err.Error()}
 	}
+	cutsOff := v.Last != in.To && c.s.lastHolderServes(v)
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.cfg.WriteTimeout)
 	defer cancel()
 	if _, err := c.s.cfg.Store.Do(ctx, state.Command{Type: state.TypeStates, Actor: c.actor(), At: c.now(), VIPs: []state.VIPChange{ch}}); err != nil {
@@ -148,8 +149,16 @@ func moveVIP(c *call) (response, error) {
 	if now.Epoch == v.Epoch || now.Holder != in.To {
 		return response{}, &failure{status: http.StatusConflict, code: api.CodeUnable, detail: fmt.Sprintf("vip %q was moved or changed concurrently; check its status and try again", id)}
 	}
+	if cutsOff {
+		c.warnings.add("this move ends the connections to %s that node %s has kept since the previous move; to avoid that, move an address only once `lbctl show vip %s` lists none", v.Address, v.Last, id)
+	}
 	c.recordEvent(ctx, fmt.Sprintf("moved vip %s to node %s", id, in.To))
 	return c.object(view, now), nil
+}
+
+// lastHolderServes reports whether the previous holder of v still has clients, or has yet to report that it has handed v over.
+func (s *Server) lastHolderServes(v *state.VIP) bool {
+	return slices.ContainsFunc(s.cfg.VIPs.Nodes(v), func(n VIPNode) bool { return n.Node == v.Last && (n.Holds || n.Connections > 0) })
 }
 
 // claimVIP handles POST /vips/{id}/claim. It changes nothing in the replicated state, so it works without a quorum.

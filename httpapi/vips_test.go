@@ -118,3 +118,27 @@ func TestVIPs_restore(t *testing.T) {
 		t.Errorf("the address comes from the change %+v", origin)
 	}
 }
+
+// A node keeps its connections only until the address moves on to a third node.
+func TestVIPs_secondMove(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		kept  int
+		to    string
+		warns bool
+	}{{2, "n3", true}, {0, "n3", false}, {2, "n1", false}} {
+		h := newHarness(t)
+		h.fake.Update(func(f *apitest.Fake) { f.KeptConnections = tt.kept })
+		h.do(http.MethodPost, "/vips", `{"id":"web","address":"10.0.0.100"}`).want(http.StatusCreated)
+		move := func(to string) string {
+			r := h.do(http.MethodPost, "/vips/web/move", `{"to":"`+to+`"}`).want(http.StatusOK)
+			return strings.Join(api.Warnings(r.header), "\n")
+		}
+		if got := move("n1") + move("n2"); got != "" {
+			t.Errorf("the first move has the warning %q", got)
+		}
+		if got := move(tt.to); strings.Contains(got, "that node n1 has kept") != tt.warns {
+			t.Errorf("%+v: the warnings are %q", tt, got)
+		}
+	}
+}

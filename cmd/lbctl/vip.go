@@ -158,7 +158,7 @@ func (a *app) moveCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "move", Short: "Move a virtual address to another node", Args: cobra.ArbitraryArgs, RunE: requireSubcommand}
 	to := ""
 	vip := &cobra.Command{
-		Use: "vip ID", Aliases: []string{"vips"}, Short: "Move a virtual address to another node without dropping connections", Args: wantArgs(1, 1, "ID"),
+		Use: "vip ID", Aliases: []string{"vips"}, Short: "Move a virtual address to another node, and let its connections finish", Args: wantArgs(1, 1, "ID"),
 		ValidArgsFunction: a.completeIDs(vipResource()),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if to == "" {

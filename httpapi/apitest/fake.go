@@ -31,6 +31,8 @@ type Fake struct {
 	Removed       []string
 	Transferred   []string
 
+	KeptConnections int // of the previous holder of each virtual IP
+
 	Requests *recent.Log // the recent and live requests of node n1
 
 	Top func(top.Query) top.Report // the busiest clients of node n1; may be nil

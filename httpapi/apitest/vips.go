@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/lbnode/lbnode/httpapi"
@@ -18,6 +19,9 @@ func (s vips) Nodes(v *state.VIP) []httpapi.VIPNode {
 		n := httpapi.VIPNode{Node: m.ID, Holds: m.ID == v.Holder, Able: true, Connections: -1}
 		if v.Holder != "" && !n.Holds {
 			n.Why = v.Holder + " holds it"
+		}
+		if m.ID == v.Last {
+			s.f.Update(func(f *Fake) { n.Connections = cmp.Or(f.KeptConnections, -1) })
 		}
 		out = append(out, n)
 	}
