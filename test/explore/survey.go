@@ -263,6 +263,15 @@ func isRefusal(v *visit) bool {
 	return v.err != nil || slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusFound}, v.status)
 }
 
+// refuses reports whether the survey has a refusal for the client and the URL of v, which may be nil.
+func (s survey) refuses(v *visit) bool {
+	if v == nil {
+		return false
+	}
+	same := s[surveyKey{v.client.name, v.Host, v.Path}]
+	return same != nil && isRefusal(same)
+}
+
 // isNew reports whether a step has changed what is behind the URL of a visit, or whether its client gets that. The
 // earlier survey cannot tell if it lacks the URL, if a maintenance page has hidden it, or if even the member did not get it.
 func (l *lane) isNew(v *visit, before, after survey) bool {
@@ -349,6 +358,7 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 	guardedBefore := l.guarded(before, client)
 	guardedNow := l.guarded(after, client)
 	reachedBefore := l.reach(before, client)
+	hadPair := slices.ContainsFunc(slices.Collect(maps.Keys(guardedBefore)), func(resource string) bool { return reachedBefore[resource] != nil })
 	for resource, v := range l.reach(after, client) {
 		was := before[surveyKey{client, v.Host, v.Path}]
 		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
@@ -371,6 +381,8 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 			continue
 		case guardedNow[resource] != nil && !wasRefused && !l.protects(guardedNow[resource]):
 			continue
+		case hadPair && reachedBefore[resource] != nil && before.refuses(guardedNow[resource]):
+			continue // the pair has had its warning, and the client gets what it got (docs/reference/warnings.md, "Second URLs")
 		case v.moveTo != "" && s.Lane == plan.Everyone:
 			continue // a restore repeats no advice about single objects
 		case v.moveTo != "" && bypassed:
