@@ -62,12 +62,13 @@ const (
 	// A late response outweighs several prompt ones, so an endpoint is prompt only if nearly all of its responses are.
 	lateWeight    = 4
 	minPromptness = -16
+	barelyPrompt  = 3
 	maxPromptness = 32
 	maxStaying    = 8
 )
 
 // prompt reports whether the endpoint responds at once, so that a long wait is a sign of trouble.
-func (h habit) prompt() bool { return h.promptness >= 3 }
+func (h habit) prompt() bool { return h.promptness >= barelyPrompt }
 
 // slow reports whether the endpoint usually takes several seconds to respond.
 func (h habit) slow() bool { return h.promptness < -lateWeight }
@@ -89,6 +90,15 @@ func (h *habit) noteResponse(wait time.Duration, backend uint8) {
 	}
 	if h.prompt() {
 		h.longest = 0
+	}
+}
+
+// noteStall records a late response of a prompt endpoint, from a backend that had served nobody else. One stall delays many
+// requests, so they only weaken the habit. A hang soon after the stall would otherwise pass for long polls. If these are
+// long polls, their next round ends the habit.
+func (h *habit) noteStall() {
+	if h.prompt() {
+		h.promptness = max(h.promptness-lateWeight, barelyPrompt)
 	}
 }
 

@@ -98,3 +98,20 @@ func TestHabits_concurrentUpdates(t *testing.T) {
 		t.Errorf("one of two late responses is missing in %+v", h)
 	}
 }
+
+func TestHabit_oneStall(t *testing.T) {
+	t.Parallel()
+	h := habit{promptness: maxPromptness}
+	for range 100 {
+		h.noteStall()
+	}
+	if !h.prompt() {
+		t.Errorf("one stall has made the habit %+v", h)
+	}
+	h.noteResponse(8*time.Second, 1)
+	h.noteResponse(8*time.Second, 1)
+	h.noteStall()
+	if !h.slow() {
+		t.Errorf("the next requests were late too, but the habit is %+v", h)
+	}
+}

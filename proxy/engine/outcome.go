@@ -50,6 +50,7 @@ type progress struct {
 	lasting  bool        // counted by Attempt.AddLasting
 	overdue  bool        // counted by Handle.AddOverdue
 	judged   bool        // counted by Attempt.Judge
+	heldUp   bool        // see habit.noteStall
 }
 
 // clientAddr returns the address of the exchange's client.
@@ -251,6 +252,7 @@ func (e *exchange) handleWatch() {
 		o.Class, _ = e.tunnel.classify()
 	}
 	e.judged = true
+	e.heldUp = waiting && e.habit().promptness > barelyPrompt && e.attempt.Upstream.StandsStill()
 	e.attempt.Judge(o)
 	// It is unknown how long the client will wait, so the request is judged as if it left after the shortest long poll.
 	e.overdue = waiting && !e.mayBePolling(shortestPoll)

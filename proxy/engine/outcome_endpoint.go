@@ -65,6 +65,8 @@ func (e *exchange) addToHabit(h habit, k upstream.Kind) habit {
 	backend := uint8(e.attempt.Upstream.Number()%255) + 1
 	waited := e.waitBeforeLeaving()
 	switch {
+	case e.resp.started && e.heldUp:
+		h.noteStall()
 	case e.resp.started:
 		if e.req.bytes < maxPollSize { // the wait includes the upload
 			h.noteResponse(e.resp.firstByte, backend)

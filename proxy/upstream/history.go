@@ -141,6 +141,12 @@ func (a Attempt) ServesOthers() bool {
 	return last != 0 && last > a.start-shortly
 }
 
+// StandsStill reports whether the backend has served no request in the last moments.
+func (u *Upstream) StandsStill() bool {
+	const moments = 2 * time.Second
+	return u.set.clock()-time.Duration(u.servedAt.Load()) > moments
+}
+
 // Struggling reports whether the backend has served none of its last four requests.
 func (h *history) Struggling() bool { return h.doubts.Load()&15 == 15 }
 
