@@ -41,12 +41,12 @@ func newBedDisk(b *testbed, dir string) *bedDisk {
 	}
 	b.t.Cleanup(func() { b.check(unix.Unmount(dir, unix.MNT_DETACH)) })
 	go func() {
-		runtime.LockOSThread() // never unlocked, so the thread and its filter end with the goroutine
+		// The filter cannot be removed, so the thread is never unlocked. It must not end either; see childAttr.
+		runtime.LockOSThread()
 		for f := range d.onThread {
 			f()
 		}
 	}()
-	b.t.Cleanup(func() { close(d.onThread) })
 	var listener int
 	if err := d.run(func() (err error) { listener, err = interceptSyncs(); return err }); err != nil {
 		b.t.Skipf("needs the seccomp notifications of Linux 5.19: %v", err)
