@@ -93,9 +93,9 @@ func (h *habit) noteResponse(wait time.Duration, backend uint8) {
 	}
 }
 
-// noteStall records a late response of a prompt endpoint, from a backend that had served nobody else. One stall delays many
-// requests, so they only weaken the habit. A hang soon after the stall would otherwise pass for long polls. If these are
-// long polls, their next round ends the habit.
+// noteStall records a late response from a backend that sent no other response in the meantime. It lowers the score but
+// keeps the endpoint classified as prompt. Otherwise, one stall would reclassify it as a long poll and hide a later hang.
+// Real long polls are reclassified when they are late again.
 func (h *habit) noteStall() {
 	if h.prompt() {
 		h.promptness = max(h.promptness-lateWeight, barelyPrompt)
