@@ -37,6 +37,9 @@ func (n *Node) cutOff(c cutoff) {
 		for _, id := range n.proxy.Set().Predecessors(c.Backend) {
 			n.engine.CutOff(id)
 		}
+		for _, id := range n.opts.Before.ReplacedBy(c.Backend) {
+			n.cutOffInOldProcesses(cutoff{Backend: id})
+		}
 	case c.Blocks != nil:
 		n.engine.CutOffBlocked()
 	case c.Leaving.IsValid():
@@ -44,6 +47,10 @@ func (n *Node) cutOff(c cutoff) {
 	case c.Returned.IsValid():
 		n.engine.UndrainAddr(c.Returned)
 	}
+	n.cutOffInOldProcesses(c)
+}
+
+func (n *Node) cutOffInOldProcesses(c cutoff) {
 	if len(n.opts.Before.Processes()) == 0 {
 		return
 	}

@@ -78,6 +78,7 @@ func (n *Node) followViews(ctx context.Context) {
 		}
 		served := n.leaderless.Overlay(v)
 		// A panic in one component must not keep the view from the others.
+		contain.Run(n.log, "old processes", func() { n.noteReplacements(last, served) })
 		contain.Run(n.log, "certificates", func() { n.certs.Update(v) }) // certificates must be loaded before the routes that use them
 		if n.compile(v) == nil {
 			contain.Run(n.log, "ports", func() { n.ports.Update(v) }) // routes must be in effect before their ports open

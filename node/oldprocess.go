@@ -153,6 +153,40 @@ func (n *Node) inFlightByBackend() handover.Running {
 	return out
 }
 
+// noteReplacements makes drains wait for the old processes' requests to the backends that were replaced between the views old
+// and v. The proxy does the same for the requests of this process.
+func (n *Node) noteReplacements(old, v *state.View) {
+	if len(n.opts.Before.Processes()) == 0 {
+		return
+	}
+	removed := map[string][]string{} // by address
+	var added []*state.Backend
+	for _, id := range v.Changed(old, state.KindBackend) {
+		before, existed := old.Backend(id)
+		b, exists := v.Backend(id)
+		switch {
+		case existed && !exists:
+			address := dialAddress(before)
+			removed[address] = append(removed[address], id)
+		case exists && !existed:
+			added = append(added, b)
+		}
+	}
+	change := handover.Replacements{}
+	for _, b := range added {
+		change[b.ID] = removed[dialAddress(b)]
+	}
+	n.opts.Before.Replace(change)
+}
+
+// dialAddress returns a backend's address without its scheme and base path, if it has that form.
+func dialAddress(b *state.Backend) string {
+	if a, err := state.ParseAddress(b.Address); err == nil {
+		return a.HostPort()
+	}
+	return b.Address
+}
+
 // traffic implements [drain.Traffic]. It includes the requests of the old processes after an upgrade.
 type traffic struct{ n *Node }
 

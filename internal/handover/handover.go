@@ -50,6 +50,9 @@ type message struct {
 	Relink          bool     `json:"relink,omitempty"`  // comes with a connection to the process that serves from now on
 	Abort           bool     `json:"abort,omitempty"`   // asks the old process to close all connections and exit
 
+	// Replacements accompanies Earlier. Version 0.5.0 and earlier ignore it.
+	Replacements Replacements `json:"replacements,omitempty"`
+
 	// Order is the text of an [Order]. It is sent only to a process that has set Process.ObeysOrders.
 	Order []byte `json:"order,omitempty"`
 

@@ -34,7 +34,12 @@ type oldProcess struct {
 	quiet   bool
 	hurried bool
 	aborted bool
+
+	replacements Replacements
 }
+
+// mayUse reports whether the process has requests to a backend, or can still start some.
+func (o *oldProcess) mayUse(backend string) bool { return o.running[backend] > 0 || !o.quiet }
 
 // follow adds o to the old processes, and receives its messages until the connection closes. p.mu must be held.
 func (p *Predecessor) follow(o *oldProcess) {
@@ -54,7 +59,7 @@ func (p *Predecessor) follow(o *oldProcess) {
 
 // adopt follows an earlier process that [Predecessor.PassOn] has introduced, and enforces MaxOldProcesses.
 func (p *Predecessor) adopt(l *link, m message) {
-	adopted := &oldProcess{Process: *m.Earlier, link: l, running: m.Running, quiet: m.Quiet}
+	adopted := &oldProcess{Process: *m.Earlier, link: l, running: m.Running, quiet: m.Quiet, replacements: m.Replacements}
 	p.mu.Lock()
 	p.follow(adopted)
 	slices.SortStableFunc(p.old, func(a, b *oldProcess) int { return a.Replaced.Compare(b.Replaced) })
@@ -124,7 +129,7 @@ func (p *Predecessor) PassOn(next *Successor) error {
 	}
 	for _, o := range p.selectOld(func(o *oldProcess) bool { return o.PID != 0 && !o.aborted }) {
 		p.mu.Lock()
-		introduction := message{Earlier: new(o.Process), Running: o.running, Quiet: o.quiet}
+		introduction := message{Earlier: new(o.Process), Running: o.running, Quiet: o.quiet, Replacements: o.replacements}
 		p.mu.Unlock()
 		if err := connect(next.link.Load(), introduction, o.link); err != nil {
 			return err
@@ -183,9 +188,15 @@ func (p *Predecessor) Running() Running {
 	return sum
 }
 
-// InFlight returns the number of requests that the old processes still have in flight to a backend.
+// InFlight returns the number of requests that the old processes still have in flight to a backend, and to those that
+// it has replaced.
 func (p *Predecessor) InFlight(backend string) (n int64) {
-	p.each(func(o *oldProcess) { n += o.running[backend] })
+	p.each(func(o *oldProcess) {
+		n += o.running[backend]
+		for _, removed := range o.replacements[backend] {
+			n += o.running[removed]
+		}
+	})
 	return n
 }
 

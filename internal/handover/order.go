@@ -28,10 +28,7 @@ func (p *Predecessor) Send(order Order) {
 	if order.Standing {
 		p.standing = order.Text
 	}
-	concerned := func(o *oldProcess) bool {
-		// The count of a process that still starts requests may be out of date.
-		return order.Backend == "" || o.running[order.Backend] > 0 || !o.quiet
-	}
+	concerned := func(o *oldProcess) bool { return order.Backend == "" || o.mayUse(order.Backend) }
 	for _, o := range p.selectOld(concerned) {
 		switch {
 		case o.ObeysOrders:

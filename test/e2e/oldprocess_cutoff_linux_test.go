@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -167,6 +168,33 @@ func TestOldProcesses_deployDeadline(t *testing.T) {
 				t.Error("a later reload closed an idle connection")
 			}
 		})
+	}
+}
+
+// A drain covers an old process's connections to a replaced backend, also after that process has been passed on.
+func TestOldProcesses_replacedBackend(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, 1, "--drain-timeout", "2m").nodes[0]
+	web := httptest.NewServer(http.HandlerFunc(serveLongResponses))
+	t.Cleanup(web.Close)
+	lbctl := ctl{t: t, env: []string{"LBCTL_API=http://" + n.api}}
+	file := filepath.Join(t.TempDir(), "sites.yaml")
+	apply := func(sites string) {
+		writeFile(t, file, strings.ReplaceAll(sites, "WEB", web.Listener.Addr().String()))
+		lbctl.run(0, "apply", "--file", file)
+	}
+	apply("sites: {a: {https: false, backends: [WEB]}}")
+	n.openSession(n.proxy).Close()
+	socket := n.requestFrom("127.0.0.1", n.proxy, "/socket")
+	n.replace(n)
+	apply("sites: {a: {https: false, redirect: 'http://b.test'}, b.test: {https: false, backends: [WEB]}}")
+	n.replace(n)
+	if socket.ends(time.Second) {
+		t.Fatal("the WebSocket has ended before the deployment")
+	}
+	lbctl.run(0, "deploy", "b.test", newBackend(t, "second").addr, "--deadline", "1s", "--on-deadline", api.DrainClose)
+	if !socket.ends(formTime) {
+		t.Error("the WebSocket is still open, although its backend has drained")
 	}
 }
 
