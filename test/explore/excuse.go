@@ -19,6 +19,8 @@ import (
 const (
 	// afterFault is how long the effects of a fault may outlast it: two health checks, an election and a failover.
 	afterFault = 8 * time.Second
+	// afterFullDisk also covers the leader's wait before it resends changes (docs/internals/reliability.md, "A full disk").
+	afterFullDisk = 14 * time.Second
 	// longestVeto is how long a node may avoid a backend that has failed (docs/guides/balancing.md).
 	longestVeto = 35 * time.Second
 	// storedLate is how old the configuration of a node that was killed can be (docs/architecture.md, view.snap).

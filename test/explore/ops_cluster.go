@@ -289,13 +289,17 @@ func (l *lab) failNode(s plan.Step) bool {
 	if s.With == "partition" || s.With == "fill-disk" {
 		kind = nodeApart
 	}
+	lingers := afterFault
+	if s.With == "fill-disk" {
+		lingers = afterFullDisk
+	}
 	var repairs []func()
 	for _, n := range nodes {
 		if !n.busy.TryLock() {
 			continue
 		}
 		defer n.busy.Unlock()
-		defer l.troubles.begin(kind, n.name)(afterFault)
+		defer l.troubles.begin(kind, n.name)(lingers)
 		repairs = append(repairs, n.fail(s.With))
 	}
 	l.sleep(s.Variant().Lasts)
@@ -305,7 +309,7 @@ func (l *lab) failNode(s plan.Step) bool {
 	for _, n := range nodes {
 		l.awaitRecovery(n, s.Lane)
 	}
-	l.keepWatching(afterFault + 3*time.Second)
+	l.keepWatching(lingers + 3*time.Second)
 	return len(repairs) > 0
 }
 
