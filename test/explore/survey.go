@@ -449,6 +449,11 @@ func (l *lane) checkExplanations() {
 		if r := e.Nodes[0].Refusal; r != nil && r.Status == http.StatusTooManyRequests && l.site.HasAnywhere("rate_limit") {
 			continue
 		}
+		// A process that has started since the visit needs the provider (docs/reference/errors.md, login_unavailable).
+		providerFailed := l.lab.troubles.any(since(v.start.Add(-afterFault)), broken, providerService)
+		if r := e.Nodes[0].Refusal; r != nil && r.Code == "login_unavailable" && providerFailed {
+			continue
+		}
 		if want := unexplained(e.Nodes[0], v); want != "" {
 			l.violate(violation{Rule: foretold, Kind: "explain-differs", since: v.start}, "%s; explain says %s", v, want)
 		}
