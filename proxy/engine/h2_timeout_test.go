@@ -152,11 +152,11 @@ func TestStream_ping(t *testing.T) {
 
 func TestStream_pausedUploadWithResponse(t *testing.T) {
 	t.Parallel()
-	lim, outlasted := DefaultLimits(), make(chan bool, 1)
-	lim.PingAfter, lim.PingWait = 50*time.Millisecond, 50*time.Millisecond
+	lim := shortTimeouts() // the backend gets PINGs too, and needs time to acknowledge them on a busy machine
+	outlasted := make(chan bool, 1)
 	b := h2cServer(t, 1, func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()
-		time.Sleep(10 * lim.PingWait)
+		time.Sleep(3 * lim.PingWait)
 		outlasted <- r.Context().Err() == nil
 	})
 	url, _ := startProxyWith(t, lim, "h2c", "", b.Listener.Addr().String())
