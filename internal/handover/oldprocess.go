@@ -188,8 +188,8 @@ func (p *Predecessor) Running() Running {
 	return sum
 }
 
-// InFlight returns the number of requests that the old processes still have in flight to a backend, and to those that
-// it has replaced.
+// InFlight returns the number of requests that the old processes still have in flight to a backend. It includes
+// requests to the backends listed by [Predecessor.ReplacedBy].
 func (p *Predecessor) InFlight(backend string) (n int64) {
 	p.each(func(o *oldProcess) {
 		n += o.running[backend]

@@ -5,7 +5,7 @@ import "slices"
 // An old process counts requests by the backend IDs of its last configuration. This file keeps track of the backends
 // that later changes have put in their place.
 
-// Replacements maps the ID of a new backend to those of the removed backends whose address it has taken over.
+// Replacements maps a new backend's ID to the IDs of the removed backends that had the same address.
 type Replacements map[string][]string
 
 // Replace makes the old processes' requests to removed backends count for their replacements. The change must have an
