@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"net/http"
@@ -233,7 +234,7 @@ func (c comparison) excuseByTarget() string {
 		return "failing backends began the cookie check" // docs/guides/overload.md
 	case c.askedForCookie() && t.any(span{c.start.Add(-cookieCheckLasts), c.end}, nodeFailing, c.lane.lab.nodesOf(c.client, c.connected())...):
 		return "its node's fault began the cookie check" // docs/guides/overload.md
-	case len(reached) > 0 && t.any(c.lasted(), closing, reached...):
+	case len(reached) > 0 && t.any(c.configured(), closing, reached...), len(reached) == 0 && c.closedOnItsWay():
 		return "a deadline closed it" // docs/guides/drain.md, "Set a deadline"
 	case t.any(span{c.start.Add(-afterFault), c.end}, broken, providerService) && c.status == http.StatusServiceUnavailable && len(reached) == 0:
 		return "the provider was down" // docs/reference/errors.md, auth_unavailable and login_unavailable
@@ -259,6 +260,21 @@ func (c comparison) excuseByTarget() string {
 	}
 	c.lane.outage.failed(c.visit)
 	return why
+}
+
+// closedOnItsWay reports whether a deadline has ended the request before its backend saw it. A backend gets new requests
+// that late from sticky sessions, and from a node that has missed changes.
+func (c comparison) closedOnItsWay() bool {
+	t := &c.lane.lab.troubles
+	if !bytes.Contains(c.body, []byte("drain_closed")) && !strings.HasPrefix(c.header.Get("Grpc-Message"), "drain_closed") {
+		return false
+	}
+	isBehind := t.any(c.lasted(), nodeFault, c.lane.lab.nodesOf(c.client, c.connected())...)
+	closes := func(b plan.Backend) bool { return t.any(c.configured(), closing, b.Address) }
+	return slices.ContainsFunc(c.outcomes(plan.Forwarded), func(want plan.Outcome) bool {
+		hasSession := c.client.cookies && want.Fields.Has("sticky")
+		return (isBehind || hasSession) && slices.ContainsFunc(c.pool(want), closes)
+	})
 }
 
 func (c comparison) failsWhenEmpty() bool {
