@@ -33,6 +33,7 @@ func manualDifferences() []manualDifference {
 		scheduled = "the node cannot know which lbctl will read a scheduled backup, and wrapping its sites for 0.4.0 would keep nodes of 0.5.0 from restoring it"
 	)
 	return []manualDifference{
+		{"0.4.0", "getting-started.md", "new", "draining backend site-shop.example.com_10.0.1.15-8080", "draining backend 10.0.1.15:8080", names},
 		{"0.4.0", "guides/changes.md", "new", "+ route site-shop.example.com\n", "+ route shop.example.com\n", names},
 		{"0.4.0", "guides/changes.md", "new", "updated route site-shop.example.com: ...", "updated route shop.example.com: ...", names},
 		{"0.4.0", "guides/deploy.md", "new", "0% of pool site-www.example.com", "0% of pool www.example.com", names},
