@@ -121,7 +121,7 @@ func newWorldWith(t testing.TB, mk New, set Settings, route string, backends ...
 	if s, ok := w.e.(secured); ok {
 		w.addr, w.tls = s.TLSAddrs()[0].String(), s.client
 	}
-	t.Cleanup(func() {
+	cleanUp(t, func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
 		_ = w.e.Shutdown(ctx) // a timeout is expected, because tests leave connections open
@@ -136,6 +136,15 @@ func newWorldWith(t testing.TB, mk New, set Settings, route string, backends ...
 		}
 	})
 	return w
+}
+
+// cleanUp is like t.Cleanup, but drops f once it has run. Package testing keeps the functions of parallel tests until
+// the last test ends, and each engine that they refer to takes megabytes.
+func cleanUp(t testing.TB, f func()) {
+	t.Cleanup(func() {
+		f()
+		f = nil
+	})
 }
 
 // update applies the test's latest configuration to the proxy.
