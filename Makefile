@@ -19,7 +19,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 .PHONY: all build build-faults run cross soak soak-pairs availability crowd lint fmt fuzz docs packages release site bench clean
 .PHONY: lbkube test-lbkube conformance lint-js release-check test-advice test-apps test-containers test-install test-kernels test-manuals test-packages test-plain test-release
 .PHONY: explore explore-replay last-release precompile test-seeds test-dashboard test-e2e-all test-race-all
-.PHONY: test test-short test-smoke test-full test-race test-race-serial test-e2e test-e2e-portable
+.PHONY: test test-short test-smoke test-full test-heavy test-race test-race-serial test-e2e test-e2e-portable
 .NOTPARALLEL:
 
 all: build
@@ -43,7 +43,7 @@ run: build ## run three nodes and sample backends on loopback, with traffic and 
 
 # Each test target can also be run alone. Use make -k to see the failures of all of them.
 test: test-short test-lbkube test-smoke ## run the short tests of every package and a few end-to-end tests
-test-full: test test-e2e test-dashboard test-e2e-portable test-race test-race-serial ## also run the slow tests, and the race detector on concurrent code
+test-full: test test-e2e test-dashboard test-e2e-portable test-race test-race-serial test-heavy ## also run the slow tests, and the race detector on concurrent code
 
 release-check: export REQUIRE_TEST_PROGRAMS := 1
 release-check: TABLE :=
@@ -58,6 +58,10 @@ PLAIN_TESTS := TestLease_neverTwoHolders|TestLease_rules|TestGuards_everyReading
 # These have little or no concurrency of their own. make test runs them, and only test-race-all adds the race detector.
 CALM := ./api ./change/... ./cmd/lbctl ./httpapi/ui ./internal/btree ./internal/buildinfo ./internal/clientid ./packaging/... ./proxy/route ./state/... ./status/events ./test/...
 CALM_TESTS := TestGuards_.*|TestSecrets_neverLeak|TestHistory_compacted|TestACME_keyTypes
+# These take minutes under the race detector, which sees their code in shorter tests. Only test-race-all adds it.
+# make test runs the first list, and test-heavy the second.
+HEAVY_SHORT := TestProvider_(failsEverywhere|failingTarget|impairedHolder|successorFails)|TestQueueing|TestLate_.*Queue|TestTakeover_converges|TestKeeper_manyMembers|TestNetworks|TestSites_recorded|TestStore_largeChanges|TestLeader_subsets
+HEAVY_LONG := TestCluster_(flappingBackendsCostFewEntries|probesBeginTogether)|TestScale_hundredNodes|TestDrain_nothingStartsAfterApplied|TestEngine_h2spec|TestPortable_behavesByH2
 # These repeat the engine's suite for HTTP/2 without TLS. Only test-race-all runs them.
 H2C_SUITES := TestEngine_behavesByH2C|TestEngine_behavesBeforeH2C
 # except lists all packages but the given ones.
@@ -76,8 +80,11 @@ test-plain: ## run the simulations at full size, of which make test runs a sampl
 	$(GOTEST) $(TESTFLAGS) -timeout 10m $(PLAIN) ./proxy/balance ./proxy/gzip
 	$(GOTEST) $(TESTFLAGS) -timeout 10m -run '^($(PLAIN_TESTS)|TestInvalidDocuments_costLittle)$$' ./entry/vip ./httpapi ./proxy ./rollout
 
+test-heavy:
+	$(GOTEST) $(TESTFLAGS) -p 3 -timeout 10m -run '^($(HEAVY_LONG))$$' ./health ./node ./proxy/engine
+
 test-race:
-	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 3 -timeout 20m -skip '^($(PLAIN_TESTS)|$(CALM_TESTS)|$(H2C_SUITES))$$' $(call except,$(SERIAL) $(PLAIN) $(CALM))
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 3 -timeout 20m -skip '^($(PLAIN_TESTS)|$(CALM_TESTS)|$(HEAVY_SHORT)|$(HEAVY_LONG)|$(H2C_SUITES))$$' $(call except,$(SERIAL) $(PLAIN) $(CALM))
 
 test-race-serial:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 2 -timeout 20m $(SERIAL)
