@@ -177,6 +177,9 @@ func (c *clientConn) finish(a reply) (resp []byte, sent bool, err error) {
 	var refused *RefusedError
 	if errors.As(err, &refused) {
 		c.nc.mux.logRefused(c.nc.peer.RemoteAddr, refused)
+		if refused.code == refusedSize || refused.code == refusedClosing {
+			c.ok = false // the peer closes the connection next
+		}
 		return nil, false, err
 	}
 	if err != nil {

@@ -386,3 +386,23 @@ func BenchmarkCall(b *testing.B) {
 		}
 	}
 }
+
+// The peer closes the connection after some refusals. A call that reused it just before would have an unknown outcome.
+func TestCall_reuseAfterRefusal(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "n1", "c1"), start(t, "n2", "c1")
+	for code, want := range map[refusal]bool{refusedSize: false, refusedClosing: false, refusedMethod: true} {
+		c, err := a.connect(within(t, 10*time.Second), b.Advertise())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.ok = true // as after any reply
+		if _, sent, err := c.finish(refusedReply(code, "no")); sent || !errors.Is(err, ErrRefused) {
+			t.Errorf("refusal %d: sent = %t, error = %v, want false and %v", code, sent, err, ErrRefused)
+		}
+		if got := c.usable(); got != want {
+			t.Errorf("refusal %d: the connection is reused = %t, want %t", code, got, want)
+		}
+		c.abort()
+	}
+}
