@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // gRPC metadata that a test client sends to request special behavior from the test server.
@@ -244,12 +244,7 @@ func grpcSilent(ctx context.Context, t *testing.T, w *grpcWorld) {
 
 // grpcUnavailable checks that the client gets a retryable code when no backend is reachable.
 func grpcUnavailable(ctx context.Context, t *testing.T, w *grpcWorld) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln.Close() // the address now refuses connections
-	w.views.Put(state.KindBackend, fmt.Sprintf(`{"id":"b0","address":%q,"pool":"web"}`, ln.Addr()))
+	w.views.Put(state.KindBackend, fmt.Sprintf(`{"id":"b0","address":%q,"pool":"web"}`, testenv.Addr(t)))
 	w.update()
 	w.wantRefused(ctx, t, codes.Unavailable, "connect_failed")
 	w.views.Delete(state.KindBackend, "b0")
