@@ -454,14 +454,14 @@ func (l *lane) checkExplanations() {
 		if r := e.Nodes[0].Refusal; r != nil && r.Code == "login_unavailable" && providerFailed {
 			continue
 		}
-		if want := unexplained(e.Nodes[0], v); want != "" {
+		if want := l.unexplained(e.Nodes[0], v); want != "" {
 			l.violate(violation{Rule: foretold, Kind: "explain-differs", since: v.start}, "%s; explain says %s", v, want)
 		}
 	}
 }
 
 // unexplained returns what an explanation has predicted, if the visit differs from that.
-func unexplained(e api.NodeExplanation, v *visit) string {
+func (l *lane) unexplained(e api.NodeExplanation, v *visit) string {
 	seen := v.lastSeen()
 	switch {
 	case e.Redirect != nil:
@@ -479,7 +479,12 @@ func unexplained(e api.NodeExplanation, v *visit) string {
 		eligible := slices.ContainsFunc(e.Pool.Backends, func(b api.ExplainedBackend) bool {
 			return b.Address == strings.TrimPrefix(seen.backend, "https://") && b.Eligible
 		})
-		if e.Sent.Path != seen.path || !eligible {
+		// Another backend may have recovered since the visit, which ends the use of backups and of backends that are
+		// down (docs/concepts.md, "How health is decided").
+		recovering := slices.ContainsFunc(e.Pool.Backends, func(b api.ExplainedBackend) bool {
+			return b.Eligible && l.lab.troubles.any(since(v.start), broken|restarting|gone, b.Address, "https://"+b.Address)
+		})
+		if e.Sent.Path != seen.path || !eligible && !recovering {
 			return fmt.Sprintf("that the path is %s, and that the backend is eligible: %t", e.Sent.Path, eligible)
 		}
 	default:
