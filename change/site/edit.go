@@ -194,6 +194,7 @@ func (e Edit) finish(p *Plan) error {
 	}
 	p.noteUnreached(next, routes)
 	p.noteKeptTarget(routes[0])
+	p.noteReusedPool(next, routes[0])
 	if e.redirects() {
 		return e.checkRedirect(p, Routes(next, f), routes)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lbnode/lbnode/change"
 	"github.com/lbnode/lbnode/internal/jsontree"
 	"github.com/lbnode/lbnode/state"
 )
@@ -51,6 +52,30 @@ func (p *Plan) noteKeptTarget(r *state.Route) {
 	}
 	p.Notes = append(p.Notes, fmt.Sprintf("%s keeps its %s, so requests still go elsewhere; to use only the listed backends, run `lbctl set site %[1]s --set backend_pool=%[3]s`",
 		Ref{p.entry.Hosts[0], path.Prefix}, strings.Join(targetsOf(r), " and "), p.Pool()))
+}
+
+// noteReusedPool names the settings that a new site or path gets from an existing pool. r is its route in next.
+// A deletion or a rollback leaves a pool behind if it still has backends.
+func (p *Plan) noteReusedPool(next *state.View, r *state.Route) {
+	id := p.Pool()
+	path := p.entry.Paths[0]
+	isNew := p.View.Get(state.KindRoute, r.ID) == nil
+	if !isNew || !path.ownPool || p.View.Get(state.KindPool, id) == nil {
+		return
+	}
+	given := path.poolFields(id)
+	fields := jsontree.Of(p.newPool(id, given)).Merge(given)
+	reset := state.Op{Verb: state.VerbPut, Kind: state.KindPool, ID: id, Value: fields.JSON()}
+	fresh, res := change.Try(next, state.Command{Type: state.TypeTxn, Ops: []state.Op{reset}})
+	if res.Refusal != nil { // the request is valid only with the stored settings, so it relies on them
+		return
+	}
+	got, _ := next.Pool(id)
+	want, _ := fresh.Pool(id)
+	if names := jsontree.Difference(jsontree.Of(&want.PoolSpec), jsontree.Of(&got.PoolSpec)).Names(); len(names) > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("%s reuses an existing pool and keeps its settings (%s); check them with `lbctl show pool %s`",
+			Ref{p.entry.Hosts[0], path.Prefix}, strings.Join(names, ", "), id))
+	}
 }
 
 // differing returns the members of a patch that name a value in which two objects differ.

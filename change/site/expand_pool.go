@@ -46,10 +46,15 @@ func (p *Plan) rootChecksCookies() bool {
 	return !exists || root.OverloadProtection.ChecksCookies()
 }
 
+// poolFields returns the fields that the path states for its pool, which has the given ID.
+func (p *Path) poolFields(id string) value {
+	return p.Pool.With("sticky", stickyOf(p.Pool.Get("sticky"), id))
+}
+
 // expandPool adds the pool of a path, and its backends.
 func (p *Plan) expandPool(path *Path) {
 	id := pathID(p.ID, path.Prefix)
-	given := path.Pool.With("sticky", stickyOf(path.Pool.Get("sticky"), id))
+	given := path.poolFields(id)
 	var derived poolObject
 	switch old, exists := p.View.Pool(id); {
 	case !exists:

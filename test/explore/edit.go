@@ -59,6 +59,9 @@ func (l *lane) edit(s plan.Step) bool {
 		if predicted.unsure() {
 			l.lab.rejected(o, predicted, began)
 		}
+		if slices.ContainsFunc(predicted.warnings, reusesPool) {
+			return reply{code: exitInvalid, text: "the operator does not want the settings of an earlier pool"}
+		}
 		r := send()
 		l.checkPreview(o, predicted, r)
 		l.checkAccepted(s, e, r)
@@ -83,6 +86,9 @@ func (l *lane) edit(s plan.Step) bool {
 	}
 	return true
 }
+
+// reusesPool reports whether a warning says that a new site or path gets earlier settings (docs/guides/change-sites.md).
+func reusesPool(warning string) bool { return hasPhrase(warning, "reuses an existing pool") }
 
 // checkAccepted applies rule 3 to an edit that can conflict with no setting of the site. Otherwise, a product that rejects
 // everything would pass.

@@ -480,7 +480,7 @@ func (l *lane) unexplained(e api.NodeExplanation, v *visit) string {
 			return b.Address == strings.TrimPrefix(seen.backend, "https://") && b.Eligible
 		})
 		// Another backend may have recovered since the visit, which ends the use of backups and of backends that are
-		// down (docs/concepts.md, "How health is decided").
+		// down (docs/guides/balancing.md and health-checks.md).
 		recovering := slices.ContainsFunc(e.Pool.Backends, func(b api.ExplainedBackend) bool {
 			return b.Eligible && l.lab.troubles.any(since(v.start), broken|restarting|gone, b.Address, "https://"+b.Address)
 		})

@@ -369,7 +369,7 @@ func filesEdit(s Site, step Step, _ Variant) (Edit, bool) {
 
 func deleteEdit(s Site, step Step, _ Variant) (Edit, bool) {
 	shared := step.Path == "/" && s.Second == "pool"
-	// A pool with backends that were added by hand stays, and a later site would find it (docs/reference/certificates.md).
+	// A pool with backends that were added by hand stays, and a later site would find it (docs/guides/change-sites.md).
 	keepsPool := slices.ContainsFunc(s.Prefixes(), func(prefix string) bool {
 		byHand := slices.ContainsFunc(s.Paths[prefix].Backends, func(b Backend) bool { return b.Added || b.Tagged })
 		if step.Path == "/" {
