@@ -152,6 +152,7 @@ func (l *lane) sender(o *operator, e plan.Edit, way plan.Way, after plan.Site) (
 
 func (l *lane) writeDocument(s plan.Site) (file string) {
 	file = string(l.name) + ".json"
+	l.lastDocument = s.Document()
 	l.lab.logf(l.name, "%s: %s", file, s.Document())
 	l.lab.must(os.WriteFile(file, []byte(l.lab.secrets.placeholder.Replace(s.Document())), 0o644))
 	return file
@@ -383,6 +384,7 @@ func (l *lane) reapply(s plan.Step) bool {
 	}
 	after, ok := l.site.Reapplied(*l.filed)
 	if ok {
+		l.fileReverted = l.lastDocument != l.filed.Document()
 		o := l.operator(s)
 		l.change(o, after, func() reply { return o.write("apply", "--file", l.writeDocument(*l.filed)) })
 	}

@@ -41,7 +41,9 @@ type lane struct {
 	repeat  func() (*operator, reply)
 	// statedInherited is set once a command has given a path a value that it already inherited.
 	statedInherited bool
-	filed           *plan.Site // what the lane's last file says
+	filed           *plan.Site // the file that the step reapply applies
+	lastDocument    string     // the contents of the lane's file
+	fileReverted    bool       // the last reapply went back to an older version of the file
 	probes          map[string]*client
 	stolen          []*client // see sessionHolders
 	probedAt        time.Time

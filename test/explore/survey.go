@@ -341,7 +341,8 @@ func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []strin
 		return
 	}
 	l.checkOpenings(s, before, after, stranger.name)
-	if s.Op == "reapply" {
+	// Adding a user to the file undoes nobody's change (docs/guides/sites.md, "Share a site with people").
+	if s.Op == "reapply" && !l.fileReverted {
 		l.checkOpenings(s, before, after, "bob")
 	}
 	// Maintenance and guards that lock clients out get no warning (docs/reference/warnings.md, "Outages").
