@@ -115,15 +115,16 @@ func (d Diagnosis) markUndone(now time.Time) {
 		if undo.Code != ChangeUndone.Name || undo.Since == nil {
 			continue
 		}
-		unrelated := func(f Failure) bool {
-			return f.Entrance.Kind != "route" || !slices.Contains(undo.Routes, f.Entrance.ID)
-		}
+		restored := func(e Object) bool { return e.Kind == "route" && slices.Contains(undo.Routes, e.ID) }
+		unrelated := func(f Failure) bool { return !restored(f.Entrance) }
 		for i, o := range d.Findings {
-			failedSince := now.Sub(*undo.Since) > o.Quiet+undoLag
+			entrances := d.Entrances(o.Object(), o.Pool)
+			isStray := o.Stray && slices.ContainsFunc(entrances, restored)
+			failedSince := !isStray && now.Sub(*undo.Since) > o.Quiet+undoLag
 			if CodeNamed(o.Code).Role != Symptom || failedSince {
 				continue
 			}
-			if !slices.ContainsFunc(d.Failures(d.Entrances(o.Object(), o.Pool)), unrelated) {
+			if !slices.ContainsFunc(d.Failures(entrances), unrelated) {
 				d.Findings[i].Undone = true
 			}
 		}

@@ -108,9 +108,11 @@ type Finding struct {
 	Stale bool
 	// Sparse is set if too few of a symptom's failures are new to make a finding by themselves.
 	Sparse bool
+	// Stray is set if a symptom is sparse, and most of the latest requests were served.
+	Stray bool
 	// Quiet is the time for which the counts of a symptom show no new failure.
 	Quiet time.Duration
-	// Undone is set if a symptom has had no failure since the cluster undid the change behind it. It starts no event.
+	// Undone is set if a symptom has had at most stray failures since the cluster undid its cause. It starts no event.
 	Undone bool
 }
 

@@ -121,6 +121,7 @@ func (t *Traffic) setPhase(courses []Course) {
 		settled = settled && c.Quiet > 2*c.Pause // failures that come in bursts have not ended with one burst
 	}
 	t.sparse = fresh < minFailures
+	t.stray = t.sparse && 2*fresh < latestOf(courses).Requests
 	switch {
 	case settled && t.servedSince >= needed:
 		t.Phase = Recovered

@@ -61,6 +61,7 @@ type Traffic struct {
 	quiet       int    // see Course.Quiet
 	servedSince uint64 // see Course.Served
 	sparse      bool   // see Finding.Sparse
+	stray       bool   // see Finding.Stray
 	latest      Count  // see Course.Latest
 	deepened    bool   // see Traffic.present
 }
@@ -143,6 +144,7 @@ func (t Traffic) symptom(kind, id, name string) (symptom, bool) {
 	}
 	s.Stale = t.Phase == Dormant
 	s.Sparse = t.sparse
+	s.Stray = t.stray
 	s.Quiet = time.Duration(t.quiet) * timeline.Step
 	s.oneClient = t.OneClient
 	return s, true

@@ -303,12 +303,44 @@ func TestStory_noAlarmAfterUndo(t *testing.T) {
 	})
 }
 
+func TestStory_strayFailureAfterUndo(t *testing.T) {
+	t.Parallel()
+	afterMistake(t, func(t *testing.T, s *site) {
+		s.undo("shop.test")
+		s.run(30, fault{})
+		s.request(1, fault{failing: 1})
+		s.run(60, fault{})
+		s.expect(t, "started change_undone 7 warning")
+		s.run(30, fault{failing: 0.2})
+		if !strings.Contains(s.story(), "started errors") {
+			t.Errorf("the messages about new failures are %q, want an alarm", s.story())
+		}
+	})
+}
+
 func TestStory_undoDoesNotHelp(t *testing.T) {
 	t.Parallel()
 	afterMistake(t, func(t *testing.T, s *site) {
 		s.undo("shop.test")
 		s.run(25, fault{failing: 1})
 		if !strings.Contains(s.story(), "started errors shop") {
+			t.Errorf("the messages are %q, want an alarm", s.story())
+		}
+	})
+}
+
+// A quiet site has too few failures at a time to make a finding, but they are all of its requests.
+func TestStory_undoDoesNotHelpQuietSite(t *testing.T) {
+	t.Parallel()
+	afterMistake(t, func(t *testing.T, s *site) {
+		s.undo("shop.test")
+		s.rate = 0
+		s.run(20, fault{})
+		for client := range byte(5) {
+			s.request(client, fault{failing: 1})
+			s.run(5, fault{})
+		}
+		if !strings.Contains(s.story(), "started errors") {
 			t.Errorf("the messages are %q, want an alarm", s.story())
 		}
 	})
