@@ -149,14 +149,19 @@ func TestLimiter_finishesBeforeStartingMore(t *testing.T) {
 		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { <-next; return nil })
 		var results []<-chan error
 		for range 20 {
-			results = append(results, s.handshake(t.Context(), "a"))
+			// A small ClientHello takes one read, so each handshake keeps its first token until the test lets it continue.
+			c, result := s.accept(t.Context())
+			connect(c, &tls.Config{ServerName: "a", CurvePreferences: []tls.CurveID{tls.X25519}})
+			results = append(results, result)
 		}
-		for range 6 {
+		turns := 0
+		for ; len(results[0]) == 0; turns++ {
 			next <- struct{}{}
 			synctest.Wait()
 		}
-		if len(results[0]) == 0 {
-			t.Error("the first handshake still waits behind new ones")
+		// Depending on the scheduler, one or two new handshakes go first after each of its reads and writes.
+		if turns > 6 {
+			t.Errorf("the first handshake finished after %d of %d had started", turns, len(results))
 		}
 		close(next)
 		for _, result := range results {
