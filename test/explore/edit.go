@@ -87,7 +87,7 @@ func (l *lane) edit(s plan.Step) bool {
 	return true
 }
 
-// reusesPool reports whether a warning says that a new site or path gets earlier settings (docs/guides/change-sites.md).
+// reusesPool reports whether warning is about a reused pool (docs/guides/change-sites.md).
 func reusesPool(warning string) bool { return hasPhrase(warning, "reuses an existing pool") }
 
 // checkAccepted applies rule 3 to an edit that can conflict with no setting of the site. Otherwise, a product that rejects

@@ -341,7 +341,7 @@ func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []strin
 		return
 	}
 	l.checkOpenings(s, before, after, stranger.name)
-	// Adding a user to the file undoes nobody's change (docs/guides/sites.md, "Share a site with people").
+	// No warning is expected if the file itself has changed (docs/guides/sites.md, "Share a site with people").
 	if s.Op == "reapply" && !l.fileReverted {
 		l.checkOpenings(s, before, after, "bob")
 	}
