@@ -56,6 +56,7 @@ func rules() []rule {
 		{warns: operators, warn: (*adviser).adviseMoves},
 		{warns: Restore, warn: (*adviser).adviseRestoredVIPs},
 		{warns: operators | Unattended, warn: (*adviser).adviseOutages},
+		{warns: operators, warn: (*adviser).adviseUnchecked},
 		{warns: operators, warn: (*adviser).adviseFiles},
 		{warns: edits | Rollback, warn: (*adviser).adviseMasks},
 		{warns: edits, warn: (*adviser).adviseEmptyAllow},

@@ -242,6 +242,8 @@ func (c comparison) excuseByTarget() string {
 		why = "its backend failed"
 	case c.poolHas(c.configured(), slices.Equal, broken|gone):
 		why = "all backends failed"
+	case c.poolHas(c.configured(), slices.Equal, unchecked):
+		why = "the restored backends had yet to pass their check" // docs/reference/warnings.md, "Outages"
 	case c.justCrashed():
 		// docs/reference/protocols.md, "Keep-alive connections to backends"; docs/reference/timeouts.md, "Restarts"
 		why = "a backend went down just then"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
@@ -19,12 +20,16 @@ func (l *lab) changeAll(o *operator, line string, edit func(*lane) plan.Site) (r
 	for _, lane := range l.lanes {
 		after[lane] = edit(lane)
 		lane.begin(after[lane])
+		for _, address := range lane.newStreamBackends(after[lane]) {
+			l.troubles.begin(unchecked, address)
+		}
 	}
 	r = o.line(line)
 	if !r.accepted() {
 		l.rejected(o, r, began)
 	}
 	l.onAllLanes(func(lane *lane) {
+		lane.awaitFirstChecks(lane.newStreamBackends(after[lane]), r)
 		if r.accepted() {
 			lane.finish(after[lane])
 		} else {
@@ -39,6 +44,39 @@ func (l *lab) changeAll(o *operator, line string, edit func(*lane) plan.Site) (r
 		lane.checkChange(o.step, r.warnings)
 	})
 	return r
+}
+
+// newStreamBackends returns the backends that a version of the site adds to the existing streams.
+func (l *lane) newStreamBackends(after plan.Site) (addresses []string) {
+	for _, path := range []string{plan.TCP, plan.UDP} {
+		if l.site.Paths[path] == nil || after.Paths[path] == nil {
+			continue
+		}
+		for _, address := range after.Paths[path].Regular() {
+			if !slices.Contains(l.site.Paths[path].Regular(), address) {
+				addresses = append(addresses, address)
+			}
+		}
+	}
+	return addresses
+}
+
+// awaitFirstChecks ends the trouble of unchecked backends. It outlasts the change only if the reply has warned (rule 2).
+func (l *lane) awaitFirstChecks(addresses []string, r reply) {
+	if len(addresses) == 0 {
+		return
+	}
+	warns := func(w string) bool {
+		namesPool := strings.Contains(w, `pool "`+string(l.name)) && strings.Contains(w, "first health check")
+		return namesPool || strings.Contains(w, "more warnings")
+	}
+	if slices.ContainsFunc(r.warnings, warns) {
+		for _, address := range addresses {
+			l.awaitHealthy(address)
+		}
+	}
+	l.lab.awaitApplied(l.name)
+	l.lab.troubles.end(unchecked, 0, addresses...)
 }
 
 func (l *lab) saveBackup(s plan.Step) bool {

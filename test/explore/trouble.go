@@ -25,6 +25,7 @@ const (
 	restarting // it is back within the time for which requests wait
 	closing    // its connections are closed at a deadline
 	gone       // it was shut down after lbnode called it idle
+	unchecked  // a restore has brought it back, and it has yet to pass its check
 	outdated   // a node has the previous release of the lane's files
 
 	// Of a virtual IP, a lane's guest, or the cluster.
