@@ -26,6 +26,7 @@ type framer struct {
 
 	streams streamTable
 	lastID  uint32 // highest stream ID opened so far
+	ignored uint32 // highest stream ID that a client has opened after the final GOAWAY
 	blocked blockedStreams
 
 	sendWin int64
@@ -84,7 +85,7 @@ func (f *framer) release() {
 }
 
 // opened reports whether the stream with this ID is open or was open earlier.
-func (f *framer) opened(id uint32) bool { return id&1 == 1 && id <= f.lastID }
+func (f *framer) opened(id uint32) bool { return id&1 == 1 && id <= max(f.lastID, f.ignored) }
 
 // charge counts n units of work that serves no request, such as control frames. It returns ENHANCE_YOUR_CALM if the
 // peer has exceeded its allowance.

@@ -67,6 +67,7 @@ func (h *clientH2) handleHeaders(id uint32, block []byte) http2.ErrCode {
 		return h.handleLateFrame(id)
 	}
 	if h.goAway == goAwayFinal {
+		h.ignored = max(h.ignored, id)
 		return http2.NoError // streams above the ID in the final GOAWAY are ignored
 	}
 	h.lastID = id
@@ -159,6 +160,9 @@ func (h *clientH2) handleData(f *inFrame) http2.ErrCode {
 			return http2.ProtocolError // the stream was never opened
 		} else if f.Stream > h.lastID {
 			return http2.NoError
+		}
+		if _, ok := h.closedState(f.Stream); !ok {
+			return h.charge(1) // on a busy connection, a reset stream leaves the history within a round trip
 		}
 		return h.handleLateFrame(f.Stream)
 	}

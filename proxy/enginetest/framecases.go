@@ -374,6 +374,22 @@ func testH2CutOff(t *testing.T, mk New) {
 	}
 }
 
+// testH2LateData checks that a body in transit does not end the connection, however many streams have ended since its
+// own was reset.
+func testH2LateData(t *testing.T, mk New) {
+	b := rawBackend(t, func(c *conn, _ int) {
+		for c.head() != "" {
+			c.send(hello)
+		}
+	})
+	f := newWorld(t, mk, "", b.addr).h2()
+	f.post(1, "connection: close").flush().want(1, "rst PROTOCOL_ERROR")
+	for id := uint32(3); id < 101; id += 2 {
+		f.get(id).flush().want(id, "200 hello")
+	}
+	f.data(1, "late", true).get(101).flush().want(101, "200 hello")
+}
+
 // testH2Drain checks the two-step GOAWAY of a drain, and that every accepted request gets a response.
 func testH2Drain(t *testing.T, mk New) {
 	arrived, release := make(chan struct{}, 1), make(chan struct{})
@@ -395,7 +411,13 @@ func testH2Drain(t *testing.T, mk New) {
 	f.get(3).flush().want(3, "200 hello") // sent before the client saw the GOAWAY
 	_ = f.fr.WritePing(true, ping)
 	f.flush().wantGoAway(3)
-	f.get(5).flush() // opened after the final GOAWAY, so it is ignored
+	f.post(5).data(5, "x", false) // opened after the final GOAWAY, so all its frames are ignored
+	_ = f.fr.WriteWindowUpdate(5, 1)
+	_ = f.fr.WriteRSTStream(5, http2.ErrCodeCancel)
+	_ = f.fr.WritePing(false, [8]byte{})
+	if x, err := f.flush().next(); err != nil || x.Header().Type != http2.FramePing {
+		t.Errorf("the frames of an ignored stream got %v, %v; want only the reply to the PING", x, err)
+	}
 	close(release)
 	f.want(1, "200 hello")
 	f.want(5, "closed")

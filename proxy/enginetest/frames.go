@@ -35,6 +35,7 @@ func RunFrames(t *testing.T, mk New) {
 		{"idle", testH2Idle},
 		{"slow_head", testH2SlowHead},
 		{"cut_off", testH2CutOff},
+		{"late_data", testH2LateData},
 		{"drain", testH2Drain},
 		{"drain_new", testH2DrainNew},
 		{"shutdown", testH2Shutdown},

@@ -149,12 +149,17 @@ func (c comparison) excuseByNode() string {
 		return "it outlasted the drain of its address" // docs/guides/virtual-ips.md, "Planned moves"
 	}
 	// docs/runbooks/upgrade.md, "What happens during an upgrade"; docs/guides/virtual-ips.md, "Planned moves"
-	wasIdle := !c.conn.used.IsZero() && !reached && c.end.Sub(c.start) < time.Second
+	wasIdle := !c.conn.used.IsZero() && !reached && c.end.Sub(c.start) < time.Second && !c.gotProtocolError()
 	moved := throughVIP && len(nodes) > 1
 	if wasIdle && (moved || l.troubles.any(c.connected(), nodeReloading|nodeStopping|nodeDrained, nodes...)) {
 		return "its idle connection was closed just then"
 	}
 	return ""
+}
+
+// gotProtocolError reports whether the node has ended an HTTP/2 connection because of a frame from the client.
+func (c comparison) gotProtocolError() bool {
+	return c.err != nil && strings.Contains(c.err.Error(), "ErrCode=PROTOCOL_ERROR")
 }
 
 // mayHaveVIP reports whether the plan has a virtual IP, if only during a chore.
@@ -173,6 +178,8 @@ func (c comparison) excuseByRelease() string {
 		return "the previous release does not pass on a port that it has just opened"
 	case !l.ranPrevious(c.conn.opened):
 		return ""
+	case c.gotProtocolError():
+		return "the previous release rejects frames that cross its GOAWAY"
 	case c.poolHas(c.lasted(), slices.Equal, restarting|broken|gone):
 		c.lane.outage.failed(c.visit)
 		return "the previous release does not wait for backends"
