@@ -355,6 +355,11 @@ func (l *lane) checkWarnings(s plan.Step, before, after survey, warnings []strin
 	}
 }
 
+// justExempted reports whether the last step has exempted the URL of v, which may be nil, from the login.
+func (l *lane) justExempted(v *visit) bool {
+	return v != nil && l.site.Effective(v.Path).Has("auth.none") && !l.surveyed.Effective(v.Path).Has("auth.none")
+}
+
 func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 	guardedBefore := l.guarded(before, client)
 	guardedNow := l.guarded(after, client)
@@ -363,11 +368,12 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 	for resource, v := range l.reach(after, client) {
 		was := before[surveyKey{client, v.Host, v.Path}]
 		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
-		exempted := l.site.Effective(v.Path).Has("auth.none") && !l.surveyed.Effective(v.Path).Has("auth.none")
+		// The earlier survey may know the resource only by another URL of that path.
+		exempted := l.justExempted(v) && (was != nil || l.justExempted(guardedBefore[resource]))
 		hasGuard := guardedBefore[resource] != nil || guardedNow[resource] != nil
 		wasHidden := was != nil && was.status == http.StatusServiceUnavailable // maintenance is no guard (docs/reference/warnings.md)
 		wasOutOfReach := hasGuard && !wasHidden && reachedBefore[resource] == nil && !l.hadUnsurveyedURL(v, before)
-		opened := guardedBefore[resource] != nil && wasOutOfReach && !(exempted && was != nil && guardedNow[resource] == nil)
+		opened := guardedBefore[resource] != nil && wasOutOfReach && !(exempted && guardedNow[resource] == nil)
 		// A pair of URLs gets its warning when it is configured, even if nobody is served at that time.
 		newlyGuarded := guardedNow[resource] != nil && guardedBefore[resource] == nil && l.isNew(guardedNow[resource], before, after)
 		newlyReached := wasOutOfReach && l.isNew(v, before, after)
