@@ -12,7 +12,7 @@ const authTimeout = 10 * time.Second
 func TestOverload_rushAtAuthService(t *testing.T) {
 	t.Parallel()
 	for _, s := range []scenario{
-		{name: "twice the capacity", crowd: 2},
+		{name: "twice the capacity", crowd: 2, noisy: true},
 		{name: "one and a half times the capacity", crowd: 1.5},
 		{name: "a large service", crowd: 2, workers: 20},
 		{name: "with probes", crowd: 1.8, workers: 20, flood: flood{load: 0.1, patience: time.Second}},
@@ -36,7 +36,7 @@ func TestOverload_rushAtAuthService(t *testing.T) {
 func TestOverload_lastingAtAuthService(t *testing.T) {
 	t.Parallel()
 	for _, s := range []scenario{
-		{name: "slight", crowd: 1.2, patience: 3 * time.Second},
+		{name: "slight", crowd: 1.2, patience: 3 * time.Second, noisy: true},
 		{name: "twice", crowd: 2, patience: 3 * time.Second},
 		{name: "twice, and abandoned work is dropped", crowd: 2, patience: 3 * time.Second, aborts: true},
 		{name: "fivefold", crowd: 5, patience: 3 * time.Second},

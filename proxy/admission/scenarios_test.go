@@ -18,9 +18,13 @@ var swarm = flood{load: 3}
 
 // simulate runs a scenario through three nodes and through one, with each seed.
 func simulate(t *testing.T, s scenario, check func(t *testing.T, run func(protected bool) []outcome)) {
+	count := *seeds
+	if s.noisy {
+		count *= 10
+	}
 	forEntrances(t, s, func(t *testing.T, entrances int) {
 		check(t, func(protected bool) (all []outcome) {
-			for _, w := range worldsOf(t, s, entrances, *seeds) {
+			for _, w := range worldsOf(t, s, entrances, count) {
 				w.protected = protected
 				all = append(all, w.run())
 			}
