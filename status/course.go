@@ -133,7 +133,8 @@ func (t *Traffic) setPhase(courses []Course) {
 // within returns the traffic of a backend of pool. A backend needs longer than its pool to show a recovery, and must
 // raise no alarm meanwhile. A backend that has served nothing since its failures is only being avoided.
 func (t Traffic) within(pool Traffic) Traffic {
-	followsPool := pool.Phase == Recovered && t.quiet >= pool.quiet && t.servedSince > 0
+	// The step in which an outage ends can be bad for the backend and good for the pool.
+	followsPool := pool.Phase == Recovered && t.quiet+1 >= pool.quiet && t.servedSince > 0
 	if followsPool && t.Phase == Ongoing {
 		t.Phase = Dormant
 	}

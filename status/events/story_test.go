@@ -170,6 +170,22 @@ func TestStory_randomFaults(t *testing.T) {
 	}
 }
 
+// The last failure of an outage can make its step bad for one backend, but not for the whole pool.
+func TestStory_lastFailureIsNoNewAlarm(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(60) {
+		s := newSite(t, seed, 2)
+		s.run(61, fault{failing: 1, hangs: true})
+		s.run(59, fault{failing: 0.6, hangs: true})
+		s.request(1, fault{failing: 1, hangs: true})
+		s.messages = nil
+		s.run(70, fault{})
+		if strings.Contains(s.story(), "started") {
+			t.Errorf("seed %d: the messages after the repair are %q", seed, s.story())
+		}
+	}
+}
+
 func TestStory_crashIsRepaired(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, testenv.Seed(t, 1), 5)
