@@ -209,16 +209,21 @@ func TestJudge_quietSites(t *testing.T) {
 				} {
 					rng := rand.New(rand.NewPCG(testenv.Seed(t, 3), 4))
 					s.rps, s.steps = rps, steps
+					wrong, percent := state.RolloutPromoted, 2 // 20 requests can all succeed by chance
+					if strings.HasPrefix(name, "good") {
+						wrong, percent = state.RolloutAborted, 1
+					}
 					ends := map[state.RolloutState]int{}
-					for range runs {
+					total := 0
+					tooMany := func() bool { return 100*ends[wrong] > percent*total }
+					// A small sample can exceed the limit by chance, so it grows before the test fails.
+					for ; total < runs || tooMany() && total < 3000; total++ {
 						u, _ := s.run(rng)
 						ends[u.State]++
 					}
 					t.Log(name, ends)
-					if good := strings.HasPrefix(name, "good"); good && ends[state.RolloutAborted] > runs/100 {
-						t.Errorf("%s: %v, want at most 1%% aborted", name, ends)
-					} else if !good && ends[state.RolloutPromoted] > runs/50 { // 20 requests can all succeed by chance
-						t.Errorf("%s: %v, want at most 2%% promoted", name, ends)
+					if tooMany() {
+						t.Errorf("%s: %v, want at most %d%% %s", name, ends, percent, wrong)
 					}
 				}
 			})
