@@ -110,12 +110,12 @@ func (s *sock) recvBatched(b []byte) (int, syscall.Errno) {
 		return n, 0
 	}
 	s.dropBatchedRead()
-	s.readable, s.large = a.full || s.hup, a.full
-	if !a.full || n == len(b) {
+	mayHaveMore := a.full || kept && n > 0 // no new event reports the input that has arrived while the data was kept
+	s.readable, s.large = mayHaveMore || s.hup, a.full
+	if !mayHaveMore || n == len(b) {
 		return n, a.errno
 	}
-	// The batched read filled its buffer, so read again to drain the socket. A backend connection that is still marked
-	// readable would not be reused.
+	// Read again to drain the socket. A backend connection that is still marked readable would not be reused.
 	more, e := recv(s.fd, b[n:], 0)
 	switch e {
 	case 0:

@@ -193,6 +193,30 @@ func TestLoop_readAhead(t *testing.T) {
 	}
 }
 
+// TestLoop_readAhead_laterInput checks that input which arrives behind kept data is read without another event.
+func TestLoop_readAhead_laterInput(t *testing.T) {
+	t.Parallel()
+	l, socks, evs, far := loopWithInput(t, "first", "first", "first")
+	l.readBatch(evs)
+	l.keepBatchedReads()
+	for i, size := range []int{2, len("first"), 100} {
+		send(far[i], []byte(", later"), 0)
+		s := socks[i]
+		s.readable = true // its event came while the receiver was blocked
+		got := ""
+		for b := make([]byte, size); s.readable; {
+			n, e := s.recv(b)
+			if e != 0 {
+				break
+			}
+			got += string(b[:n])
+		}
+		if got != "first, later" {
+			t.Errorf("reads of %d bytes got %q, want all the input", size, got)
+		}
+	}
+}
+
 // TestLoop_readAhead_full checks that recv returns the whole message and reports the socket as drained when a message
 // fills the buffer for batched reads.
 func TestLoop_readAhead_full(t *testing.T) {

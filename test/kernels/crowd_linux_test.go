@@ -220,7 +220,9 @@ func (c *crowd) start(kind transfer, n, fast int) {
 				request = requestH2
 			}
 			io.WriteString(conn, request)
+			conn.SetReadDeadline(time.Now().Add(patience)) // the reset of an aborted transfer can get lost
 			discard(conn, max(fast, slowRate))
+			conn.SetReadDeadline(time.Time{})
 			go readSlowly(conn)
 		})
 	}
