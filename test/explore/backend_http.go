@@ -155,13 +155,17 @@ func servePage(w http.ResponseWriter, r *http.Request, v *visit) {
 		w.Header().Set("Trailer", "Grpc-Status")
 		defer w.Header().Set("Grpc-Status", "0")
 	case download:
-		for len(body) > v.size/4 {
-			_, _ = w.Write(body[:v.size/4]) // flush reports that the client has left
-			body = body[v.size/4:]
+		part, gap := v.size/4, beat
+		if v.rest > 0 {
+			part, gap = 3000, 2*time.Millisecond
+		}
+		for len(body) > part {
+			_, _ = w.Write(body[:part]) // flush reports that the client has left
+			body = body[part:]
 			if !flush(w) {
 				return
 			}
-			pause(r.Context(), beat)
+			pause(r.Context(), gap)
 		}
 	default:
 		w.Header().Set("Content-Length", strconv.Itoa(len(body)))

@@ -223,6 +223,9 @@ func (c *client) exchange(ctx context.Context, v *visit) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(v.patience, clientTimeout+max(v.wait, time.Duration(v.size/50_000)*beat)))
 	defer cancel()
 	if resp := c.send(ctx, v); resp != nil { //nolint:bodyclose // readBody closes it
+		if v.rest > 0 && v.status == http.StatusOK {
+			pause(ctx, v.rest)
+		}
 		v.readBody(resp)
 	}
 	v.end = time.Now()

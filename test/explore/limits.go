@@ -72,8 +72,11 @@ func (l *lane) countsApart() bool {
 // crowd sends many slow requests at once. All must be served, within the pool's limit if it has one.
 func (l *lane) crowd(s plan.Step) bool {
 	const visitors = 48
-	if s.With == "lasting" {
+	switch s.With {
+	case "lasting":
 		return l.fillQueue(s)
+	case "pausing":
+		return l.pauseDownloads(s)
 	}
 	p := l.site.Paths[l.site.Target(s.Path)]
 	for _, address := range p.Regular() {
@@ -104,6 +107,30 @@ func (l *lane) crowd(s plan.Step) bool {
 			l.violate(violation{Rule: effective, Kind: "connections-unlimited", since: began}, "%s had %d requests from one node, with a limit of %d", address, peak, limit)
 		}
 	}
+	return true
+}
+
+// pauseDownloads lets several clients stop reading until their buffers are full. Each must then get its whole response.
+func (l *lane) pauseDownloads(s plan.Step) bool {
+	if l.lab.ranPrevious(time.Now()) { // that release lets them hang (CHANGELOG.md, "Fixed")
+		return false
+	}
+	c := l.newClient(member("a pausing client", http1), l.lab.entry(s.Node))
+	defer c.close()
+	first := c.newVisit(l.site, l.site.Hosts[0], pageAt(s.Path))
+	if !forwards(first, l.site) {
+		return false
+	}
+	c.do(l.lab.ctx, first) // logs in
+	var wg sync.WaitGroup
+	for range 8 {
+		v := c.newVisit(l.site, l.site.Hosts[0], pageAt(s.Path))
+		v.kind = download
+		v.size = 600_000
+		v.rest = 1500 * time.Millisecond
+		wg.Go(func() { c.do(l.lab.ctx, v) })
+	}
+	wg.Wait()
 	return true
 }
 

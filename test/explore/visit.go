@@ -43,6 +43,7 @@ type visit struct {
 
 	size     int           // of the backend's response
 	wait     time.Duration // before the backend responds
+	rest     time.Duration // before the client reads the body, which the backend then sends in small parts
 	patience time.Duration // if set, the client leaves after this time
 	from     int           // the start of a range, if not zero
 	cached   *cachedFile   // what a conditional request has

@@ -191,7 +191,7 @@ var Ops = []*Op{
 	{Name: "release", Weight: 3, Takes: 2 * second, Paths: rootWithFiles},
 	{Name: "renew", Weight: 1, Takes: 2 * second, Variants: []Variant{{Name: "wait", Args: "renew certificate %id% --wait"}}},
 	{Name: "shut-down", Weight: 30, Takes: 16 * second, Paths: Site.UnusedPools}, // the backends that no route uses
-	{Name: "crowd", Weight: 2, Takes: 3 * second, Paths: Site.Prefixes, Variants: []Variant{{Name: "once"}, {Name: "lasting", Lasts: 9 * second}}},
+	{Name: "crowd", Weight: 2, Takes: 3 * second, Paths: Site.Prefixes, Variants: []Variant{{Name: "once"}, {Name: "pausing"}, {Name: "lasting", Lasts: 9 * second}}},
 
 	{Name: "add-backend", Weight: 4, Takes: 2 * second, Paths: Site.Pools, Variants: []Variant{
 		{Name: "plain", Args: "add backend %new% --pool %name%"},
