@@ -7,8 +7,8 @@ import (
 	"github.com/lbnode/lbnode/state"
 )
 
-// adviseUnchecked warns if a change leaves clients with only backends that await their first health check. That outage
-// ends by itself, so FailOn ignores it.
+// adviseUnchecked warns if a change leaves clients with only backends that await their first health check. FailOn
+// ignores the warning, because the first successful check ends the outage.
 func (a *adviser) adviseUnchecked() {
 	type move struct{ from, to string }
 	seen := map[move]bool{}

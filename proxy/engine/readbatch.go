@@ -110,8 +110,10 @@ func (s *sock) recvBatched(b []byte) (int, syscall.Errno) {
 		return n, 0
 	}
 	s.dropBatchedRead()
-	mayHaveMore := a.full || kept && n > 0 // no new event reports the input that has arrived while the data was kept
-	s.readable, s.large = mayHaveMore || s.hup, a.full
+	stale := kept && n > 0 // no new event reports the input that has arrived while the data was kept
+	mayHaveMore := a.full || stale
+	s.readable = mayHaveMore || s.hup
+	s.large = a.full
 	if !mayHaveMore || n == len(b) {
 		return n, a.errno
 	}

@@ -155,9 +155,11 @@ func servePage(w http.ResponseWriter, r *http.Request, v *visit) {
 		w.Header().Set("Trailer", "Grpc-Status")
 		defer w.Header().Set("Grpc-Status", "0")
 	case download:
-		part, gap := v.size/4, beat
+		part := v.size / 4
+		gap := beat
 		if v.rest > 0 {
-			part, gap = 3000, 2*time.Millisecond
+			part = 3000
+			gap = 2 * time.Millisecond
 		}
 		for len(body) > part {
 			_, _ = w.Write(body[:part]) // flush reports that the client has left
