@@ -155,6 +155,9 @@ func (l *lab) findings() []api.Finding {
 // checkFinding checks that the test has given a reason for a finding (docs/reference/finding-codes.md).
 func (l *lab) checkFinding(f api.Finding) {
 	v := violation{Rule: reported, Kind: "false-alarm-" + f.Code, since: last(time.Minute).from}
+	if strings.Contains(f.Text, "in the last 5 minutes") {
+		v.since = last(5 * time.Minute).from
+	}
 	lanes := l.lanesNamed(f.ID + " " + f.Text)
 	had := func(kinds troubleKind) bool { return l.troubles.any(ever(), kinds) }
 	var reason bool

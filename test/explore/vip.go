@@ -182,6 +182,12 @@ func (w *vipWatch) movedTwice(address string, s span) bool {
 	}
 	moment := span{moves[1].at.Add(-4 * askEvery), moves[1].at}
 	causes := slices.Concat(w.lab.troubles.during(moment, moving, address), w.lab.troubles.during(moment, nodeDrained|nodeStopping))
+	// A node that has just failed can still be given the address, and never answers for it.
+	for _, n := range w.lab.nodes {
+		if n.name != moves[0].holder && n.name != moves[1].holder {
+			causes = append(causes, w.lab.troubles.during(moment, nodeFault, n.name)...)
+		}
+	}
 	return len(slices.DeleteFunc(causes, func(t trouble) bool { return t.from.Before(moment.from) })) > 1
 }
 
