@@ -151,6 +151,7 @@ func TestOutages_routing(t *testing.T) {
 		lost    = "requests for shop.test/ are no longer served"
 		toHTTPS = `"redirect":{"status":308,"scheme":"https"}`
 		blog    = `put route blog {"backend_pool":"other","match":{"host":"blog.test"}}`
+		alias   = blog + `; patch route blog {"match":{"path":"/blog"}}; put route old {"match":{"host":"old.test"},"redirect":{"status":301,"host":"blog.test"}}`
 		tagged  = `put frontend f {"hosts":["shop.test"],"required_tags":["eu"]}`
 	)
 	for _, tt := range []struct{ name, setup, ops, want string }{
@@ -165,6 +166,9 @@ func TestOutages_routing(t *testing.T) {
 		{"redirect without a certificate", blog, `patch route blog {` + toHTTPS + `}`, "redirected to https://blog.test/, which has no certificate"},
 		{"redirect to another server", "", `patch route shop {"redirect":{"status":301,"host":"example.org"}}`, ""},
 		{"redirect to a missing path", blog + `; patch route blog {"match":{"path":"/blog"}}`, `patch route shop {"redirect":{"status":301,"host":"blog.test"}}`, "which no route serves"},
+		{"lost redirect to a host without a root", alias, `delete route old`, "requests for old.test/blog are no longer served"},
+		{"hidden redirect to a host without a root", alias, `put route new {"priority":1,"match":{"host":"old.test"},"backend_pool":"wbe"}`, "old.test/blog are no longer served"},
+		{"changed redirect to a host without a root", alias, `patch route old {"redirect":{"status":308}}`, ""},
 		{"redirect loop", blog + `; patch route blog {"redirect":{"status":301,"host":"shop.test"}}`, `patch route shop {"redirect":{"status":301,"host":"blog.test"}}`, "in a loop"},
 		{"one scheme", "", `patch route shop {"match":{"scheme":"http"}}`, "requests for https://shop.test/ are no longer served"},
 		{"scheme that was not served", blog, `patch route blog {"match":{"scheme":"http"}}`, ""},

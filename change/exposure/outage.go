@@ -144,6 +144,9 @@ func (s *Survey) samples(seed *state.Route, check func(witness)) {
 		}
 	}
 	for _, r := range rivals {
+		rivals = append(rivals, s.behindRedirect(r)...)
+	}
+	for _, r := range rivals {
 		pattern, overlap := narrowerHost(seed.Match.Host, r.Match.Host)
 		if !overlap {
 			continue
@@ -165,6 +168,33 @@ func (s *Survey) samples(seed *state.Route, check func(witness)) {
 			}
 		}
 	}
+}
+
+// maxBehindRedirect limits the samples, because many hosts may redirect to one that has many routes.
+const maxBehindRedirect = 8
+
+// behindRedirect returns the routes of the host to which r redirects, as if they had the host of r. Their paths are
+// the only ones that r serves.
+func (s *Survey) behindRedirect(r *state.Route) (routes []*state.Route) {
+	if r.Redirect.Host == "" {
+		return nil
+	}
+	var w witness
+	w.Host = sampleHost(r.Match.Host)
+	w.Path = "/"
+	target := location(r, w)
+	if target == nil {
+		return nil
+	}
+	for next := range s.before.overlapping(wholeHost(target.Hostname()).Match) {
+		moved := *next
+		moved.Match.Host = r.Match.Host
+		routes = append(routes, &moved)
+		if len(routes) == maxBehindRedirect {
+			break
+		}
+	}
+	return routes
 }
 
 // isWholeHost reports whether m has no condition on a request other than its host and scheme.
