@@ -195,7 +195,8 @@ func (c *client) using(key string, v *visit) {
 // newVisit returns a GET request for a URL of the lane's site, over the scheme that the site has now.
 func (c *client) newVisit(site plan.Site, host, path string) *visit {
 	secure := site.HTTPS || site.Moved[host] != "" || host == site.SecondHost() || c.protocol == quicHTTP
-	return &visit{client: c, size: 2000, Request: plan.Request{Client: c.credentials, TLS: secure, Method: http.MethodGet, Host: host, Path: path}}
+	r := plan.Request{Client: c.credentials, TLS: secure, Method: http.MethodGet, Host: host, Path: path, WantsHTML: c.browser}
+	return &visit{client: c, size: 2000, Request: r}
 }
 
 // begin starts the clock of a visit, and lets the backends find it until the returned function is called.

@@ -36,6 +36,8 @@ type Request struct {
 	Host     string
 	Path     string
 	BodySize int
+
+	WantsHTML bool // its Accept header names text/html
 }
 
 // A Result is the kind of an [Outcome].
@@ -319,7 +321,8 @@ func (s Site) serveFile(r Request, f Fields, out Outcome) []Outcome {
 	if !slices.Contains(Prefixes, path.Clean(dir)) || !slices.Contains(FileNames, base) {
 		out.File = f.Text("files.root") + "/" + f.Text("files.fallback")
 		outcomes = []Outcome{{Result: Refused, Status: http.StatusNotFound}}
-		if f.Has("files.fallback") && path.Ext(base) != ".bin" { // a download is no page load
+		loadsPage := r.WantsHTML || path.Ext(base) != ".bin" // docs/guides/files.md, "Responses"
+		if f.Has("files.fallback") && loadsPage {
 			outcomes = []Outcome{out}
 		}
 	}
