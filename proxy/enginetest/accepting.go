@@ -4,13 +4,15 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // Accepting listens on a new port, calls serve for each connection, and then closes it. When the test ends, it closes
 // the remaining connections and waits for their handlers.
 func Accepting(t testing.TB, serve func(net.Conn)) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testenv.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

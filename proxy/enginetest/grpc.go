@@ -19,6 +19,7 @@ import (
 
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/certtest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // GRPC runs grpc-go's client and server through an engine, with cleartext and TLS clients. It covers the gRPC project's
@@ -94,7 +95,7 @@ const maxGRPC = 32 << 20
 
 func serveGRPC(t testing.TB, service testgrpc.TestServiceServer) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testenv.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

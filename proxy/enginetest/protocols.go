@@ -17,13 +17,14 @@ import (
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/test/certtest"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // server starts a backend that speaks the given protocols and responds with the request's protocol. A nil secure means
 // cleartext.
 func server(t testing.TB, secure *tls.Config, speaks ...string) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testenv.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

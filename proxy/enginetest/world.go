@@ -20,6 +20,7 @@ import (
 	"github.com/lbnode/lbnode/proxy/proxyproto"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 // TestTimeout is how long a test waits for an expected event. It is reached only if a test hangs, so it is long enough
@@ -365,7 +366,7 @@ func fixed(answer string) func(*conn, int) {
 // httpBackend starts a net/http backend and returns its address.
 func httpBackend(t testing.TB, h http.HandlerFunc) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testenv.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ const (
 //
 // Use it for a server that restarts, for a child process, and for an address that must refuse connections. A port from
 // ":0" is wrong for these: once it is closed, the kernel can give it to any other listener or outgoing connection.
+// Also use it for a server that checks every request, because another test's node may still probe a port from ":0".
 func Addr(t testing.TB) string {
 	t.Helper()
 	var err error
