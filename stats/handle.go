@@ -141,6 +141,9 @@ func (h *Handle) pick(n int) int {
 // [Outcome.Shard].
 func (h *Handle) Begin(shard int) { h.shards[h.pick(shard)].active.Add(1) }
 
+// Cancel undoes Begin, in place of Record.
+func (h *Handle) Cancel(shard int) { h.shards[h.pick(shard)].active.Add(-1) }
+
 // CountedBy makes the handle read its in-flight count from active. It is for callers that keep that count themselves
 // and use Add instead of Begin and Record.
 func (h *Handle) CountedBy(active *atomic.Int64) { h.active.Store(active) }

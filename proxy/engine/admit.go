@@ -107,6 +107,9 @@ func (e *exchange) handleDecision(d *proxy.Decision) {
 	}
 	e.buildMatch()
 	f := e.loop.proxy.ContinueActions(&e.core, &e.loop.tmp.match, d)
+	if f == nil && e.loop.proxy.Reroute(&e.core, &e.loop.tmp.match) {
+		f = e.loop.proxy.Admit(&e.core, &e.loop.tmp.match, &e.origin)
+	}
 	if f == proxy.Undecided {
 		if f = e.awaitDecision(); f == nil {
 			return

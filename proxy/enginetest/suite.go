@@ -258,6 +258,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"spans", testSpans},
 		{"spans and parents", testSpanParents},
 		{"parameter guards", testParameterGuards},
+		{"reroute", testReroute},
 		{"raw log paths", testRawLogPaths},
 		{"accounting", testAccounting},
 	} {

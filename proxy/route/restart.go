@@ -41,6 +41,11 @@ func (m *Match) Refresh() bool {
 	return true
 }
 
+// Stranded reports whether the request was routed with a table other than current, and none of its backends accepts it.
+func (m *Match) Stranded(current *Table) bool {
+	return m.table != current && m.Target.Pool != "" && !m.Group.hasUntried(nil)
+}
+
 // guardsDifferIn reports whether the request's route or frontend may admit other clients in v.
 func (m *Match) guardsDifferIn(v *state.View) bool {
 	if m.entry == nil {
