@@ -326,7 +326,8 @@ func (l *lab) checkEventsEnded() {
 		open = l.events.matching(func(e api.Event) bool {
 			// Only requests that are served end an outage (docs/reference/findings.md, "Outages").
 			refuses := slices.ContainsFunc(l.lanesNamed(e.Text), func(lane *lane) bool { return lane.changedForWorse.Load() })
-			lasts := slices.Contains(lastingCodes, e.Code) || refuses
+			isIdleFallback := e.Code == "errors" && (e.ID == "spare" || strings.Contains(e.Text, plan.SpareAddress))
+			lasts := slices.Contains(lastingCodes, e.Code) || refuses || isIdleFallback
 			return !lasts && !strings.Contains(e.Text, "flapping")
 		})
 		return len(open) == 0
