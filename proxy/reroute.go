@@ -1,21 +1,32 @@
 package proxy
 
-import "github.com/lbnode/lbnode/proxy/route"
+import (
+	"time"
 
-// Reroute routes a request again if, while it waited for a decision, a change has given its URL another target and left
-// its pool without backends. If Reroute returns true, the caller must call Admit again, because other guards may apply.
-func (p *Proxy) Reroute(x *Exchange, r *route.Request) bool {
-	t := p.table.Load()
-	if !x.Stranded(t) {
+	"github.com/lbnode/lbnode/proxy/admission"
+	"github.com/lbnode/lbnode/proxy/route"
+)
+
+// Stranded reports whether the configuration has changed since a request was routed, and no backend has received the
+// request or accepts it. That happens while it waits for a login, for its body, in a queue or for a restart.
+func (p *Proxy) Stranded(x *Exchange) bool {
+	if x.delivered || x.only {
 		return false
 	}
 	if x.preferred != nil && x.preferred.Allowed(x.preferredMode) {
 		return false
 	}
+	return x.Stranded(p.table.Load())
+}
+
+// Reroute routes a stranded request again, if its URL now has another target. If Reroute returns true, the caller must
+// call Admit again, because other guards may apply.
+func (p *Proxy) Reroute(x *Exchange, r *route.Request, now time.Time) bool {
 	fresh := Exchange{Shard: x.Shard}
-	if p.match(&fresh, t, r) != nil || fresh.Target.Pool == x.Target.Pool {
+	if p.match(&fresh, p.table.Load(), r) != nil || fresh.Target.Pool == x.Target.Pool {
 		return false
 	}
+	x.FreeSlot(admission.Unknown, now)
 	x.Target.Stats().Cancel(x.Shard)
 	*x = fresh
 	x.Target.Stats().Begin(x.Shard)

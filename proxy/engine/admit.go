@@ -52,7 +52,13 @@ func (c *client) startExchange(head, rest []byte) []byte {
 			h.writeTimeout = max(h.writeTimeout, d)
 		}
 	}
-	f := l.proxy.Admit(&e.core, &l.tmp.match, &e.origin)
+	return e.admit(rest, true)
+}
+
+// admit runs the actions of the request's route, and then dispatches it. Its parameters and result are the same as those
+// of tryBackends.
+func (e *exchange) admit(rest []byte, parsed bool) []byte {
+	f := e.loop.proxy.Admit(&e.core, &e.loop.tmp.match, &e.origin)
 	if f == proxy.Undecided {
 		if f = e.awaitDecision(); f == nil {
 			return rest
@@ -61,7 +67,32 @@ func (c *client) startExchange(head, rest []byte) []byte {
 	if f != nil {
 		return e.rejectEarly(f, rest)
 	}
-	return e.dispatch(rest, true)
+	return e.dispatch(rest, parsed)
+}
+
+// reroute routes a request again if a change has taken its backends away. If it returns true, the caller must call admit.
+func (e *exchange) reroute() bool {
+	l := e.loop
+	if e.relay != nil || e.login.pin != nil || !l.proxy.Stranded(&e.core) {
+		return false
+	}
+	if e.req.reparse() != http1.OK {
+		return false
+	}
+	e.buildMatch()
+	if !l.proxy.Reroute(&e.core, &l.tmp.match, l.wallTime) {
+		return false
+	}
+	e.buffer.release()
+	e.buffer = bodyBuffer{ex: e}
+	e.attempt = upstream.Attempt{}
+	e.class = 0
+	e.waited = false
+	e.req.mirrors = false
+	e.req.saving = false
+	e.totalTimer.deadline = 0
+	e.idleTimer.deadline = 0
+	return true
 }
 
 // buildMatch fills scratch.match with the routing attributes of the request in scratch.req.
@@ -107,9 +138,6 @@ func (e *exchange) handleDecision(d *proxy.Decision) {
 	}
 	e.buildMatch()
 	f := e.loop.proxy.ContinueActions(&e.core, &e.loop.tmp.match, d)
-	if f == nil && e.loop.proxy.Reroute(&e.core, &e.loop.tmp.match) {
-		f = e.loop.proxy.Admit(&e.core, &e.loop.tmp.match, &e.origin)
-	}
 	if f == proxy.Undecided {
 		if f = e.awaitDecision(); f == nil {
 			return

@@ -30,6 +30,9 @@ func (e *exchange) tryBackends(rest []byte, parsed bool) []byte {
 			return rest
 		}
 		if f != nil {
+			if e.reroute() {
+				return e.admit(rest, false)
+			}
 			if e.awaitRestart(f) {
 				return rest
 			}

@@ -259,6 +259,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"spans and parents", testSpanParents},
 		{"parameter guards", testParameterGuards},
 		{"reroute", testReroute},
+		{"reroute of waiting requests", testRerouteWaiting},
 		{"raw log paths", testRawLogPaths},
 		{"accounting", testAccounting},
 	} {

@@ -46,7 +46,7 @@ func (s *Set) update(v *state.View) int {
 			s.updateBackend(v, id)
 		}
 	}
-	pools := s.updatePools(v)
+	pools, deleted := s.updatePools(v)
 	backends := v.Changed(s.view, state.KindBackend)
 	for _, id := range backends { // enable backends before disabling others, so that a swap never leaves a pool empty
 		if b, ok := v.Backend(id); ok && b.AdminState == state.AdminReady {
@@ -79,22 +79,26 @@ func (s *Set) update(v *state.View) int {
 	s.warm = s.warm || len(s.byID) > 0
 	s.view = v
 	s.wakeStranded()
+	for _, p := range deleted {
+		p.wake(true)
+	}
 	s.applied.Store(v.Index)
 	return len(seen)
 }
 
-// updatePools applies the settings of the changed pools, and returns their ids.
-func (s *Set) updatePools(v *state.View) []string {
-	pools := v.Changed(s.view, state.KindPool)
+// updatePools applies the settings of the changed pools, and returns their ids and the pools that were deleted.
+func (s *Set) updatePools(v *state.View) (pools []string, deleted []*Pool) {
+	pools = v.Changed(s.view, state.KindPool)
 	for _, id := range pools {
 		if p, ok := v.Pool(id); ok {
 			s.pool(id).conf.Store(&p.PoolSpec)
 			s.pool(id).inView = true
 		} else if home := s.pools[id]; home != nil {
 			home.inView = false
+			deleted = append(deleted, home)
 		}
 	}
-	return pools
+	return pools, deleted
 }
 
 // updateBackend applies a view to one backend.
