@@ -17,7 +17,7 @@ import (
 type Bypass struct {
 	Route *state.Route // the route of the protected URL
 	URL   string       // the protected URL
-	File  string       // empty for a backend's path
+	File  string       // empty for a backend's path, and for a target that has moved
 	// Leak is set if anyone gets the files of a route that admits only some clients. It is not set if the open route
 	// serves only a part of them, because it was probably added to publish that part.
 	Leak bool
@@ -26,6 +26,7 @@ type Bypass struct {
 	CanBePublic bool
 
 	rewritten bool // the open URL's path differs from the target
+	moved     bool // the protected URL no longer leads to the target
 }
 
 // Bypasses returns the bypasses in a configuration. limit, ctx and complete are as for [Compare].

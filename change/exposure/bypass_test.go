@@ -150,6 +150,11 @@ func BenchmarkBypasses(b *testing.B) {
 					NewBypasses(b.Context(), before, after, 10)
 				}
 			})
+			b.Run("comparison", func(b *testing.B) {
+				for b.Loop() {
+					Compare(b.Context(), after, before, 10)
+				}
+			})
 			b.Run("stored", func(b *testing.B) {
 				for b.Loop() {
 					Bypasses(b.Context(), before, 1000)

@@ -29,6 +29,7 @@ func Compare(ctx context.Context, before, after *state.View, limit int) (finding
 		c.compareRoutes(c.before.routes(id), c.after.routes(id))
 	}
 	c.checkBypasses(networks)
+	c.checkMoves(networks)
 	return c.findings, !c.stopped
 }
 

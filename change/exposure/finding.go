@@ -153,6 +153,8 @@ func (f *Finding) explainBypass(r *state.Route) (cause, fix string) {
 		fix = "require the same client certificates on that host"
 	}
 	switch {
+	case f.Bypass.moved:
+		cause = fmt.Sprintf("%s gives them what was protected at %s", by, f.Bypass.URL)
 	case f.Bypass.File != "":
 		cause = fmt.Sprintf("%s gives them %s, which is protected at %s", by, f.Bypass.File, f.Bypass.URL)
 		if r.Files.Root != f.Bypass.Route.Files.Root {

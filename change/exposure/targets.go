@@ -64,12 +64,19 @@ func (c *comparison) checkBypasses(networks []string) {
 	if !c.uses.files && !c.uses.rewrites {
 		return
 	}
-	files := newArea()
-	backends := map[string]*area{} // by host pattern
+	files, backends := c.areasOf(changed)
+	c.checkFiles(files)
+	c.checkBackends(backends)
+}
+
+// areasOf returns the files that the requests of some matches get, and their backend paths by host pattern.
+func (c *comparison) areasOf(changed []*state.Route) (files *area, backends map[string]*area) {
+	files = newArea()
+	backends = map[string]*area{}
 	for _, match := range changed {
 		for r := range c.after.overlapping(match.Match) {
 			if !c.proceed() {
-				return
+				return newArea(), nil
 			}
 			pattern, ok := narrowerHost(match.Match.Host, r.Match.Host)
 			switch {
@@ -84,8 +91,7 @@ func (c *comparison) checkBypasses(networks []string) {
 			}
 		}
 	}
-	c.checkFiles(files)
-	c.checkBackends(backends)
+	return files, backends
 }
 
 // changedMatches returns routes that match all requests whose target or guards may have changed.
@@ -132,6 +138,17 @@ func (c *comparison) checkFiles(a *area) {
 	if len(a.stems) == 0 {
 		return
 	}
+	s := c.fileSpace(a)
+	for _, file := range s.targets {
+		if c.canceled() {
+			return
+		}
+		c.checkTarget(target{path: file, isFile: true}, c.requestsFor(s, file, http.MethodGet))
+	}
+}
+
+// fileSpace returns the space of the routes that may serve files in an area.
+func (c *comparison) fileSpace(a *area) *space {
 	var routes []*state.Route
 	for r := range c.after.view.Routes() {
 		root := strings.TrimSuffix(r.Files.Root, "/")
@@ -148,29 +165,29 @@ func (c *comparison) checkFiles(a *area) {
 		return 1
 	}
 	slices.SortStableFunc(s.targets, func(a, b string) int { return cmp.Compare(isDirectory(a), isDirectory(b)) })
-	for _, file := range s.targets {
-		if c.canceled() {
-			return
-		}
-		c.checkTarget(target{path: file, isFile: true}, c.requestsFor(s, file, http.MethodGet))
-	}
+	return s
 }
 
 // checkBackends reports the bypasses of backend paths, given by host pattern. It examines each host by itself, because a
 // backend may serve different content for each.
 func (c *comparison) checkBackends(byPattern map[string]*area) {
-	byHost := map[string][]*area{}
-	for _, pattern := range slices.Sorted(maps.Keys(byPattern)) {
-		for _, host := range c.routedHosts(pattern) {
-			byHost[host] = append(byHost[host], byPattern[pattern])
-		}
-	}
+	byHost := c.areasByHost(byPattern)
 	for _, host := range slices.Sorted(maps.Keys(byHost)) {
 		if c.canceled() {
 			return
 		}
 		c.checkHost(host, byHost[host])
 	}
+}
+
+func (c *comparison) areasByHost(byPattern map[string]*area) map[string][]*area {
+	byHost := map[string][]*area{}
+	for _, pattern := range slices.Sorted(maps.Keys(byPattern)) {
+		for _, host := range c.routedHosts(pattern) {
+			byHost[host] = append(byHost[host], byPattern[pattern])
+		}
+	}
+	return byHost
 }
 
 // routedHosts is like hostsWithin, but includes the hosts of routes.
@@ -325,14 +342,23 @@ func withPatterns(samples []string) []string {
 	return samples
 }
 
+// source is a URL that a mapping turns into some target.
+type source struct {
+	*mapping
+	host, path string
+}
+
 // requestsFor returns the requests that may get a target, or nil if they all have the same URL.
-func (c *comparison) requestsFor(s *space, target, method string) (requests []witness) {
-	type source struct {
-		*mapping
-		host, path string
+func (c *comparison) requestsFor(s *space, target, method string) []witness {
+	sources := c.sourcesOf(s, target)
+	differs := func(from source) bool { return from.host != sources[0].host || from.path != sources[0].path }
+	if !slices.ContainsFunc(sources, differs) {
+		return nil
 	}
-	var sources []source
-	several := false
+	return c.requestsTo(sources, method)
+}
+
+func (c *comparison) sourcesOf(s *space, target string) (sources []source) {
 	for stem := range enclosing(target) {
 		for _, m := range s.mappings[stem] {
 			if !c.proceed() {
@@ -341,14 +367,14 @@ func (c *comparison) requestsFor(s *space, target, method string) (requests []wi
 			for _, p := range c.rules.urlPaths(m, target) {
 				for _, host := range c.hostsOf(s, m.route) {
 					sources = append(sources, source{m, host, p})
-					several = several || host != sources[0].host || p != sources[0].path
 				}
 			}
 		}
 	}
-	if !several {
-		return nil
-	}
+	return sources
+}
+
+func (c *comparison) requestsTo(sources []source, method string) (requests []witness) {
 	for _, from := range sources {
 		for _, w := range c.conditions(from.route) {
 			w.Host = from.host
