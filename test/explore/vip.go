@@ -180,15 +180,22 @@ func (w *vipWatch) movedTwice(address string, s span) bool {
 	if len(moves) != 2 {
 		return len(moves) > 2
 	}
-	moment := span{moves[1].at.Add(-4 * askEvery), moves[1].at}
-	causes := slices.Concat(w.lab.troubles.during(moment, moving, address), w.lab.troubles.during(moment, nodeDrained|nodeStopping))
-	// A node that has just failed can still be given the address, and never answers for it.
+	begunWithin := func(d time.Duration, kinds troubleKind, subjects ...string) int {
+		before := span{moves[1].at.Add(-d), moves[1].at}
+		found := w.lab.troubles.during(before, kinds, subjects...)
+		return len(slices.DeleteFunc(found, func(t trouble) bool { return t.from.Before(before.from) }))
+	}
+	plannedWithin := func(d time.Duration) int {
+		return begunWithin(d, moving, address) + begunWithin(d, nodeDrained|nodeStopping)
+	}
+	// A node that has just failed can still be given the address. It never answers, and the second move is a failover.
 	for _, n := range w.lab.nodes {
-		if n.name != moves[0].holder && n.name != moves[1].holder {
-			causes = append(causes, w.lab.troubles.during(moment, nodeFault, n.name)...)
+		isThird := n.name != moves[0].holder && n.name != moves[1].holder
+		if isThird && begunWithin(longestFailover, nodeFault, n.name) > 0 && plannedWithin(longestFailover) > 0 {
+			return true
 		}
 	}
-	return len(slices.DeleteFunc(causes, func(t trouble) bool { return t.from.Before(moment.from) })) > 1
+	return plannedWithin(4*askEvery) > 1
 }
 
 // endsConnections reports whether moves that a step has caused may have ended a connection that lasted for a span. The
