@@ -1,6 +1,7 @@
 package exposure
 
 import (
+	"iter"
 	"maps"
 	"net/http"
 	"slices"
@@ -79,28 +80,41 @@ func (c *comparison) checkMovesIn(is *space, back *comparison, was *space) {
 		}
 		seen[p] = true
 		t := target{path: p, isFile: is.host == ""}
-		opened := slices.DeleteFunc(c.entriesIn(is, t), func(e *entry) bool { return !e.admitsStrangers() })
+		opened := c.openedEntries(is, t)
 		if len(opened) == 0 {
 			continue
 		}
-		former := back.entriesIn(was, t)
+		former := slices.Collect(back.entriesIn(was, t))
 		for _, open := range representatives(opened) {
 			c.checkMove(t, former, open)
 		}
 	}
 }
 
-// entriesIn returns the GET requests that get a target.
-func (c *comparison) entriesIn(s *space, t target) (entries []*entry) {
-	for _, w := range c.requestsTo(c.sourcesOf(s, t.path), http.MethodGet) {
-		if !c.proceed() {
-			return nil
+// openedEntries returns the requests that give a target to anyone, or nil if one of them shows that a file was open before.
+func (c *comparison) openedEntries(s *space, t target) (opened []*entry) {
+	for e := range c.entriesIn(s, t) {
+		if !e.admitsStrangers() {
+			continue
 		}
-		if e := c.entry(c.after, t, w); e != nil {
-			entries = append(entries, e)
+		if old := c.entry(c.before, t, e.witness); t.isFile && old != nil && old.admitsStrangers() {
+			return nil // thousands of other sites may share the directory
+		}
+		opened = append(opened, e)
+	}
+	return opened
+}
+
+// entriesIn yields the GET requests that get a target.
+func (c *comparison) entriesIn(s *space, t target) iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for _, w := range c.requestsTo(c.sourcesOf(s, t.path), http.MethodGet) {
+			e := c.entry(c.after, t, w)
+			if !c.proceed() || e != nil && !yield(e) {
+				return
+			}
 		}
 	}
-	return entries
 }
 
 // checkMove records a finding if all former URLs of an open target had a guard, and none of them still leads to it.
