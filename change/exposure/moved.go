@@ -109,8 +109,10 @@ func (c *comparison) openedEntries(s *space, t target) (opened []*entry) {
 func (c *comparison) entriesIn(s *space, t target) iter.Seq[*entry] {
 	return func(yield func(*entry) bool) {
 		for _, w := range c.requestsTo(c.sourcesOf(s, t.path), http.MethodGet) {
-			e := c.entry(c.after, t, w)
-			if !c.proceed() || e != nil && !yield(e) {
+			if !c.proceed() {
+				return
+			}
+			if e := c.entry(c.after, t, w); e != nil && !yield(e) {
 				return
 			}
 		}
