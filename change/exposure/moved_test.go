@@ -30,12 +30,16 @@ func TestCompare_movedTargets(t *testing.T) {
 		{"to another site", lines{protected}, lines{emptied, onSite("b.test", secret)}, "such as https://b.test/"},
 		{"into a larger directory", lines{protected}, lines{emptied, onSite("b.test", files("/srv"))}, "https://b.test/secret/"},
 		{
-			"out of a frontend's guard", lines{onSite("b.test", secret), `patch frontend b.test {"client_auth":{"ca":"PEM"}}`},
-			lines{onSite("b.test", api), onSite("a.test/docs", secret)}, `client_auth of frontend "b.test"`,
+			"out of a frontend's guard",
+			lines{onSite("b.test", secret), `patch frontend b.test {"client_auth":{"ca":"PEM"}}`},
+			lines{onSite("b.test", api), onSite("a.test/docs", secret)},
+			`client_auth of frontend "b.test"`,
 		},
 		{
-			"a backend's path", lines{onSite("a.test/in", stripped+",ALICE"), onSite("a.test/api", api)},
-			lines{emptied, onSite("a.test/api", "")}, "what was protected at https://a.test/in/api",
+			"a backend's path",
+			lines{onSite("a.test/in", stripped+",ALICE"), onSite("a.test/api", api)},
+			lines{emptied, onSite("a.test/api", "")},
+			"what was protected at https://a.test/in/api",
 		},
 		{"a guard that stays in place", lines{protected}, lines{onSite("b.test", secret)}, "which is protected at"},
 
