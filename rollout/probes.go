@@ -28,7 +28,6 @@ func (c *Controller) findWorse(ctx context.Context, v *state.View, r *state.Roll
 	pool := *stored
 	pool.Health.Site = cmp.Or(pool.Health.Site, siteOf(v, r.Pool))
 	old, next := v.Versions(r)
-	old = slices.DeleteFunc(old, func(b *state.Backend) bool { return !b.PassesChecks(stored) })
 	versions := [2][]*state.Backend{oldVersion: old, newVersion: next}
 	best := c.baselines[r.CreateIndex]
 	if best == nil {
@@ -49,7 +48,7 @@ func (c *Controller) findWorseStatuses(ctx context.Context, pool *state.Pool, be
 	if len(suspects) == 0 {
 		return nil
 	}
-	for _, p := range c.probeAll(ctx, versions[oldVersion], pool) {
+	for _, p := range c.probeAll(ctx, c.working(ctx, versions[oldVersion], pool), pool) {
 		if severity(p.status) < severity(best.status) {
 			best.status = p.status
 		}
@@ -65,6 +64,21 @@ func (c *Controller) findWorseStatuses(ctx context.Context, pool *state.Pool, be
 		}
 	}
 	return problems
+}
+
+// working returns the backends that the cluster has voted up. If there are none, it returns those that pass the check now,
+// because a verdict follows a recovery only after several checks.
+func (c *Controller) working(ctx context.Context, backends []*state.Backend, pool *state.Pool) []*state.Backend {
+	up := slices.DeleteFunc(slices.Clone(backends), func(b *state.Backend) bool { return !b.PassesChecks(pool) })
+	if len(up) > 0 {
+		return up
+	}
+	for i, p := range c.probeAll(ctx, backends, pool) {
+		if p.err == nil {
+			up = append(up, backends[i])
+		}
+	}
+	return up
 }
 
 // severity ranks the status of a probe. Many applications have no page at /, so 404 or 401 is better than 400, with

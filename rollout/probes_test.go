@@ -125,3 +125,35 @@ func TestFindWorse_redirects(t *testing.T) {
 		}
 	}
 }
+
+// A verdict follows a backend's recovery only after several checks, as when the old version was started for a rollback.
+func TestFindWorse_oldVersionVotedDown(t *testing.T) {
+	t.Parallel()
+	notFound := Response{Status: http.StatusNotFound}
+	loop := Response{Status: http.StatusFound, Header: http.Header{"Location": {"/"}}}
+	for name, c := range map[string]struct {
+		oldErr error
+		next   Response
+		want   string
+	}{
+		"recovered, not found":     {nil, notFound, "status 404"},
+		"recovered, a loop":        {nil, loop, "in a loop"},
+		"still failing, not found": {errors.New("wrong body"), notFound, ""},
+		"still failing, a loop":    {errors.New("wrong body"), loop, ""},
+	} {
+		v, r := waitingRollout(t, `{}`)
+		old, _ := v.Backend("old")
+		down := state.StateChange{ID: "old", Gen: old.Gen, From: old.Verdict, To: state.VerdictDown}
+		v, _ = state.Apply(v, v.Index+1, 1, state.Command{Protocol: state.CommandProtocol, Type: state.TypeStates, Changes: []state.StateChange{down}})
+		controller := New(Config{Log: slog.New(slog.DiscardHandler), Probe: func(_ context.Context, b *state.Backend, _ *state.Pool) (Response, error) {
+			if b.ID == "old" {
+				return Response{Status: http.StatusOK}, c.oldErr
+			}
+			return c.next, nil
+		}})
+		got := strings.Join(controller.findWorse(t.Context(), v, r), "; ")
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: problems = %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -41,7 +41,7 @@ func (c *Controller) findDetours(ctx context.Context, pool *state.Pool, best *ba
 	if len(suspects) == 0 {
 		return nil
 	}
-	for _, p := range c.onAll(versions[oldVersion], examine) {
+	for _, p := range c.onAll(c.working(ctx, versions[oldVersion], pool), examine) {
 		best.detour = min(best.detour, p.detour)
 	}
 	for _, p := range suspects {
