@@ -269,10 +269,11 @@ func (s Site) serve(r Request, f Fields) []Outcome {
 		}
 	case f.Has("respond"):
 		return []Outcome{{Result: Responded, Status: f.Int("respond.status"), Prefix: prefix}}
-	case f.Has("files"):
-		return s.serveFile(r, f, out)
 	}
 	outcomes := []Outcome{out}
+	if f.Has("files") {
+		outcomes = s.serveFile(r, f, out)
+	}
 	// An open route may not lead to a path that needs a login (docs/reference/actions.md, "Users").
 	if f.Bool("auth.none") && out.Path != r.Path {
 		outcomes = append(outcomes, Outcome{Result: Refused, Status: http.StatusForbidden})
