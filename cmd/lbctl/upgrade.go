@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"time"
 
@@ -61,6 +62,9 @@ binary that is now installed on the node's host.`,
 // serve the clients of its virtual IPs before it restarts.
 const restartWait = 2 * time.Minute
 
+// losesFenceLease matches the versions that do not pass the lease of fence_after on to the next process.
+var losesFenceLease = regexp.MustCompile(`^0\.[0-5]\.`)
+
 // restartNode replaces a node's process, waits for the new process, and prints the line that summary returns.
 func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeUpgrade) string) error {
 	if _, limited := ctx.Deadline(); !limited {
@@ -74,6 +78,10 @@ func (a *app) restartNode(ctx context.Context, id string, summary func(api.NodeU
 	}
 	if err := a.warnOfLeases(ctx, before); err != nil {
 		a.notef("cannot check whether a virtual IP needs the vote of node %s: %s", sanitize(id), sanitize(err.Error()))
+	}
+	if before.Fences && losesFenceLease.MatchString(before.Version) {
+		a.notef("warning: node %s runs %s, so fence_after makes it return 503 for about a second now; to avoid that on other nodes, run `lbctl set settings --fence-after 0s` until all are upgraded",
+			sanitize(id), sanitize(before.Version))
 	}
 	resp, err := a.do(ctx, client.Request{Method: http.MethodPost, Path: client.Path("nodes", id, "upgrade")})
 	if err != nil {

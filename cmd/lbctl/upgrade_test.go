@@ -103,3 +103,26 @@ func TestUpgrade_warnsOfLeases(t *testing.T) {
 		})
 	}
 }
+
+func TestUpgrade_warnsOfFence(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		version        string
+		fencing, warns bool
+	}{
+		{"0.5.0", true, true},
+		{"0.5.0", false, false},
+		{"0.6.0-dev", true, false},
+		{"0.10.0", true, false},
+	} {
+		w := newWorld(t)
+		w.fake.Update(func(f *apitest.Fake) {
+			f.Nodes[0].Version = tt.version
+			f.Fencing = tt.fencing
+		})
+		got := w.run("node", "upgrade", "n1")
+		if got.code != exitDone || strings.Contains(got.stderr, "--fence-after 0s") != tt.warns {
+			t.Errorf("%+v: got %+v", tt, got)
+		}
+	}
+}

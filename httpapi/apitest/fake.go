@@ -26,6 +26,7 @@ type Fake struct {
 
 	ClusterStatus httpapi.ClusterStatus
 	Nodes         []httpapi.Member
+	Fencing       bool  // whether the nodes enforce fence_after
 	ClusterErr    error // returned by Remove, Transfer and the node commands
 	ProtocolErr   error // returned by CheckProtocol
 	Removed       []string
@@ -216,7 +217,11 @@ func (f *Fake) Upgrade(_ context.Context, id string) (version string, err error)
 }
 
 // Fences implements httpapi.Nodes.
-func (f *Fake) Fences(string) bool { return false }
+func (f *Fake) Fences(string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.Fencing
+}
 
 // StateCheck implements httpapi.Nodes.
 func (f *Fake) StateCheck() *api.StateCheck {
