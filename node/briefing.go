@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lbnode/lbnode/cluster"
+	"github.com/lbnode/lbnode/cluster/fence"
 	"github.com/lbnode/lbnode/cluster/transport"
 	"github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/internal/handover"
@@ -34,6 +35,8 @@ type briefing struct {
 	Limits json.RawMessage `json:"limits,omitempty"`
 	// OtherMemory is what the running process's sockets and old processes hold. Version 0.5.0 and earlier omit it.
 	OtherMemory *int64 `json:"other_memory,omitempty"`
+	// Fence is the running process's lease. Version 0.5.0 and earlier omit it.
+	Fence fence.Handover `json:"fence,omitzero"`
 
 	// Failure and Files are set only for a process that restores the running version and settings. Failure is why the
 	// successor could not take over, and Files has the contents of the settings file and the files that it refers to.
@@ -70,6 +73,7 @@ func (n *Node) brief() briefing {
 	b := briefingFrom(v)
 	b.NodeID, b.DataDir, b.Keys = n.ID(), n.cfg.DataDir, map[string]string{}
 	b.Limits = n.proxy.Set().Limits()
+	b.Fence = n.fence.Handover()
 	load := n.memory.last().Load
 	b.OtherMemory = new(load.Sockets + load.Old)
 	b.Released = append([]string{n.cluster.Addr().String()}, n.cfg.DNSAddrs...)

@@ -13,8 +13,9 @@ import (
 // node reject new requests after it has lost contact with the leader.
 func (n *Node) buildDrains() {
 	set := n.proxy.Set()
+	b, _ := briefingOf(n.opts.Before)
 	n.fence = fence.New(fence.Config{
-		Cluster: n.cluster, Store: n.store, Lease: set, Await: n.proxy.Await, Log: n.log,
+		Cluster: n.cluster, Store: n.store, Lease: set, Await: n.proxy.Await, Log: n.log, Inherited: b.Fence,
 		Acknowledged: n.local.Fence, Keep: func(p fence.Ack) error { return n.setLocal(func(m *localState) { m.Fence = p }) },
 	})
 	n.drains = drain.NewBackends(drain.BackendsConfig{Cluster: n.cluster, Store: n.store, Traffic: awaitedTraffic{traffic{n}}, Fenced: n.fence.Fenced})

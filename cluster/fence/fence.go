@@ -54,6 +54,8 @@ type Config struct {
 	// Acknowledged is the fence_after value that the node saved before it restarted. Keep saves a new value to disk.
 	Acknowledged Ack
 	Keep         func(Ack) error
+	// Inherited is the lease of the process that this one replaces, or the zero value.
+	Inherited Handover
 }
 
 // Ack records that a node enforces a given value of the fence_after setting. Index is the modify_index of the settings
@@ -80,7 +82,7 @@ type Fence struct {
 }
 
 // New returns a Fence. Call it before the node starts. If fence_after is set, the node is fenced until the leader
-// grants a lease.
+// grants a lease, unless it inherits one.
 func New(cfg Config) *Fence {
 	f := &Fence{cfg: cfg, acks: newAcks(), mine: cfg.Acknowledged, granted: map[string]time.Time{}}
 	if s := cfg.Store.View().Settings(); s.ModifyIndex > f.mine.Index {
@@ -88,6 +90,7 @@ func New(cfg Config) *Fence {
 	}
 	if f.mine.After > 0 {
 		cfg.Lease.SetLease(time.Now())
+		f.inherit(cfg.Inherited)
 	}
 	confirmMethod.Serve(cfg.Cluster, f.serveConfirm)
 	fencedMethod.Serve(cfg.Cluster, f.serveFenced)

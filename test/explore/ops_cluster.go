@@ -68,6 +68,9 @@ func (l *lab) awaitSpreading() {
 }
 
 func (l *lab) chore(s plan.Step) bool {
+	if s.With == "fence" {
+		return l.fence(s)
+	}
 	lacksVIP := strings.Contains(s.Variant().Args, "%vip%") && l.plan.VIPs == 0
 	lacksFollower := s.With == "leader" && len(l.nodes) == 1
 	if lacksVIP || lacksFollower {
@@ -81,6 +84,29 @@ func (l *lab) chore(s plan.Step) bool {
 	}
 	l.expect(l.clusterOperator(s), s.Variant().Lines()...)
 	l.sleep(clusterGap)
+	return true
+}
+
+// fence reloads a node while fence_after is set. No node may restart meanwhile, because it would refuse requests until it
+// has heard from a leader (docs/guides/drain.md, "Fence nodes that are cut off").
+func (l *lab) fence(s plan.Step) bool {
+	for _, n := range l.nodes {
+		if !n.calm() || !n.busy.TryLock() {
+			return false
+		}
+		defer n.busy.Unlock()
+	}
+	o := l.clusterOperator(s)
+	lines := s.Variant().Lines()
+	set := func(line string) {
+		l.expect(o, line)
+		l.sleep(clusterGap)
+	}
+	set(lines[0])
+	if !l.mixed.Load() { // the previous release does not pass on its lease (CHANGELOG.md)
+		l.replaceProcess(l.node(s), o, lines[1])
+	}
+	set(lines[2])
 	return true
 }
 

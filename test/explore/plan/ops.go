@@ -395,7 +395,7 @@ var chores = []Variant{
 	},
 	{Name: "provider-other", Args: "add provider %id% --issuer " + Issuer + " --client-id other --client-secret-file secret.txt --ca-file ca.pem --check=false; delete provider %id%"},
 	{Name: "proxies", Args: `set settings --trusted-proxies 192.0.2.9; set settings --trusted-proxies ""`},
-	{Name: "fence", Args: "set settings --fence-after 1h --undo-failed-changes=false; set settings --fence-after 0s"},
+	{Name: "fence", Args: "set settings --fence-after 1h --undo-failed-changes=false; node reload %node%; set settings --fence-after 0s"},
 	{Name: "network", Args: "add network %id% --addresses 192.0.2.0/24; delete network %id%"},
 	{
 		Name: "certificate",
