@@ -199,15 +199,19 @@ func TestOverload_reload(t *testing.T) {
 	}
 }
 
-// An auth pool is protected without any setting.
+// An auth pool is protected without any setting. When the refusals begin depends on the response times that the trial
+// has measured, so the test waits for them.
 func TestOverload_forwardAuth(t *testing.T) {
 	t.Parallel()
-	const settled = 15 * time.Second
-	const end = 25 * time.Second
+	const window = 10 * time.Second
 	c := newCluster(t, 1)
 	c.serve(1)
 	n := c.nodes[0]
+	ctx, stop := context.WithCancel(t.Context())
 	var runs sync.WaitGroup
+	defer runs.Wait()
+	defer stop()
+	var checks []func() error
 	for id, load := range map[string]float64{"twice": 2, "fivefold": 5} {
 		n.must(http.StatusCreated, http.MethodPost, "/pools", api.PoolInput{ID: id})
 		n.must(http.StatusCreated, http.MethodPost, "/backends", api.BackendInput{ID: id, Pool: id, Address: serveWorkers(t)})
@@ -216,14 +220,30 @@ func TestOverload_forwardAuth(t *testing.T) {
 			ID: id, Match: api.MatchInput{Host: id + ".test"}, BackendPool: "web",
 			Auth: &api.AuthInput{Forward: &api.ForwardAuthInput{Pool: id, Path: "/verify"}},
 		})
+		var tally flood.Tally
+		cfg := flood.Config{
+			Host: id + ".test", Addrs: []netip.AddrPort{netip.MustParseAddrPort(n.proxy)}, Duration: 2 * time.Minute,
+			Groups:  []flood.Group{{Kind: flood.Programs, Rate: load * flood.Capacity, Measured: true}},
+			Observe: tally.Add, Seed: testenv.Seed(t, 0),
+		}
+		began := time.Now()
 		runs.Go(func() {
-			got := sendGroups(c, id+".test", end, flood.Group{Kind: flood.Programs, Rate: load * flood.Capacity, Measured: true}).Between(settled, end)
-			capacity := flood.Capacity * (end - settled).Seconds()
-			t.Logf("%s: %.0f %% of the capacity: %+v", id, 100*float64(got.Served)/capacity, got)
-			if float64(got.Served) < 0.6*capacity || got.Refused < (got.Planned-got.Served)/2 {
-				t.Errorf("%s: too few requests were served, or the others were not refused in time", id)
+			if err := flood.Run(ctx, cfg); err != nil && ctx.Err() == nil {
+				t.Error(err)
 			}
 		})
+		checks = append(checks, func() error {
+			end := time.Since(began) - flood.Patience
+			got := tally.Between(end-window, end)
+			servesEnough := float64(got.Served) >= 0.6*flood.Capacity*window.Seconds()
+			refusesInTime := got.Refused >= (got.Planned-got.Served)/2
+			if end < window || !servesEnough || !refusesInTime {
+				return fmt.Errorf("%s: %+v", id, got)
+			}
+			return nil
+		})
 	}
-	runs.Wait()
+	eventually(t, time.Minute, "both services are used, and the excess is refused", func() error {
+		return errors.Join(checks[0](), checks[1]())
+	})
 }
