@@ -66,7 +66,7 @@ func (c *Controller) findWorseStatuses(ctx context.Context, pool *state.Pool, be
 	return problems
 }
 
-// working returns the backends that the cluster has voted up. If there are none, it returns those that pass the check now,
+// working returns the healthy backends. If the cluster has voted none up, it runs the health check on each,
 // because a verdict follows a recovery only after several checks.
 func (c *Controller) working(ctx context.Context, backends []*state.Backend, pool *state.Pool) []*state.Backend {
 	up := slices.DeleteFunc(slices.Clone(backends), func(b *state.Backend) bool { return !b.PassesChecks(pool) })
