@@ -99,21 +99,10 @@ func TestShrink_keepsWhatTheFaultNeeds(t *testing.T) {
 // The examples are those of docs/guides/change-sites.md.
 func TestExpect_pathsFollowTheirParents(t *testing.T) {
 	t.Parallel()
-	p, err := Parse(`s1 create path=/ with=backend and=users-alice
+	site := siteAfter(t, `s1 create path=/ with=backend and=users-alice
 		s1 create path=/admin with=inherit and=allow-office
 		s1 create path=/admin/up with=backend
 		s1 create path=/api with=inherit and=auth-none`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	site := NewSite("s1")
-	for _, s := range p.Steps {
-		e, ok := FindOp(s.Op).Edit(site, s, s.Variant())
-		if !ok {
-			t.Fatalf("%s does not apply", s)
-		}
-		site = site.Apply(e)
-	}
 	for _, tt := range []struct {
 		network, user, path string
 		want                Outcome
@@ -133,4 +122,37 @@ func TestExpect_pathsFollowTheirParents(t *testing.T) {
 			t.Errorf("%q from %s at %s:\n%s", tt.user, tt.network, tt.path, diff)
 		}
 	}
+}
+
+func TestWayFor_routeByHand(t *testing.T) {
+	t.Parallel()
+	removal := Edit{Path: "/", Account: "remove-user"}
+	for path, want := range map[string]Way{
+		"with=inherit and=users-both": File,
+		"with=route and=users-alice":  File,
+		"with=route and=users-both":   Command,
+	} {
+		site := siteAfter(t, "s1 create path=/ with=backend and=users-both\ns1 create path=/admin "+path)
+		if got := site.WayFor(removal, File); got != want {
+			t.Errorf("next to a path %s, a user is removed by %s, want %s", path, got, want)
+		}
+	}
+}
+
+// siteAfter returns the site s1 after the steps of a plan.
+func siteAfter(t *testing.T, steps string) Site {
+	t.Helper()
+	p, err := Parse(steps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	site := NewSite("s1")
+	for _, s := range p.Steps {
+		e, ok := FindOp(s.Op).Edit(site, s, s.Variant())
+		if !ok {
+			t.Fatalf("%s does not apply", s)
+		}
+		site = site.Apply(e)
+	}
+	return site
 }

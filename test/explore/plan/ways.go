@@ -37,7 +37,7 @@ func (s Site) WayFor(e Edit, wanted Way) Way {
 	case onlyFiles:
 		return File
 	case e.ByHand:
-	case wanted == File && s.Paths[e.Path] != nil && s.Paths[e.Path].ByHand:
+	case wanted == File && s.editsRouteByHand(e):
 	case wanted == File:
 		after := s.Apply(e)
 		if after.Exists() && after.FitsFile() && s.FitsFile() {
@@ -54,6 +54,15 @@ func (s Site) WayFor(e Edit, wanted Way) Way {
 		}
 	}
 	return Command
+}
+
+// editsRouteByHand reports whether an edit concerns a route that files leave alone.
+func (s Site) editsRouteByHand(e Edit) bool {
+	after := s.Apply(e)
+	return slices.ContainsFunc(s.Prefixes(), func(prefix string) bool {
+		changes := after.Paths[prefix] != nil && !maps.Equal(after.Paths[prefix].Fields, s.Paths[prefix].Fields)
+		return s.Paths[prefix].ByHand && (prefix == e.Path || changes)
+	})
 }
 
 // FitsFile reports whether a file can describe the site. It cannot list backends next to a redirect or files.
