@@ -22,7 +22,8 @@ type Sticky struct {
 	Name       string
 	Attributes string // the cookie attributes, starting with "; "
 
-	set *upstream.Set
+	path string
+	set  *upstream.Set
 }
 
 func newSticky(s state.Sticky, set *upstream.Set) *Sticky {
@@ -39,7 +40,7 @@ func newSticky(s state.Sticky, set *upstream.Set) *Sticky {
 		b.WriteString("; Secure")
 	}
 	b.WriteString("; SameSite=" + strings.ToUpper(string(s.SameSite[:1])) + string(s.SameSite[1:]))
-	return &Sticky{Name: s.Cookie, Attributes: b.String(), set: set}
+	return &Sticky{Name: s.Cookie, Attributes: b.String(), path: s.Path, set: set}
 }
 
 // Find returns the sticky cookie's value from a request's Cookie headers.
@@ -92,23 +93,30 @@ func (s *Sticky) Read(lines []string, g *Group) (v StickyValue) {
 	}
 	v.Sent = true
 	v.Backend, v.Current = g.Sticky(first)
-	if v.Backend != nil && !strings.Contains(first, entrySeparator) {
+	var buf [maxEntries]string
+	entries := s.entries(&buf, lines)
+	if v.Backend != nil && len(entries) == 1 {
 		return v
 	}
-	var buf [maxEntries]string
 	others := make([]*upstream.Upstream, 0, maxEntries)
-	for _, entry := range s.entries(&buf, lines) {
+	for _, entry := range entries {
 		if v.Backend == nil {
 			v.Backend, v.Current = g.Sticky(entry)
 		}
 		token, _, _ := strings.Cut(entry, sessionSeparator)
 		u := s.set.ByToken(token)
-		if u != nil && !u.In(g.Pool) && !slices.Contains(others, u) {
+		if s.carries(u, g) && !slices.Contains(others, u) {
 			others = append(others, u)
 			v.Others += entrySeparator + token + sessionIn(entry).text()
 		}
 	}
 	return v
+}
+
+// carries reports whether a new cookie for the group keeps the entry of u, which may be nil. A pool whose cookie has a
+// shorter path cannot update a copy of its entry in this cookie, and browsers would send that copy first.
+func (s *Sticky) carries(u *upstream.Upstream, g *Group) bool {
+	return u != nil && !u.In(g.Pool) && len(u.CookiePath()) >= len(s.path)
 }
 
 // entries returns the entries of all cookies with the sticky cookie's name, as far as they fit into buf. A browser sends

@@ -66,6 +66,11 @@ func (u *Upstream) forgetTokens() {
 	}
 }
 
+// CookiePath returns the path of the sticky cookie of the backend's pool.
+func (u *Upstream) CookiePath() string {
+	return u.currentPool.Load().conf.Load().Sticky.WithDefaults().Path
+}
+
 // ByToken returns the backend of a pool with sticky sessions that a token identifies, or nil.
 func (s *Set) ByToken(token string) *Upstream {
 	found, _ := s.byToken.Load(token)
