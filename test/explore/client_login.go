@@ -51,6 +51,8 @@ func (c *client) logInIfAsked(ctx context.Context, v *visit) {
 	cookie, err := c.passProvider(ctx, v, l.ordinaryDialect())
 	switch {
 	case len(c.lane.timeline.during(since(began))) > 1, ctx.Err() != nil, errors.Is(err, errMisdirected):
+	case v.flood && site.HasAnywhere("rate_limit") && errors.Is(err, deadEnd(http.StatusTooManyRequests)):
+		// A survey can use up its client's burst (docs/reference/errors.md, rate_limited).
 	case err == nil:
 		c.mu.Lock()
 		defer c.mu.Unlock()
