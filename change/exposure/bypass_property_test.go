@@ -13,6 +13,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,6 +47,26 @@ func writeTree(t *testing.T) string {
 		}
 	}
 	return root
+}
+
+// siteHistory returns random operations. Half of the histories begin with a login on the site s0, and a path that is
+// exempt from it and has a rewrite, because chance rarely produces both.
+func (g generator) siteHistory(root string, files bool) (ops []state.Op) {
+	editWith := func(parts ...string) state.Op {
+		for {
+			op := g.siteEdit(root, files)
+			if !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(string(op.Value), part) }) {
+				return op
+			}
+		}
+	}
+	if g.IntN(2) == 0 {
+		ops = append(ops, editWith(`"s0"`, `"path":"/"`, `"keys"`), editWith(`"s0"`, `"path":"/a"`, `"rewrite"`, `"none"`))
+	}
+	for len(ops) < 8 {
+		ops = append(ops, g.siteEdit(root, files))
+	}
+	return ops
 }
 
 // siteEdit returns a random operation on a path of the site s0 or s1.
@@ -122,7 +143,8 @@ func openTargets(t *testing.T, root string, v *state.View) map[string]string {
 				if target == "" {
 					continue
 				}
-				isFallback := path.Base(target) == "app.html" && name != "app.html"
+				mayBeMissing := name != "app.html" || strings.HasPrefix(dir, "/a.html/")
+				isFallback := path.Base(target) == "app.html" && mayBeMissing
 				for _, client := range [][2]string{{"10.0.0.1", "-"}, {"192.0.2.1", "k"}, {"192.0.2.1", "-"}} {
 					key := fmt.Sprint(client, target)
 					got, _ := get(host, dir+name, client[0], client[1])
@@ -135,6 +157,7 @@ func openTargets(t *testing.T, root string, v *state.View) map[string]string {
 					keyOfBoth := key + " with both guards"
 					switch {
 					case served && dir+name == "/a/": // an exact path may be a deliberate exception
+					case served && dir+name == r.Match.Path && r.Files.Extension != "": // so is this page
 					case served && isGuardedFile:
 						reached[keyOfBoth] = host + dir + name
 					case served:
@@ -176,8 +199,7 @@ func TestBypasses_againstProxy(t *testing.T) {
 		before := base
 		var history string
 		var wasOpen map[string]string
-		for range 8 {
-			op := g.siteEdit(root, seed%3 != 0)
+		for _, op := range g.siteHistory(root, seed%3 != 0) {
 			after, res := state.Apply(before, before.Index+1, 1, state.Command{Type: state.TypeTxn, Ops: []state.Op{op}, Protocol: state.CommandProtocol})
 			if res.Refusal != nil {
 				continue

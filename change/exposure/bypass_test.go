@@ -74,6 +74,14 @@ func TestBypasses(t *testing.T) {
 		{"one of two guards", "", onSite("a.test", app+",ALICE,OFFICE"), onSite("b.test", app+",ALICE"), `access list of route "a.test"`, false},
 		{"a login and a denied address", "", onSite("a.test", app+",ALICE"), onSite("b.test", app+","+denyOne), `auth of route "a.test"`, true},
 		{"a site that is public on purpose", "", onSite("a.test", app+",ALICE"), onSite("b.test", app+","+public), `auth of route "a.test"`, false},
+		{
+			"a rewrite that the proxy refuses only in part", onSite("a.test", app+",ALICE"), onSite("a.test/v2", stripped+","+public), onSite("a.test/copy", app),
+			`a.test/v2/v2/\*.* protected at https://a.test/copy/v2/\*`, true,
+		},
+		{
+			"a stripped prefix without its slash", "", onSite("a.test/v2", web+","+stripped),
+			`put route r {"match":{"host":"a.test","path":"/v2/","path_type":"exact"},ALICE,` + web + "," + stripped + `}`, `https://a.test/v2: `, false,
+		},
 
 		{"guards of different kinds", "", onSite("a.test", app+",ALICE"), onSite("b.test", app+",OFFICE"), "", false},
 		{"a denied address", "", onSite("a.test", app), onSite("b.test", app+","+denyOne), "", false},
@@ -131,6 +139,15 @@ func BenchmarkBypasses(b *testing.B) {
 	for name, lines := range map[string]func(i int) []string{
 		"own directories": func(i int) []string { return filesSite(i, fmt.Sprint("/srv/", i)) },
 		"one directory":   func(i int) []string { return filesSite(i, "/srv/app") },
+		"one site with 100 public rewrites": func(i int) []string {
+			if i == 0 {
+				return []string{filesSite(0, "")[0], onSite("s0.test", files("/srv/app")+",ALICE")}
+			}
+			if i > 100 {
+				return nil
+			}
+			return []string{onSite(fmt.Sprint("s0.test/p", i), files(fmt.Sprint("/srv/", i))+`,"rewrite":{"replace_prefix":"/"},"auth":{"none":true}`)}
+		},
 		"one site with clean URLs": func(i int) []string {
 			if i > 0 {
 				return []string{onSite(fmt.Sprint("s0.test/p", i), "OFFICE"), onSite(fmt.Sprint("s0.test/q", i), "")}
@@ -185,5 +202,40 @@ func TestNewBypasses_rewriteIsNoLongerRefused(t *testing.T) {
 			t.Log(found)
 			before = after
 		}
+	}
+}
+
+func TestNewBypasses_rewriteNoLongerHidesFiles(t *testing.T) {
+	t.Parallel()
+	app := files("/srv/app")
+	before := change(t, state.NewView(),
+		`put frontend a.test {"hosts":["a.test"],"main_host":"a.test"}`, onSite("a.test", app+",ALICE"),
+		`put frontend b.test {"hosts":["b.test"],"main_host":"b.test"}`, onSite("b.test", app+`,"rewrite":{"regex":"^/in/","replacement":"/out/"}`))
+	found, _ := NewBypasses(t.Context(), before, change(t, before, onSite("b.test", app)), 10)
+	if len(found) != 1 || !strings.Contains(found[0].String(), "b.test/in/") {
+		t.Errorf("findings %q, want one about b.test/in/", found)
+	}
+}
+
+func TestNewBypasses_anotherRouteOpensRewrittenFiles(t *testing.T) {
+	t.Parallel()
+	before := change(t, state.NewView(),
+		`put frontend a.test {"hosts":["a.test"],"main_host":"a.test"}`, onSite("a.test", files("/srv/home")+",ALICE"),
+		onSite("a.test/docs", files("/srv/app")), onSite("a.test/copy", files("/srv/app")),
+		onSite("a.test/v2", `"files":{"root":"/srv/app","prefix":"/docs"},"rewrite":{"replace_prefix":"/docs"},"auth":{"none":true}`))
+	found, _ := NewBypasses(t.Context(), before, change(t, before, onSite("a.test/docs", files("/srv/docs"))), 10)
+	if len(found) != 1 || !strings.Contains(found[0].String(), "a.test/v2/") {
+		t.Errorf("findings %q, want one about a.test/v2/", found)
+	}
+}
+
+func TestNewBypasses_directoryWhoseIndexIsRefused(t *testing.T) {
+	t.Parallel()
+	before := change(t, state.NewView(), `put frontend a.test {"hosts":["a.test"],"main_host":"a.test"}`,
+		onSite("a.test", files("/srv/app")+",ALICE"), onSite("a.test/v2", `"rewrite":{"strip_prefix":"/v2"},"auth":{"none":true}`))
+	after := change(t, before, `put route r {"match":{"host":"a.test","path":"/docs/","path_type":"exact"},"backend_pool":"web"}`)
+	found, _ := NewBypasses(t.Context(), before, after, 10)
+	if len(found) != 1 || !strings.Contains(found[0].String(), "a.test/v2/docs/: ") {
+		t.Errorf("findings %q, want one about a.test/v2/docs/", found)
 	}
 }

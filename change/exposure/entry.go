@@ -179,7 +179,8 @@ func (c *config) hasProperName(r *state.Route, w witness, file string) bool {
 		index := w.Path + path.Base(file)
 		other := c.at(w, index).route
 		if other == r {
-			return gets(r, index)
+			w.Path = index
+			return gets(r, index) && !c.refusesRewrite(r, w)
 		}
 		return decides(other, index)
 	}

@@ -199,6 +199,9 @@ func (all rules) unrewrite(m *mapping, to string) []string {
 	case m.inverse != nil:
 		paths = append(paths, m.inverse.paths(to, all.pathExpr(m.route))...)
 	}
+	if to == "/" && m.rewrite != nil && m.stem != "" {
+		paths = append(paths, m.stem)
+	}
 	return paths
 }
 

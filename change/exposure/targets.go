@@ -65,6 +65,7 @@ func (c *comparison) checkBypasses(networks []string) {
 		return
 	}
 	files, backends := c.areasOf(changed)
+	c.addRefusedFiles(files)
 	c.checkFiles(files)
 	c.checkBackends(backends)
 }
@@ -126,7 +127,11 @@ func (c *comparison) extend(a *area, match, r *state.Route) {
 	m := c.after.mapping(r)
 	stem := max(c.rules.stem(match), c.rules.stem(r)) // one is a prefix of the other
 	a.add(m.reach(stem)...)
-	for _, p := range c.rules.samplePaths(match, r) {
+	paths := c.rules.samplePaths(match, r)
+	if was, ok := c.before.view.Route(r.ID); ok && hasTargets(was) && was.Rewrite != r.Rewrite {
+		paths = slices.Concat(paths, c.rules.sampleMatch(c.before.mapping(was)))
+	}
+	for _, p := range paths {
 		targets := m.targets(p)
 		a.samples = append(a.samples, targets...)
 		a.add(targets...)
@@ -272,6 +277,7 @@ func (c *comparison) newSpace(routes []*state.Route, areas []*area) *space {
 		for _, p := range c.rules.samplePaths(r, r) {
 			samples = append(samples, m.targets(p)...)
 		}
+		samples = append(samples, c.unrefusedTargets(r)...)
 		if indexed[m] {
 			continue
 		}
@@ -310,15 +316,23 @@ func (all rules) sampleTargets(m *mapping) (targets []string) {
 			targets = append(targets, stem+"/"+unused)
 		}
 	}
+	for _, p := range all.sampleMatch(m) {
+		targets = append(targets, m.targets(p)...)
+	}
+	return targets
+}
+
+// sampleMatch returns at most one URL path that the regular expression of a mapping rewrites.
+func (all rules) sampleMatch(m *mapping) []string {
 	if m.inverse == nil {
-		return targets
+		return nil
 	}
 	for _, shape := range []string{"/.*" + unused + ".*", "/.*"} {
 		if p, ok := sampleText(all.pathExpr(m.route), m.inverse.matching, shape); ok {
-			return append(targets, m.targets(p)...)
+			return []string{p}
 		}
 	}
-	return targets
+	return nil
 }
 
 // withPatterns adds the names that regular expressions have produced, such as *.pdf, to each directory of the samples.
