@@ -69,6 +69,9 @@ func (c *Change) tryWithGuards() {
 	if c.result.Refusal == nil && c.claimGuards() {
 		c.try()
 	}
+	if c.result.Refusal == nil && c.claimEndedMaintenance() {
+		c.try()
+	}
 }
 
 // claimGuards sets the command's claims from the result of a trial run, and reports whether they change that result.
@@ -113,7 +116,7 @@ func statedGuards(r *state.Route, ops []state.Op, now time.Time) (names []string
 		}
 		patch := readRouteOp(op)
 		for _, guard := range r.ActiveGuards() {
-			hasEnded := guard == "maintenance" && r.Maintenance.Over(now)
+			hasEnded := guard == state.SettingMaintenance && r.Maintenance.Over(now)
 			if !r.Overridden(guard) && patch.states(guard) && !hasEnded {
 				names = append(names, guard)
 			}

@@ -168,7 +168,7 @@ func (a *adviser) storedMaintenance(o state.Object) *state.Maintenance {
 func (a *adviser) maintenance(o state.Object, m *state.Maintenance) {
 	old := a.storedMaintenance(o)
 	hasEnded := m != nil && old != nil && old.Until.Equal(m.Until)
-	if r, ok := o.(*state.Route); ok && r.Parent != "" && !r.Overridden("maintenance") {
+	if r, ok := o.(*state.Route); ok && r.Parent != "" && !r.Overridden(state.SettingMaintenance) {
 		hasEnded = true // or else the parent gets the warning
 	}
 	if m != nil && m.On && m.Over(a.now) && !hasEnded {

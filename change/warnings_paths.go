@@ -238,8 +238,12 @@ func (a *adviser) openings(v *state.View, r, parent *state.Route) (out []string)
 	if len(parent.Listeners) > 0 && onOtherPort {
 		out = append(out, fmt.Sprintf("has its own listeners, so it is served on ports where %s is not; bind it to the same listeners", above))
 	}
-	if a.inMaintenance(parent) && !a.inMaintenance(r) {
+	switch {
+	case !inMaintenance(parent, a.now):
+	case !inMaintenance(r, a.now):
 		out = append(out, fmt.Sprintf("has its own maintenance setting, so it stays online while %s is in maintenance; start its maintenance too", above))
+	case r.Maintenance.EndsBefore(parent.Maintenance):
+		out = append(out, fmt.Sprintf("has its own maintenance setting, so it returns online before %s does; extend its maintenance if that is not intended", above))
 	}
 	for _, header := range parent.RequestHeaders.Remove {
 		same := func(name string) bool { return strings.EqualFold(name, header) }
@@ -249,11 +253,6 @@ func (a *adviser) openings(v *state.View, r, parent *state.Route) (out []string)
 		}
 	}
 	return out
-}
-
-// inMaintenance reports whether r is in maintenance now. A maintenance that has ended as planned stays stored.
-func (a *adviser) inMaintenance(r *state.Route) bool {
-	return r.Maintenance != nil && !r.Maintenance.Over(a.now)
 }
 
 // atLeastAsStrict reports whether own rejects all clients that other rejects, as far as single entries show.

@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
+	"github.com/lbnode/lbnode/state"
 )
 
 // Timed maintenance appears in responses until it expires, and a PUT that omits it leaves it unchanged.
@@ -76,11 +78,59 @@ func TestMaintenance_endedOnAnEnclosingOrEnclosedPath(t *testing.T) {
 		{adminRoute, `{"on":true,"until":null}`, true},
 		{adminRoute, off, false},
 		{uploadRoute, ended, false},
-		{adminRoute, on, true},
+		{adminRoute, on, false}, // the path follows
 	} {
 		got := h.do(http.MethodPatch, "/routes/"+step.route, `{"maintenance":`+step.maintenance+`}`).want(http.StatusOK)
 		if warnings := strings.Join(got.header.Values("Warning"), " "); strings.Contains(warnings, "stays online") != step.warns {
 			t.Errorf("step %d warns %q", i+1, warnings)
 		}
+	}
+}
+
+// A path either is in maintenance for as long as its parent, or gets a warning.
+func TestMaintenance_timedOnAnEnclosedPath(t *testing.T) {
+	t.Parallel()
+	const on, off, ended = `{"on":true,"until":null}`, `null`, `{"on":true,"until":"2020-01-01T00:00:00Z"}`
+	const short, long = `{"on":true,"for":"10m"}`, `{"on":true,"for":"1h"}`
+	const rootRoute = "site-a.test"
+	type step struct{ route, maintenance string }
+	for _, tt := range []struct {
+		name      string
+		steps     []step
+		oldMember bool
+		wantOn    bool
+		warning   string
+	}{
+		{name: "ended", steps: []step{{uploadRoute, ended}, {adminRoute, on}}, wantOn: true},
+		{name: "ended, and the parent's too", steps: []step{{uploadRoute, ended}, {adminRoute, on}, {adminRoute, off}}},
+		{name: "ended on two levels", steps: []step{{uploadRoute, ended}, {adminRoute, ended}, {rootRoute, on}}, wantOn: true},
+		{name: "ended during the parent's", steps: []step{{adminRoute, on}, {uploadRoute, ended}, {adminRoute, long}}},
+		{name: "ended, with an old member", steps: []step{{uploadRoute, ended}, {adminRoute, on}}, oldMember: true, warning: "stays online"},
+		{name: "ends first", steps: []step{{uploadRoute, short}, {adminRoute, long}}, wantOn: true, warning: "returns online before /admin"},
+		{name: "ends, unlike the parent's", steps: []step{{adminRoute, on}, {uploadRoute, short}}, wantOn: true, warning: "returns online before /admin"},
+		{name: "ends later", steps: []step{{uploadRoute, long}, {adminRoute, short}}, wantOn: true},
+		{name: "outlasts the parent's", steps: []step{{uploadRoute, long}, {adminRoute, short}, {adminRoute, off}}, wantOn: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			h := newSiteHarness(t)
+			if tt.oldMember {
+				h.fake.ProtocolErr = fmt.Errorf("%w: upgrade n3", state.ErrOldMember)
+			}
+			var warnings string
+			for _, s := range tt.steps {
+				got := h.do(http.MethodPatch, "/routes/"+s.route, `{"maintenance":`+s.maintenance+`}`).want(http.StatusOK)
+				warnings = strings.Join(got.header.Values("Warning"), " ")
+			}
+			var upload api.Route
+			h.do(http.MethodGet, "/routes/"+uploadRoute, "").want(http.StatusOK).into(&upload)
+			if upload.Maintenance.On != tt.wantOn {
+				t.Errorf("the path's maintenance is %+v, want on = %t", upload.Maintenance, tt.wantOn)
+			}
+			warns := strings.Contains(warnings, "has its own maintenance")
+			if warns != (tt.warning != "") || !strings.Contains(warnings, tt.warning) {
+				t.Errorf("warnings %q, want %q", warnings, tt.warning)
+			}
+		})
 	}
 }

@@ -73,7 +73,7 @@ func (s *Sequence) apply(v *View, index, term uint64, c Command, limit int) (*Vi
 		}
 		if res.Refusal == nil {
 			a.claim(c.Claims, res.Ops)
-			res.Refusal = a.checkSiteResult()
+			res.Refusal = cmp.Or(a.resolveSites(), a.checkSiteResult())
 			a.noteApplied(c.Applied)
 		}
 		if res.Refusal == nil && c.Confirm != nil {

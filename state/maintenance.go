@@ -15,6 +15,9 @@ type Maintenance struct {
 	Allow []string  `json:"allow,omitempty"` // clients that bypass maintenance, in the format of [Access]
 }
 
+// SettingMaintenance is the name of a route's maintenance in RouteSpec.Overrides.
+const SettingMaintenance = "maintenance"
+
 // MaxMaintenance is the maximum value of Maintenance.For.
 const MaxMaintenance = Duration(365 * 24 * time.Hour)
 
@@ -93,6 +96,16 @@ func (m *Maintenance) String() string {
 // Over reports whether the maintenance window has ended.
 func (m *Maintenance) Over(now time.Time) bool {
 	return m != nil && !m.Until.IsZero() && !now.Before(m.Until)
+}
+
+// EndsBefore reports whether m has an end time at which other is still on.
+func (m *Maintenance) EndsBefore(other *Maintenance) bool {
+	return !m.Until.IsZero() && !other.Over(m.Until)
+}
+
+// HasEndedMaintenance reports whether the route overrides its parent's maintenance with one that has ended.
+func (s *RouteSpec) HasEndedMaintenance(now time.Time) bool {
+	return s.Overridden(SettingMaintenance) && s.Maintenance.Over(now)
 }
 
 // AccessEntries returns all entries in the allow and deny lists of a spec of any kind.

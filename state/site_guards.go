@@ -40,6 +40,8 @@ type GuardClaim struct {
 	Route   string   `json:"route"`
 	Own     []string `json:"own,omitempty"`     // the settings that the path overrides, although they equal its parent's
 	Settled []string `json:"settled,omitempty"` // the guards to add to [Route.Settled]
+	// DropEndedMaintenance makes the path inherit its parent's maintenance, if its own has ended.
+	DropEndedMaintenance bool `json:"drop_ended_maintenance,omitempty"`
 }
 
 // Claimable returns those of the named settings that r inherits, and can override without changing an effective value.
@@ -55,7 +57,8 @@ func (r *Route) Claimable(names []string) (out []string) {
 	return out
 }
 
-// claim applies the claims to resolved routes. No effective value changes. It skips the routes that are no longer paths.
+// claim applies the claims to resolved routes. It skips the routes that are no longer paths. Only DropEndedMaintenance
+// changes effective values, so the caller must then resolve the sites.
 func (a *applier) claim(claims []GuardClaim, results []OpResult) {
 	owners := map[string]bool{}
 	for _, c := range claims {
@@ -66,7 +69,12 @@ func (a *applier) claim(claims []GuardClaim, results []OpResult) {
 		next := *r
 		next.Settled = setOrNil(slices.Concat(r.Settled, onlyGuards(c.Settled)))
 		next.override(r.Claimable(c.Own)...)
-		if len(next.Overrides) > len(r.Overrides) {
+		if c.DropEndedMaintenance && r.HasEndedMaintenance(a.at) {
+			isMaintenance := func(name string) bool { return name == SettingMaintenance }
+			next.Overrides = setOrNil(slices.DeleteFunc(slices.Clone(next.Overrides), isMaintenance))
+			a.unresolved.add(r.Site)
+		}
+		if !slices.Equal(next.Overrides, r.Overrides) {
 			a.journal.touch(a.t, KindRoute, r.ID)
 			next.ModifyIndex = a.index
 			owners[r.ID] = true

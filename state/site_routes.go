@@ -254,7 +254,7 @@ func (a *applier) resolveRoute(r *Route, hosts []string, parent *RouteSpec) *Ref
 // difference would otherwise become an override, and keep the path online during its parent's next maintenance.
 func (a *applier) followEndedMaintenance(own, parent *RouteSpec) {
 	hasEnded := parent != nil && parent.Maintenance.Over(a.at)
-	hasNone := own.Maintenance == nil && !own.Overridden("maintenance")
+	hasNone := own.Maintenance == nil && !own.Overridden(SettingMaintenance)
 	if a.protocol >= 8 && hasEnded && hasNone {
 		own.Maintenance = parent.Maintenance
 	}
