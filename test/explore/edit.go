@@ -296,7 +296,10 @@ func (l *lane) changeSafely(o *operator, after plan.Site, send func() reply) boo
 		if l.hadTrouble(last(verdictTime)) {
 			wait = longestVerdict
 		}
-		if verdict := l.awaitVerdict(o, wait); verdict.State == api.VerdictUndone {
+		switch verdict := l.awaitVerdict(o, wait); verdict.State {
+		case api.VerdictWatching:
+			l.openVerdicts.add(watchedChange{index: made.Index, began: began})
+		case api.VerdictUndone:
 			final = l.undone(before, after)
 			if !l.hadTrouble(span{began.Add(-afterFault), time.Now()}) {
 				l.violate(violation{Rule: truthful, Kind: "good-change-undone", since: began}, "%s: %s", o.step, verdict.Text)

@@ -21,6 +21,8 @@ type lane struct {
 	outage   outage
 	guest    *client
 
+	openVerdicts openVerdicts
+
 	addresses atomic.Int64 // the number of clients so far
 	restores  atomic.Int64
 	stepBegan atomic.Pointer[time.Time] // nil between the steps
@@ -117,6 +119,12 @@ func (l *lane) run(s plan.Step) bool {
 }
 
 func (l *lane) violate(v violation, format string, args ...any) {
+	undoCouldExplain := v.Kind != "guard-open" && v.Kind != "bytes-altered"
+	if undoCouldExplain && l.undoneByLaterTrouble() {
+		l.lost.Store(true)
+		l.lab.logf(l.name, "excused, because a later trouble had a change undone: %s", fmt.Sprintf(format, args...))
+		return
+	}
 	v.Lane = l.name
 	if began := l.stepBegan.Load(); began != nil && v.origin.IsZero() {
 		v.origin = *began
