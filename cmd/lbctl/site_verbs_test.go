@@ -306,3 +306,15 @@ func TestSite_secondRouteForRoot(t *testing.T) {
 		{add + "path --method PUT --path /a", 0, texts("!inherit")},
 	})
 }
+
+func TestSite_schemeInName(t *testing.T) {
+	t.Parallel()
+	const warning = "http:// in its name has no effect"
+	newWorld(t).follow([]siteStep{
+		{"add site http://a.test 10.0.0.1:80 --wait=false", 0, texts(warning)},
+		{"expose http://b.test --redirect https://a.test --wait=false", 0, texts(warning)},
+		{"set site http://a.test --https=false --wait=false", 0, texts("!" + warning)},
+		{"add site https://c.test 10.0.0.1:80 --wait=false", 0, texts("!" + warning)},
+		{"add site d.test 10.0.0.1:80 --wait=false", 0, texts("!" + warning)},
+	})
+}

@@ -148,6 +148,7 @@ func (a *app) changeSite(cmd *cobra.Command, n *resource, o *siteFlags, method s
 	} else if err != nil {
 		return err
 	}
+	a.warnOfScheme(cmd.Flags().Arg(0), out)
 	takesTime := func(name string) bool { return doc[name] != nil || entry.Has(name) }
 	needsCheck := cmd.Flags().Changed("files") || slices.ContainsFunc([]string{"backends", "aliases", "main_host", "https", "issuer", "redirect", "files"}, takesTime)
 	o.wait = o.wait && needsCheck
@@ -212,7 +213,16 @@ func (a *app) exposeRef(cmd *cobra.Command, doc map[string]any, o *siteFlags) er
 	if err != nil {
 		return err
 	}
+	a.warnOfScheme(cmd.Flags().Arg(0), out)
 	return a.finishSite(cmd.Context(), out, ref, o)
+}
+
+// warnOfScheme warns if arg names a site as http://HOST, but the site redirects to HTTPS. Other proxies take that scheme
+// as a request for plain HTTP.
+func (a *app) warnOfScheme(arg string, out api.ExposeResult) {
+	if strings.HasPrefix(arg, "http://") && strings.HasPrefix(out.URL, "https://") {
+		a.notef("warning: the site uses HTTPS, because http:// in its name has no effect; set --https=false for plain HTTP")
+	}
 }
 
 // finishSite prints the change of a site, and waits for the site if the flags ask for that.
