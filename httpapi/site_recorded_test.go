@@ -97,7 +97,8 @@ func (r *recorder) Do(ctx context.Context, cmd state.Command) (state.Result, err
 		r.lines = append(r.lines, fmt.Sprint("op ", op.Verb, " ", op.Kind, " ", op.ID, " ", op.Force))
 	}
 	for _, claim := range cmd.Claims {
-		r.lines = append(r.lines, fmt.Sprint("claim ", claim))
+		// Naming the fields keeps the hashes when the struct gets another one.
+		r.lines = append(r.lines, fmt.Sprintf("claim {%s %v %v}", claim.Route, claim.Own, claim.Settled))
 	}
 	if ch, ok := r.View().Change(res.Index); ok {
 		for _, o := range ch.Objects {
