@@ -130,11 +130,16 @@ func (l *lab) to(node string) {
 	if l.holder() == node {
 		return
 	}
-	ch, err := l.keepers["n1"].Move(must(l.View().VIP("web")), node, "test")
-	if err != nil {
-		l.t.Fatal(err)
+	for range 2 { // the record of a takeover can get into the log first; the API then asks the operator to try again
+		ch, err := l.keepers["n1"].Move(l.recorded(), node, "test")
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		_, _ = l.Do(l.t.Context(), state.Command{Type: state.TypeStates, VIPs: []state.VIPChange{ch}})
+		if l.recorded().Holder == node {
+			break
+		}
 	}
-	_, _ = l.Do(l.t.Context(), state.Command{Type: state.TypeStates, VIPs: []state.VIPChange{ch}})
 	for begun := time.Now(); l.holder() != node; time.Sleep(time.Millisecond) {
 		if time.Since(begun) > 5*time.Second {
 			l.t.Fatalf("%s does not get the address: %+v", node, l.recorded().Moves)

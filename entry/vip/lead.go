@@ -46,10 +46,25 @@ func (k *Keeper) changes(v *state.View) (c state.Command) {
 	members := k.cfg.Peers.Members()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if now := k.cfg.Now(); now-k.ticked <= 2*beatInterval && !k.isTwin(now) { // after a pause, the heartbeats are stale
-		c.VIPs, c.Nodes = Assign(now, v, &k.table), nodeChanges(now, v, &k.table, members)
+	now := k.cfg.Now()
+	paused := now-k.ticked > 2*beatInterval // the heartbeats are stale
+	if paused || k.isTwin(now) || !k.hasNoted(v) {
+		return c
 	}
+	c.VIPs = Assign(now, v, &k.table)
+	c.Nodes = nodeChanges(now, v, &k.table, members)
 	return c
+}
+
+// hasNoted reports whether a step has seen every assignment in v. Until then, Table.Named dates an earlier assignment, and
+// heartbeats from before the new one would count against its holder.
+func (k *Keeper) hasNoted(v *state.View) bool {
+	for vip := range v.VIPs() {
+		if k.named[vip.ID].Epoch != vip.Epoch {
+			return false
+		}
+	}
+	return true
 }
 
 func (k *Keeper) commit(ctx context.Context, v *state.View, c state.Command) {

@@ -107,6 +107,26 @@ func TestTakeover_withoutLeader(t *testing.T) {
 	})
 }
 
+// An operator's move may reach the log before a takeover has been recorded, and the leader may read it before its next step.
+func TestTakeover_doesNotUndoMove(t *testing.T) {
+	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
+		l.set(func() { l.stalled, l.cut["n2"] = true, true })
+		next := l.movesWithin("n2", time.Second)
+		l.stays(next, time.Second)
+		third := map[string]string{"n1": "n3", "n3": "n1"}[next]
+		leader := l.keeper("n1")
+		move, err := leader.Move(l.recorded(), third, "test")
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := l.View()
+		moved, _ := state.Apply(v, v.Index+1, 1, state.Command{Type: state.TypeStates, VIPs: []state.VIPChange{move}})
+		if got := leader.changes(moved).VIPs; len(got) > 0 {
+			t.Errorf("right after the move to %s, the leader commits %+v", third, got)
+		}
+	})
+}
+
 func TestTakeover_drainWithoutLeader(t *testing.T) {
 	scenario(t, state.VIPSpec{}, func(t *testing.T, l *lab) {
 		l.set(func() { l.stalled, l.drains["n2"] = true, true })
