@@ -115,7 +115,7 @@ func (l *guardLab) forBoth(t *testing.T, config string, n *node, nodePorts guard
 		if l.program == "nginx" {
 			text = fmt.Sprintf("events {}\nhttp {\n%s}\n", text)
 		}
-		startOriginal(t, l.program, text, p.http)
+		startOriginal(t, l.program, text, p.public(text)...)
 		check(l.program, p)
 	}
 	n.must(2, http.MethodPost, "/apply?prune=true", map[string][]string{"routes": {}, "backends": {}}) // of the previous case

@@ -118,7 +118,7 @@ func (d *differ) check(t *testing.T, lines []string, probes []probe, counts map[
 	if d.program == "nginx" {
 		text = "events {}\nhttp {\nroot " + d.dir + "/none;\n" + text + "}\n"
 	}
-	stop := startOriginal(t, d.program, text, d.originalPorts.http)
+	stop := startOriginal(t, d.program, text, d.originalPorts.public(text)...)
 	defer stop()
 	defer d.closeIdle()
 	describe := func(problem string, x observation) string {

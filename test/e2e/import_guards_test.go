@@ -68,6 +68,11 @@ func newGuardPorts(t *testing.T) guardPorts {
 	return guardPorts{freeAddr(t), freeAddr(t), freeAddr(t)}
 }
 
+// public returns the addresses for clients that a configuration uses.
+func (p guardPorts) public(config string) []string {
+	return slices.DeleteFunc([]string{p.http, p.https}, func(addr string) bool { return !strings.Contains(config, addr) })
+}
+
 // guardLab holds the backends and files that the test configurations refer to.
 type guardLab struct {
 	t            *testing.T
@@ -177,14 +182,11 @@ func (l *guardLab) checkOriginal(t *testing.T, c guardCase) {
 		return
 	}
 	p := newGuardPorts(t)
-	text, addr := l.render(notRun.ReplaceAllString(c.config, ""), p), p.http
-	if !strings.Contains(text, p.http) {
-		addr = p.https
-	}
+	text := l.render(notRun.ReplaceAllString(c.config, ""), p)
 	if l.program == "nginx" {
 		text = "events {}\nhttp {\n" + text + "}\n"
 	}
-	startOriginal(t, l.program, text, addr)
+	startOriginal(t, l.program, text, p.public(text)...)
 	for _, r := range c.requests {
 		if strings.HasSuffix(r.original, "(not run)") {
 			continue

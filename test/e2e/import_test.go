@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -130,12 +131,13 @@ func (m *migration) checkOriginal() {
 	}
 	ports := map[string]string{}
 	text := systemLine.ReplaceAllString(m.render(ports), "")
-	startOriginal(m.t, m.program, text, ports["80"])
+	startOriginal(m.t, m.program, text, slices.Collect(maps.Values(ports))...)
 	m.compare(m.program, ports)
 }
 
-// startOriginal starts nginx or HAProxy and waits until it listens on addr. It runs until stop is called or the test ends.
-func startOriginal(t *testing.T, program, text, addr string) (stop func()) {
+// startOriginal starts nginx or HAProxy and waits until it listens on all addrs, which it opens one by one. It runs until
+// stop is called or the test ends.
+func startOriginal(t *testing.T, program, text string, addrs ...string) (stop func()) {
 	t.Helper()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "config")
@@ -174,11 +176,14 @@ func startOriginal(t *testing.T, program, text, addr string) (stop func()) {
 			t.Fatalf("%s exited: %v\n%s\n%s", program, err, said.String(), text)
 		default:
 		}
-		conn, err := net.Dial("tcp", addr)
-		if err == nil {
+		for _, addr := range addrs {
+			conn, err := net.Dial("tcp", addr)
+			if err != nil {
+				return err
+			}
 			conn.Close()
 		}
-		return err
+		return nil
 	})
 	return stop
 }
