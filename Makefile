@@ -55,13 +55,17 @@ SERIAL := ./cluster/... ./entry/vip/gate ./entry/vip/guard
 # These packages and tests are CPU-bound and do not test concurrency, so the race detector would only slow them down.
 PLAIN := ./change/importer ./internal/manifest ./internal/password ./change/exposure ./proxy/admission
 PLAIN_TESTS := TestLease_neverTwoHolders|TestLease_rules|TestGuards_everyReading|TestRoundTrip|TestJudge_simulation|TestJudge_quietSites
-# These have little or no concurrency of their own. make test runs them, and only test-race-all adds the race detector.
-CALM := ./api ./change/... ./cmd/lbctl ./httpapi/ui ./internal/btree ./internal/buildinfo ./internal/clientid ./packaging/... ./proxy/route ./state/... ./status/events ./test/...
-CALM_TESTS := TestGuards_.*|TestSecrets_neverLeak|TestHistory_compacted|TestACME_keyTypes
+# These have little concurrency of their own, or none that the tests of ./node miss. make test runs them, and only
+# test-race-all adds the race detector.
+CALM := ./api ./change/... ./cmd/lbctl ./httpapi/... ./internal/btree ./internal/buildinfo ./internal/clientid ./packaging/... ./proxy/route ./state/... ./status/events ./test/...
+CALM_TESTS := TestGuards_.*|TestSecrets_neverLeak|TestACME_keyTypes|TestReleased|TestJudge_affinity|TestRank_properties|Test(De|En)code_reference
 # These take minutes under the race detector, which sees their code in shorter tests. Only test-race-all adds it.
 # make test runs the first list, and test-heavy the second.
-HEAVY_SHORT := TestProvider_(failsEverywhere|failingTarget|impairedHolder|successorFails)|TestQueueing|TestLate_.*Queue|TestTakeover_converges|TestKeeper_manyMembers|TestNetworks|TestSites_recorded|TestStore_largeChanges|TestLeader_subsets
+HEAVY_SHORT := TestProvider_(failsEverywhere|failingTarget|impairedHolder|successorFails)|TestQueueing|TestLate_.*Queue|TestTakeover_converges|TestKeeper_manyMembers|TestNetworks|TestStore_largeChanges|TestLeader_subsets
+HEAVY_SHORT := $(HEAVY_SHORT)|TestProvider_(failover|muteSuccessor|stopWithoutSuccessor|withoutFilter)|TestKeeper_(impaired|impairmentFlaps|failback)|TestLengths_.*|TestLease_stretches
+HEAVY_SHORT := $(HEAVY_SHORT)|TestQueue_keepsTheCapacity|TestConformance_fewLeftOfMany|TestPortable_behaves
 HEAVY_LONG := TestCluster_(flappingBackendsCostFewEntries|probesBeginTogether)|TestScale_hundredNodes|TestDrain_nothingStartsAfterApplied|TestEngine_h2spec|TestPortable_behavesByH2
+HEAVY_LONG := $(HEAVY_LONG)|TestEngine_behaves(ByH3|OverTLS|BeforeTLS|BeforeH2)
 # These repeat the engine's suite for HTTP/2 without TLS. Only test-race-all runs them.
 H2C_SUITES := TestEngine_behavesByH2C|TestEngine_behavesBeforeH2C
 # except lists all packages but the given ones.
@@ -87,16 +91,21 @@ test-race:
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 3 -timeout 20m -skip '^($(PLAIN_TESTS)|$(CALM_TESTS)|$(HEAVY_SHORT)|$(HEAVY_LONG)|$(H2C_SUITES))$$' $(call except,$(SERIAL) $(PLAIN) $(CALM))
 
 test-race-serial:
-	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 2 -timeout 20m $(SERIAL)
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -p 2 -timeout 20m -skip '^TestSoak_' $(SERIAL)
 
 test-race-all: ## run the race detector also where test-full does not
 	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m -skip '^($(PLAIN_TESTS))$$' $(call except,./test/e2e $(SERIAL) $(PLAIN))
+	CGO_ENABLED=1 $(GOTEST) $(TESTFLAGS) -race -timeout 20m -run '^TestSoak_' ./cluster
 	cd lbkube && CGO_ENABLED=1 $(KUBETEST) $(TESTFLAGS) -race -timeout 20m ./controller
 
-# Only test-e2e-all runs these long scenarios, and the tests that need a release before the last one. Shorter tests cover their features.
-LONG_E2E := ^Test(Advice_flood|HandshakeStorm_.*|Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap|VIP_impairedHolder)$$|^TestLoginInFirefox$$|^TestOperator/^2$$|^TestAnsible_clusterKey$$/^(first|rotated)
+# Only test-e2e-all runs these long scenarios, and the tests that need a release before the last one. Shorter tests or
+# explore-replay cover their features.
+LONG_E2E := ^Test(Advice_flood|HandshakeStorm_.*|Mixed_.*|Outcomes|Overload_swarm|Scale_memoryCap|VIP_impairedHolder)$$|^TestLoginInFirefox$$|^TestAnsible_clusterKey$$/^(first|rotated)
+LONG_E2E := $(LONG_E2E)|^Test(Operator|Operator_sites|Soak|Story|Availability_serviceReturns|Remove_forcedAndBack|Verdict_harmlessChanges)$$
+LONG_E2E := $(LONG_E2E)|^Test(Demo_floodEndsAndCleansUp|Netns_sharedLimit|SlowPeers_kernelQueues|Outages_everyLostURLIsNamed)$$
+LONG_E2E := $(LONG_E2E)|^TestAdvice$$/^(cluster|configuration|invite|node|outage|pools|services)$$
 test-e2e: build
-	$(GOTEST) $(TESTFLAGS) -parallel 5 -timeout 30m -skip '^TestPackages|^TestDashboard$$|$(LONG_E2E)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.last-release
+	$(GOTEST) $(TESTFLAGS) -parallel 5 -timeout 30m -skip '^TestPackages|^TestDashboard$$|$(LONG_E2E)' ./test/e2e -e2e.bin '$(CURDIR)/bin' -e2e.last-release -import.configs 10
 
 # Browsers compute instead of waiting, so fewer run at once.
 test-dashboard: build
