@@ -71,6 +71,9 @@ func loadArgs(w workload, s site, warm, length time.Duration) []string {
 
 func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', 3, 64) }
 
+// generatorSlack is the time that the load generator gets to connect and to finish.
+const generatorSlack = 20 * time.Second
+
 // generate runs the load generator. After the warm-up, with no requests in flight, it calls ready and then starts
 // measuring. The whole run must finish within limit.
 func (l *lab) generate(ctx context.Context, args []string, limit time.Duration, ready func() error) (outcome, error) {

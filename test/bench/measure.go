@@ -269,8 +269,7 @@ func (l *lab) measure(ctx context.Context, r *running, w workload, round int, wa
 			o, err = l.generateH2(ctx, w, r.site, length)
 		}
 	default:
-		limit := warm + length + time.Minute // in a handshake storm, each of the connections first waits in line
-		o, err = l.generate(ctx, loadArgs(w, r.site, warm, length), limit, read)
+		o, err = l.generate(ctx, loadArgs(w, r.site, warm, length), warm+length+generatorSlack, read)
 	}
 	if err != nil {
 		return sample{}, err

@@ -31,7 +31,7 @@ func (l *lab) measureStorm(ctx context.Context, res *results) error {
 			if r.peer.brief && round > 0 {
 				continue
 			}
-			s, err := l.stormOnce(ctx, r, round)
+			s, err := l.stormOnce(ctx, r)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -47,7 +47,7 @@ func (l *lab) measureStorm(ctx context.Context, res *results) error {
 
 // stormOnce takes one latency sample during a flood of TLS handshakes. It runs three times as long as other
 // measurements, because a p99 needs several hundred requests.
-func (l *lab) stormOnce(ctx context.Context, r *running, round int) (sample, error) {
+func (l *lab) stormOnce(ctx context.Context, r *running) (sample, error) {
 	dialer := tls.Dialer{Config: &tls.Config{
 		InsecureSkipVerify: true, MinVersion: tls.VersionTLS13,
 		CurvePreferences: []tls.CurveID{tls.X25519}, // supported by all benchmarked proxies
@@ -55,21 +55,31 @@ func (l *lab) stormOnce(ctx context.Context, r *running, round int) (sample, err
 	storm, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	var done, failed atomic.Int64
-	begun := time.Now()
-	for range stormClients {
-		clients.Go(func() {
-			for storm.Err() == nil {
-				if c, err := dialer.DialContext(storm, "tcp", local(r.site.HTTPS)); err == nil {
-					c.Close()
-					done.Add(1)
-				} else if storm.Err() == nil {
-					failed.Add(1)
-				}
+	handshakes := func() {
+		for storm.Err() == nil {
+			if c, err := dialer.DialContext(storm, "tcp", local(r.site.HTTPS)); err == nil {
+				c.Close()
+				done.Add(1)
+			} else if storm.Err() == nil {
+				failed.Add(1)
 			}
-		})
+		}
 	}
-	s, err := l.measure(ctx, r, workload{Path: smallPath, Conns: 64, Expect: small, TLS: l.withTLS, Rate: stormRate}, round, l.cfg.Warm, 3*l.cfg.Time)
-	s.Handshakes = float64(done.Load()) / time.Since(begun).Seconds()
+	// The storm begins once the generator has connected. Opening its connections in the storm can take so long that
+	// the proxy closes the first ones, which have sent no request yet.
+	var begun time.Time
+	begin := func() error {
+		begun = time.Now()
+		for range stormClients {
+			clients.Go(handshakes)
+		}
+		time.Sleep(l.cfg.Warm)
+		return nil
+	}
+	w := workload{Path: smallPath, Conns: 64, Expect: small, TLS: l.withTLS, Rate: stormRate}
+	length := 3 * l.cfg.Time
+	o, err := l.generate(ctx, loadArgs(w, r.site, l.cfg.Warm, length), 2*l.cfg.Warm+length+generatorSlack, begin)
+	s := sample{outcome: o, Handshakes: float64(done.Load()) / time.Since(begun).Seconds()}
 	stop()
 	clients.Wait()
 	if err == nil && (failed.Load() > 0 || s.Errors > 0) {
