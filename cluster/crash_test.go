@@ -71,9 +71,7 @@ func TestSnapshot_killed(t *testing.T) {
 	b.waitJoined()
 	a.propose("last")
 	sameState(t, []*member{a, b})
-	if lastSnapshot(b.raft.Load()) == 0 {
-		t.Error("there were no snapshots")
-	}
+	eventually(t, "there is a snapshot", func() bool { return lastSnapshot(b.raft.Load()) > 0 })
 }
 
 // TestDelay delays every message by 100 ms in each direction. That latency must not cause elections.

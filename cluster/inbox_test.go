@@ -31,21 +31,17 @@ func TestSnapshot_answerLost(t *testing.T) {
 	b.start()
 	b.waitJoined()
 
-	for tries, installed := 0, false; !installed; tries++ {
-		if tries == 5 {
-			t.Fatal("the member caught up without a snapshot")
-		}
-		wires.split([]string{"a"}, []string{"b"})
-		for i := range 100 { // more entries than fit in one request
-			a.propose(fmt.Sprint(i))
-		}
-		must(t, a.raft.Load().Snapshot().Error())
-		wires.heal()
-		sameState(t, []*member{a, b})
-		// Repeat until node b has installed the snapshot. It may have received the entries instead, in a request that
-		// the leader built before compacting its log.
-		installed = lastSnapshot(b.raft.Load()) == lastSnapshot(a.raft.Load())
+	wires.split([]string{"a"}, []string{"b"})
+	for i := range 100 { // more entries than fit in one request
+		a.propose(fmt.Sprint(i))
 	}
+	must(t, a.raft.Load().Snapshot().Error())
+	wires.heal()
+	// Raft records the snapshot's index only after it has restored the state machine.
+	eventually(t, "node b has installed the snapshot", func() bool {
+		return lastSnapshot(b.raft.Load()) == lastSnapshot(a.raft.Load())
+	})
+	sameState(t, []*member{a, b})
 
 	fault <- func() error { <-time.After(2 * a.timing.RPC); return nil }
 	a.propose("answered too late")
