@@ -111,7 +111,7 @@ func (n *Node) readyToVote(s raft.Server) bool {
 		return false
 	}
 	p, r := n.peers.get(string(s.ID)), n.raft.Load()
-	return p.up && !p.NonVoter && p.Phase == disk.PhaseMember && time.Since(p.upSince) >= n.timing.Stabilize && p.Applied+maxCatchUpLag >= r.CommitIndex()
+	return p.up && !p.NonVoter && p.Phase == disk.PhaseMember && p.lastSeen.Sub(p.upSince) >= n.timing.Stabilize && p.Applied+maxCatchUpLag >= r.CommitIndex()
 }
 
 // memberAt returns the ID of the member whose configured address is addr, or "".
@@ -200,9 +200,9 @@ func (n *Node) removeAsLeader(ctx context.Context, req removeRequest) error {
 		return err
 	}
 	defer n.unlockMembership()
-	n.refreshPeers(ctx)
+	asked := n.refreshPeers(ctx)
 	prev := n.store.ConfIndex()
-	if err := n.safeToRemove(req.ID, req.Force); err != nil {
+	if err := n.safeToRemove(req.ID, req.Force, asked); err != nil {
 		return err
 	}
 	addr := n.book.lookup(req.ID)
@@ -219,8 +219,9 @@ func (n *Node) removeAsLeader(ctx context.Context, req removeRequest) error {
 	return nil
 }
 
-// safeToRemove returns an error if the cluster would have no quorum without the given member.
-func (n *Node) safeToRemove(id string, force bool) error {
+// safeToRemove returns an error if the cluster would have no quorum without the given member. A voter counts only if it
+// has responded since the time asked.
+func (n *Node) safeToRemove(id string, force bool, asked time.Time) error {
 	target, ok := n.server(id)
 	if !ok {
 		return fmt.Errorf("%w: %s", ErrUnknownNode, id)
@@ -235,8 +236,7 @@ func (n *Node) safeToRemove(id string, force bool) error {
 			continue
 		}
 		left++
-		// Use the result of the last poll rather than n.live, which stays true for a short time after a poll fails.
-		if string(s.ID) == n.ID() || n.peers.get(string(s.ID)).up {
+		if string(s.ID) == n.ID() || n.peers.get(string(s.ID)).confirmed(asked) {
 			alive++
 		} else {
 			dead = append(dead, string(s.ID))
@@ -254,8 +254,8 @@ func (n *Node) safeToRemove(id string, force bool) error {
 // removeSelf transfers leadership so that the next leader removes this node. A leader that removed itself would have to
 // commit the change with a majority that excludes itself.
 func (n *Node) removeSelf(ctx context.Context, force bool) error {
-	n.refreshPeers(ctx)
-	if err := n.safeToRemove(n.ID(), force); err != nil {
+	asked := n.refreshPeers(ctx)
+	if err := n.safeToRemove(n.ID(), force, asked); err != nil {
 		return err
 	}
 	if err := n.transferAsLeader(ctx, ""); err != nil {
@@ -267,8 +267,8 @@ func (n *Node) removeSelf(ctx context.Context, force bool) error {
 // CheckRemove returns the error that Remove without force would return, based on this node's view of the cluster:
 // ErrUnknownNode, ErrNotSafe or nil. It changes nothing.
 func (n *Node) CheckRemove(ctx context.Context, id string) error {
-	n.refreshPeers(ctx)
-	return n.safeToRemove(id, false)
+	asked := n.refreshPeers(ctx)
+	return n.safeToRemove(id, false, asked)
 }
 
 type removedRequest struct {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lbnode/lbnode/cluster/disk"
 	"github.com/lbnode/lbnode/cluster/gossip"
 	"github.com/lbnode/lbnode/test/testenv"
 )
@@ -139,13 +140,58 @@ func TestRemove_notSafe(t *testing.T) {
 	eventually(t, "the dead node is noticed", func() bool { return !leader.live(rest[0].ID()) })
 	err := leader.Remove(t.Context(), rest[1].ID(), false)
 	wantError(t, err, ErrNotSafe, "needs 2 of 2 voters, but only 1 can be reached", "unreachable: "+rest[0].ID())
-	must(t, leader.safeToRemove(rest[1].ID(), true)) // force overrides the check
+	must(t, leader.safeToRemove(rest[1].ID(), true, time.Now())) // force overrides the check
 	leader.propose("still here")
 	must(t, leader.Remove(t.Context(), rest[0].ID(), false)) // removing the dead node is safe
 	leader.propose("by two")
 	must(t, leader.Remove(t.Context(), rest[1].ID(), false))
 	wantError(t, leader.Remove(t.Context(), leader.ID(), true), ErrNotSafe, "last voter")
 	leader.propose("alone")
+}
+
+// holdPoll makes m wait for a poll of the member that never ends, as if the member's host had lost power.
+func (m *member) holdPoll(id string) {
+	m.t.Helper()
+	eventually(m.t, "a poll of "+id+" begins", func() bool { return m.peers.begin(id) == nil })
+}
+
+// A voter whose poll has not timed out yet must not count toward the majority that remains.
+func TestRemove_voterJustDied(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	leader := leaderOf(t, all)
+	rest := others(all, leader)
+	dead, healthy := rest[0], rest[1]
+	leader.holdPoll(dead.ID())
+	dead.kill()
+	wantError(t, leader.CheckRemove(t.Context(), healthy.ID()), ErrNotSafe, dead.ID())
+	wantError(t, leader.Remove(t.Context(), healthy.ID(), false), ErrNotSafe, dead.ID())
+	wantError(t, leader.Leave(t.Context()), ErrNotSafe, dead.ID())
+	leader.propose("still here")
+}
+
+// A new member that stops responding must not become a voter while its poll has not timed out yet.
+func TestReadyToVote_silentMember(t *testing.T) {
+	t.Parallel()
+	a := single(t, "a")
+	b := raft.Server{ID: "b", Suffrage: raft.Nonvoter}
+	first := time.Now().Add(-2 * a.timing.Stabilize)
+	ready := func(last time.Time) bool {
+		n := &Node{timing: a.timing}
+		n.raft.Store(a.raft.Load())
+		for _, seen := range []time.Time{first, last} {
+			n.peers.begin("b")
+			n.peers.end("b", nodeStatus{Phase: disk.PhaseMember}, true, seen)
+		}
+		n.peers.begin("b")
+		return n.readyToVote(b)
+	}
+	if !ready(time.Now()) {
+		t.Error("a member that keeps responding is not promoted")
+	}
+	if ready(first) {
+		t.Error("a member that responded only at first is promoted")
+	}
 }
 
 func TestLeave(t *testing.T) {

@@ -205,6 +205,12 @@ type peer struct {
 	tried     bool          // at least one poll has finished, successfully or not
 }
 
+// confirmed reports whether the member is up and has responded since the time asked. Being up is not enough, because a
+// dead member stays up until a poll times out.
+func (p peer) confirmed(asked time.Time) bool {
+	return p.up && !p.lastSeen.Before(asked)
+}
+
 // finishPoll wakes the goroutines that are waiting for the in-flight poll.
 func (p *peer) finishPoll() {
 	if p.inFlight != nil {
@@ -385,8 +391,9 @@ func (n *Node) pollPeer(ctx context.Context, id string) {
 }
 
 // refreshPeers polls all members immediately and waits for the results. It retries each failed poll once, because a key
-// change closes connections and aborts the requests on them.
-func (n *Node) refreshPeers(ctx context.Context) {
+// change closes connections and aborts the requests on them. It returns the time at which it began.
+func (n *Node) refreshPeers(ctx context.Context) (asked time.Time) {
+	asked = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, n.timing.RPC/2)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -406,6 +413,7 @@ func (n *Node) refreshPeers(ctx context.Context) {
 		}
 	}
 	wg.Wait()
+	return asked
 }
 
 // live reports whether a member is reachable. A member still counts as live briefly after a failed poll, and the leader

@@ -55,8 +55,7 @@ func (n *Node) handOver(ctx context.Context, to string) error {
 	const attempts = 3
 	var err error
 	for range attempts {
-		asked := time.Now()
-		n.refreshPeers(ctx)
+		asked := n.refreshPeers(ctx)
 		var target raft.Server
 		if target, err = n.successor(to, asked); err != nil {
 			return err
@@ -107,7 +106,7 @@ func errLagging(id string) error {
 }
 
 // successor validates the requested transfer target, or picks the best voter if to is empty. A voter qualifies only if
-// it has responded since the time asked, because a dead voter counts as up until a poll times out.
+// it has responded since the time asked.
 func (n *Node) successor(to string, asked time.Time) (best raft.Server, err error) {
 	var bestLast uint64
 	var bestFull bool
@@ -118,7 +117,7 @@ func (n *Node) successor(to string, asked time.Time) (best raft.Server, err erro
 			continue
 		}
 		p := n.peers.get(id)
-		switch fit := p.up && !p.lastSeen.Before(asked) && p.Last+maxCatchUpLag >= last; {
+		switch fit := p.confirmed(asked) && p.Last+maxCatchUpLag >= last; {
 		case p.QuarantinedAt > 0:
 			if to != "" {
 				return best, fmt.Errorf("%w: %s cannot become the leader: %w", ErrNotSafe, to, errQuarantined)
