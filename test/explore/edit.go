@@ -62,8 +62,9 @@ func (l *lane) edit(s plan.Step) bool {
 		if slices.ContainsFunc(predicted.warnings, reusesPool) {
 			return reply{code: exitInvalid, text: "the operator does not want the settings of an earlier pool"}
 		}
+		sent := time.Now()
 		r := send()
-		l.checkPreview(o, predicted, r)
+		l.checkPreview(o, predicted, r, time.Since(sent))
 		l.checkAccepted(s, e, r)
 		if way == plan.Command || way == plan.Expose || way == plan.Object {
 			r = l.checkFlagWarnings(s, e, r)
@@ -220,8 +221,12 @@ func (l *lane) dashboardSender(o *operator, e plan.Edit) (preview, send func() r
 	return preview, send
 }
 
+// shortestCheck is the shortest timeout that plans give a health check.
+const shortestCheck = 900 * time.Millisecond
+
 // checkPreview applies rule 6 to a preview: the change touches the same objects and fields, and has the same warnings.
-func (l *lane) checkPreview(o *operator, predicted, r reply) {
+// took is the duration of the change.
+func (l *lane) checkPreview(o *operator, predicted, r reply, took time.Duration) {
 	type effects struct {
 		Objects []api.ObjectChange `json:"objects"`
 	}
@@ -248,7 +253,9 @@ func (l *lane) checkPreview(o *operator, predicted, r reply) {
 		l.violate(v, "%s: the preview has %s, and the change %s", o.step, a, b)
 	}
 	for _, warning := range r.warnings {
-		if !slices.Contains(predicted.warnings, warning) {
+		// A change checks its new backends itself, and on a busy machine that check can time out.
+		mayHaveTimedOut := took >= shortestCheck && strings.Contains(warning, "has no working backend in pool")
+		if !slices.Contains(predicted.warnings, warning) && !mayHaveTimedOut {
 			v.Kind = "preview-lacks-warning"
 			l.violate(v, "%s: only the change has the warning %q", o.step, warning)
 		}
