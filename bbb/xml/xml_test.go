@@ -141,15 +141,18 @@ func FuzzRewrite(f *testing.F) {
 }
 
 // Walk accepts every document that encoding/xml accepts in strict mode and sees the same text, except for documents
-// with multiple roots or a document type.
+// with multiple roots, a document type, or more than white space outside the root.
 func FuzzWalk_asStandard(f *testing.F) {
 	f.Add([]byte(info))
 	f.Add([]byte("<a>&#65;<b/><![CDATA[]]></a>"))
+	f.Add([]byte("<a></a><![CDATA[]]>"))
+	f.Add([]byte("&#32;<a></a>"))
 	f.Fuzz(func(t *testing.T, doc []byte) {
 		d := stdxml.NewDecoder(strings.NewReader(string(doc)))
 		depth, roots, deepest := 0, 0, 0
 		var all strings.Builder
 		for {
+			start := d.InputOffset()
 			tok, err := d.Token()
 			if errors.Is(err, io.EOF) {
 				break
@@ -167,7 +170,7 @@ func FuzzWalk_asStandard(f *testing.F) {
 			case stdxml.EndElement:
 				depth--
 			case stdxml.CharData:
-				if depth == 0 && strings.TrimSpace(string(x)) != "" {
+				if depth == 0 && strings.TrimSpace(string(doc[start:d.InputOffset()])) != "" {
 					return
 				}
 				all.Write(x)
