@@ -191,6 +191,18 @@ func (b *backend) inFlight() (open []string) {
 	return open
 }
 
+// newestOpen returns the start of the newest request in flight, or the zero time.
+func (b *backend) newestOpen() (start time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for v := range b.open {
+		if v.start.After(start) {
+			start = v.start
+		}
+	}
+	return start
+}
+
 func (b *backend) requestCount() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

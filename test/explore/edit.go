@@ -50,6 +50,9 @@ func (l *lane) edit(s plan.Step) bool {
 	if way != plan.File && l.site.StatesInherited(e) {
 		l.statedInherited = true
 	}
+	if s.Op == "rebuild" && l.lab.ranPrevious(time.Now()) {
+		l.rebuiltByPrevious = true
+	}
 	o := l.operator(s)
 	o.logIn(l.site.Name("/"))
 	preview, send := l.sender(o, e, way, after)

@@ -41,6 +41,8 @@ type lane struct {
 	settled time.Time // when site became the only valid version
 	undo    *undo     // for the last change
 	repeat  func() (*operator, reply)
+	// rebuiltByPrevious is set once the site was rebuilt while a node ran the previous release.
+	rebuiltByPrevious bool
 	// statedInherited is set once a command has given a path a value that it already inherited.
 	statedInherited bool
 	filed           *plan.Site // the file that the step reapply applies

@@ -109,7 +109,11 @@ func (l *lane) takeAtItsWord(began time.Time, addresses ...string) {
 		idle := poll(l.lab.ctx, time.Second, func() bool { return len(b.inFlight()) == 0 })
 		// A wait skips unreachable nodes (docs/guides/drain.md), and a backend takes long to notice that a node has died.
 		if !idle && !l.hadTrouble(ever()) {
-			l.violate(violation{Rule: truthful, Kind: "idle-backend-busy", since: began}, "lbnode has called %s idle, but it has %s", address, strings.Join(b.inFlight(), ", "))
+			found := violation{Rule: truthful, Kind: "idle-backend-busy", since: began}
+			if l.rebuiltByPrevious { // its processes lose track of the connections of replaced backends (CHANGELOG.md, "Fixed")
+				found.origin = b.newestOpen()
+			}
+			l.violate(found, "lbnode has called %s idle, but it has %s", address, strings.Join(b.inFlight(), ", "))
 		}
 	}
 	arrived := func() (requests int) {
