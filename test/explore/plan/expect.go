@@ -305,7 +305,8 @@ func (s Site) serveFile(r Request, f Fields, out Outcome) []Outcome {
 	if s.Effective(prefix).Has(pathRewrites...) { // a path inherits the prefix with the directory
 		prefix = "/"
 	}
-	name, inside := strings.CutPrefix(out.Path, strings.TrimSuffix(cmp.Or(f.Text("files.prefix"), prefix), "/"))
+	prefix = strings.TrimSuffix(cmp.Or(f.Text("files.prefix"), prefix), "/")
+	name, inside := strings.CutPrefix(out.Path, prefix)
 	if !inside { // a rewrite has led out of the inherited prefix
 		return []Outcome{{Result: Refused, Status: http.StatusNotFound}}
 	}
@@ -325,6 +326,9 @@ func (s Site) serveFile(r Request, f Fields, out Outcome) []Outcome {
 		loadsPage := r.WantsHTML || path.Ext(base) != ".bin" // docs/guides/files.md, "Responses"
 		if f.Has("files.fallback") && loadsPage {
 			outcomes = []Outcome{out}
+			if len(s.refusals(r, s.Effective(prefix+"/"+f.Text("files.fallback")))) > 0 { // the guards of its own URL
+				outcomes = append(outcomes, Outcome{Result: Refused, Status: http.StatusForbidden})
+			}
 		}
 	}
 	// The guards of the file's own URL may apply too (docs/guides/files.md).
