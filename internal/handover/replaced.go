@@ -9,7 +9,8 @@ import "slices"
 type Replacements map[string][]string
 
 // Replace makes the old processes' requests to removed backends count for their replacements. The change must have an
-// entry for every backend that it adds, because one that returns counts its own requests again.
+// entry for every backend that it adds, because one that returns counts its own requests again. A replacement that is
+// removed keeps its list, because it may be restored.
 func (p *Predecessor) Replace(change Replacements) {
 	p.each(func(o *oldProcess) { o.replacements = o.replacementsAfter(change) })
 }
@@ -29,7 +30,6 @@ func (o *oldProcess) replacementsAfter(change Replacements) Replacements {
 		add(id, removed)
 	}
 	for id, removed := range change {
-		delete(next, id)
 		add(id, removed)
 		for _, old := range removed {
 			add(id, o.replacements[old])

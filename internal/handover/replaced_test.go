@@ -14,7 +14,7 @@ func TestReplace(t *testing.T) {
 		{"split and joined", []Replacements{{"b": {"a"}, "c": {"a"}}, {"d": {"b", "c"}}}, Running{"d": 3}},
 		{"rolled back", []Replacements{{"b": {"a"}}, {"a": {"b"}}}, Running{"a": 3}},
 		{"added again", []Replacements{{"b": {"a"}}, {"a": nil}}, Running{"a": 3, "b": 0}},
-		{"ID reused", []Replacements{{"b": {"a"}}, {"b": nil}}, Running{"b": 0}},
+		{"deleted and restored", []Replacements{{"b": {"a"}}, {}, {"b": nil}}, Running{"b": 3}},
 	}
 	for _, tt := range tests {
 		p := &Predecessor{old: []*oldProcess{{running: Running{"a": 3, "other": 1}, quiet: true}}}

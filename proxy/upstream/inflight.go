@@ -41,28 +41,46 @@ func (s *Set) Predecessors(id string) (ids []string) {
 	return ids
 }
 
-// linkPredecessors finds the predecessors among the backends that differ from those in s.view.
+// linkPredecessors finds the predecessors among the backends that differ from those in s.view. A removed backend passes
+// its own predecessors on to its successors. If it has no successor, it keeps them, because it may be restored.
 func (s *Set) linkPredecessors(changed []string) {
 	removed := map[string][]*Upstream{} // by address
-	var added []*Upstream
+	added := map[string][]*Upstream{}
 	for _, id := range changed {
 		u := s.byID[id]
-		_, existed := s.view.Backend(id)
-		switch {
-		case u == nil || u.endpoint.Load() == nil:
-		case s.leaving[u]:
-			address := u.endpoint.Load().HostPort
-			isGone := func(earlier *Upstream) bool { return !s.leaving[earlier] }
+		if u == nil || u.endpoint.Load() == nil {
+			continue
+		}
+		address := u.endpoint.Load().HostPort
+		if s.leaving[u] {
 			removed[address] = append(removed[address], u)
-			removed[address] = append(removed[address], slices.DeleteFunc(slices.Clone(u.predecessors), isGone)...)
-			u.predecessors = nil
-		case !existed:
-			added = append(added, u)
+		} else if _, existed := s.view.Backend(id); !existed {
+			added[address] = append(added[address], u)
 		}
 	}
-	for _, u := range added {
-		u.predecessors = removed[u.endpoint.Load().HostPort]
+	for address, successors := range added {
+		var passed []*Upstream
+		for _, u := range removed[address] {
+			passed = append(passed, u)
+			passed = append(passed, u.predecessors...)
+			u.predecessors = nil
+		}
+		for _, u := range successors {
+			u.predecessors = s.stillLeaving(slices.Concat(u.predecessors, passed))
+		}
 	}
+}
+
+// stillLeaving returns those of list that are in s.leaving, each once.
+func (s *Set) stillLeaving(list []*Upstream) (out []*Upstream) {
+	seen := map[*Upstream]bool{}
+	for _, u := range list {
+		if s.leaving[u] && !seen[u] {
+			seen[u] = true
+			out = append(out, u)
+		}
+	}
+	return out
 }
 
 // Busy yields the result of [Set.InFlight] for each backend that has requests, including removed backends. The caller must

@@ -95,7 +95,7 @@ type Set struct {
 	pendingVetoes map[string]veto // this node's "down" marks for backends that are not in the configuration yet
 	pools         map[string]*Pool
 	view          *state.View          // the last view applied; the next view is compared with it
-	leaving       map[*Upstream]bool   // removed backends that still have in-flight requests
+	leaving       map[*Upstream]bool   // removed backends that still have in-flight requests; see InFlight
 	resized       map[*Pool]bool       // pools that have gained or lost a backend during the current update
 	numbers       int                  // how many values of Endpoint.Number have been allocated
 	unused        []int                // Endpoint.Number values of removed backends, available for reuse

@@ -64,7 +64,7 @@ func (s *Set) update(v *state.View) int {
 	}
 	s.linkPredecessors(backends)
 	for u := range s.leaving {
-		if u.InFlight() == 0 {
+		if s.inFlight(u) == 0 {
 			delete(s.leaving, u)
 			delete(s.byID, u.id)
 			u.forgetTokens()
