@@ -62,6 +62,9 @@ func TestSoak_largeState(t *testing.T) {
 	soakOnly(t)
 	c := newCluster(t, 3)
 	backends := c.serve(2)
+	for _, n := range c.nodes {
+		n.client.Timeout = 3 * time.Minute // the restore takes over 20 s on two idle cores
+	}
 	raw := largeBackup(t, 10_000)
 	traffic := startLoad(t, "/", c.nodes...)
 	n := c.followers()[0]
