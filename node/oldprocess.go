@@ -116,9 +116,9 @@ func (n *Node) awaitOldProcesses(ctx context.Context) {
 // the drain timeout is left for their last requests.
 func (n *Node) idleGrace() time.Duration { return n.cfg.DrainTimeout * 4 / 5 }
 
-// awaitKeepAlives waits until every keep-alive connection has received a response with "Connection: close", including
-// the connections of this process's predecessor. It gives up early if this process could no longer serve their
-// requests, or if the wait would hold up a shutdown or a backend's drain.
+// awaitKeepAlives waits until the handshakes have ended and every keep-alive connection has received a response with
+// "Connection: close", including the connections of this process's predecessor. It gives up early if this process could
+// no longer serve their requests, or if the wait would hold up a shutdown or a backend's drain.
 func (n *Node) awaitKeepAlives(ctx context.Context, stop <-chan struct{}, next *handover.Successor) {
 	servesBBB := slices.ContainsFunc(slices.Collect(n.fsm.View().Pools()), (*state.Pool).IsBBB)
 	begun := time.Now()

@@ -145,9 +145,12 @@ func (e *Engine) BeginHandOver() {
 	})
 }
 
-// ExpectsRequests reports whether any HTTP/1.1 client may still send a request, because it has not been asked to close
-// its connection. It blocks until the loops have responded.
+// ExpectsRequests reports whether any client may still send a request, because it is in its handshake, or uses HTTP/1.1
+// and has not been asked to close its connection. It blocks until the loops have responded.
 func (e *Engine) ExpectsRequests() bool {
+	if e.opening.Load() > 0 { // checked first, because clients move from there to the loops
+		return true
+	}
 	for _, l := range e.allLoops() {
 		expects := make(chan bool, 1)
 		if l.post(func() { expects <- l.expectsRequests() }) && <-expects {

@@ -59,6 +59,7 @@ type Engine struct {
 	loops          []*loop
 	connLimit      *connlimit.Limiter // limits the number of client connections
 	handshakes     *handshake.Limiter
+	opening        atomic.Int32  // accepted clients that have yet to reach an event loop; see open
 	waitingClients atomic.Int32  // accepted clients that are waiting for an idle client to be evicted
 	nextEvictor    atomic.Uint32 // round-robin counter that selects which event loop is asked first to evict a client
 	draining       atomic.Bool

@@ -82,6 +82,16 @@ func (e *Engine) acceptLoop(ln net.Listener, b *binding) {
 	}
 }
 
+// open runs f on a goroutine. f waits for a new client's first messages, such as its TLS handshake, and then passes the
+// connection to an event loop or closes it.
+func (e *Engine) open(f func()) {
+	e.opening.Add(1)
+	e.wg.Go(func() {
+		defer e.opening.Add(-1)
+		f()
+	})
+}
+
 // passToLoop hands an accepted connection to event loop l, by calling take on l with the connection's handle. On
 // failure, it closes the connection and removes it from the connection count.
 func (e *Engine) passToLoop(l *loop, raw net.Conn, client netip.Addr, take func(connHandle)) {

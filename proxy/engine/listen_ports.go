@@ -118,7 +118,7 @@ func (e *Engine) serve(raw net.Conn, l *loop, a arrival) {
 			raw.Close()
 			return
 		}
-		e.wg.Go(func() { e.handshake(raw, l, a) })
+		e.open(func() { e.handshake(raw, l, a) })
 	case ports.TCP, ports.TLS:
 		e.serveStream(raw, l, a)
 	default:

@@ -66,7 +66,7 @@ func (e *Engine) serveStream(raw net.Conn, l *loop, a arrival) {
 		e.routeUnread(s, l)
 		return
 	}
-	e.wg.Go(func() {
+	e.open(func() {
 		defer e.containStream(s)
 		conn, named, err := e.readProxyHeader(raw, &s.arrival)
 		if err != nil || !e.identifyClient(named.Addr()) {
