@@ -233,9 +233,14 @@ func checkDeletions(s *site, config apitest.Configuration) {
 // Setting a long base_ejection raises the default value of max_ejection. The export must still omit max_ejection.
 func TestExport_omitsDependentDefault(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t)
-	h.do(http.MethodPut, "/pools/p", `{"outlier":{"base_ejection":"1h"}}`).want(http.StatusCreated)
-	if got := h.do(http.MethodGet, "/apply", "").want(http.StatusOK).body; !strings.Contains(got, "base_ejection") || strings.Contains(got, "max_ejection") {
-		t.Errorf("export = %s, want base_ejection and no max_ejection", got)
+	for _, pool := range []string{
+		`{"outlier":{"base_ejection":"1h"}}`,
+		`{"outlier":{"base_ejection":"1h"},"type":"bbb","health":{"type":"http"}}`, // has no short form, because its default check differs
+	} {
+		h := newHarness(t)
+		h.do(http.MethodPut, "/pools/p", pool).want(http.StatusCreated)
+		if got := h.do(http.MethodGet, "/apply", "").want(http.StatusOK).body; !strings.Contains(got, "base_ejection") || strings.Contains(got, "max_ejection") {
+			t.Errorf("export = %s, want base_ejection and no max_ejection", got)
+		}
 	}
 }

@@ -43,14 +43,16 @@ func (res Resource) Export(o state.Object, fromSpec func(state.Spec) any) (json.
 		whole = append(whole, documentField{"secret_set", json.RawMessage("true")})
 	}
 	// Some defaults depend on other fields, so check that the short form decodes to the same object. If it does not,
-	// try omitting one nested field at a time, and finally write the object in full.
-	for doc := range whole.without(defaults).variants() {
-		short, err := json.Marshal(doc)
-		if err != nil {
-			return nil, err
-		}
-		if again, errs := state.DecodeSpec(res.Kind, short, o); len(errs) == 0 && reflect.DeepEqual(again, spec) {
-			return short, nil
+	// try omitting one nested field at a time, and then do the same with the full form.
+	for _, form := range []Fields{whole.without(defaults), whole} {
+		for doc := range form.variants() {
+			raw, err := json.Marshal(doc)
+			if err != nil {
+				return nil, err
+			}
+			if again, errs := state.DecodeSpec(res.Kind, raw, o); len(errs) == 0 && reflect.DeepEqual(again, spec) {
+				return raw, nil
+			}
 		}
 	}
 	return json.Marshal(whole)
