@@ -64,6 +64,9 @@ func (h *haproxy) requestRules(front, p *proxy) *requestPhases {
 				continue
 			}
 		}
+		if words[0] == "redirect" && strings.Contains(strings.Join(words, " "), "%[capture.req.uri]") && !h.capturesURI(p) {
+			h.add(Differs, l.at, "HAProxy may leave capture.req.uri empty in a frontend without option httplog. A route always redirects with the path and query")
+		}
 		r := h.action(line{l.at, words})
 		if r.at, r.when = l.at, when; tracked != nil && r.rejects && anyLiteral(when, func(l literal) bool { return l.rate > 0 && !l.not }) {
 			r.when = h.both(when, tracked)
