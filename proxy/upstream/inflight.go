@@ -71,7 +71,7 @@ func (s *Set) linkPredecessors(changed []string) {
 	}
 }
 
-// stillLeaving returns those of list that are in s.leaving, each once.
+// stillLeaving filters list by s.leaving, and removes duplicates.
 func (s *Set) stillLeaving(list []*Upstream) (out []*Upstream) {
 	seen := map[*Upstream]bool{}
 	for _, u := range list {
