@@ -135,18 +135,19 @@ func testPausedBody(t *testing.T, mk New) {
 	over2 := newWorld(t, mk, "", "http://"+hostileBackend(t, func(f *frames, id uint32) { _ = f.fr.WriteRSTStream(id, http2.ErrCodeInternal) })).pool(`,"protocol":"h2c"`)
 	wantCode(t, over2.dial().send(half), 502, "backend_reset")
 	// On a retry, the second backend receives the part of the body that was already sent, followed by the rest.
-	begun := make(chan struct{})
+	begun := make(chan struct{}, 2)
 	w := newWorld(t, mk, "", closing.addr, rawBackend(t, func(c *conn, _ int) {
-		c.head()
-		body := make([]byte, 10)
-		_, _ = io.ReadFull(c.r, body[:5])
-		begun <- struct{}{}
-		_, _ = io.ReadFull(c.r, body[5:])
-		c.send(answerOf(string(body)))
+		for c.head() != "" { // the second request may reuse the connection
+			body := make([]byte, 10)
+			_, _ = io.ReadFull(c.r, body[:5])
+			begun <- struct{}{}
+			_, _ = io.ReadFull(c.r, body[5:])
+			c.send(answerOf(string(body)))
+		}
 	}).addr).pool(`,"retry":{"on":["reset"]}`)
-	for range 2 { // with round robin, each backend is tried first once
+	for i := range 2 { // with round robin, each backend is tried first once
 		c := w.dial().send(half)
-		<-begun
+		eventually(t, "the second backend has the first half", func() bool { return len(begun) > i })
 		c.send("other").want(200, "firstother")
 	}
 }
