@@ -53,6 +53,7 @@ func (b *builder) shareWithHTTPS(p *streamPort, classes []streamClass) []streamC
 	outer := &outerPort{host: cmp.Or(p.in.Address, "0.0.0.0"), listener: listener{true, p.in.Port}}
 	var inner []string
 	admitted := allClients()
+	specific := specificHellos(classes)
 	for _, c := range classes {
 		b.spend(costItem + len(inner))
 		switch {
@@ -70,6 +71,9 @@ func (b *builder) shareWithHTTPS(p *streamPort, classes []streamClass) []streamC
 			}
 			if !c.isDefault() && slices.ContainsFunc(classes, func(o streamClass) bool { return !loops(o) && o.catches(c) }) {
 				b.add(LeftOut, c.to.at, "a stream with a wildcard also matches this name. To serve the name as HTTPS, give it a route with that host")
+			}
+			if slices.ContainsFunc(classes, func(o streamClass) bool { return !loops(o) && o.catchesByProtocol(c, specific) }) {
+				b.add(LeftOut, c.to.at, "a stream gets some of these connections, depending on their ALPN protocols. Narrow that stream's sni or alpn so that they reach HTTPS")
 			}
 		case c.isDefault() && c.to != nil:
 			b.add(LeftOut, c.to.at, "on a port with HTTPS, a stream gets only the names that it lists. Run lbctl add stream ID --port %d --sni NAME --pool %s", p.in.Port, c.to.in.BackendPool)
@@ -110,6 +114,39 @@ func (c streamClass) catches(other streamClass) bool {
 	return slices.ContainsFunc(c.names, func(pattern string) bool {
 		return pattern[0] == '*' && slices.ContainsFunc(other.names, func(name string) bool { return strings.HasSuffix(name, pattern[1:]) })
 	})
+}
+
+// catchesByProtocol reports whether c would get connections of other, from which it differs in its ALPN protocols, if
+// other had no stream. specific is the result of specificHellos for their port.
+func (c streamClass) catchesByProtocol(other streamClass, specific map[hello]bool) bool {
+	for _, name := range other.names {
+		switch {
+		case len(c.protocols) == 0:
+			if len(other.protocols) > 0 && slices.Contains(c.names, name) {
+				return true
+			}
+		case len(c.names) == 0:
+			for _, protocol := range c.protocols {
+				if slices.Contains(other.protocols, protocol) || len(other.protocols) == 0 && !specific[hello{true, name, protocol}] {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// specificHellos returns the pairs of a server name and an ALPN protocol that have a class of their own.
+func specificHellos(classes []streamClass) map[hello]bool {
+	specific := map[hello]bool{}
+	for _, c := range classes {
+		for _, name := range c.names {
+			for _, protocol := range c.protocols {
+				specific[hello{true, name, protocol}] = true
+			}
+		}
+	}
+	return specific
 }
 
 const proxyProtocolAdvice = "start each node with --proxy-protocol-from ADDRESS, listing the load balancers that send PROXY headers"

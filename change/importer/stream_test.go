@@ -65,6 +65,9 @@ func TestRead_streams(t *testing.T) {
 		{"lock: HTTPS behind the port", ownHTTPS + tcpHead + " tcp-request content lua.check\n default_backend loop", []string{`"backend_pool":"app"`, `"deny":["@lock-`, `!"streams"`}, "lua.check"},
 		{"HTTPS behind a closed port", ownHTTPS + tcpHead + " tcp-request connection reject\n default_backend loop", []string{`"deny":["0.0.0.0/0","::/0"]`}, ""},
 		{"HTTPS for some names", ownHTTPS + tcpHead + " use_backend loop if { req.ssl_sni w.test }\n default_backend a", []string{`{"id":"a",`, `!"streams"`}, "--sni NAME --pool a"},
+		{"HTTPS for a name, before a protocol", ownHTTPS + tcpHead + " tcp-request content accept if { req.ssl_sni w.test }\n tcp-request content reject if { req.ssl_alpn h2 }\n default_backend loop", []string{`"alpn":["h2"]`}, "depending on their ALPN"},
+		{"HTTPS for a name, after a protocol", ownHTTPS + tcpHead + " use_backend a if { req.ssl_alpn acme-tls/1 }\n use_backend loop if { req.ssl_sni w.test }", []string{`"sni":["w.test"],"alpn":["acme-tls/1"]`}, ""},
+		{"HTTPS for one protocol of a name", ownHTTPS + tcpHead + " use_backend loop if { req.ssl_alpn h2 }\n use_backend a if { req.ssl_sni w.test }", []string{`"sni":["w.test"],"backend_pool":"a"`}, "depending on their ALPN"},
 
 		{"Patroni", "listen db\n bind :5000\n option httpchk OPTIONS /primary\n http-check expect status 200\n default-server on-marked-down shutdown-sessions\n server s 10.0.0.1:5432 check port 8008", []string{`"path":"/primary","statuses":"200","port":8008`, `"close_on_down":true`, `"streams"`}, ""},
 		{"a check port without PROXY", tcpCheck + " port 8008 send-proxy", []string{`"skip_proxy_header":true`}, ""},
