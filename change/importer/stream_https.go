@@ -127,7 +127,8 @@ func (c streamClass) catchesByProtocol(other streamClass, specific map[hello]boo
 			}
 		case len(c.names) == 0:
 			for _, protocol := range c.protocols {
-				if slices.Contains(other.protocols, protocol) || len(other.protocols) == 0 && !specific[hello{true, name, protocol}] {
+				isLeftToOther := len(other.protocols) == 0 && !specific[hello{true, name, protocol}]
+				if isLeftToOther || slices.Contains(other.protocols, protocol) {
 					return true
 				}
 			}
