@@ -242,6 +242,15 @@ func (v *View) RecordingsOf(frontend, prefix string) iter.Seq[*Recording] {
 // LenRecordings returns the number of recordings.
 func (v *View) LenRecordings() int { return v.bbb.recordings.byID.Len() }
 
+// DeletedRecordings returns the sorted ids of the recordings that old has and v lacks. Its cost is proportional to the
+// number of changes.
+func (v *View) DeletedRecordings(old *View) []string {
+	return slices.DeleteFunc(btree.Diff(old.bbb.recordings.byID, v.bbb.recordings.byID), func(id string) bool {
+		_, ok := v.Recording(id)
+		return ok
+	})
+}
+
 func (a *applier) putRecordings(op *PutRecordings) (BBBResult, *Refusal) {
 	t := &a.t.v.bbb.recordings
 	res := BBBResult{Won: true}

@@ -95,7 +95,7 @@ func (s *Service) answer(r *http.Request, f *state.Frontend, call string, p sign
 	return nil, refusal{xml.KeyUnsupported, "This request is not supported."}
 }
 
-// removeFiles removes the files of deleted recordings from this node's storage. Sweep removes them on the other nodes.
+// removeFiles removes the files of deleted recordings from this node's storage. The other nodes call RemoveDeleted.
 func (s *Service) removeFiles(r *http.Request, ids []string) {
 	for _, id := range ids {
 		if err := s.cfg.Files.Remove(r.Context(), id); err != nil {

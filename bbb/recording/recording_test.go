@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -489,6 +491,48 @@ func TestSweep(t *testing.T) {
 		if ids, err := w.files.IDs(t.Context()); err != nil || len(ids) != tc.left {
 			t.Errorf("after %s: %v, %v, want %d left", tc.later, ids, err, tc.left)
 		}
+	}
+}
+
+// A watcher skips views, so several changes can lie between two calls.
+func TestRemoveDeleted(t *testing.T) {
+	t.Parallel()
+	remove := func(w *world, id string) {
+		if _, err := w.m.Do(w.t.Context(), state.BBB(state.BBBOp{DeleteRecordings: &state.DeleteRecordings{IDs: []string{id}}})); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	imported := func(w *world, id string) {
+		if _, err := w.s.ImportXML(w.t.Context(), []byte(document(id, ids.Encode("uni-key", "room"))), ImportOptions{}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	for name, tc := range map[string]struct {
+		change func(*world)
+		left   []string
+	}{
+		"deleted":                    {func(w *world) { remove(w, recordID) }, nil},
+		"deleted as another arrives": {func(w *world) { remove(w, recordID); imported(w, another) }, nil},
+		"uploaded and deleted":       {func(w *world) { w.uploaded(another); remove(w, another) }, []string{recordID}},
+		"deleted and uploaded again": {func(w *world) { remove(w, recordID); w.uploaded(recordID) }, []string{recordID}},
+		"changed":                    {func(w *world) { w.call("uni", "publishRecordings", "publish=false&recordID="+recordID) }, []string{recordID}},
+		"another cluster's state": {func(w *world) {
+			w.m.view = state.NewView()
+			w.m.view.ClusterID = "other"
+		}, []string{recordID}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			w.uploaded(recordID)
+			w.s.RemoveDeleted(t.Context())
+			tc.change(w)
+			w.s.RemoveDeleted(t.Context())
+			files, err := w.files.IDs(t.Context())
+			if left := slices.Sorted(maps.Keys(files)); err != nil || !slices.Equal(left, tc.left) {
+				t.Errorf("files of %v, %v, want %v", left, err, tc.left)
+			}
+		})
 	}
 }
 

@@ -1,6 +1,7 @@
 package recording
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lbnode/lbnode/bbb/former"
@@ -66,6 +68,9 @@ func (c Config) Validate() error {
 // Service handles recording API calls, uploads and playback. It is safe for concurrent use.
 type Service struct {
 	cfg Config
+
+	mu   sync.Mutex
+	seen *state.View // the view at the last call of RemoveDeleted
 }
 
 // New returns a Service. It starts no goroutines.
@@ -196,8 +201,26 @@ func (s *Service) serveUpload(w http.ResponseWriter, r *http.Request, take func(
 	}
 }
 
-// Remove removes a deleted recording's files from this node's storage.
-func (s *Service) Remove(ctx context.Context, id string) error { return s.cfg.Files.Remove(ctx, id) }
+// RemoveDeleted removes this node's files of the recordings that have left the index since the last call. It leaves
+// shared storage to the node that handles the deletion.
+func (s *Service) RemoveDeleted(ctx context.Context) {
+	if s.cfg.Files.Shared() {
+		return
+	}
+	s.mu.Lock()
+	v := s.cfg.Store.View()
+	old := cmp.Or(s.seen, v)
+	s.seen = v
+	s.mu.Unlock()
+	if old.ClusterID != v.ClusterID {
+		return // keep the files: the state was just replaced with a backup of another cluster
+	}
+	for _, id := range v.DeletedRecordings(old) {
+		if err := s.cfg.Files.Remove(ctx, id); err != nil {
+			s.cfg.Log.Warn("cannot remove the files of a deleted recording; the next sweep will retry", "recording", id, "error", err)
+		}
+	}
+}
 
 // sweepGrace is the minimum age of files that Sweep removes. It protects uploads in progress, which are not in the
 // index yet.

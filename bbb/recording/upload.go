@@ -86,7 +86,11 @@ func (s *Service) upload(r *http.Request) (state.Recording, error) {
 	if err := up.Commit(r.Context()); err != nil {
 		return rec, err
 	}
-	return rec, s.put(r.Context(), rec)
+	if err := s.put(r.Context(), rec); err != nil {
+		return rec, err
+	}
+	s.RemoveDeleted(r.Context()) // it must see the recording before anyone deletes it, and watchers skip views
+	return rec, nil
 }
 
 func (s *Service) closeUpload(up Upload) {

@@ -16,7 +16,6 @@ import (
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/peer"
 	"github.com/lbnode/lbnode/internal/atomicfile"
-	"github.com/lbnode/lbnode/state"
 )
 
 const (
@@ -36,18 +35,14 @@ func (s *Service) sweepRecordings(ctx context.Context) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 	views := s.cfg.Store.Watch(ctx)
-	last := s.cfg.Store.View()
 	for {
 		var err error
 		select {
-		case v, ok := <-views:
+		case _, ok := <-views:
 			if !ok {
 				return
 			}
-			if v.LenRecordings() < last.LenRecordings() {
-				s.removeDeleted(ctx, last, v)
-			}
-			last = v
+			s.Recordings.RemoveDeleted(ctx)
 			continue
 		case <-tick.C: // periodically remove the files of recordings deleted while this node was down
 			if s.cfg.Stale() {
@@ -59,21 +54,6 @@ func (s *Service) sweepRecordings(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("cannot remove the files of deleted recordings", "error", err)
-		}
-	}
-}
-
-// removeDeleted removes this node's files for recordings that are in old but not in v.
-func (s *Service) removeDeleted(ctx context.Context, old, v *state.View) {
-	if old.ClusterID != v.ClusterID {
-		return // keep the files: the state was just replaced with a backup of another cluster
-	}
-	for r := range old.Recordings() {
-		if _, ok := v.Recording(r.ID); ok {
-			continue
-		}
-		if err := s.Recordings.Remove(ctx, r.ID); err != nil {
-			s.cfg.Log.Warn("cannot remove the files of a deleted recording; the next sweep will retry", "recording", r.ID, "error", err)
 		}
 	}
 }
