@@ -67,6 +67,7 @@ func TestRead_translatedOrReported(t *testing.T) {
 		relocate = "\nbackend c\n server c c:80\n" + ` http-request replace-path /app/(.*) /\1` + "\n" + ` http-response replace-header Location ^/(.*) /app/\1`
 		users    = "\nuserlist u\n group g users bo\n user ann password $2y$04$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\n user bo insecure-password secret\n user cy password $6$Salt$secret"
 		captured = " http-request deny unless { capture.req.uri -m beg /a/ }\n"
+		early    = " tcp-request content reject unless { capture.req.uri -m beg /a/ }\n"
 		redirect = " http-request redirect location https://b.test%[capture.req.uri]\n"
 		table    = " stick-table type ip size 1m store http_req_rate(1s)\n"
 	)
@@ -87,6 +88,14 @@ func TestRead_translatedOrReported(t *testing.T) {
 		{name: "HAProxy: capture with a later format", text: haproxyHead + " option httplog\n log-format %rt\n" + captured, want: "leave capture.req.uri empty"},
 		{name: "HAProxy: capture in a backend", text: haproxyHead + " use_backend c\nbackend c\n option httplog\n server c c:80\n" + captured, want: "leave capture.req.uri empty"},
 		{name: "HAProxy: capture behind httplog", text: haproxyHead + " option httplog\n use_backend c\nbackend c\n server c c:80\n" + captured, not: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture in a TCP rule", text: haproxyHead + " option httplog\n" + early, want: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture in a backend's TCP rule", text: haproxyHead + " option httplog\n use_backend c\nbackend c\n server c c:80\n" + early, not: "leave capture.req.uri empty"},
+		{name: "HAProxy: capture after a TCP rule", text: haproxyHead + " option httplog\n tcp-request content reject if { path /b }\n" + captured, not: "leave capture.req.uri empty"},
+		{
+			name: "HAProxy: capture in a TCP rule's variable",
+			text: haproxyHead + " option httplog\n tcp-request content set-var(txn.u) capture.req.uri\n http-request deny unless { var(txn.u) -m beg /a/ }\n",
+			want: "routes cannot test var(txn.u)",
+		},
 		{name: "HAProxy: redirect to a capture without a log", text: haproxyHead + redirect, want: "leave capture.req.uri empty"},
 		{name: "HAProxy: redirect to a capture with httplog", text: haproxyHead + " option httplog\n" + redirect, want: `"redirect"`, not: "leave capture.req.uri empty"},
 		{name: "cookie path", text: "server { location /a/ { proxy_pass http://app/; proxy_cookie_path / /a/; } }", want: `"cookie_path":true`},

@@ -76,7 +76,7 @@ func (h *haproxy) parseTest(p *proxy, at Place, words []string) []literal {
 		return unknown("routes cannot test %.60s", words[0])
 	}
 	if s.fetch == "capture.req.uri" && !h.capturesURI(p) {
-		return unknown("HAProxy may leave capture.req.uri empty in a frontend without option httplog. Test pathq instead, and import again")
+		return unknown("HAProxy may leave capture.req.uri empty in a frontend without option httplog, and in its tcp-request rules. Test pathq instead, and import again")
 	}
 	groups, why := h.patterns(at, words[1:])
 	if why != "" {
@@ -115,6 +115,15 @@ func (h *haproxy) capturesURI(p *proxy) bool {
 	return !slices.ContainsFunc(h.proxies, func(o *proxy) bool {
 		return o.words[0] != "backend" && o.mode.word(1) != "tcp" && !o.logsRequestLine
 	})
+}
+
+// beforeCapture returns p as its tcp-request rules see it. Those of a frontend run before HAProxy captures the request
+// line.
+func (p *proxy) beforeCapture() *proxy {
+	early := *p
+	early.logsRequestLine = false
+	early.parsed = map[string][]literal{}
+	return &early
 }
 
 // noteLogFormat records whether a line that sets the log format includes the request line. The last such line applies.

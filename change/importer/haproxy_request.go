@@ -37,18 +37,24 @@ func (h *haproxy) requestRules(front, p *proxy) *requestPhases {
 	var changes []string // the earlier actions that modify the request
 	var tracked []term   // conditions of the earlier track-sc actions, which count requests in stick tables
 	skippable := false
+	early := p.beforeCapture()
 	for _, l := range lines {
 		h.spendAt(l.at, l.cost())
 		if l.words[0] == "tcp-request" && l.word(1) == "inspect-delay" {
 			h.add(Needless, l.at, notNeeded)
 			continue
 		}
-		words, when := h.conditions(p, actionOf(l))
+		scope := p
+		if phaseOf(l) <= phaseContent {
+			scope = early
+		}
+		words, when := h.conditions(scope, actionOf(l))
 		if len(words) == 0 {
 			reject(l.at, "the rule has no action")
 		}
 		if name, ok := strings.CutPrefix(words[0], "set-var("); ok && p.words[0] != "backend" && when == nil && len(words) == 2 && !skippable {
-			h.recordVariable(p, strings.TrimSuffix(name, ")"), words[1], changes)
+			h.recordVariable(scope, strings.TrimSuffix(name, ")"), words[1], changes)
+			clear(p.parsed)
 		}
 		if strings.HasPrefix(words[0], "track-sc") {
 			tracked = append(tracked, h.both(when, nil)...)
@@ -154,6 +160,9 @@ func (h *haproxy) resolveAllows(rules []rule) []rule {
 // action modifies the sample.
 func (h *haproxy) recordVariable(p *proxy, name, text string, changes []string) {
 	s, ok := p.parseSample(text)
+	if s.fetch == "capture.req.uri" && !h.capturesURI(p) {
+		return
+	}
 	concerns := func(change string) bool {
 		h.spend(costVisit + len(change))
 		words := line{words: strings.Fields(change)}
