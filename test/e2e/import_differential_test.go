@@ -213,14 +213,18 @@ func (d *differ) apply(t *testing.T, text string) *importer.Plan {
 }
 
 // withoutReportedLines removes the lines and location blocks that the import report lists as not imported faithfully.
-// It keeps those for which [explains] recognizes the report's remark. offset is the position of lines[0] in the
-// imported file.
+// For a remark about a map, it removes the lines that use the map. It keeps those for which [explains] recognizes the
+// report's remark. offset is the position of lines[0] in the imported file.
 func withoutReportedLines(lines []string, offset int, plan *importer.Plan) (out []string) {
 	reported := map[int]bool{}
 	for _, r := range plan.Remarks {
 		if _, known := explains(r, observation{}, ""); !known && r.Kind <= importer.Differs {
 			for _, at := range r.Places {
-				reported[at.Line-1-offset] = true
+				for i, line := range lines {
+					if name := filepath.Base(at.File); strings.Contains(line, "DIR/"+name) || name == "config" && i == at.Line-1-offset {
+						reported[i] = true
+					}
+				}
 			}
 		}
 	}
