@@ -406,7 +406,7 @@ func TestLeader_subsets(t *testing.T) {
 		"a third of too many":    {3000, 1000, true, MaxFound, 10},
 		"and nobody says so":     {3000, 1000, false, MaxFound, 10},
 		"nearly all, by chance":  {50, 48, false, 50, 10},
-		"whole answers, in turn": {2, 1, false, 2, 10},
+		"whole answers, in turn": {2, 1, false, 2, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

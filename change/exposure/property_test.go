@@ -208,7 +208,7 @@ func TestCompare_againstRoutingTable(t *testing.T) {
 	t.Parallel()
 	requests, losses, missed := everyRequest(), 0, 0
 	first := testenv.Seed(t, 0)
-	for seed := first; seed < first+200; seed++ {
+	for seed := first; seed < first+3000; seed++ { // a smaller sample exceeds the limit below by chance
 		g := generator{rand.New(rand.NewPCG(seed, 0)), seed%4 == 0}
 		before, log := change(t, state.NewView(), `put network office {"addresses":["10.0.0.0/8"]}`), make([]string, 12+g.IntN(3))
 		for i := range 11 {
@@ -234,7 +234,7 @@ func TestCompare_againstRoutingTable(t *testing.T) {
 		}
 	}
 	t.Logf("%d losses, %d missed with regular expressions", losses, missed)
-	if losses < 100 || missed > losses/100 {
-		t.Error("want at least 100 losses, and at most 1 % missed")
+	if losses < 1000 || missed > losses/100 {
+		t.Error("want at least 1000 losses, and at most 1 % missed")
 	}
 }

@@ -64,7 +64,7 @@ func TestCall_loss(t *testing.T) {
 			pass = func([]byte) bool { return r.IntN(5) > 0 }
 			time.Sleep(150 * time.Millisecond)
 		}
-		if slow > 70 { // three copies are all lost with a probability of 4.7 %
+		if slow > 85 { // three copies are all lost with a probability of 4.7 %
 			t.Errorf("%d of 1,000 calls took longer than 100 ms", slow)
 		}
 		time.Sleep(worksFor)

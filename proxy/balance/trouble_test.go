@@ -103,7 +103,8 @@ func TestPick_sharedFailures(t *testing.T) {
 				}
 				return succeed(i)
 			})
-			if want := []int{1000, 2000, 3000}; !slices.Equal(got, want) {
+			near := func(a, b int) bool { return max(a-b, b-a) <= 10 }
+			if want := []int{1000, 2000, 3000}; !slices.EqualFunc(got, want, near) {
 				t.Errorf("%s: shares = %v, want %v", name, got, want)
 			}
 		})

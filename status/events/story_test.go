@@ -43,6 +43,10 @@ type site struct {
 	messages    []api.Event
 }
 
+// busy is a rate at which both backends have enough failures in every step, even if few requests fail. At lower rates,
+// chance decides which finding comes first.
+const busy = 100
+
 func newSite(t *testing.T, seed uint64, rate int) *site {
 	s := &site{rng: rand.New(rand.NewPCG(seed, 0)), rate: rate, pool: "web", now: time.Unix(1e9, 0), watcher: Watcher{Node: "n1", Log: &Log{}}}
 	var res state.Result
@@ -278,7 +282,7 @@ func TestStory_burstsAreOneOutage(t *testing.T) {
 // Lasting errors must not keep the alarm of an outage open, which would hide the next one.
 func TestStory_lastingErrorsGetTheirOwnAlarm(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, testenv.Seed(t, 1), 20)
+	s := newSite(t, testenv.Seed(t, 1), busy)
 	s.run(60, fault{failing: 1, down: true})
 	s.run(300, fault{failing: 0.1})
 	s.expect(t, "started pool_failing web critical")
@@ -327,7 +331,7 @@ func TestStory_strayFailureAfterUndo(t *testing.T) {
 		s.request(1, fault{failing: 1})
 		s.run(60, fault{})
 		s.expect(t, "started change_undone 7 warning")
-		s.run(30, fault{failing: 0.2})
+		s.run(45, fault{failing: 0.2})
 		if !strings.Contains(s.story(), "started errors") {
 			t.Errorf("the messages about new failures are %q, want an alarm", s.story())
 		}
@@ -397,7 +401,7 @@ func TestStory_rollbackDoesNotHelp(t *testing.T) {
 // A change that refuses requests on purpose is reported for an hour, and must not hide failures meanwhile.
 func TestStory_refusalsHideNoErrors(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, testenv.Seed(t, 1), 10)
+	s := newSite(t, testenv.Seed(t, 1), busy)
 	s.blamed = []verdict.Failure{{Changes: []uint64{7}, Expires: s.now.Add(time.Hour), Hosts: []verdict.FailingHost{{Name: "shop.test"}}}}
 	s.run(30, fault{failing: 0.2})
 	s.expect(t, "started change_failing 7 warning, started errors shop warning")
@@ -406,7 +410,7 @@ func TestStory_refusalsHideNoErrors(t *testing.T) {
 func TestStory_outageDeepens(t *testing.T) {
 	t.Parallel()
 	for offset := range 5 {
-		s := newSite(t, testenv.Seed(t, 1), 20)
+		s := newSite(t, testenv.Seed(t, 1), busy)
 		s.run(90+offset, fault{failing: 0.14})
 		s.expect(t, "started errors shop warning")
 		s.run(20, fault{failing: 1})
