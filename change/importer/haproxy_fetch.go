@@ -117,8 +117,8 @@ func (h *haproxy) capturesURI(p *proxy) bool {
 	})
 }
 
-// beforeCapture returns p as its tcp-request rules see it. Those of a frontend run before HAProxy captures the request
-// line.
+// beforeCapture returns a copy of p for translating its tcp-request rules. In a frontend, they run before HAProxy
+// captures the request line.
 func (p *proxy) beforeCapture() *proxy {
 	early := *p
 	early.logsRequestLine = false
