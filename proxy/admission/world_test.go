@@ -25,7 +25,6 @@ type scenario struct {
 	crowd     float64       // the visitors' load during the trouble, if it differs
 	newcomers float64       // the load of further visitors, who fetch a single page
 	nat       float64       // the share of the visitors that have one address
-	noisy     bool          // single runs differ widely, so a mean needs ten times the seeds
 	programs  bool          // visitors keep no cookies
 	pages     bool          // each of a visitor's pages is followed by two more requests
 	mixed     bool          // most requests are for static files, and a few take very long
