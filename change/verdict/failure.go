@@ -166,7 +166,7 @@ func (f *Failure) advice(v *state.View) string {
 
 // update removes the hosts that have recovered or have no traffic, and reports whether the failure lasts.
 func (f *Failure) update(v *state.View, traffic map[string]history, now time.Time) bool {
-	const period, enough = 5 * time.Second, 30 // enough for a partial failure not to look like a recovery
+	const period, enough = 5 * time.Second, 30 // enough expected bad samples that their absence is not chance
 	if f.expired(now) || f.Undone {
 		return !f.expired(now)
 	}
@@ -177,11 +177,12 @@ func (f *Failure) update(v *state.View, traffic map[string]history, now time.Tim
 	var failing []FailingHost
 	for _, host := range f.Hosts {
 		h := traffic[host.Name].between(f.Index, newest)
-		recent := h.recent(host.Regulars, period, enough)
+		rise := host.After - host.Before
+		recent := h.recent(host.Regulars, period, int(enough/max(rise, minRise)))
 		if recent.samples() > 0 {
 			host.Seen = now.Add(-h[len(h)-1].Age)
 		}
-		recovered := recent.good > 0 && recent.share() < host.Before+(host.After-host.Before)/4
+		recovered := recent.good > 0 && recent.share() < host.Before+rise/4
 		if !recovered && now.Sub(host.Seen) < visits.Retention {
 			failing = append(failing, host)
 		}

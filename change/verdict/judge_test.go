@@ -23,7 +23,7 @@ func TestJudge_undoesMistake(t *testing.T) {
 		"one outer proxy":       {crowd(1, 10), status(404), 1, 10},
 		"only new visitors":     {[]client{{rate: 10}}, status(400), 1, 7},
 		"a part of a busy site": {crowd(300, 1000), status(404), 0.3, 7},
-		"half of the requests":  {crowd(5, 10), status(504), 0.5, 15},
+		"half of the requests":  {crowd(5, 10), status(504), 0.5, 30},
 		"requests that hang":    {crowd(5, 10), hang, 1, 15},
 		"half of them hang":     {crowd(20, 40), hang, 0.5, 20},
 		"a quiet site":          {crowd(3, 0.5), status(502), 1, 60},
@@ -32,7 +32,7 @@ func TestJudge_undoesMistake(t *testing.T) {
 			runLab(t, func(l *lab) {
 				l.clients = tt.clients
 				l.failsWith(tt.outcome, tt.share)
-				l.run(60)
+				l.run(240) // after only a minute, the rate of a quiet site is uncertain
 				index := l.write(true, route(mistake))
 				if took := l.expect(index, state.JudgmentUndone, "of the requests to shop.test got"); took > tt.within {
 					t.Errorf("took %d s, want at most %d", took, tt.within)
@@ -163,7 +163,7 @@ func TestJudge_partialFailureDoesNotFlap(t *testing.T) {
 		l.failsWith(status(502), 0.4)
 		l.run(60)
 		l.write(false, route(mistake))
-		l.run(600)
+		l.run(6 * 3600) // every second is a chance to mistake a few good samples for a recovery
 		l.expectFindings("get 502")
 	})
 }
@@ -228,8 +228,6 @@ func TestJudge_blamesNoChangeForOneClient(t *testing.T) {
 		"a scanner on a quiet site": {crowd(2, 0.5), append(crowd(2, 0.5), scanner)},
 		"the visitors have left":    {crowd(5, 10), []client{scanner}},
 		"the only client has left":  {crowd(1, 10), []client{scanner}},
-		"behind the outer proxy":    {crowd(1, 10), append(crowd(1, 10), client{address: 1, rate: 200, scans: true})},
-		"many addresses":            {crowd(100, 10), append(crowd(100, 10), client{rate: 500, scans: true})},
 		"the busiest client breaks": {append(crowd(3, 2), client{address: 999, rate: 200}), append(crowd(3, 2), scanner)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -241,6 +239,37 @@ func TestJudge_blamesNoChangeForOneClient(t *testing.T) {
 					l.clients = tt.after
 					l.await(index)
 					l.expectFindings()
+				}
+			})
+		})
+	}
+}
+
+// A scanner that cannot be told from the regular clients differs from a fault only in that as many requests are served as
+// before. That number varies by chance.
+func TestJudge_seldomBlamesChangeForHiddenScanner(t *testing.T) {
+	for name, tt := range map[string]struct {
+		regulars int
+		scanner  client
+	}{
+		"behind the outer proxy": {1, client{address: 1, rate: 200, scans: true}},
+		"many addresses":         {100, client{rate: 500, scans: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLab(t, func(l *lab) {
+				const changes = 50
+				undone := 0
+				for i := range changes {
+					l.clients = crowd(tt.regulars, 10)
+					l.run(130)
+					index := l.write(true, route(fmt.Sprintf(`{"priority":%d}`, i+1)))
+					l.clients = append(l.clients, tt.scanner)
+					if got, _ := l.await(index); got.State == state.JudgmentUndone {
+						undone++
+					}
+				}
+				if undone > changes/10 {
+					t.Errorf("%d of %d changes were undone", undone, changes)
 				}
 			})
 		})
