@@ -39,16 +39,22 @@ func (t tally) share() float64 { return float64(t.bad) / float64(max(t.samples()
 // history holds the ticks of one host from all nodes, oldest first.
 type history []visits.Tick
 
-// merge combines the nodes' reports by host.
+// merge combines the nodes' reports by host. It keeps the numbers of served requests only as far back as all nodes know
+// them, because the older ones would make the host look quieter than it was.
 func merge(byNode map[string]Report) map[string]history {
 	out := map[string]history{}
+	horizons := map[string]time.Duration{}
 	for _, report := range byNode {
 		for host, ticks := range report {
 			out[host] = append(out[host], ticks...)
+			horizons[host] = min(cmp.Or(horizons[host], visits.Retention), visits.Horizon(ticks))
 		}
 	}
-	for _, h := range out {
+	for host, h := range out {
 		slices.SortFunc(h, func(a, b visits.Tick) int { return cmp.Compare(b.Age, a.Age) })
+		for i := 0; i < len(h) && h[i].Age > horizons[host]; i++ {
+			h[i].Served = 0
+		}
 	}
 	return out
 }
@@ -277,11 +283,12 @@ func (c *comparison) widespread() bool {
 func (c *comparison) servesFewer() bool {
 	const unfinished = time.Second // the newest ticks still lack their slower requests
 	period := (c.elapsed - unfinished - visits.TickLength).Truncate(visits.TickLength)
-	if period <= 0 {
+	oldest := slices.IndexFunc(c.all, func(tick visits.Tick) bool { return tick.Served > 0 })
+	if period <= 0 || oldest < 0 {
 		return false
 	}
 	got, _ := c.all.servedIn(period, unfinished)
-	known := c.all[0].Age + visits.TickLength - c.elapsed
+	known := c.all[oldest].Age + visits.TickLength - c.elapsed
 	for _, baseline := range []time.Duration{known, min(known, 15*time.Second)} { // the traffic may have grown recently
 		baseline = max(baseline, visits.TickLength)
 		had, _ := c.all.servedIn(baseline, c.elapsed)

@@ -23,7 +23,7 @@ func TestJudge_undoesMistake(t *testing.T) {
 		"one outer proxy":       {crowd(1, 10), status(404), 1, 10},
 		"only new visitors":     {[]client{{rate: 10}}, status(400), 1, 7},
 		"a part of a busy site": {crowd(300, 1000), status(404), 0.3, 7},
-		"half of the requests":  {crowd(5, 10), status(504), 0.5, 30},
+		"half of the requests":  {crowd(5, 10), status(504), 0.5, 20},
 		"requests that hang":    {crowd(5, 10), hang, 1, 15},
 		"half of them hang":     {crowd(20, 40), hang, 0.5, 20},
 		"a quiet site":          {crowd(3, 0.5), status(502), 1, 60},
@@ -32,7 +32,7 @@ func TestJudge_undoesMistake(t *testing.T) {
 			runLab(t, func(l *lab) {
 				l.clients = tt.clients
 				l.failsWith(tt.outcome, tt.share)
-				l.run(240) // after only a minute, the rate of a quiet site is uncertain
+				l.run(240) // longer than a busy node's ring lasts, and enough to know the rate of a quiet site
 				index := l.write(true, route(mistake))
 				if took := l.expect(index, state.JudgmentUndone, "of the requests to shop.test got"); took > tt.within {
 					t.Errorf("took %d s, want at most %d", took, tt.within)

@@ -255,6 +255,16 @@ func Matches(patterns []string, host string) bool {
 	return slices.Contains(patterns, "") || hostname.Matches(patterns, host)
 }
 
+// Horizon returns the age up to which a node's ticks of one host are complete. The ring of a busy host reaches less far
+// back than [Retention].
+func Horizon(ticks []Tick) time.Duration {
+	const full = ringTicks * 7 / 8 // a few ticks may have no outcome yet
+	if len(ticks) < full {
+		return Retention
+	}
+	return ticks[0].Age
+}
+
 // read returns the recent ticks that have an outcome. uptime is the age of the log.
 func (h *host) read(uptime time.Duration) (out []Tick) {
 	head := h.head.Load()
