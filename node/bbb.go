@@ -79,7 +79,9 @@ func (n *Node) catchUp(ctx context.Context) error {
 	case "":
 		return state.ErrNoLeader
 	case n.ID():
-		return nil
+		if _, _, established := n.cluster.Progress(); established { // a new leader may still be applying its log
+			return nil
+		}
 	}
 	return apiReads{n.cluster}.CatchUp(ctx, api.ReadLeader)
 }

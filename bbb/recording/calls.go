@@ -89,19 +89,12 @@ func (s *Service) answer(r *http.Request, f *state.Frontend, call string, p sign
 		if _, err := s.do(r.Context(), state.BBBOp{DeleteRecordings: &state.DeleteRecordings{IDs: ids, Frontend: f.ID}}); err != nil {
 			return nil, err
 		}
-		s.removeFiles(r, ids)
+		if _, err := s.removeFiles(r.Context(), v, ids); err != nil { // the other nodes call RemoveDeleted
+			s.cfg.Log.Warn("cannot remove the files of deleted recordings", "error", err)
+		}
 		return xml.Answer(xml.Field{Name: "deleted", Text: "true"}), nil
 	}
 	return nil, refusal{xml.KeyUnsupported, "This request is not supported."}
-}
-
-// removeFiles removes the files of deleted recordings from this node's storage. The other nodes call RemoveDeleted.
-func (s *Service) removeFiles(r *http.Request, ids []string) {
-	for _, id := range ids {
-		if err := s.cfg.Files.Remove(r.Context(), id); err != nil {
-			s.cfg.Log.Warn("cannot remove the files of a deleted recording", "recording", id, "error", err)
-		}
-	}
 }
 
 // update implements updateRecordings, which changes metadata and protection. It never publishes or unpublishes a

@@ -1,7 +1,6 @@
 package recording
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"path"
 	"strings"
 	"sync"
 	"time"
@@ -68,6 +66,9 @@ func (c Config) Validate() error {
 // Service handles recording API calls, uploads and playback. It is safe for concurrent use.
 type Service struct {
 	cfg Config
+
+	// An upload holds a read lock on storing from when its files are in place until it is in the index.
+	storing sync.RWMutex
 
 	mu   sync.Mutex
 	seen *state.View // the view at the last call of RemoveDeleted
@@ -199,51 +200,4 @@ func (s *Service) serveUpload(w http.ResponseWriter, r *http.Request, take func(
 		s.cfg.Log.Error("cannot store a recording", "error", err)
 		http.Error(w, "the recording could not be stored; send it again", http.StatusServiceUnavailable)
 	}
-}
-
-// RemoveDeleted removes this node's files of the recordings that have left the index since the last call. It leaves
-// shared storage to the node that handles the deletion.
-func (s *Service) RemoveDeleted(ctx context.Context) {
-	if s.cfg.Files.Shared() {
-		return
-	}
-	s.mu.Lock()
-	v := s.cfg.Store.View()
-	old := cmp.Or(s.seen, v)
-	s.seen = v
-	s.mu.Unlock()
-	if old.ClusterID != v.ClusterID {
-		return // keep the files: the state was just replaced with a backup of another cluster
-	}
-	for _, id := range v.DeletedRecordings(old) {
-		if err := s.cfg.Files.Remove(ctx, id); err != nil {
-			s.cfg.Log.Warn("cannot remove the files of a deleted recording; the next sweep will retry", "recording", id, "error", err)
-		}
-	}
-}
-
-// sweepGrace is the minimum age of files that Sweep removes. It protects uploads in progress, which are not in the
-// index yet.
-const sweepGrace = time.Hour
-
-// Sweep removes the files of recordings that are not in the index. Call it only when the state is current, because a
-// stale index would cause new recordings to be removed.
-func (s *Service) Sweep(ctx context.Context) error {
-	ids, err := s.cfg.Files.IDs(ctx)
-	if err != nil {
-		return fmt.Errorf("list the files of recordings: %w", err)
-	}
-	v := s.cfg.Store.View()
-	var errs []error
-	for id, changed := range ids {
-		if _, known := v.Recording(id); known || s.cfg.Now().Sub(changed) < sweepGrace {
-			continue
-		}
-		if err := s.cfg.Files.Remove(ctx, id); err != nil {
-			errs = append(errs, fmt.Errorf("remove the files of recording %s: %w", path.Base(id), err))
-			continue
-		}
-		s.cfg.Log.Info("removed the files of a deleted recording", "recording", path.Base(id))
-	}
-	return errors.Join(errs...)
 }

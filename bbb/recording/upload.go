@@ -83,14 +83,21 @@ func (s *Service) upload(r *http.Request) (state.Recording, error) {
 	if rec, err = s.assignOwner(v, rec, ImportOptions{FrontendKey: p.Get("frontendKey"), MeetingID: p.Get("meetingID")}, got.written); err != nil {
 		return rec, err
 	}
-	if err := up.Commit(r.Context()); err != nil {
-		return rec, err
-	}
-	if err := s.put(r.Context(), rec); err != nil {
+	if err := s.store(r.Context(), up, rec); err != nil {
 		return rec, err
 	}
 	s.RemoveDeleted(r.Context()) // it must see the recording before anyone deletes it, and watchers skip views
 	return rec, nil
+}
+
+// store puts the files of an upload in place and adds its recording to the index.
+func (s *Service) store(ctx context.Context, up Upload, rec state.Recording) error {
+	s.storing.RLock()
+	defer s.storing.RUnlock()
+	if err := up.Commit(ctx); err != nil {
+		return err
+	}
+	return s.put(ctx, rec)
 }
 
 func (s *Service) closeUpload(up Upload) {

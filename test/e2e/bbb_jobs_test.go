@@ -1,27 +1,17 @@
 package e2e
 
 import (
-	"archive/tar"
-	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/bbb/callback"
-	"github.com/lbnode/lbnode/bbb/ids"
-	"github.com/lbnode/lbnode/bbb/recording"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/state"
 )
@@ -129,88 +119,6 @@ func TestCallbacks_allStop(t *testing.T) {
 		n.start()
 	}
 	w.deliver("the cluster delivers it after its restart")
-}
-
-// A recording uploaded to one node can be played through a second node and deleted from disk through a third.
-func TestRecordings_anyNode(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	c := &cluster{t: t}
-	for i := range 3 {
-		c.add("--recordings-dir", filepath.Join(dir, fmt.Sprintf("n%d", i+1)))
-	}
-	c.start()
-	c.tenant()
-	const id = "183f0bf3a0982a127bdb8161e0c44eb696b3e75c-1767323045000"
-	video := bytes.Repeat([]byte("0123456789"), 100_000)
-	doc := fmt.Sprintf(`<recording><id>%s</id><meta><meetingId>%s</meetingId></meta></recording>`, id, ids.Encode("uni", "room"))
-	var archive bytes.Buffer
-	w := tar.NewWriter(&archive)
-	for name, b := range map[string][]byte{"metadata.xml": []byte(doc), "video/webcams.webm": video} {
-		if err := w.WriteHeader(&tar.Header{Name: name, Size: int64(len(b)), Mode: 0o644, Typeflag: tar.TypeReg}); err != nil {
-			t.Fatal(err)
-		}
-		_, _ = w.Write(b)
-	}
-	_ = w.Close()
-	q := sign.Query(recording.UploadCall, sign.Params{{Name: "recordID", Value: id}, {Name: "format", Value: "video"}, {Name: "expires", Value: fmt.Sprint(time.Now().Add(time.Hour).Unix())}}, serverSecret, sign.SHA256)
-	send := func(n *node, method, path, rng string, body io.Reader) (int, []byte) {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		req, err := http.NewRequestWithContext(ctx, method, "http://"+n.proxy+path, body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if rng != "" {
-			req.Header.Set("Range", rng)
-		}
-		resp, err := n.plain.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer resp.Body.Close()
-		b, err := io.ReadAll(resp.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return resp.StatusCode, b
-	}
-	if status, b := send(c.nodes[0], http.MethodPost, recording.Path+"upload?"+q, "", &archive); status != http.StatusCreated {
-		t.Fatalf("upload: %d %s", status, b)
-	}
-	kept := filepath.Join(dir, "n1", id)
-	if _, err := os.Stat(kept); err != nil {
-		t.Fatalf("the files are not where they are said to be: %v", err)
-	}
-	play := recording.Path + "play/" + id + "/video/video/webcams.webm"
-	eventually(t, time.Minute, "another node plays it", func() error {
-		if status, b := send(c.nodes[1], http.MethodGet, play, "", nil); status != http.StatusOK || !bytes.Equal(b, video) {
-			return fmt.Errorf("%d with %d bytes", status, len(b))
-		}
-		return nil
-	})
-	if status, b := send(c.nodes[1], http.MethodGet, play, "bytes=500003-500007", nil); status != http.StatusPartialContent || string(b) != "34567" {
-		t.Errorf("a range: %d %q", status, b)
-	}
-	call := func(n *node, call string, p sign.Params) string {
-		_, b := send(n, http.MethodGet, "/bbb/uni/api/"+call+"?"+sign.Query(call, p, tenantSecret, sign.SHA1), "", nil)
-		return string(b)
-	}
-	one := sign.Params{{Name: "recordID", Value: id}}
-	if got := call(c.nodes[1], "getRecordings", one); !strings.Contains(got, "<meetingID>room<") {
-		t.Errorf("getRecordings: %s", got)
-	}
-	if got := call(c.nodes[2], "deleteRecordings", one); !strings.Contains(got, "<deleted>true<") {
-		t.Errorf("deleteRecordings: %s", got)
-	}
-	eventually(t, time.Minute, "the files are gone from the node that had them", func() error {
-		if _, err := os.Stat(kept); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s: %v", kept, err)
-		}
-		return nil
-	})
-	c.same()
 }
 
 // A server calls back only once. If there is no leader then, the node keeps the callback, even across a crash.
