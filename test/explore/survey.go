@@ -368,8 +368,8 @@ func (l *lane) checkOpenings(s plan.Step, before, after survey, client string) {
 	for resource, v := range l.reach(after, client) {
 		was := before[surveyKey{client, v.Host, v.Path}]
 		// An operator who exempts a path from the login needs no warning about that path (docs/guides/authentication.md).
-		// The earlier survey may know the resource only by another URL of that path.
-		exempted := l.justExempted(v) && (was != nil || l.justExempted(guardedBefore[resource]))
+		// The earlier survey may know the resource only by another URL of that path, and a rewrite may lead there too.
+		exempted := l.justExempted(v) && was != nil || l.justExempted(guardedBefore[resource])
 		hasGuard := guardedBefore[resource] != nil || guardedNow[resource] != nil
 		wasHidden := was != nil && was.status == http.StatusServiceUnavailable // maintenance is no guard (docs/reference/warnings.md)
 		wasOutOfReach := hasGuard && !wasHidden && reachedBefore[resource] == nil && !l.hadUnsurveyedURL(v, before)
