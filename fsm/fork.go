@@ -90,6 +90,13 @@ func (f *Fork) Open() (release func()) {
 	}
 }
 
+// Differs reports whether the fork has changes that the stored view lacks.
+func (f *Fork) Differs() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.view != nil && state.Rebase(f.base, f.view, f.base) != f.base
+}
+
 // Discard returns to the stored view. The fork must not be open.
 func (f *Fork) Discard() {
 	f.mu.Lock()

@@ -16,6 +16,9 @@ func TestFork(t *testing.T) {
 	f := NewFork()
 	f.Overlay(stored)
 	release := f.Open()
+	if f.Differs() {
+		t.Error("the fork differs before its first change")
+	}
 	if _, err := f.Do(t.Context(), add("own", "192.0.2.2:80")); err != nil {
 		t.Fatal(err)
 	}
@@ -26,6 +29,9 @@ func TestFork(t *testing.T) {
 	v := f.Overlay(stored)
 	if v.Len(state.KindBackend) != 3 || v.Index != stored.Index || v.ConfigGen == before.ConfigGen || stored.Len(state.KindBackend) != 2 {
 		t.Errorf("got %d backends at index %d, want the stored ones and this node's in a new configuration at index 2", v.Len(state.KindBackend), v.Index)
+	}
+	if !f.Differs() {
+		t.Error("the fork does not differ, although only it has a backend")
 	}
 	<-f.changed
 	f.Discard()

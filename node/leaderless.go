@@ -17,8 +17,8 @@ const (
 	leaderPoll = 500 * time.Millisecond
 	// leaderPatience is how long a node waits for a working leader before it acts on its own. Elections take less.
 	leaderPatience = 3 * time.Second
-	// leaderCatchUp is how long a node keeps its own results after a leader is back, unless stored ones replace them
-	// earlier. The leader needs that time to repeat the lookups and collect the votes.
+	// leaderCatchUp is how long a node follows its own results after a leader is back, unless they agree with the stored
+	// ones earlier. The leader needs that time to repeat the lookups and collect the votes.
 	leaderCatchUp = 30 * time.Second
 )
 
@@ -53,41 +53,55 @@ func (n *Node) actWithoutLeader(ctx context.Context) {
 	tick := time.NewTicker(leaderPoll)
 	defer tick.Stop()
 	w := leaderWatch{worked: time.Now()}
-	// await returns once the leader's state is the wanted one, or ctx is done.
-	await := func(ctx context.Context, want bool) {
+	// await polls the leader's state until done accepts it or ctx is done.
+	await := func(done func(works bool) bool) {
 		for {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
 				return
 			}
-			if applied, last, led := n.cluster.Progress(); w.observe(time.Now(), applied, last, led && n.fsm.Suspension() == nil) == want {
+			applied, last, led := n.cluster.Progress()
+			if done(w.observe(time.Now(), applied, last, led && n.fsm.Suspension() == nil)) {
 				return
 			}
 		}
 	}
-	for await(ctx, false); ctx.Err() == nil; {
-		n.log.Warn("no working leader; following this node's own health checks and DNS lookups")
-		n.runAlone(ctx, w.worked, func() { await(ctx, true) })
-		if ctx.Err() != nil {
-			return
+	defer n.leaderless.since.Store(nil)
+	var missed time.Time // when the node last had no working leader
+	lost := func(works bool) bool {
+		n.noteLeader(works, w.worked)
+		if !works {
+			missed = time.Now()
 		}
-		n.log.Info("a leader is working again; returning to the cluster's health verdicts and DNS discovery")
-		catchUp, cancel := context.WithTimeout(ctx, leaderCatchUp)
-		await(catchUp, false)
-		expired := catchUp.Err() != nil
-		cancel()
-		if expired && ctx.Err() == nil {
+		return !works
+	}
+	// The checks outlast the outage, because the leader cannot correct a verdict that only this node has reached.
+	caughtUp := func(works bool) bool {
+		return !lost(works) && (!n.leaderless.Differs() || time.Since(missed) >= leaderCatchUp)
+	}
+	for await(lost); ctx.Err() == nil; await(lost) {
+		n.runAlone(ctx, func() { await(caughtUp) })
+		if ctx.Err() == nil {
 			n.leaderless.Discard()
-			await(ctx, false)
 		}
 	}
 }
 
+// noteLeader records and logs the loss or the return of a working leader. worked is when the leader last worked.
+func (n *Node) noteLeader(works bool, worked time.Time) {
+	switch wasLost := n.leaderless.since.Load() != nil; {
+	case !works && !wasLost:
+		n.log.Warn("no working leader; following this node's own health checks and DNS lookups")
+		n.leaderless.since.Store(&worked)
+	case works && wasLost:
+		n.log.Info("a leader is working again; returning to the cluster's health verdicts and DNS discovery")
+		n.leaderless.since.Store(nil)
+	}
+}
+
 // runAlone applies this node's own health verdicts and DNS lookups to the fork until wait returns.
-func (n *Node) runAlone(ctx context.Context, since time.Time, wait func()) {
-	n.leaderless.since.Store(&since)
-	defer n.leaderless.since.Store(nil)
+func (n *Node) runAlone(ctx context.Context, wait func()) {
 	own, log := n.leaderless.Fork, n.log.With("scope", "this node")
 	defer own.Open()()
 	cfg := n.healthConfig().Alone()

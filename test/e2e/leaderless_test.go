@@ -102,3 +102,32 @@ func TestLeaderless_followsOwnChecksAndLookups(t *testing.T) {
 	recovering.set(modeFail)
 	onlyServedBy("/", failing)
 }
+
+// A node that was cut off has seen its backends fail. The leader has not, so no stored verdict will bring them back.
+func TestLeaderless_ownVerdictEndsAfterLeaderReturns(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	leader := c.nodes[0]
+	b := c.serve(1)[0]
+	slowToRise := quickPool("web")
+	slowToRise.Health.Rise = 15
+	leader.must(2, http.MethodPut, "/pools/web", slowToRise)
+	n := newNode(t, "n2", "--join", leader.cluster, "--non-voter")
+	n.start()
+	c.reach([]*backend{b}, n)
+
+	leader.pause()
+	n.logged(formTime, "no working leader")
+	b.set(modeFail)
+	n.logged(formTime, "backend verdict", `scope="this node"`, "to=down")
+	b.set(modeOK)
+	leader.resume()
+	n.logged(formTime, "a leader is working again")
+	// The node gives up its own verdicts after 30 s in any case.
+	eventually(t, 25*time.Second, "the backend gets requests again", func() error {
+		if a, err := n.get("/"); err != nil || a.status != http.StatusOK {
+			return fmt.Errorf("GET = %s, %v", a, err)
+		}
+		return nil
+	})
+}

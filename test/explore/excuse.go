@@ -256,8 +256,8 @@ func (c comparison) excuseByTarget() string {
 		why = "a backend went down just then"
 	case has("on_empty", "fallback") && c.poolHas(c.lasted(), slices.Equal, restarting|broken|gone):
 		why = "the backends had yet to pass their check" // docs/reference/timeouts.md, "Restarts"
-	case c.status == http.StatusServiceUnavailable && c.failsWhenEmpty() && t.any(span{c.start.Add(-longestVeto), c.end}, nodeFailing):
-		return "a node that was cut off still vetoed the backends" // docs/concepts.md, "How health is decided"
+	case (c.status == http.StatusServiceUnavailable || c.gotError("no_backend")) && c.failsWhenEmpty() && c.mayHaveLongVeto():
+		return "a node that was cut off still vetoed the backends" // docs/guides/refusals.md, "Veto"
 	case has("max_connections", "overload_protection") && c.poolHas(c.lasted(), some, broken):
 		why = "a failing backend filled the queue" // docs/guides/balancing.md, "Limit concurrent requests"
 	case c.Path == plan.UDP && c.poolHas(c.lasted(), some, broken|restarting|gone):
@@ -275,7 +275,7 @@ func (c comparison) excuseByTarget() string {
 // that late from sticky sessions, and from a node that has missed changes.
 func (c comparison) closedOnItsWay() bool {
 	t := &c.lane.lab.troubles
-	if !bytes.Contains(c.body, []byte("drain_closed")) && !strings.HasPrefix(c.header.Get("Grpc-Message"), "drain_closed") {
+	if !c.gotError("drain_closed") {
 		return false
 	}
 	isBehind := t.any(c.lasted(), nodeFault, c.lane.lab.nodesOf(c.client, c.connected())...)
@@ -284,6 +284,17 @@ func (c comparison) closedOnItsWay() bool {
 		hasSession := c.client.cookies && want.Fields.Has("sticky")
 		return (isBehind || hasSession) && slices.ContainsFunc(c.pool(want), closes)
 	})
+}
+
+// gotError reports whether the response names an error of lbnode.
+func (c comparison) gotError(code string) bool {
+	return bytes.Contains(c.body, []byte(code)) || strings.HasPrefix(c.header.Get("Grpc-Message"), code)
+}
+
+// mayHaveLongVeto reports whether a node's fault may have caused a veto that earlier ones have prolonged.
+func (c comparison) mayHaveLongVeto() bool {
+	nodeFailed := c.lane.lab.troubles.any(span{c.start.Add(-longestVeto), c.end}, nodeFailing)
+	return nodeFailed && c.poolHad(longestVeto+time.Minute, slices.Equal, broken|restarting)
 }
 
 func (c comparison) failsWhenEmpty() bool {
