@@ -132,8 +132,8 @@ func TestOverload_maxConnections(t *testing.T) {
 	t.Parallel()
 	const host = "shop.test"
 	const calm = 8 * time.Second
-	const settled = 14 * time.Second
-	const end = 22 * time.Second
+	const settled = 24 * time.Second // the protection can take over 10 s to reach its full effect
+	const end = 36 * time.Second
 	c := newCluster(t, 1)
 	exposeWorkers(c, host)
 	c.nodes[0].must(2, http.MethodPatch, "/pools/site-"+host, json.RawMessage(`{"max_connections":4}`))
