@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/discover"
 	"github.com/lbnode/lbnode/fsm"
 	"github.com/lbnode/lbnode/health"
@@ -15,8 +16,6 @@ import (
 
 const (
 	leaderPoll = 500 * time.Millisecond
-	// leaderPatience is how long a node waits for a working leader before it acts on its own. Elections take less.
-	leaderPatience = 3 * time.Second
 	// leaderCatchUp is how long a node follows its own results after a leader is back, unless they agree with the stored
 	// ones earlier. The leader needs that time to repeat the lookups and collect the votes.
 	leaderCatchUp = 30 * time.Second
@@ -29,22 +28,6 @@ type leaderless struct {
 	since atomic.Pointer[time.Time] // when the leader last worked; nil while it works
 }
 
-// leaderWatch decides whether a node has a working leader.
-type leaderWatch struct {
-	applied uint64
-	worked  time.Time
-}
-
-// observe records the results of [cluster.Node.Progress], and reports whether the leader has worked recently. A leader
-// works if this node has applied its whole log or is advancing through it.
-func (w *leaderWatch) observe(now time.Time, applied, last uint64, led bool) bool {
-	if led && (applied >= last || applied > w.applied) {
-		w.worked = now
-	}
-	w.applied = applied
-	return now.Sub(w.worked) < leaderPatience
-}
-
 // actWithoutLeader follows this node's own health checks and DNS lookups whenever there is no working leader.
 func (n *Node) actWithoutLeader(ctx context.Context) {
 	if !n.waitForState(ctx) {
@@ -52,7 +35,7 @@ func (n *Node) actWithoutLeader(ctx context.Context) {
 	}
 	tick := time.NewTicker(leaderPoll)
 	defer tick.Stop()
-	w := leaderWatch{worked: time.Now()}
+	w := cluster.ProgressWatch{Worked: time.Now()}
 	// await polls the leader's state until done accepts it or ctx is done.
 	await := func(done func(works bool) bool) {
 		for {
@@ -62,7 +45,7 @@ func (n *Node) actWithoutLeader(ctx context.Context) {
 				return
 			}
 			applied, last, led := n.cluster.Progress()
-			if done(w.observe(time.Now(), applied, last, led && n.fsm.Suspension() == nil)) {
+			if done(w.Observe(time.Now(), applied, last, led && n.fsm.Suspension() == nil)) {
 				return
 			}
 		}
@@ -70,7 +53,7 @@ func (n *Node) actWithoutLeader(ctx context.Context) {
 	defer n.leaderless.since.Store(nil)
 	var missed time.Time // when the node last had no working leader
 	lost := func(works bool) bool {
-		n.noteLeader(works, w.worked)
+		n.noteLeader(works, w.Worked)
 		if !works {
 			missed = time.Now()
 		}

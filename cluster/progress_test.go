@@ -1,11 +1,11 @@
-package node
+package cluster
 
 import (
 	"testing"
 	"time"
 )
 
-func TestLeaderWatch(t *testing.T) {
+func TestProgressWatch(t *testing.T) {
 	for name, tc := range map[string]struct {
 		progress func(second uint64) (applied, last uint64, led bool)
 		works    bool
@@ -17,10 +17,10 @@ func TestLeaderWatch(t *testing.T) {
 		"nothing applies": {func(uint64) (uint64, uint64, bool) { return 5, 6, true }, false},
 	} {
 		start, works := time.Now(), false
-		w := leaderWatch{worked: start}
+		w := ProgressWatch{Worked: start}
 		for s := range uint64(11) {
 			applied, last, led := tc.progress(s)
-			works = w.observe(start.Add(time.Duration(s)*time.Second), applied, last, led)
+			works = w.Observe(start.Add(time.Duration(s)*time.Second), applied, last, led)
 		}
 		if works != tc.works {
 			t.Errorf("%s: the leader works: %t, want %t", name, works, tc.works)
