@@ -92,10 +92,13 @@ func TestLeaderExit_refusedByAFirewall(t *testing.T) {
 	a, all, wall := patientThree(t)
 	b := all[1]
 	wall.Store(true)
-	a.layer.Load().drop("b")
-	b.layer.Load().drop("a")
 	quiet := b.timing.Lease / 4
-	eventually(t, "b finds that a has ended", func() bool { return b.leaderSilent("a", quiet) && b.connRefused(a.Advertise(), quiet) })
+	eventually(t, "b finds that a has ended", func() bool {
+		// A connection that was dialed before the wall went up can finish its handshake later, so one drop is not enough.
+		a.layer.Load().drop("b")
+		b.layer.Load().drop("a")
+		return b.leaderSilent("a", quiet) && b.connRefused(a.Advertise(), quiet)
+	})
 	if b.shouldCampaign("a") {
 		t.Error("the leader is taken for ended, and one of two followers hears it")
 	}
