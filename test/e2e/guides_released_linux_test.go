@@ -31,6 +31,11 @@ func manualDifferences() []manualDifference {
 		names     = "text for people shows a site's host instead of its ID since 0.5.0; JSON and -o name keep the ID"
 		oneClient = "a corrected result: since 0.5.0, a single client cannot make the cluster critical by requesting errors"
 		scheduled = "the node cannot know which lbctl will read a scheduled backup, and wrapping its sites for 0.4.0 would keep nodes of 0.5.0 from restoring it"
+		unchecked = "the page sends clients to a backend that may not have been checked yet, which has drawn a warning since 0.6.0"
+	)
+	const (
+		addNext  = "10.0.2.15:8080 --pool next\n"
+		waitNext = addNext + "$ lbctl show backends -o table\n... 10.0.2.15:8080  next  1  ready  ready  yes ...\n"
 	)
 	return []manualDifference{
 		{"0.4.0", "getting-started.md", "new", "draining backend site-shop.example.com_10.0.1.15-8080", "draining backend 10.0.1.15:8080", names},
@@ -42,8 +47,10 @@ func manualDifferences() []manualDifference {
 		{"0.4.0", "guides/monitoring.md", "new", "site-shop.example.com  ready", "shop.example.com  ready", names},
 		{"0.4.0", "guides/monitoring.md", "", "--fail-on critical # exits with 1", "--fail-on warning # exits with 1", oneClient},
 		{"0.4.0", "guides/requests.md", "new", "/cart  site-shop.example.com ->", "/cart  shop.example.com ->", names},
+		{"0.4.0", "guides/routing.md", "", addNext, waitNext, unchecked},
 		{"0.4.0", "guides/sites.md", "new", "+ route site-shop.example.com_api", "+ route shop.example.com/api", names},
 		{"0.4.0", "runbooks/backup-and-restore.md", "old", "inspect /var/lib/lbnode-backups/*", "inspect /var/lib/lbnode-backups/* # exits with 8", scheduled},
+		{"0.5.0", "guides/routing.md", "", addNext, waitNext, unchecked},
 	}
 }
 
