@@ -146,11 +146,14 @@ func explained(t *Table, r *Request) error {
 	return nil
 }
 
-// FuzzMatch checks that an accepted path matches the same route however a backend interprets it.
+// FuzzMatch checks that no reading of an accepted path matches a more specific route than the one that takes it.
 func FuzzMatch(f *testing.F) {
 	for _, s := range []string{"/", "/admin", "/pub/../admin", "/pub/%2e%2e/admin", "/a%2fb", `/x\..\admin`, "/a%00", "/..", "/.//..", "/a/b/./../c%5c..", "*", "//admin", "/admin;x", "/a;/admin"} {
 		f.Add("a.test", s)
 	}
+	f.Add("a.test", `/admin;\`)
+	f.Add("a.test", `/pub;\x`)
+	rank := map[string]int{"root": 0, "admin": 1, "pub": 1, "host": 2}
 	b := newBench(f)
 	table := b.routes(`{"id":"root","backend_pool":"p"}`, `{"id":"admin","backend_pool":"p","match":{"path":"/admin"}}`,
 		`{"id":"pub","backend_pool":"p","match":{"path":"/pub"}}`, `{"id":"host","backend_pool":"p","match":{"host":"*.test","path":"/pub/x"}}`).table()
@@ -171,10 +174,14 @@ func FuzzMatch(f *testing.F) {
 			return
 		}
 		plainHost := &Request{Method: "GET", Host: normalHost(host)}
-		if sent == clean {
-			sent = withoutParameters(sent)
+		if asSent, normal := oracle(b.View(), plainHost, sent), oracle(b.View(), plainHost, clean); asSent != normal {
+			t.Fatalf("Match(%q) took a path that is %s as sent, and %s when normalized", path, asSent, normal)
 		}
-		for _, reading := range []string{sent, withoutParameters(clean), withoutEmpty(withoutParameters(clean))} {
+		// A parameter can hide a backslash, and with it the rest of the path. That may only lead to a less specific route.
+		if other := oracle(b.View(), plainHost, withoutParameters(sent)); other != m.Target.RouteID && rank[other] >= rank[m.Target.RouteID] {
+			t.Fatalf("Match(%q) = %s, but as sent and without parameters it is %s", path, m.Target.RouteID, other)
+		}
+		for _, reading := range []string{withoutParameters(clean), withoutEmpty(withoutParameters(clean))} {
 			if want := oracle(b.View(), plainHost, reading); m.Target.RouteID != want {
 				t.Fatalf("Match(%q) = %s, but read as %q it is %s", path, m.Target.RouteID, reading, want)
 			}
