@@ -86,16 +86,3 @@ func TestResolvers_challenges(t *testing.T) {
 		}
 	}
 }
-
-// askRepeatedly sends a query until the resolver at addr responds, for up to a minute. Unbound drops the reply to a query
-// that has taken it two seconds, and relies on the client to ask again.
-func askRepeatedly(t *testing.T, query *dns.Msg, addr string) (m *dns.Msg, err error) {
-	client := dns.Client{Timeout: 5 * time.Second}
-	for range 12 {
-		m, _, err = client.ExchangeContext(t.Context(), query, addr)
-		if err == nil {
-			break
-		}
-	}
-	return m, err
-}

@@ -96,7 +96,6 @@ func watchDeath(t *testing.T, name, addr, dead string, died <-chan time.Time, tt
 	var death, last time.Time
 	var longest time.Duration
 	lookups := 0
-	client := dns.Client{Timeout: 10 * time.Second}
 	for death.IsZero() || time.Since(death) < 2*ttl {
 		select {
 		case death = <-died:
@@ -106,7 +105,7 @@ func watchDeath(t *testing.T, name, addr, dead string, died <-chan time.Time, tt
 		q := new(dns.Msg)
 		q.SetQuestion("lb.example.com.", dns.TypeA)
 		begun := time.Now()
-		m, _, err := client.ExchangeContext(t.Context(), q, addr)
+		m, err := askRepeatedly(t, q, addr)
 		if err != nil || len(m.Answer) == 0 {
 			t.Errorf("%s: %v %v", name, err, m)
 			return
@@ -121,6 +120,23 @@ func watchDeath(t *testing.T, name, addr, dead string, died <-chan time.Time, tt
 	if last.Sub(death) > ttl+time.Second {
 		t.Errorf("%s names the dead node for %s, want at most %s", name, last.Sub(death), ttl+time.Second)
 	}
+	const stubPatience = 10 * time.Second // glibc asks twice, and waits 5 s each time
+	if longest > stubPatience {
+		t.Errorf("a lookup through %s took %s, want at most %s", name, longest, stubPatience)
+	}
+}
+
+// askRepeatedly sends a query until the resolver at addr responds, for up to a minute. Unbound drops the reply to a query
+// that has taken it two seconds, and relies on the client to ask again.
+func askRepeatedly(t *testing.T, query *dns.Msg, addr string) (m *dns.Msg, err error) {
+	client := dns.Client{Timeout: 5 * time.Second}
+	for range 12 {
+		m, _, err = client.ExchangeContext(t.Context(), query, addr)
+		if err == nil {
+			break
+		}
+	}
+	return m, err
 }
 
 // startResolvers runs a root server that delegates to the nodes, and resolvers that use that root server.
