@@ -299,16 +299,16 @@ func TestLoadKeys_damaged(t *testing.T) {
 func TestPeerTable_confirmedKeys(t *testing.T) {
 	t.Parallel()
 	var p peerTable
-	p.begin("b")
-	p.end("b", nodeStatus{Keys: ringOf(1, 1).summary()}, true, time.Now())
-	p.begin("b")
+	p.begin("b", "b:7946")
+	p.end("b", "b:7946", nodeStatus{Keys: ringOf(1, 1).summary()}, true, time.Now())
+	p.begin("b", "b:7946")
 	p.setKeys("b", ringOf(2, 1, 2).summary())
-	p.end("b", nodeStatus{Keys: ringOf(1, 1).summary()}, true, time.Now())
+	p.end("b", "b:7946", nodeStatus{Keys: ringOf(1, 1).summary()}, true, time.Now())
 	if got := p.get("b").Keys; got.Generation != 2 {
 		t.Errorf("keys = %+v, want those that were confirmed", got)
 	}
-	p.begin("b")
-	p.end("b", nodeStatus{Keys: ringOf(3, 2).summary()}, true, time.Now())
+	p.begin("b", "b:7946")
+	p.end("b", "b:7946", nodeStatus{Keys: ringOf(3, 2).summary()}, true, time.Now())
 	if got := p.get("b").Keys; got.Generation != 3 {
 		t.Errorf("keys = %+v, want the newer ones", got)
 	}
@@ -319,13 +319,13 @@ func TestRefreshPeers_pollInFlight(t *testing.T) {
 	t.Parallel()
 	all := three(t)
 	a := all[0]
-	eventually(t, "nobody asks", func() bool { return a.peers.begin("b") == nil })
+	a.holdPoll("b")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if a.refreshPeers(ctx); ctx.Err() == nil {
 		t.Error("it did not wait for the answer")
 	}
-	a.peers.end("b", nodeStatus{}, false, time.Now())
+	a.peers.end("b", a.book.lookup("b"), nodeStatus{}, false, time.Now())
 	if a.refreshPeers(t.Context()); !a.peers.get("b").up {
 		t.Error("b answers, and is taken to be silent")
 	}

@@ -152,7 +152,7 @@ func TestRemove_notSafe(t *testing.T) {
 // holdPoll makes m wait for a poll of the member that never ends, as if the member's host had lost power.
 func (m *member) holdPoll(id string) {
 	m.t.Helper()
-	eventually(m.t, "a poll of "+id+" begins", func() bool { return m.peers.begin(id) == nil })
+	eventually(m.t, "a poll of "+id+" begins", func() bool { return m.peers.begin(id, m.book.lookup(id)) == nil })
 }
 
 // A voter whose poll has not timed out yet must not count toward the majority that remains.
@@ -180,10 +180,10 @@ func TestReadyToVote_silentMember(t *testing.T) {
 		n := &Node{timing: a.timing}
 		n.raft.Store(a.raft.Load())
 		for _, seen := range []time.Time{first, last} {
-			n.peers.begin("b")
-			n.peers.end("b", nodeStatus{Phase: disk.PhaseMember}, true, seen)
+			n.peers.begin("b", "b:7946")
+			n.peers.end("b", "b:7946", nodeStatus{Phase: disk.PhaseMember}, true, seen)
 		}
-		n.peers.begin("b")
+		n.peers.begin("b", "b:7946")
 		return n.readyToVote(b)
 	}
 	if !ready(time.Now()) {

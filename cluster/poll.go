@@ -198,6 +198,7 @@ type peerTable struct {
 type peer struct {
 	nodeStatus
 	inFlight  chan struct{} // closed when the in-flight poll finishes; nil if there is none
+	addr      string        // address of the latest poll
 	lastSeen  time.Time     // time of the last response, or zero
 	upSince   time.Time     // start of the current run of successful polls
 	reachable bool          // the last poll succeeded
@@ -219,9 +220,9 @@ func (p *peer) finishPoll() {
 	}
 }
 
-// begin records that a poll of the given member is starting. If a poll is already in flight, it returns a channel that
-// is closed when that poll finishes.
-func (t *peerTable) begin(id string) (underWay <-chan struct{}) {
+// begin records that a poll of the given member at addr is starting. If such a poll is already in flight, it returns a
+// channel that is closed when that poll finishes. The new poll replaces one of another address, which could only time out.
+func (t *peerTable) begin(id, addr string) (underWay <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.m == nil {
@@ -232,20 +233,23 @@ func (t *peerTable) begin(id string) (underWay <-chan struct{}) {
 		p = &peer{}
 		t.m[id] = p
 	}
-	if p.inFlight != nil {
+	if p.inFlight != nil && p.addr == addr {
 		return p.inFlight
 	}
-	p.inFlight = make(chan struct{})
+	if p.inFlight == nil {
+		p.inFlight = make(chan struct{})
+	}
+	p.addr = addr
 	return nil
 }
 
-// end records the result of a poll; ok is false if the poll failed. It reports whether the member's visible status has
-// changed.
-func (t *peerTable) end(id string, s nodeStatus, ok bool, now time.Time) (changed bool) {
+// end records the result of a poll of addr, unless that poll has been replaced; ok is false if the poll failed. It
+// reports whether the member's visible status has changed.
+func (t *peerTable) end(id, addr string, s nodeStatus, ok bool, now time.Time) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.m[id]
-	if p == nil {
+	if p == nil || p.addr != addr {
 		return false
 	}
 	p.finishPoll()
@@ -365,13 +369,13 @@ func isMember(servers []raft.Server, id string) bool {
 	return slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// pollPeer polls one member, or waits for the result if a poll is already in flight.
+// pollPeer polls one member, or waits for the result if a poll of its address is already in flight.
 func (n *Node) pollPeer(ctx context.Context, id string) {
 	addr := n.book.lookup(id)
 	if addr == "" {
 		return
 	}
-	if underWay := n.peers.begin(id); underWay != nil {
+	if underWay := n.peers.begin(id, addr); underWay != nil {
 		select {
 		case <-underWay:
 		case <-ctx.Done():
@@ -384,7 +388,7 @@ func (n *Node) pollPeer(ctx context.Context, id string) {
 	s, err := n.fetchStatusWithDigest(ctx, addr, n.peers.get(id).Digest)
 	// Check the IDs in the response, because a different node may now be using the address.
 	ok := err == nil && s.NodeID == id && s.ClusterID == n.ClusterID()
-	if n.peers.end(id, s, ok, time.Now()) {
+	if n.peers.end(id, addr, s, ok, time.Now()) {
 		n.changes.notify()
 	}
 	n.lead.triggerReconcile()

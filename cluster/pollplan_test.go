@@ -7,11 +7,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/cluster/gossip"
 	"github.com/lbnode/lbnode/cluster/transport"
+	"github.com/lbnode/lbnode/test/testenv"
 )
 
 func TestPollRound_due(t *testing.T) {
@@ -112,5 +114,49 @@ func TestPollSeeds_oneAtATime(t *testing.T) {
 	eventually(t, "the question has timed out", func() bool { _, asked := a.peers.seeds.Load(cfg.Join[0]); return !asked })
 	if got := dials.Load(); got != 1 {
 		t.Errorf("%d connections to an address that does not answer, want 1", got)
+	}
+}
+
+// A poll of the address that a member has left must not delay the poll of its new address.
+func TestPollPeer_memberMoves(t *testing.T) {
+	t.Parallel()
+	all := three(t)
+	old := all[1].Advertise()
+	all[0].kill()
+	all[1].kill()
+	a := all[0].again(func(c *Config) {
+		c.Timing.RPC = 2 * testTimeout
+		c.dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			if addr == old {
+				<-t.Context().Done()
+				return nil, t.Context().Err()
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		}
+	})
+	eventually(t, "a polls the old address", func() bool { return a.peers.get("b").inFlight != nil })
+	b := all[1].again(func(c *Config) { c.Addr = testenv.Addr(t) })
+	eventually(t, "b responds at its new address", func() bool {
+		p := a.peers.get("b")
+		return p.up && p.Claim.Addr == b.Advertise()
+	})
+}
+
+func TestPeerTable_replacedPoll(t *testing.T) {
+	t.Parallel()
+	var p peerTable
+	p.begin("b", "old")
+	underWay := p.begin("b", "old")
+	if underWay == nil || p.begin("b", "new") != nil {
+		t.Fatal("want one poll in flight for each address")
+	}
+	p.end("b", "new", nodeStatus{}, true, time.Now())
+	select {
+	case <-underWay:
+	default:
+		t.Error("a caller still waits for the old address")
+	}
+	if changed := p.end("b", "old", nodeStatus{}, false, time.Now()); changed || !p.get("b").up {
+		t.Error("the failure at the old address counts against the member")
 	}
 }

@@ -156,6 +156,12 @@ func bootDays() []badDay {
 	renumbered := func(hosts int) func(*testbed) {
 		return returning(3, func(b *testbed) { renumber(b.hosts[:hosts]...) })
 	}
+	rejoining := returning(3, func(b *testbed) {
+		renumber(b.hosts...)
+		for i, h := range b.hosts {
+			b.join[i] = h.clusterAddr()
+		}
+	})
 	return []badDay{
 		{id: "boot-one", title: "Power cut, one host returns", fault: returning(1, intact), watch: 10, minority: true},
 		{id: "boot-two", title: "Power cut, two return", fault: returning(2, intact), watch: 8, writes: true},
@@ -163,12 +169,8 @@ func bootDays() []badDay {
 		{id: "new-ip-one", title: "Power cut, one returns with new IPs", fault: renumbered(1), watch: 10, writes: true},
 		{id: "new-ip-two", title: "Power cut, two return with new IPs", fault: renumbered(2), watch: 12, writes: true},
 		{id: "new-ip-all", title: "Power cut, all return with new IPs", fault: renumbered(3), watch: 12, minority: true},
-		{id: "new-ip-join", title: "The same, with `join` updated", watch: 12, writes: true, fault: returning(3, func(b *testbed) {
-			renumber(b.hosts...)
-			for i, h := range b.hosts {
-				b.join[i] = h.clusterAddr()
-			}
-		})},
+		{id: "new-ip-join", title: "The same, with `join` updated", fault: rejoining, watch: 12, writes: true},
+		{id: "new-ip-join-lease", title: "The same, with `join` updated and `lease: 2s`", prepare: (*testbed).longLease, fault: rejoining, watch: 12, writes: true},
 		{id: "raft-db-one", title: "Power cut, `raft.db` truncated on one", fault: damaged("raft/raft.db", 0.25, 1), watch: 8, writes: true},
 		{id: "raft-db-two", title: "Power cut, `raft.db` truncated on two", fault: damaged("raft/raft.db", 0.25, 2), watch: 10, minority: true},
 		{id: "view-snap", title: "Power cut, `view.snap` empty on two", fault: damaged("view.snap", 0, 2), watch: 8, writes: true},
