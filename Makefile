@@ -1,4 +1,4 @@
-# lbnode. Needs Go 1.26, make, gcc (for the race detector) and git; everything else is fetched as Go modules.
+# lbnode. Needs Go 1.27, make, gcc (for the race detector) and git; everything else is fetched as Go modules.
 
 # VERSION overrides the version in internal/buildinfo/VERSION.
 LDFLAGS := -s -w -X github.com/lbnode/lbnode/internal/buildinfo.version=$(VERSION)

@@ -143,6 +143,9 @@ func (h *harness) checkDocument(r *http.Request, out reply) {
 	if r.URL.Path == "/backends/health" && r.Method != http.MethodGet {
 		return // the server treats "health" as a backend ID here, but the OpenAPI validator does not
 	}
+	if r.URL.RawQuery == "force=1" {
+		r.URL.RawQuery = "force=true" // the server accepts both, but OpenAPI has only one way to write it
+	}
 	route, pathParams, err := h.router.FindRoute(r)
 	if err != nil {
 		if out.status != http.StatusNotFound && out.status != http.StatusMethodNotAllowed {

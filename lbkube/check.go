@@ -59,7 +59,7 @@ func (p process) check(ctx context.Context, args []string) error {
 	if len(reports) == 0 && *class != "" {
 		return usagef("no Ingress has the class %q; check the name, or omit --class", *class)
 	}
-	fmt.Fprintln(p.stdout, controllerDefaults)
+	fmt.Fprint(p.stdout, controllerDefaults, "\n")
 	blocked, partial := 0, 0
 	for _, r := range reports {
 		switch {

@@ -18,7 +18,7 @@ jobs:
       matrix:
         target: [explore, test-seeds]
     container:
-      image: node:20-bookworm # as in ci.yml
+      image: node:26-bookworm # as in ci.yml
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -26,7 +26,7 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.target }}
         env:

@@ -27,7 +27,7 @@ jobs:
         run: diff internal/buildinfo/VERSION - <<<"${GITHUB_REF_NAME#v}"
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false
       - uses: mamba-org/setup-micromamba@v2

@@ -73,7 +73,7 @@ func (t *translation) newLoadBalancer(svc *corev1.Service) *loadBalancer {
 			byFamily[familyOf(ip)].preferred = ip.String()
 		}
 	}
-	for _, text := range splitList(cmp.Or(serviceAnnotation(svc, "addresses", "loadBalancerIPs"), svc.Spec.LoadBalancerIP)) {
+	for _, text := range splitList(cmp.Or(serviceAnnotation(svc, "addresses", "loadBalancerIPs"), svc.Spec.LoadBalancerIP)) { //nolint:staticcheck // deprecated, but Services still set it
 		if ip, err := netip.ParseAddr(text); err != nil || ip.Zone() != "" || byFamily[familyOf(ip)] == nil {
 			lb.invalid = fmt.Errorf("the requested address %q is not an IP address in one of the Service's ipFamilies", text)
 		} else if a := byFamily[familyOf(ip)]; t.cfg.checkAddress(ip) != nil {

@@ -38,7 +38,7 @@ func httpRules(o *gatewayv1.HTTPRoute) []rule {
 			}
 		}
 		switch {
-		case in.SessionPersistence != nil:
+		case in.SessionPersistence != nil: //nolint:staticcheck // deprecated, but routes can still set it
 			r.unsupported = "sessionPersistence"
 		case in.Retry != nil:
 			r.unsupported = "retry"
@@ -105,7 +105,7 @@ func grpcRules(o *gatewayv1.GRPCRoute) []rule {
 				r.unsupported = "backendRefs.filters"
 			}
 		}
-		if in.SessionPersistence != nil {
+		if in.SessionPersistence != nil { //nolint:staticcheck // deprecated, but routes can still set it
 			r.unsupported = "sessionPersistence"
 		}
 		out = append(out, r)
