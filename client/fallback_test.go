@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/client"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // pipes is an in-memory net.Listener.
@@ -58,7 +58,7 @@ func TestDo_blackholedNode(t *testing.T) {
 		{"900ms,dark", "900ms:9080", 900 * time.Millisecond},
 		{"900ms,0s:503", "900ms:9080", 1100 * time.Millisecond}, // the node that connects first returns 503, so the slower node is used
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var writes []string
 			l := make(pipes)
 			srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

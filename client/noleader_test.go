@@ -6,10 +6,10 @@ import (
 	"net/http/httptest"
 	"net/http/httptrace"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // leaderless is a transport that behaves like a node without a leader: it holds each request for three seconds and then
@@ -33,7 +33,7 @@ func (leaderless) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestDo_timeoutWithoutLeader(t *testing.T) {
 	t.Parallel()
 	for timeout, want := range map[time.Duration]error{2 * time.Second: ErrOutcomeUnknown, 5 * time.Second: ErrNoLeader, 30 * time.Second: ErrNoLeader} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newClient(t, func(c *Config) {
 				c.Timeout, c.LeaderWait, c.Transport = timeout, 5*time.Second, &http.Transport{}
 				c.Transport.RegisterProtocol("http", leaderless{})

@@ -3,14 +3,13 @@ package cluster
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestCallCount(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var c callCount
 		took := func(ctx context.Context) time.Duration {
 			start := time.Now()

@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/cluster/transport"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func sampleRequest() *raft.AppendEntriesRequest {
@@ -73,7 +72,7 @@ func FuzzReadRequest(f *testing.F) {
 func TestFeed_answers(t *testing.T) {
 	t.Parallel()
 	for _, takesFeed := range []bool{true, false} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var work sync.WaitGroup
 			defer work.Wait()
 			f, follower := newFeed(t.Context(), time.Second), &inbox{out: make(chan raft.RPC), raft: func() *raft.Raft { return nil }, done: t.Context().Done()}
@@ -116,7 +115,7 @@ func TestFeed_answers(t *testing.T) {
 func TestFeed_answersThatNobodyAskedFor(t *testing.T) {
 	t.Parallel()
 	for answers, want := range map[string]bool{"\x01\x00": false, "\x00\x01": true, "\x01": false} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			ours, theirs := net.Pipe()
 			go io.Copy(io.Discard, theirs)
 			go io.WriteString(theirs, answers)
@@ -137,7 +136,7 @@ func TestFeed_answersThatNobodyAskedFor(t *testing.T) {
 func TestFeed_endsWithSilentFollower(t *testing.T) {
 	t.Parallel()
 	for name, reads := range map[string]bool{"reads nothing": false, "answers nothing": true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			ours, theirs := net.Pipe()
 			if reads {
 				go io.Copy(io.Discard, theirs)
@@ -158,7 +157,7 @@ func TestFeed_endsWithSilentFollower(t *testing.T) {
 
 func TestFeed_endFreesWhoWaitsForAnAnswer(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe() // nothing reads from the pipe, so writes block
 		defer theirs.Close()
 		f, entries, began := newFeed(t.Context(), time.Minute), &feedRequest{stored: make(chan bool, 1)}, time.Now()

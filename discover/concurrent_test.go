@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // racingStore lets an operator write just before the leader's first transaction.
@@ -34,7 +34,7 @@ func TestLeader_operatorActsMeanwhile(t *testing.T) {
 		{"takes the ID", "10.0.0.2", `put backend web-10.0.0.2-80 {"pool":"other","address":"10.0.0.9:80"}`, "10.0.0.1-80 decommissioned missing"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s, z := newStore(t, pool), &zone{}
 				z.has("10.0.0.1")
 				lead(t, s, z, func(*Leader) { after(t, s, 0, "10.0.0.1-80") })

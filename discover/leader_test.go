@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -223,7 +222,7 @@ func after(t *testing.T, s *store, d time.Duration, want string) {
 // The leader commits only changes. It drains and removes a backend once it has been missing from several responses.
 func TestLeader_follows(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool, `put backend mine {"pool":"web","address":"10.0.0.9:80"}`), &zone{}
 		z.has("10.0.0.1", "10.0.0.2", "10.0.0.9")
 		lead(t, s, z, func(l *Leader) {
@@ -265,7 +264,7 @@ func TestLeader_follows(t *testing.T) {
 // Operator settings on discovered backends are preserved.
 func TestLeader_settings(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.has("10.0.0.1", "10.0.0.2*5", "10.0.0.3", "10.0.0.4")
 		lead(t, s, z, func(*Leader) {
@@ -295,7 +294,7 @@ func TestLeader_settings(t *testing.T) {
 // Failed lookups leave the pool unchanged and are reported without flooding the log.
 func TestLeader_failures(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.fails("ns says SERVFAIL for web.test")
 		said := func(want string) {
@@ -341,7 +340,7 @@ func TestLeader_failures(t *testing.T) {
 
 func TestLeader_allowEmpty(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.has("10.0.0.1")
 		lead(t, s, z, func(*Leader) {
@@ -368,7 +367,7 @@ func TestLeader_allowEmpty(t *testing.T) {
 // seconds, but ignores a single incomplete response.
 func TestLeader_reportsPartialAnswers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.has("10.0.0.1")
 		lead(t, s, z, func(*Leader) {
@@ -410,7 +409,7 @@ func TestLeader_subsets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s, z := newStore(t, pool), &zone{}
 				random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 				z.say(func() (a Answer, _ error) {
@@ -441,7 +440,7 @@ func TestLeader_subsets(t *testing.T) {
 // A new leader keeps the existing backends, and removes none until it has seen several responses itself.
 func TestLeader_newLeader(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, z := newStore(t, pool), &zone{}
 		z.has("10.0.0.1", "10.0.0.2")
 		lead(t, s, z, func(*Leader) { after(t, s, time.Minute, "10.0.0.1-80, 10.0.0.2-80") })

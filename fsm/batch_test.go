@@ -8,14 +8,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // TestApplyBatch_asOneByOne checks that applying entries in a batch yields the same views as applying them
 // individually. A batch updates copied tree nodes in place, which must not modify any published view.
 func TestApplyBatch_asOneByOne(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		singly, together, want := newFSM(t), newFSM(t), map[uint64]*state.View{}
 		var logs []*raft.Log
 		for i := range 1200 { // apply more entries than the change history can hold

@@ -17,7 +17,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // replicas is a fake cluster whose nodes apply commands individually. It implements Members for the first node, "a".
@@ -100,7 +99,7 @@ func (r *replicas) compare() Compared {
 
 func TestComparison(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a", "b", "c")
 		want := func(what string, w Compared) {
 			t.Helper()
@@ -142,7 +141,7 @@ func TestComparison(t *testing.T) {
 // Nodes can be compared under write load, although they are at different indexes when asked.
 func TestComparison_whileWriting(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a", "b", "c")
 		ctx, cancel := context.WithCancel(t.Context())
 		var writers sync.WaitGroup
@@ -167,7 +166,7 @@ func TestComparison_whileWriting(t *testing.T) {
 
 func TestFSM_from(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a")
 		f := r.fsms["a"]
 		r.apply(5, putBackend("x", 1), "a")

@@ -21,7 +21,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -110,7 +109,7 @@ func TestStore_watchSkipsToTheNewest(t *testing.T) {
 
 func TestStore_watchPauses(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, s := newStore(t)
 		paced, prompt := s.Watch(t.Context()), s.WatchNow(t.Context())
 		<-paced
@@ -138,7 +137,7 @@ func TestStore_watchPauses(t *testing.T) {
 
 func TestFSM_waitGivesUp(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newFSM(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -310,7 +309,7 @@ func TestViewFile_followsAndLoads(t *testing.T) {
 
 func TestViewFile_waitsForTheEndOfABurst(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f, s := newStore(t)
 		file := ViewFile{Path: filepath.Join(t.TempDir(), "view")}
 		go file.Follow(t.Context(), Following{View: s.View, Interval: time.Second, Report: func(err error) { t.Error(err) }})

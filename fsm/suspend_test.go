@@ -19,7 +19,6 @@ import (
 
 	"github.com/lbnode/lbnode/internal/outcome"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // panicOnInfo is a log handler that panics when FSM.apply logs an entry that it may ignore.
@@ -79,7 +78,7 @@ func TestFSM_suspendsAtAPanic(t *testing.T) {
 
 func TestViewFile_keepsThePreviousConfiguration(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f, s := newStore(t)
 		file := ViewFile{Path: filepath.Join(t.TempDir(), "view")}
 		if err := os.WriteFile(file.Path, []byte("damaged"), 0o600); err != nil {

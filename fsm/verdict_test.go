@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/lbnode/lbnode/test/bubble"
+	"testing/synctest"
 )
 
 func TestComparison_quarantine(t *testing.T) {
@@ -38,7 +37,7 @@ func TestComparison_quarantine(t *testing.T) {
 		{"another version has the same hash", []string{"1", "1 older", "2"}, "c", "c"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := newReplicas(t, strings.Split("abcde"[:len(tc.nodes)], "")...)
 				for i, node := range tc.nodes {
 					id := r.ids[i]
@@ -66,7 +65,7 @@ func TestComparison_quarantine(t *testing.T) {
 // A quarantine is lifted only when the node's state matches a majority.
 func TestComparison_liftsQuarantine(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a", "b", "c")
 		want := func(when, quarantined string) {
 			t.Helper()
@@ -106,7 +105,7 @@ func TestComparison_hearsay(t *testing.T) {
 // A leader that quarantines itself steps down, but still sends the result to the other nodes.
 func TestComparison_leaderTellsOthers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newReplicas(t, "a", "b", "c")
 		term, end := context.WithCancel(t.Context())
 		defer end()

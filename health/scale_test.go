@@ -6,10 +6,10 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -226,7 +226,7 @@ func TestScale_memoryAndWork(t *testing.T) {
 		return int(m.HeapAlloc)
 	}
 	for check, limit := range map[string]int{"none": 20, "http": 340} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 0, nil)
 			defer w.close()
 			w.fill(backends, map[string]any{"type": check, "interval": "1h"})

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -27,7 +26,7 @@ func simulate(t *testing.T, voters int, fn func(t *testing.T, w *world)) {
 func simulateWith(t *testing.T, voters int, tune func(*Config), fn func(t *testing.T, w *world)) {
 	t.Helper()
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, voters, tune)
 		defer w.close()
 		fn(t, w)

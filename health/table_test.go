@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"pgregory.net/rapid"
 )
 
@@ -164,7 +164,7 @@ func counts(t *Table, node string) int {
 
 func TestTable_freshness(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := newTable("a", 1), newTable("b", 1)
 		wire(a, b)
 		say(a, "x", StatusUp)
@@ -390,7 +390,7 @@ func TestTable_bounds(t *testing.T) {
 	if got := len(tab.observations("a", time.Now())); got != maxNodes-1 {
 		t.Errorf("%d nodes besides this one, want %d", got, maxNodes-1)
 	}
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		tab := newTable("self", 1)
 		f := cutFrames(kindDelta, "n1", head{inc: 1, beat: 1, seq: 1}, span{0, 1}, []*Observation{{Backend: "a", Seq: 1, Gen: 1}}, maxDelta)
 		if err := tab.Merge(append([]byte{messageFormat}, f[0]...)); err != nil {

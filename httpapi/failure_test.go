@@ -11,13 +11,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // writes returns one request for each type of write. The requests assume that pool "p" and backend "b" exist.
@@ -160,7 +160,7 @@ func TestLog(t *testing.T) {
 
 func TestMinIndex(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
 		go func() {
 			time.Sleep(3 * time.Second) // fake time

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // Every read accepts a consistency level, and catches up before it reads the state.
@@ -74,7 +74,7 @@ func TestReads_beforeJoining(t *testing.T) {
 // A read that arrives during startup waits for the node to join.
 func TestReads_whileJoining(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t)
 		h.store.Leave()
 		time.AfterFunc(500*time.Millisecond, h.store.Join)

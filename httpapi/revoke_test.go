@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/internal/auth"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // endlessDrain is a fake httpapi.Drain whose backends never finish draining.
@@ -96,7 +96,7 @@ func TestRevocation(t *testing.T) {
 	} {
 		for name, way := range ways {
 			t.Run(request+" "+name, func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) { // time.Sleep advances fake time here
+				synctest.Test(t, func(t *testing.T) { // time.Sleep advances fake time here
 					s := newRevocable(t)
 					way.grant(s)
 					ctx, cancel := context.WithCancel(t.Context())

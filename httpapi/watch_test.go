@@ -9,13 +9,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // reading is a test client's open connection to GET /watch.
@@ -167,7 +167,7 @@ func TestWatch_refuses(t *testing.T) {
 // applied yet waits for the node to catch up.
 func TestWatch_heartbeat(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store, fake := apitest.NewStore(), apitest.NewFake()
 		srv, err := httpapi.New(apitest.NewConfig(store, fake))
 		if err != nil {

@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func blockingProxy(t *testing.T, until time.Time) (*Proxy, *state.View) {
@@ -26,7 +26,7 @@ func blockingProxy(t *testing.T, until time.Time) (*Proxy, *state.View) {
 
 // Each block ends by the clock, without a new view.
 func TestBlocked(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
 		p, v := blockingProxy(t, time.Now().Add(time.Hour))
 		for hour := range 3 {

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/overload"
 	"github.com/lbnode/lbnode/proxy/action"
 	"github.com/lbnode/lbnode/proxy/reply"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // busyPool is a pool with a single worker, which stays busy until release is closed.
@@ -123,7 +123,7 @@ func TestWorkers_full(t *testing.T) {
 
 func TestWorkers_tooLate(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newBusyPool(t)
 		c.ask("a")
 		time.Sleep(overload.MaxWait + time.Second)
@@ -172,7 +172,7 @@ func checkPasswords(rate, seconds int, patience time.Duration, client func(int) 
 func TestWorkers_rushAndLastingOverload(t *testing.T) {
 	t.Parallel()
 	for name, client := range map[string]func(int) string{"many clients": strconv.Itoa, "one client": func(int) string { return "a" }} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			for _, rate := range []int{40, 80} {
 				if got := checkPasswords(rate, 8, 30*time.Second, client); got != rate*8 {
 					t.Errorf("%s: %d of %d requests of a rush were served", name, got, rate*8)
@@ -190,7 +190,7 @@ func TestWorkers_rushAndLastingOverload(t *testing.T) {
 // While the newest request goes first, clients with many requests or a failed login still go after the others.
 func TestWorkers_newestFirstStaysFair(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newBusyPool(t)
 		for range 30 {
 			d, _ := c.ask("impatient")

@@ -4,19 +4,19 @@ import (
 	"context"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // Once clients give up in the queue of an auth pool, the newest request goes first.
 func TestNextBlocking_reportsGivingUp(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		reg, err := stats.New(stats.DefaultConfig())
 		if err != nil {
 			t.Fatal(err)

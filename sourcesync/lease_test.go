@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
@@ -14,7 +15,6 @@ import (
 	"github.com/lbnode/lbnode/httpapi"
 	"github.com/lbnode/lbnode/httpapi/apitest"
 	"github.com/lbnode/lbnode/sourcesync"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 const leaseTTL = 15 * time.Second
@@ -64,7 +64,7 @@ func startReplica(t *testing.T, handler http.Handler, name string) *replica {
 // A standby gets the lease only when the holder is cut off or stops.
 func TestSyncer_standby(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store, fake := apitest.NewStore(), apitest.NewFake()
 		fake.Nodes[0].AppliedIndex = 1 << 40 // the node serves every change at once
 		srv, err := httpapi.New(apitest.NewConfig(store, fake))

@@ -24,7 +24,6 @@ import (
 	"github.com/lbnode/lbnode/bbb/ids"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -165,7 +164,7 @@ func lead(t *testing.T, s *Sender) (stop func()) {
 
 func TestSender_delivers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		r := &receiver{next: func(n int, _ *http.Request, _ string) int { return 200 }}
 		m.enqueue(t, end("a"), end("b"))
@@ -182,7 +181,7 @@ func TestSender_delivers(t *testing.T) {
 
 func TestSender_triesAgain(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		r := &receiver{next: func(n int, _ *http.Request, _ string) int { return []int{0, 500, 302, 200}[min(n, 4)-1] }}
 		m.enqueue(t, end("a"))
@@ -203,7 +202,7 @@ func TestSender_triesAgain(t *testing.T) {
 
 func TestSender_givesUp(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		status := 500
 		r := &receiver{next: func(int, *http.Request, string) int { return status }}
@@ -234,7 +233,7 @@ func TestSender_givesUp(t *testing.T) {
 // A new leader delivers the callbacks that the old leader failed to deliver or to record as delivered.
 func TestSender_leaderChange(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		r := &receiver{next: func(int, *http.Request, string) int { return 200 }}
 		m.enqueue(t, end("a"))
@@ -271,7 +270,7 @@ func TestSender_secretsAndRefusals(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				m, r := newMemory(t), &receiver{next: tc.next}
 				c := end("rec")
 				c.Kind, c.Method, c.Auth, c.Body, c.ContentType = state.CallbackRecording, "POST", state.AuthSigned, `{"record_id":"r-1"}`, formType
@@ -297,7 +296,7 @@ func signedBy(body, secret string) int {
 // A slow tenant does not delay other tenants' callbacks.
 func TestSender_fair(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
 		m.ops(t, "frontend", "school", `{"key":"school","secret":"x"}`)
 		hang := roundTrip(func(req *http.Request) (*http.Response, error) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -18,7 +19,6 @@ import (
 	"github.com/lbnode/lbnode/bbb/place"
 	"github.com/lbnode/lbnode/bbb/sign"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -218,7 +218,7 @@ func TestTable_news(t *testing.T) {
 // list.
 func TestPoller_slowServerDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		v := viewOf(t, "a", "slow", "bad")
 		tab := NewTable(time.Now, nil)
 		var mu sync.Mutex
@@ -274,7 +274,7 @@ func TestPoller_slowServerDelaysNoOther(t *testing.T) {
 // request does not affect polling.
 func TestPoller_versions(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		v := viewOf(t, "a", "hangs", "hides")
 		tab := NewTable(time.Now, nil)
 		var mu sync.Mutex

@@ -17,7 +17,6 @@ import (
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
 	"github.com/lbnode/lbnode/stats/visits"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -83,7 +82,7 @@ func (l *lab) failsWith(o stats.Outcome, share float64) {
 // runLab runs a test in a lab whose five clients send ten requests per second in all.
 func runLab(t *testing.T, test func(*lab)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := &lab{t: t, random: rand.New(rand.NewPCG(testenv.Seed(t, 1), 2)), clients: crowd(5, 10), view: state.NewView()}
 		l.failsWith(status(502), 1)
 		for i := range 3 {

@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -52,7 +52,7 @@ func call(from, to *echo, pass func(packet []byte) bool) (string, error) {
 func always([]byte) bool { return true }
 
 func TestCall_loss(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b, r := newEcho("a", "c", key1), newEcho("b", "c", key1), rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 		pass := always
 		slow := 0
@@ -77,7 +77,7 @@ func TestCall_loss(t *testing.T) {
 
 // A node that answers late gets one copy of each request, and handles each request once.
 func TestCall_lateReceiver(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a := newEcho("a", "c", key1)
 		b := newEcho("b", "c", key1)
 		calls := func(delay time.Duration) (packets int) {
@@ -116,7 +116,7 @@ func TestCall_lateReceiver(t *testing.T) {
 }
 
 func TestReceive_authentication(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a := newEcho("a", "c", key1, key2)
 		for name, b := range map[string]*echo{"key": newEcho("b", "c", key2), "cluster": newEcho("b", "d", key1), "node": newEcho("x", "c", key1)} {
 			if _, err := call(a, b, always); err == nil || b.handled.Load() > 0 {
@@ -133,7 +133,7 @@ func TestReceive_authentication(t *testing.T) {
 }
 
 func TestReceive_recordedRequest(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := newEcho("a", "c", key1), newEcho("b", "c", key1)
 		var recorded [][]byte
 		if _, err := call(a, b, func(p []byte) bool { recorded = append(recorded, p); return true }); err != nil {

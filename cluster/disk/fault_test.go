@@ -7,17 +7,16 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // A write is stalled only after the limit. It keeps its result, and the fault ends one pause later.
 func TestRetry_stall(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := &guardedStore{pause: time.Second, closed: make(chan struct{})}
 		taking := func(d time.Duration) *Fault {
 			must(t, g.retry("write", 2*time.Second, func() error { time.Sleep(d); return nil }))

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestChangedDeadlines(t *testing.T) {
@@ -46,7 +45,7 @@ func TestChangedDeadlines(t *testing.T) {
 // An overdue backend's connections are closed until none remain, and a changed deadline takes effect.
 func TestDeadlines_run(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var closed []string
 		seen := func() []string {

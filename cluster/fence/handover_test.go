@@ -2,10 +2,10 @@ package fence
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // expiry is a lease that has expired until it is set.
@@ -17,7 +17,7 @@ func (e *expiry) Fenced() bool { return !time.Now().Before(e.until) }
 
 func TestFence_inherit(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := &leader{view: state.NewView()}
 		l.setFenceAfter("9s")
 		newProcess := func() *Fence {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/peer"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // leader is n1's view of a cluster with the follower n2.
@@ -39,7 +39,7 @@ func (l *leader) setFenceAfter(d string) {
 // A leader reports a follower as fenced only if no leader can have given it a lease that still lasts.
 func TestFence_followerMayHoldLease(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := &leader{view: state.NewView(), term: 1}
 		l.setFenceAfter("9s")
 		f := &Fence{cfg: Config{Cluster: l, Store: l}, acks: newAcks(), granted: map[string]time.Time{}}

@@ -8,13 +8,12 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/hashicorp/memberlist"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func addressOf(p *peer) memberlist.Address {
@@ -304,7 +303,7 @@ func TestDepartures_merge(t *testing.T) {
 // An isolated node cannot send its queued messages. It must not deliver the stale ones when other members return.
 func TestSpread_dropsOldMessages(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := &Gossip{ctx: t.Context(), cfg: DefaultConfig()}
 		g.packets.RetransmitMult, g.packets.NumNodes = 1, func() int { return 3 }
 		for _, msg := range []string{"the backend is down", "it is up", "still", "yes", "."} {

@@ -8,16 +8,15 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // inBubble runs f in a synctest bubble with a new test fixture. With fake time, --timeout expires only when all
 // goroutines are blocked, regardless of machine load.
 func inBubble(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		wire := newWire()
 		f(t, newWorldOn(t, wire, &http.Transport{DialContext: wire.dial}))
 	})

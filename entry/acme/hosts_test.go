@@ -9,12 +9,12 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/entry/tlsstore"
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
@@ -61,7 +61,7 @@ func (s *memoryStore) Do(_ context.Context, c state.Command) (state.Result, erro
 // An uploaded certificate covers its hosts only while it is valid.
 func TestCoverHosts_uploadedCertificates(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		ca, store := certtest.New(t, "ca"), &memoryStore{}
 		store.view.Store(state.NewView())
@@ -113,7 +113,7 @@ func TestCoverHosts_uploadedCertificates(t *testing.T) {
 func TestCoverHosts_domainQuota(t *testing.T) {
 	t.Parallel()
 	for directory, want := range map[string][2]int{"letsencrypt": {51, 52}, "https://127.0.0.1:1/": {61, 61}} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			store := &memoryStore{}
 			store.view.Store(state.NewView())
 			ops := []state.Op{{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "le", Value: fmt.Appendf(nil, `{"directory":%q,"hosts":true}`, directory)}}
@@ -140,7 +140,7 @@ func TestCoverHosts_domainQuota(t *testing.T) {
 
 func TestCoverHosts_localCAHasNoLimit(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store := &memoryStore{}
 		store.view.Store(state.NewView())
 		ops := []state.Op{{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "local", Value: []byte(`{"directory":"local","hosts":true}`)}}

@@ -8,11 +8,11 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // lockedStore is a memoryStore that several goroutines can write to.
@@ -30,7 +30,7 @@ func (s *lockedStore) Do(ctx context.Context, c state.Command) (state.Result, er
 // The leader renews a certificate from the local CA well before it expires, and no more often than necessary.
 func TestLead_renewsLocalCertificate(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		store := &lockedStore{}
 		store.view.Store(state.NewView())

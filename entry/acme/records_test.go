@@ -8,9 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestPost_credentialsInURL(t *testing.T) {
@@ -67,7 +66,7 @@ func TestCloudflare_looksUpZonesOnce(t *testing.T) {
 
 func TestCleanContext(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		order, stop := context.WithCancel(t.Context())
 		defer stop()
 		ctx, cancel := cleanContext(order, map[string][]string{"a": make([]string, 100)})

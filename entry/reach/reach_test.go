@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // lab is a test fixture that runs the Checker of node n1 in fake time. Nodes n2 and n3 only respond to its requests.
@@ -146,7 +146,7 @@ func TestChecker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				l.set(tc.failing, tc.blocked)
 				l.wantProblem(tc.want)
@@ -158,7 +158,7 @@ func TestChecker(t *testing.T) {
 // A node whose link is full connects late, which does not make it cut off.
 func TestChecker_slowLink(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.mu.Lock()
 		l.delay = 2 * time.Second
@@ -175,7 +175,7 @@ func TestChecker_slowLink(t *testing.T) {
 // its clients have moved away and no more requests fail.
 func TestChecker_recovery(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.set("w1 w2", onlyN3)
 		l.wantProblem(cutText)
@@ -200,7 +200,7 @@ func TestChecker_recovery(t *testing.T) {
 // backend connections on request.
 func TestChecker_oldPeers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.mu.Lock()
 		l.old = true

@@ -6,10 +6,10 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/certtest"
 	"github.com/lbnode/lbnode/test/testenv"
 )
@@ -33,7 +33,7 @@ func chosen(t *testing.T, s *Store, name string, schemes []tls.SignatureScheme) 
 
 func TestStore_choiceFollowsTheClock(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ca, w := certtest.New(t, "ca"), &world{t: t, view: state.NewView()}
 		issue := func(id string, from, until time.Duration, name string) certtest.Leaf {
 			return ca.Issue(certtest.Options{From: from * day, Until: until * day}, id, name)

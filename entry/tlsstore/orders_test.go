@@ -14,7 +14,6 @@ import (
 
 	"github.com/lbnode/lbnode/internal/handshake"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
@@ -44,7 +43,7 @@ func TestStore_await(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w := &world{t: t, view: state.NewView()}
 				w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/","dns":{"webhook":"https://127.0.0.1:1/"}}`)})
 				w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example","*.wild.example"]}`)})
@@ -85,7 +84,7 @@ func TestStore_await(t *testing.T) {
 // Handshakes that wait for a certificate must not use up the limit on concurrent handshakes.
 func TestStore_awaitReturnsHandshakeToken(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, view: state.NewView()}
 		w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/"}`)})
 		w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example"]}`)})
@@ -123,7 +122,7 @@ func TestStore_awaitWithDefaultCertificate(t *testing.T) {
 		{name: "new.example", after: 2 * time.Hour, waits: maxWait},
 		{name: "other.example", waits: maxWait},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := &world{t: t, view: state.NewView()}
 			w.do(state.Op{Verb: state.VerbPut, Kind: state.KindIssuer, ID: "ca", Value: json.RawMessage(`{"directory":"https://127.0.0.1:1/"}`)})
 			w.do(state.Op{Verb: state.VerbPut, Kind: state.KindCertificate, ID: "new", Value: json.RawMessage(`{"issuers":["ca"],"names":["new.example"]}`)})

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // mark resets the faults map so that it contains only the given space-separated nodes.
@@ -68,7 +68,7 @@ func TestKeeper_impaired(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := heldByN2(t, tc.nodes)
 				if tc.gateway {
 					l.mu.Lock()
@@ -108,7 +108,7 @@ func TestKeeper_impaired(t *testing.T) {
 // outage starts and ends.
 func TestKeeper_sharedOutage(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := heldByN2(t, "")
 		index := l.View().Index
 		for d := 300 * time.Millisecond; d < 6*time.Second; d += 370 * time.Millisecond {
@@ -127,7 +127,7 @@ func TestKeeper_sharedOutage(t *testing.T) {
 // two nodes determine which of them is isolated. Its public address must be on their subnet.
 func TestKeeper_passiveNeighbor(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := heldByN2(t, "n2 n3")
 		l.mu.Lock()
 		l.entries = map[string]Entry{"n1": {Addresses: []string{"10.0.0.1"}}}
@@ -142,7 +142,7 @@ func TestKeeper_passiveNeighbor(t *testing.T) {
 // A draining node keeps its virtual IP rather than handing it to a node that clients cannot reach.
 func TestKeeper_drainWithIsolatedNode(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := heldByN2(t, "")
 		l.mark(l.drains, "n1")
 		l.mark(l.deadPort, "n3")
@@ -169,7 +169,7 @@ func TestKeeper_impairmentFlaps(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := heldByN2(t, "")
 				index := l.View().Index
 				for round := range 60 {
@@ -189,7 +189,7 @@ func TestKeeper_impairmentFlaps(t *testing.T) {
 // An impaired node withdraws an anycast address, unless no better node announces it.
 func TestKeeper_impairedAnycast(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.addAs(state.VIPSpec{Mode: state.VIPAnycast})
 		for _, step := range [][2]string{{"", "n1 n2 n3"}, {"n2", "n1 n3"}, {"n1 n2 n3", "n1 n2 n3"}, {"n1", "n2 n3"}} {
@@ -209,7 +209,7 @@ func TestKeeper_impairedAnycast(t *testing.T) {
 // heartbeat fields, because a leader running version 0.2.0 ignores Impaired.
 func TestKeeper_impairedBeatForOldLeader(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := heldByN2(t, "")
 		for _, impaired := range []string{"n2", "n1 n2 n3"} {
 			wantReady := impaired != "n2"

@@ -6,18 +6,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // A node that is partitioned from the cluster stops using its virtual IP without being told to, and another node takes
 // it over within a second.
 func TestKeeper_failure(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -52,7 +52,7 @@ func TestKeeper_failure(t *testing.T) {
 // packets to it.
 func TestKeeper_planned(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -86,7 +86,7 @@ func TestKeeper_planned(t *testing.T) {
 // The previous holder reports its connections as soon as the address has moved.
 func TestKeeper_countsConnectionsAtMove(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -105,7 +105,7 @@ func TestKeeper_countsConnectionsAtMove(t *testing.T) {
 // After its MAC address changes, the holder announces the new one immediately, and never the old one again.
 func TestKeeper_macChange(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.add()
 		holder, _ := l.moved("")
@@ -154,7 +154,7 @@ func TestKeeper_withoutQuorum(t *testing.T) {
 	for choice, want := range map[state.WithoutQuorum]string{state.QuorumRelease: "", state.QuorumKeep: "n1"} {
 		t.Run(string(choice), func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				time.Sleep(2 * time.Second)
 				l.addAs(state.VIPSpec{WithoutQuorum: choice})
@@ -211,7 +211,7 @@ func TestKeeper_withoutQuorum(t *testing.T) {
 // A holder that fails to configure the address releases it immediately and reports the reason.
 func TestKeeper_kernelFails(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()
@@ -236,7 +236,7 @@ func TestKeeper_kernelFails(t *testing.T) {
 // resumes, and keeps the virtual IP if no other node has taken it.
 func TestKeeper_withoutQuorumStuck(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.addAs(state.VIPSpec{WithoutQuorum: state.QuorumKeep})
@@ -267,7 +267,7 @@ func TestKeeper_withoutQuorumStuck(t *testing.T) {
 // packets.
 func TestKeeper_anycast(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.addAs(state.VIPSpec{Mode: state.VIPAnycast, Nodes: []string{"n1", "n2"}})
@@ -318,7 +318,7 @@ func must(v *state.VIP, ok bool) *state.VIP {
 // neither consider each other down nor fail over more slowly.
 func TestKeeper_manyMembers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const members = 24
 		l := newLabOf(t, members)
 		time.Sleep(2 * time.Second)

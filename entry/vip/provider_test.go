@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/hook"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // provider is a cloud that routes the lab's address to the node whose take succeeded last. Its fields are guarded by
@@ -62,7 +62,7 @@ func (l *lab) hookOf(host string) *hook.Runner {
 func inCloud(t *testing.T, test func(*testing.T, *lab)) {
 	t.Helper()
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.cloud = &provider{broken: map[string]bool{}}
 		l.idle = true

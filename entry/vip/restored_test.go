@@ -4,10 +4,10 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestKeeper_restoredAddress(t *testing.T) {
@@ -24,7 +24,7 @@ func TestKeeper_restoredAddress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				l.set(func() { l.foreign = tt.foreign })
 				spec := encode(state.VIPSpec{ID: "web", Address: web.String(), WithoutQuorum: state.QuorumClaim})

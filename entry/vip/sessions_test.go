@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func (n labNode) End(netip.Addr) { n.mu.Lock(); defer n.mu.Unlock(); delete(n.sessions, n.id) }
@@ -49,7 +48,7 @@ func TestKeeper_udpSessions(t *testing.T) {
 		{name: "failover", sessions: one, fails: true, hangs: true, within: time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				locked := func(f func()) { l.mu.Lock(); defer l.mu.Unlock(); f() }
 				time.Sleep(2 * time.Second)
@@ -92,7 +91,7 @@ func TestKeeper_udpSessions(t *testing.T) {
 // or the new process would adopt sessions that no datagram can reach.
 func TestKeeper_finish(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.add()

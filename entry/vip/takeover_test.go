@@ -6,11 +6,11 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -18,7 +18,7 @@ import (
 func scenario(t *testing.T, spec state.VIPSpec, test func(*testing.T, *lab)) {
 	t.Helper()
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		time.Sleep(2 * time.Second)
 		l.addAs(spec)
@@ -32,7 +32,7 @@ func scenario(t *testing.T, spec state.VIPSpec, test func(*testing.T, *lab)) {
 // The only voter of a cluster grants its own leases at once, and must still pause between renewals.
 func TestKeeper_onlyVoterRests(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLabOf(t, 1)
 		l.set(func() { l.stuck["n1"] = 100 * time.Microsecond })
 		l.addAs(state.VIPSpec{})

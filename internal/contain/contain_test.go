@@ -5,15 +5,14 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestRestart_backsOffAndCancelsEachAttempt(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var starts []time.Duration
 		var last context.Context
 		begun := time.Now()
@@ -36,7 +35,7 @@ func TestRestart_backsOffAndCancelsEachAttempt(t *testing.T) {
 }
 
 func TestTally_countsEveryPanicAndLogsFew(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var tally Tally
 		var out strings.Builder
 		log := tally.Watch(slog.New(slog.NewTextHandler(&out, nil))).With("part", "test")

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -106,7 +106,7 @@ func TestConfig_rejectsOtherHosts(t *testing.T) {
 }
 
 func TestBackend_capacity(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var b Backend
 		var takes time.Duration
 		for range int(2 * Capacity) {

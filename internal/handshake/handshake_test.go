@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/certtest"
 )
 
@@ -63,7 +62,7 @@ func (s *server) wantTokens(n int) {
 
 func TestLimiter_limitsAndTimesOut(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var computing atomic.Int32
 		finish := make(chan struct{})
 		s := newServer(t, 2, func(*tls.ClientHelloInfo) error { computing.Add(1); <-finish; return nil })
@@ -112,7 +111,7 @@ func (s *stalling) Write(p []byte) (int, error) { s.step(); return s.Conn.Write(
 
 func TestLimiter_stalledClientHoldsNoToken(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return nil })
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 			for calls, complete := 0, false; !complete; calls++ { // stall the connection at each read and write of the handshake in turn
@@ -132,7 +131,7 @@ func TestLimiter_stalledClientHoldsNoToken(t *testing.T) {
 
 func TestLimiter_failureReturnsToken(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		errNone := errors.New("no certificate")
 		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return errNone })
 		if err := <-s.handshake(t.Context(), "a"); !errors.Is(err, errNone) {
@@ -144,7 +143,7 @@ func TestLimiter_failureReturnsToken(t *testing.T) {
 
 func TestLimiter_finishesBeforeStartingMore(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		next := make(chan struct{})
 		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { <-next; return nil })
 		var results []<-chan error
@@ -175,7 +174,7 @@ func TestLimiter_finishesBeforeStartingMore(t *testing.T) {
 // A ClientHello with an ML-KEM key share takes several reads, but must not queue once per read.
 func TestLimiter_largeHelloQueuesOnce(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const small = 20
 		next, names := make(chan struct{}), make(chan string, small+2)
 		s := newServer(t, 1, func(hello *tls.ClientHelloInfo) error { names <- hello.ServerName; <-next; return nil })
@@ -202,7 +201,7 @@ func TestLimiter_largeHelloQueuesOnce(t *testing.T) {
 
 func TestWait(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		issued, finish := make(chan struct{}), make(chan struct{})
 		s := newServer(t, 1, func(hello *tls.ClientHelloInfo) error {
 			err := Wait(hello.Context(), func() { <-issued })

@@ -8,8 +8,6 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // socketPair returns two connected sockets. Unlike with TCP, a close is visible to the peer immediately.
@@ -35,7 +33,7 @@ func TestLimiter_skipsClientThatHasGone(t *testing.T) {
 	t.Parallel()
 	for _, gone := range []bool{false, true} {
 		ends := socketPair(t)
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			finish, computed := make(chan struct{}), false
 			s := newServer(t, 1, func(hello *tls.ClientHelloInfo) error {
 				<-finish

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/internal/overload"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -126,7 +126,7 @@ func TestQueue_servesARush(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				got, plain := simulate(t, &queue{places: 1}, crowds...)
 				if got[0].lost() > 0 || plain[0].lost() > 0 {
 					t.Errorf("%d of %d clients were lost, and %d by a plain queue; want none", got[0].lost(), got[0].arrived.Load(), plain[0].lost())
@@ -151,7 +151,7 @@ func TestQueue_keepsTheCapacity(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c.until = seconds * s
 				q := &queue{places: 1}
 				got, plain := simulate(t, q, c)
@@ -175,7 +175,7 @@ func TestQueue_keepsTheCapacity(t *testing.T) {
 // A waiting client costs memory and CPU time, so a flood must not keep the queue long.
 func TestQueue_staysShortInAFlood(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := &queue{places: 1}
 		time.AfterFunc(19*time.Second, func() {
 			q.mu.Lock()
@@ -191,7 +191,7 @@ func TestQueue_staysShortInAFlood(t *testing.T) {
 // Refusals raise a critical finding, which probes must not cause.
 func TestQueue_probesInARushAreNoRefusals(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := &queue{places: 1}
 		send(t, q, []crowd{{load: 2, until: 8 * time.Second, patience: overload.MaxWait}, {load: 0.1, until: 20 * time.Second, patience: time.Second}})
 		if refused, _ := q.refusals(); refused > 0 {
@@ -204,7 +204,7 @@ func TestQueue_probesInARushAreNoRefusals(t *testing.T) {
 func TestConn_timeoutExcludesTheQueue(t *testing.T) {
 	t.Parallel()
 	for wait, want := range map[time.Duration]error{overload.MaxWait - time.Second: nil, overload.MaxWait + time.Second: ErrOverloaded} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return nil })
 			s.limiter.entry.join(time.Now())
 			result := s.handshake(t.Context(), "a")
@@ -219,7 +219,7 @@ func TestConn_timeoutExcludesTheQueue(t *testing.T) {
 
 func TestConn_stalledClientTimesOut(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, 1, func(*tls.ClientHelloInfo) error { return nil })
 		start := time.Now()
 		c, result := s.accept(t.Context())

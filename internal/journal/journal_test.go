@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // lastTen is a store that retains ten records.
@@ -109,7 +108,7 @@ func wantNames(t *testing.T, path, want string) {
 
 // Expired records leave a small file and its copy, even if the store still has them.
 func TestFile_expires(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		path, copied := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "copy")
 		lines, err := New(path, &list[dated]{}).encode([]dated{{"past", time.Now().Add(-day)}, {"soon", time.Now().Add(day)}, {"later", time.Now().Add(3 * day)}})

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // zone is a fake DNS server that returns the same response for every name.
@@ -71,7 +69,7 @@ func known(r *Resolver, host string) string {
 // simulate runs a test in fake time.
 func simulate(t *testing.T, z *zone, cfg Config, run func(t *testing.T, r *Resolver)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg.Lookup = z.lookup
 		if cfg.Logger == nil {
 			cfg.Logger = slog.New(slog.DiscardHandler)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -21,7 +22,6 @@ import (
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func config(out io.Writer) Config {
@@ -116,7 +116,7 @@ func TestLog_neverBlocks(t *testing.T) {
 
 func TestClose_abandonsBlockedWriter(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &stuck{entered: make(chan struct{}), release: make(chan struct{})}
 		l, err := New(config(w))
 		if err != nil {

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // hashSecret is the bcrypt hash of "secret".
@@ -114,7 +114,7 @@ func TestAuth(t *testing.T) {
 // TestAuth_remembers checks that password checks are cached until they expire or the stored hash changes.
 func TestAuth_remembers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r, env := routeWithAuth(""), &Env{Logins: NewLogins()}
 		a := compileAuth(r, nil, env)
 		right, wrong, unknown := parts{"Authorization": credentials("alice", "secret")}, parts{"Authorization": credentials("alice", "no")}, parts{"Authorization": credentials("x", "never")}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // New tokens are checked on the event loop, but a forged token moves the checks of all routes to the workers.
@@ -30,7 +30,7 @@ func TestTokens_forgedTokensGoToWorkers(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{issuer.Public()}})
 	}))
 	defer server.Close()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		refreshes := 0
 		env := &Env{Logins: NewLogins(), Keys: new(jwks.Store), Background: func(func(context.Context)) bool { refreshes++; return true }}
 		spec := &state.RouteSpec{Auth: state.Auth{JWT: &state.JWTAuth{JWKSURL: server.URL}}}
@@ -86,7 +86,7 @@ func TestTokens_forgedTokensGoToWorkers(t *testing.T) {
 // A flood of checks that fail or panic takes a small share of the caller's time.
 func TestInlineGate_limitsFailures(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const cost, flood = time.Millisecond, time.Second
 		var g inlineGate
 		checks := 0

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // rotatingIssuer publishes one key at a time.
@@ -72,7 +72,7 @@ func acceptsToken(t *testing.T, a Action, token string) bool {
 func TestTokens_cachedTokenRefreshesKeys(t *testing.T) {
 	t.Parallel()
 	issuer := newRotatingIssuer(t)
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := &Env{Logins: NewLogins(), Keys: new(jwks.Store), Background: func(f func(context.Context)) bool { f(t.Context()); return true }}
 		a, token := compileAuth(issuer.spec, nil, env), issuer.rotate(t)
 		if !acceptsToken(t, a, token) {
@@ -101,7 +101,7 @@ func TestTokens_firstTokenAfterIdlePeriod(t *testing.T) {
 		{name: "issuer is down", idle: 48 * time.Hour, down: true, accept: true},
 	} {
 		issuer := newRotatingIssuer(t)
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			env := &Env{Logins: NewLogins(), Keys: new(jwks.Store), Background: func(func(context.Context)) bool { return false }}
 			a, token := compileAuth(issuer.spec, nil, env), issuer.rotate(t)
 			if !acceptsToken(t, a, token) {

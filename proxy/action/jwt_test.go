@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -17,7 +18,6 @@ import (
 
 	"github.com/lbnode/lbnode/proxy/jwks"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // A JWT is accepted after its issuer has replaced its signing key but kept the same key ID.
@@ -28,7 +28,7 @@ func TestTokens_reusedKeyID(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{current.Load().Public()}})
 	}))
 	defer server.Close()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := &Env{Logins: NewLogins(), Keys: new(jwks.Store), Background: func(func(context.Context)) bool { return false }}
 		a := compileAuth(&state.RouteSpec{Auth: state.Auth{JWT: &state.JWTAuth{JWKSURL: server.URL}}}, nil, env)
 		for seed := range byte(2) {

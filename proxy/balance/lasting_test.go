@@ -3,11 +3,11 @@ package balance
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // holdIdle gives a member n lasting requests.
@@ -21,7 +21,7 @@ func (f *fleet) holdIdle(member, n int) {
 func TestPick_ignoresLastingRequests(t *testing.T) {
 	t.Parallel()
 	for _, alg := range state.Algorithms() {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, 1, 1, 1)
 			f.holdIdle(0, 50)
 			f.holdIdle(1, 50)

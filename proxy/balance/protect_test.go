@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // TestConformance_slowStart checks that a recovered backend, one of four with equal weight, ramps up to a quarter of
@@ -18,7 +18,7 @@ import (
 func TestConformance_slowStart(t *testing.T) {
 	t.Parallel()
 	for _, alg := range state.Algorithms() {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			reg, err := stats.New(stats.Config{Now: time.Now, Shards: 1})
 			if err != nil {
 				t.Fatal(err)

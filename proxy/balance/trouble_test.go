@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/upstream"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 	"github.com/lbnode/lbnode/test/testenv"
 )
 
@@ -42,7 +42,7 @@ func TestPick_passesOverFailingBackend(t *testing.T) {
 	for _, alg := range []state.Algorithm{state.RoundRobin, state.LeastConnections, state.LeastLatency, state.LeastLoad, state.Random} {
 		for _, status := range []int{404, 500, 503} {
 			for _, every := range []time.Duration{10 * time.Millisecond, 930 * time.Millisecond} {
-				bubble.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					f := newFleet(t, 1, 1, 1)
 					p := New(alg, f.members)
 					got := f.serve(t, p, 2000, every, func(i int) upstream.Outcome {
@@ -67,7 +67,7 @@ func TestPick_passesOverFailingBackend(t *testing.T) {
 // A backend that failed for a moment gets its share back at once, or the others would have to carry its load.
 func TestPick_briefFault(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 1, 1, 1)
 		p := New(state.RoundRobin, f.members)
 		f.serve(t, p, 300, time.Millisecond, func(i int) upstream.Outcome {
@@ -95,7 +95,7 @@ func TestPick_sharedFailures(t *testing.T) {
 		"many 404":   {0.3, upstream.Outcome{Status: 404}},
 		"one client": {0.5, upstream.Outcome{Status: 500, From: scanner}},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, 1, 2, 3)
 			got := f.serve(t, New(state.RoundRobin, f.members), 6000, 10*time.Millisecond, func(i int) upstream.Outcome {
 				if rng.Float64() < tt.share {

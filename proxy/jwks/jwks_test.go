@@ -18,12 +18,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func sign(t testing.TB, alg jose.SignatureAlgorithm, key any, kid string, claims any) string {
@@ -165,7 +164,7 @@ func TestFetch(t *testing.T) {
 	all := pairs(t)
 	one := set(t, jose.JSONWebKey{Key: all["ec"].priv.Public(), KeyID: "1"})
 	two := set(t, jose.JSONWebKey{Key: all["ed"].priv.Public(), KeyID: "2"})
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		i := &issuer{}
 		k := new(Store).Of(Source{URL: "https://id.example/keys"})
 		k.client.Transport = i
@@ -226,7 +225,7 @@ func TestFetch_canceledFetchDoesNotCount(t *testing.T) {
 	all := pairs(t)
 	one := set(t, jose.JSONWebKey{Key: all["ec"].priv.Public(), KeyID: "1"})
 	two := set(t, jose.JSONWebKey{Key: all["ed"].priv.Public(), KeyID: "2"})
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		i := &issuer{}
 		k := new(Store).Of(Source{URL: "https://id.example/keys"})
 		k.client.Transport = i

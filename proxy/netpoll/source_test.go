@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // endless is a source that fills every buffer, once ready is closed.
@@ -24,7 +22,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func (*endless) Close() error { return nil }
 
 func TestSource_stalledClientsHoldLittleMemory(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const clients = 1000
 		p := New(func() {}, time.Second)
 		ready := make(chan struct{})
@@ -49,7 +47,7 @@ func TestSource_stalledClientsHoldLittleMemory(t *testing.T) {
 }
 
 func TestSource_stalledReadFails(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := New(func() {}, time.Second)
 		disk := &endless{ready: make(chan struct{})}
 		c := p.AddSource(disk, 0, time.Second)

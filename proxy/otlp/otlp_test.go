@@ -19,7 +19,6 @@ import (
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // decode decodes an ExportTraceServiceRequest as TracesData, which has the same fields and no dependency on gRPC.
@@ -123,7 +122,7 @@ func wantCounters(t *testing.T, x *Exporter, want ...uint64) {
 
 func TestExporter_batches(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var sizes []int
 		x := start(func(r *http.Request) (*http.Response, error) {
 			if r.Header.Get("X-Key") != "k" || r.Header.Get("Content-Type") != "application/x-protobuf" {
@@ -164,7 +163,7 @@ func TestExporter_failures(t *testing.T) {
 		"not protobuf":    {statuses: []int{200}, body: "\n{}"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var log bytes.Buffer
 				calls := 0
 				x := start(func(*http.Request) (*http.Response, error) {
@@ -189,7 +188,7 @@ func TestExporter_failures(t *testing.T) {
 // A collector that never responds must block neither requests nor the shutdown.
 func TestExporter_unresponsiveCollector(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		x := start(func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
@@ -221,7 +220,7 @@ func TestExporter_doesNotLogURL(t *testing.T) {
 
 func TestExporter_retryAfterDateWithJitter(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var allowed time.Time
 		var late []time.Duration
 		x := start(func(*http.Request) (*http.Response, error) {

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/internal/journal"
 	"github.com/lbnode/lbnode/proxy"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // The first failures of an incident outlast the incident, occasional failures around it and a restart, and the requests
@@ -24,7 +24,7 @@ func TestLog_keepsTheStartOfAnIncident(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			path := filepath.Join(t.TempDir(), "requests")
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := New("n1")
 				file := journal.New(path, l)
 				var savedAt time.Time
@@ -79,7 +79,7 @@ func TestLog_keepsTheStartOfAnIncident(t *testing.T) {
 
 func TestLog_reportsASampledFlood(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := New("n1")
 		for range groupRate + 50 {
 			offer(l, proxy.Entry{Route: "r", Status: 502})

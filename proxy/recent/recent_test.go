@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/proxy"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // offer passes a request to l as the proxy does, and reports whether the proxy had to build the entry.
@@ -37,7 +37,7 @@ func query(t *testing.T, l *Log, q Query) Result {
 
 func TestLog_noisyRoutesKeepOthers(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := New("n1")
 		offer(l, proxy.Entry{Route: "quiet", Status: 502})
 		offer(l, proxy.Entry{Route: "noisy0", Status: 502})
@@ -62,7 +62,7 @@ func TestLog_noisyRoutesKeepOthers(t *testing.T) {
 
 func TestLog_floodIsSampled(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := New("n1")
 		for range 4 {
 			built := 0
@@ -84,7 +84,7 @@ func TestLog_floodIsSampled(t *testing.T) {
 
 func TestLog_floodKeepsEarlierIncidents(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, incidents := New("n1"), []string{"/monday", "/last-night", "/now"}
 		for _, path := range incidents {
 			time.Sleep(10 * time.Hour)
@@ -118,7 +118,7 @@ func TestLog_clientText(t *testing.T) {
 
 func TestLog_tail(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := New("n1")
 		shop := Query{Tail: "shop", Filter: Filter{Route: "shop"}}
 		query(t, l, shop)

@@ -5,16 +5,16 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestLog_savesQuietRoutesDuringAFlood(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, next := New("n1"), New("n1")
 		offer(l, proxy.Entry{Route: "quiet", Status: 502, Result: stats.ConnectFailed, Path: "/\xff", Client: netip.MustParseAddr("192.0.2.7")})
 		for range 2 * maxGroupEntries {

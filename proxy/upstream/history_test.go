@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // twoBackends returns a set with the backends a and b in pool p, which has the given extra settings.
@@ -29,7 +29,7 @@ func respond(u *Upstream, status int, client byte) {
 func TestOutlier_include500(t *testing.T) {
 	t.Parallel()
 	for _, include := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			a := twoBackends(t, fmt.Sprintf(`"outlier":{"consecutive_errors":3,"include_500":%t}`, include)).Get("a")
 			for client := range byte(3) {
 				respond(a, 500, client)
@@ -44,7 +44,7 @@ func TestOutlier_include500(t *testing.T) {
 // One client that provokes errors on all backends ejects none.
 func TestOutlier_oneClient(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := twoBackends(t, `"outlier":{"consecutive_errors":3,"include_500":true}`)
 		for range 50 {
 			respond(s.Get("a"), 500, 1)
@@ -75,7 +75,7 @@ func TestPool_order(t *testing.T) {
 		"the oldest has time":   {waited: s / 4, gaveUp: []time.Duration{s, s, s, s}, want: oldestFirst},
 		"the oldest is patient": {waited: 2 * s, gaveUp: []time.Duration{s, s, s, s}, want: oldestFirst},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := twoBackends(t, fmt.Sprintf(`"max_connections":1,"queue":{"size":3,"fifo":%t}`, tt.fifo))
 			p, a := s.Pool("p"), s.Get("a")
 			running, _ := a.Begin(New)
@@ -101,7 +101,7 @@ func TestPool_order(t *testing.T) {
 func TestUpstream_PassedOver(t *testing.T) {
 	t.Parallel()
 	for mode, want := range map[Mode]bool{New: true, Sticky: false} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := twoBackends(t, `"algorithm":"round_robin"`)
 			for client := range byte(20) {
 				respond(s.Get("b"), 200, client)
@@ -118,7 +118,7 @@ func TestUpstream_PassedOver(t *testing.T) {
 // A failing backend frees its slots fastest, and must not take the queue's requests for that reason.
 func TestPool_queueSkipsFailingBackend(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := twoBackends(t, `"max_connections":1,"queue":{"size":1}`)
 		a, b := s.Get("a"), s.Get("b")
 		for client := range byte(failureStreak) {
@@ -152,7 +152,7 @@ func TestTrouble_unchecked(t *testing.T) {
 func TestUpstream_PassedOver_regularRequests(t *testing.T) {
 	t.Parallel()
 	for _, every := range []time.Duration{250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, failed := twoBackends(t, `"algorithm":"round_robin"`), 0
 			for i := range 1000 {
 				if time.Sleep(every); i%2 == 1 || s.Get("a").PassedOver() {

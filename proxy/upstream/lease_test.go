@@ -2,16 +2,16 @@ package upstream
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestSetLease(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		s.Update(viewtest.New(t).Put(state.KindBackend, `{"id":"a","address":"10.0.0.1:80"}`).Verdict(state.VerdictUp).View())
 		u := s.Get("a")

@@ -4,11 +4,11 @@ import (
 	"crypto/tls"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestUpstream_DownFor(t *testing.T) {
@@ -55,7 +55,7 @@ func TestUpstream_DownFor(t *testing.T) {
 		"a crash during a long poll":   {steps{refuseLongPoll}, 0},
 		"a graceful shutdown":          {steps{refuseDuringRequest, refuse}, time.Second},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := twoBackends(t, `"on_empty":"panic"`)
 			time.Sleep(time.Second)
 			for _, step := range tc.steps {
@@ -75,7 +75,7 @@ func TestUpstream_DownFor(t *testing.T) {
 // A quiet site has no request between two outages of its backend.
 func TestUpstream_DownFor_afterRecovery(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		b := viewtest.New(t).Put(state.KindBackend, `{"id":"a","address":"10.0.0.1:80"}`)
 		for _, verdict := range []state.Verdict{state.VerdictDown, state.VerdictUp} {

@@ -14,7 +14,6 @@ import (
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestShare(t *testing.T) {
@@ -81,7 +80,7 @@ func TestAllows(t *testing.T) {
 
 func TestPool_budget(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		s.Update(viewtest.New(t).Put(state.KindPool, `{"id":"p","retry":{"budget_min":1,"budget_percent":50}}`).View())
 		p := s.Pool("p")
@@ -153,7 +152,7 @@ const outlierPool = `{"id":"p","health":{"type":"none"},"slow_start":"10s","outl
 
 func TestOutlier(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		b := viewtest.New(t).Put(state.KindPool, outlierPool).
 			Put(state.KindBackend, `{"id":"a","address":"h:1","pool":"p"}`, `{"id":"b","address":"h:2","pool":"p"}`, `{"id":"c","address":"h:3","pool":"p"}`)
@@ -228,7 +227,7 @@ func TestOutlier(t *testing.T) {
 
 func TestSlowStart(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, nil)
 		b := viewtest.New(t).Put(state.KindPool, `{"id":"p","slow_start":"10s"}`).
 			Put(state.KindBackend, `{"id":"a","address":"h:1","pool":"p"}`, `{"id":"b","address":"h:2","pool":"p"}`).Verdict(state.VerdictUp)

@@ -7,13 +7,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unsafe"
 
 	"github.com/lbnode/lbnode/proxy/internal/viewtest"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func newSet(t testing.TB, observe func(string, Outcome)) *Set {
@@ -247,7 +247,7 @@ func TestAttempt_observer(t *testing.T) {
 
 func TestEWMA(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var e ewma
 		start := time.Now()
 		now := func() time.Duration { return time.Since(start) }

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // brokenOutput blocks until open is closed, and then returns err if it is set.
@@ -28,7 +26,7 @@ func (o *brokenOutput) Write(p []byte) (int, error) {
 }
 
 func TestLogQueue_blocked(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		out := &brokenOutput{open: make(chan struct{})}
 		q := NewLogQueue(out, "json")
 		const kept, lost = logQueueSize / 1024, 7

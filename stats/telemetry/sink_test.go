@@ -4,19 +4,18 @@ import (
 	"fmt"
 	"regexp"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	metrics "github.com/armon/go-metrics"
 	gmprom "github.com/armon/go-metrics/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 // The output must match that of the Prometheus sink of go-metrics, because dashboards depend on it.
 func TestSink_matchesLibrarySink(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := prometheus.NewRegistry(), prometheus.NewRegistry()
 		own, err := newSink(ours)
 		if err != nil {

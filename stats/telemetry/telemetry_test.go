@@ -5,12 +5,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	metrics "github.com/armon/go-metrics"
 	"github.com/prometheus/client_golang/prometheus/testutil"
-
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func TestNewLogger_formats(t *testing.T) {
@@ -46,7 +45,7 @@ func TestExportLibraries_reachesTheSameRegistry(t *testing.T) {
 // Once Raft or memberlist has reported a metric, it is exported for the life of the process.
 func TestLibraries_stay(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		reg, err := NewRegistry("v1")
 		if err != nil {
 			t.Fatal(err)

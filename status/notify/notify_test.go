@@ -15,7 +15,6 @@ import (
 
 	"github.com/lbnode/lbnode/api"
 	"github.com/lbnode/lbnode/state"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 func newService(view func() *state.View) *Service {
@@ -51,7 +50,7 @@ type lab struct {
 
 func inLab(t *testing.T, f func(*lab)) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := &lab{t: t, received: map[string][]string{}}
 		l.view.Store(state.NewView())
 		l.Service = newService(l.view.Load)

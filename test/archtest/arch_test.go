@@ -6,10 +6,8 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -34,7 +32,6 @@ var rules = map[string]rule{
 	"internal/crashlog":       {},
 	"internal/btree":          {},
 	"test/alternate":          {},
-	"test/bubble":             {},
 	"internal/memory":         {others: []string{"github.com/KimMachineGun/automemlimit"}},
 	"api":                     {},
 	"stats":                   {ours: []string{"internal/clientid", "internal/prefetch"}},
@@ -302,27 +299,6 @@ func TestNoInitFunctions(t *testing.T) {
 				if fn, ok := isFunc(d); ok && fn == "init" {
 					t.Errorf("%s/%s has an init function", p.ImportPath, file)
 				}
-			}
-		}
-	}
-}
-
-// Tests must use bubble.Test instead of synctest.Test, which occasionally crashes the race detector; see package
-// bubble.
-func TestBubbles_beginInOnePlace(t *testing.T) {
-	t.Parallel()
-	direct := regexp.MustCompile(`synctest\.Test\(`)
-	for _, p := range list(t) {
-		if p.ImportPath == module+"test/bubble" {
-			continue
-		}
-		for _, file := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
-			code, err := os.ReadFile(filepath.Join(p.Dir, file))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if direct.Match(code) {
-				t.Errorf("%s/%s calls synctest.Test; call bubble.Test of test/bubble", p.ImportPath, file)
 			}
 		}
 	}

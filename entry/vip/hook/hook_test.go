@@ -18,7 +18,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lbnode/lbnode/entry/vip/gate"
-	"github.com/lbnode/lbnode/test/bubble"
 )
 
 var address = netip.MustParseAddr("10.0.0.100")
@@ -179,7 +178,7 @@ func TestHook(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := &recorder{}
 				n := newNode(r)
 				defer n.Detach()
