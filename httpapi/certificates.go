@@ -13,6 +13,7 @@ import (
 	"github.com/lbnode/lbnode/change/document"
 	"github.com/lbnode/lbnode/entry/acme/problem"
 	"github.com/lbnode/lbnode/entry/tlsstore"
+	"github.com/lbnode/lbnode/internal/certname"
 	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/internal/strictjson"
 	"github.com/lbnode/lbnode/state"
@@ -253,7 +254,7 @@ func certificateResponse(v *state.View, c *state.Certificate, now time.Time) api
 	}
 	leaf, err := tlsstore.Leaf([]byte(c.CertificateSpec.Certificate))
 	if err == nil { // parsing fails if no certificate was issued yet or its format is unsupported
-		out.Names, out.Issuer, out.Serial = orEmptyList(tlsstore.ServedNames(leaf, &c.CertificateSpec)), leaf.Issuer.String(), fmt.Sprintf("%x", leaf.SerialNumber)
+		out.Names, out.Issuer, out.Serial = orEmptyList(tlsstore.ServedNames(leaf, &c.CertificateSpec)), certname.Format(leaf.Issuer), fmt.Sprintf("%x", leaf.SerialNumber)
 		out.NotBefore, out.NotAfter, out.Expired = timeOrNil(leaf.NotBefore), timeOrNil(leaf.NotAfter), leaf.NotAfter.Before(now)
 	}
 	if len(c.Issuers) > 0 {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lbnode/lbnode/internal/certname"
 	"github.com/lbnode/lbnode/proxy/reply"
 	"github.com/lbnode/lbnode/state"
 	"github.com/lbnode/lbnode/stats"
@@ -119,7 +120,7 @@ func (c *Cert) expand(v state.Variable) string {
 	case state.VarCertSubject:
 		return formatSubject(c.leaf.RawSubject)
 	case state.VarCertSubjectLegacy:
-		return c.leaf.Subject.String()
+		return certname.Format(c.leaf.Subject)
 	case state.VarCertFingerprint:
 		sum := sha256.Sum256(c.leaf.Raw)
 		return hex.EncodeToString(sum[:])

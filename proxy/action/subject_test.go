@@ -120,3 +120,12 @@ func TestCert_legacySubject(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestCert_legacySubjectWithEmail(t *testing.T) {
+	t.Parallel()
+	cert := clientCert(t, pkix.RDNSequence{rdn(asn1.TagUTF8String, "kim", 2, 5, 4, 3), rdn(asn1.TagIA5String, "k@x.org", 1, 2, 840, 113549, 1, 9, 1)})
+	const want = "CN=kim,1.2.840.113549.1.9.1=#0c076b40782e6f7267"
+	if got := cert.expand(state.VarCertSubjectLegacy); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
