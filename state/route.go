@@ -1,7 +1,6 @@
 package state
 
 import (
-	"regexp/syntax"
 	"strings"
 	"time"
 )
@@ -259,14 +258,6 @@ func (c *checks) matchers(pointer string, m map[string]string, tokens bool) {
 		} else if len(m[name]) > maxPattern {
 			c.add(at, "must be at most %d bytes long", maxPattern)
 		}
-	}
-}
-
-func (c *checks) regex(pointer, re string) {
-	if len(re) > maxPattern {
-		c.add(pointer, "must be at most %d bytes long", maxPattern)
-	} else if _, err := syntax.Parse(re, syntax.Perl); err != nil { // fails exactly when regexp.Compile does, at far less cost
-		c.add(pointer, "is not a valid RE2 expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
 }
 
