@@ -18,6 +18,7 @@ const (
 	MaxEntry = 1 << 20
 
 	partSize    = 640 << 10 // compressed bytes per part; base64 adds a third
+	partLevel   = 7         // the lowest level of gzip that also shrinks base64
 	maxIncoming = 64 << 20  // limit on the buffered compressed bytes of incomplete commands
 	maxUnpacked = 160 << 20 // limit on the uncompressed size of a command
 )
@@ -46,7 +47,10 @@ func Split(c Command, b []byte) ([]Command, error) { return split(c, b, partSize
 
 func split(c Command, b []byte, size int) ([]Command, error) {
 	var buf bytes.Buffer
-	zip := gzip.NewWriter(&buf)
+	zip, err := gzip.NewWriterLevel(&buf, partLevel)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := zip.Write(b); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,8 @@ package state
 
 import (
 	"bytes"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
@@ -218,5 +220,19 @@ func TestGolden_parts(t *testing.T) {
 	}
 	if l.view.Len(KindBackend) != 8 {
 		t.Errorf("%d backends, want 8", l.view.Len(KindBackend))
+	}
+}
+
+// A restore holds base64, which has no repetitions. If it did not shrink, smaller backups would reach maxIncoming.
+func TestSplit_shrinksBase64(t *testing.T) {
+	t.Parallel()
+	data := make([]byte, 300_000)
+	rand.Read(data)
+	parts, err := Split(Command{}, fmt.Appendf(nil, `{"data":%q}`, base64.StdEncoding.EncodeToString(data)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, limit := len(parts[0].Part.Piece), len(data)*102/100; len(parts) != 1 || got > limit {
+		t.Errorf("the first of %d parts has %d bytes, want one of at most %d", len(parts), got, limit)
 	}
 }

@@ -24,6 +24,8 @@ const (
 	// headerBudget limits the size of a login's Location and cookies. By default, nginx has 4,096 bytes for the headers of
 	// a response, and responds with 502 to more. The rest is for its cache's record, and for lbnode's and the operator's headers.
 	headerBudget = 3300
+	// packLevel is the lowest level of package flate that also shrinks text without repetitions, such as a token.
+	packLevel = 7
 )
 
 // returnAddress returns a copy of an address from a client, or "/" if it is not a path. The result may begin with "//", so it
@@ -73,8 +75,8 @@ func packLongAddress(back string) string {
 		return ""
 	}
 	var packed bytes.Buffer
-	w, _ := flate.NewWriter(&packed, flate.DefaultCompression) // the level is valid
-	_, _ = io.WriteString(w, back)                             // a buffer does not fail
+	w, _ := flate.NewWriter(&packed, packLevel) // the level is valid
+	_, _ = io.WriteString(w, back)              // a buffer does not fail
 	_ = w.Close()
 	return base64.RawURLEncoding.EncodeToString(packed.Bytes())
 }
