@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -70,5 +71,28 @@ func TestStart_logsDashboardURL(t *testing.T) {
 	eventually(t, "the startup message", func() bool { return strings.Contains(log.String(), "node is up") })
 	if want := "dashboard=" + apiOf(n) + "/ui/\n"; !strings.Contains(log.String(), want) {
 		t.Errorf("the log lacks %q:\n%s", want, log.String())
+	}
+}
+
+// By default, net/http refuses more than 500 headers, which earlier releases accepted.
+func TestListeners_manyHeaders(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, "headers")
+	cfg.BBBAddr = "127.0.0.1:0"
+	n, _ := runNode(t, cfg)
+	for _, url := range []string{apiOf(n) + "/api/v1", "http://" + n.bbbListener.sockets[0].Addr().String() + "/api/v1"} {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header["X-Tag"] = slices.Repeat([]string{"a"}, 600)
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusUnauthorized {
+			t.Errorf("GET %s = %d, want the handler's 401", url, resp.StatusCode)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -46,7 +47,8 @@ func (n *Node) listenBBB(b3scale http.Handler) (err error) {
 	}
 	l.server = http.Server{
 		Handler: n.bbbHandler(b3scale), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: bbbReadTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		ErrorLog: slog.NewLogLogger(n.log.With("part", "bbb").Handler(), slog.LevelDebug),
+		MaxHeaderValueCount: math.MaxInt32, // only their size limits the headers
+		ErrorLog:            slog.NewLogLogger(n.log.With("part", "bbb").Handler(), slog.LevelDebug),
 	}
 	n.dataPath.push(func() error { return ignoreClosed(l.server.Close()) })
 	return nil

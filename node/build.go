@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -61,7 +62,8 @@ func (n *Node) buildAPI() (err error) {
 	}
 	n.api = &http.Server{
 		Handler: n.apiHandler(b3scale, ui.Handler()), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		ErrorLog: slog.NewLogLogger(n.log.With("part", "api").Handler(), slog.LevelDebug), TLSConfig: n.apiTLS, ConnContext: httpapi.ConnContext,
+		MaxHeaderValueCount: math.MaxInt32, // only their size limits the headers
+		ErrorLog:            slog.NewLogLogger(n.log.With("part", "api").Handler(), slog.LevelDebug), TLSConfig: n.apiTLS, ConnContext: httpapi.ConnContext,
 	}
 	return nil
 }

@@ -36,6 +36,9 @@ func makeEngine(t testing.TB, p *proxy.Proxy, s enginetest.Settings, change func
 	lim := DefaultLimits()
 	lim.HeadTimeout, lim.IdleTimeout, lim.StallTimeout, lim.QuietTime = s.Head, s.Idle, s.Stall, s.Quiet
 	lim.Conns, lim.ClientConns = s.Conns, s.Client
+	if s.Fields > 0 {
+		lim.Head.Fields = s.Fields
+	}
 	cfg := Config{
 		Proxy: p, Addrs: []string{s.Addr}, Given: s.Given, TLSAddrs: s.TLSAddrs, Certificate: s.Certificate, TLS: s.TLS, ProxyFrom: s.ProxyFrom, Limits: lim, Loops: 2,
 		Logger: slog.New(slog.DiscardHandler),

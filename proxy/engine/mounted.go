@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -91,6 +92,7 @@ func newHandlerServer(cfg Config) *handlerServer {
 		},
 		ErrorLog:                     slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelError),
 		DisableGeneralOptionsHandler: true,
+		MaxHeaderValueCount:          math.MaxInt32, // the engine has applied its own limit
 	}
 	return s
 }

@@ -67,6 +67,14 @@ func testMountedClient(t *testing.T, mk New) {
 	}
 }
 
+// testMountedHeaders checks that a mounted handler gets as many headers as the engine accepts.
+func testMountedHeaders(t *testing.T, mk New) {
+	set := defaultSettings()
+	set.Fields = 1000
+	w := newWorldWith(t, mk, set, "").mount(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, len(r.Header["X-Tag"])) })
+	w.dial().send("GET / HTTP/1.1\r\nHost: a\r\n"+strings.Repeat("X-Tag: a\r\n", 600)+"\r\n").want(200, "600")
+}
+
 // testMountedLarge checks that a mounted handler can receive and send bodies that are larger than all of the proxy's
 // buffers, such as video files.
 func testMountedLarge(t *testing.T, mk New) {

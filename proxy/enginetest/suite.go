@@ -115,6 +115,7 @@ func Run(t *testing.T, mk New, deviations map[string]string) {
 		{"panics", testPanics},
 		{"mounted", testMounted},
 		{"mounted_client", testMountedClient},
+		{"mounted_headers", testMountedHeaders},
 		{"mounted_large", testMountedLarge},
 		{"mounted_unread", testMountedUnread},
 		{"mounted_ends", testMountedEnds},

@@ -43,6 +43,7 @@ type Settings struct {
 	Quiet     time.Duration // QuietTime
 	Conns     int
 	Client    int                 // ClientConns
+	Fields    int                 // Head.Fields; 0 selects the default
 	change    func(*proxy.Config) // may be nil
 
 	TLSAddrs    []string
