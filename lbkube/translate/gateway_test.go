@@ -62,6 +62,9 @@ func TestGateway(t *testing.T) {
 		{name: "client certificates fail closed", manifests: tlsSecret(t, "a/cert") + strings.Replace(https(`{name: cert}`), "spec: {", "spec: {tls: {frontend: {default: {}}}, ", 1), want: `
 			!... listener {...443...
 			Gateway a/gw listener tls ... Accepted=False/UnsupportedValue ...`},
+		{name: "listener filters fail closed", manifests: gateway(`{name: http, port: 80, protocol: HTTP, filters: {requests: [{type: ExternalAuth}]}}`), want: `
+			!... listener {...
+			Gateway a/gw listener http ... Accepted=False/UnsupportedValue ...`},
 		{name: "unsupported protocol", manifests: gateway(`{name: x, port: 1, protocol: SCTP}`), want: `
 			Gateway a/gw Accepted=False/ListenersNotValid Programmed=False/Invalid
 			Gateway a/gw listener x kinds=0 routes=0 Accepted=False/UnsupportedProtocol ...`},

@@ -60,6 +60,8 @@ func (t *translation) newListener(g *gateway, gw *gatewayv1.Gateway, spec gatewa
 		l.rejected = newFault(gatewayv1.ListenerReasonPortUnavailable, err.Error())
 	} else if err := t.cfg.checkHost(l.host); err != nil {
 		l.rejected = newFault(gatewayv1.ListenerReasonUnsupportedValue, err.Error())
+	} else if spec.Filters != nil && len(spec.Filters.Requests) > 0 { // a filter may be the listener's only guard
+		l.rejected = newFault(gatewayv1.ListenerReasonUnsupportedValue, "lbkube cannot run a listener's filters; remove them")
 	}
 	if spec.AllowedRoutes != nil && len(spec.AllowedRoutes.Kinds) > 0 {
 		l.kinds = nil
