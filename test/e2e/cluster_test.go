@@ -164,9 +164,10 @@ func (c *cluster) node(id string) *node {
 	return nil
 }
 
-// quickPool returns a pool whose health checks reach a verdict within a second.
+// quickPool returns a pool whose health checks reach a verdict within a second, unless a backend hangs. The timeout is
+// long because the backends run in the test's process, which can stall for a second on a busy machine.
 func quickPool(id string) api.PoolInput {
-	return api.PoolInput{ID: id, OnEmpty: "fail", Health: &api.HealthCheckInput{Interval: "200ms", Timeout: "300ms", Rise: 2, Fall: 2}}
+	return api.PoolInput{ID: id, OnEmpty: "fail", Health: &api.HealthCheckInput{Interval: "200ms", Timeout: "2s", Rise: 2, Fall: 2}}
 }
 
 // serve starts count sample backends b1, b2, … and routes everything to them. It returns when every node's

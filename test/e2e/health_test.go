@@ -47,6 +47,7 @@ func TestHealth_backendHangs(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	backends := c.serve(3)
+	c.nodes[0].must(200, http.MethodPatch, "/pools/web", `{"health":{"timeout":"300ms"}}`)
 	victim := backends[1]
 	l := startLoad(t, "/", c.nodes...)
 	l.more(t, 50, c.nodes...)
