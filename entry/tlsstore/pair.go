@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/lbnode/lbnode/internal/certparse"
 	"github.com/lbnode/lbnode/internal/textfile"
 )
 
@@ -46,5 +47,5 @@ func readPair(files *textfile.Copies, certFile, keyFile string) (none tls.Certif
 	if chain, key, err = Tidy(chain, key); err != nil {
 		return none, err
 	}
-	return tls.X509KeyPair([]byte(chain), []byte(key))
+	return certparse.KeyPair([]byte(chain), []byte(key))
 }

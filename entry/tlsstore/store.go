@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lbnode/lbnode/internal/certparse"
 	"github.com/lbnode/lbnode/internal/handshake"
 	"github.com/lbnode/lbnode/internal/hostname"
 	"github.com/lbnode/lbnode/internal/seal"
@@ -126,7 +127,7 @@ func Parse(chain, key []byte) (*tls.Certificate, error) {
 	if b, _ := pem.Decode(key); b == nil || !strings.HasSuffix(b.Type, "PRIVATE KEY") {
 		return nil, errors.New("the private key is not a PEM block of type PRIVATE KEY or similar; if the key has a passphrase, decrypt it first")
 	}
-	c, err := tls.X509KeyPair(chain, key)
+	c, err := certparse.KeyPair(chain, key)
 	if err != nil {
 		if strings.Contains(err.Error(), "does not match") {
 			return nil, ErrMismatch
@@ -142,7 +143,7 @@ func Leaf(chain []byte) (*x509.Certificate, error) {
 	if b == nil || b.Type != "CERTIFICATE" {
 		return nil, errors.New("the chain does not start with a PEM-encoded certificate")
 	}
-	c, err := x509.ParseCertificate(b.Bytes)
+	c, err := certparse.Certificate(b.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("the certificate cannot be read: %w", err)
 	}

@@ -2,13 +2,13 @@ package tlsstore
 
 import (
 	"bytes"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/lbnode/lbnode/internal/certparse"
 )
 
 // ErrPassphrase means that a private key is encrypted and must be decrypted before it can be stored.
@@ -42,7 +42,7 @@ func Tidy(chain, key string) (tidyChain, tidyKey string, err error) {
 		return chain, key, nil
 	}
 	leaf := slices.IndexFunc(certs, func(b *pem.Block) bool {
-		_, err := tls.X509KeyPair(pem.EncodeToMemory(b), []byte(key))
+		_, err := certparse.KeyPair(pem.EncodeToMemory(b), []byte(key))
 		return err == nil
 	})
 	if leaf <= 0 && !others {
@@ -98,9 +98,9 @@ func encodeChain(certs []*pem.Block, leaf int) string {
 		rest = slices.Delete(rest, next, next+1)
 		out.Write(pem.EncodeToMemory(&pem.Block{Type: certificateType, Bytes: b.Bytes}))
 		next = 0
-		if c, err := x509.ParseCertificate(b.Bytes); err == nil {
+		if c, err := certparse.Certificate(b.Bytes); err == nil {
 			next = max(0, slices.IndexFunc(rest, func(b *pem.Block) bool {
-				issuer, err := x509.ParseCertificate(b.Bytes)
+				issuer, err := certparse.Certificate(b.Bytes)
 				return err == nil && bytes.Equal(issuer.RawSubject, c.RawIssuer)
 			}))
 		}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/lbnode/lbnode/internal/certparse"
 )
 
 // pkcs7 is the DER prefix of the content type OIDs in PKCS #7 and PKCS #12 (1.2.840.113549.1.7).
@@ -16,7 +18,7 @@ const pkcs7 = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07"
 // encoding that [Decode] accepts, arbitrary bytes between blocks, and concatenated files with byte order marks or
 // missing newlines.
 func DecodePEM(b []byte) (string, error) {
-	if certs, err := x509.ParseCertificates(b); err == nil && len(certs) > 0 {
+	if certs, err := certparse.Certificates(b); err == nil && len(certs) > 0 {
 		var out []byte
 		for _, c := range certs {
 			out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)

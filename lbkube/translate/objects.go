@@ -2,7 +2,6 @@ package translate
 
 import (
 	"cmp"
-	"crypto/tls"
 	"maps"
 	"reflect"
 	"slices"
@@ -10,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/lbnode/lbnode/internal/certparse"
 )
 
 // Object is a pointer to a Kubernetes object, such as a *corev1.Service.
@@ -56,7 +57,7 @@ func (s *Objects) Put(o Object) {
 	}
 	s.byKind[ref.Kind][ref] = o
 	if secret, ok := o.(*corev1.Secret); ok {
-		parsed, err := tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
+		parsed, err := certparse.KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 		pair := keyPair{err: err}
 		if err == nil && parsed.Leaf != nil {
 			pair.names = parsed.Leaf.DNSNames

@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"math/big"
 	"net"
@@ -77,6 +78,7 @@ func (a *Authority) LeafFor(valid time.Duration, names ...string) Leaf {
 type Options struct {
 	From, Until time.Duration // validity period, relative to now
 	RSA         bool          // use an RSA-2048 key instead of ECDSA P-256
+	Mapped      bool          // write IPv4 addresses in the form ::ffff:192.0.2.1, which crypto/x509 cannot parse
 }
 
 func newKey(o Options) (crypto.Signer, error) {
@@ -108,6 +110,9 @@ func (a *Authority) Issue(o Options, names ...string) Leaf {
 			tmpl.DNSNames = append(tmpl.DNSNames, n)
 		}
 	}
+	if o.Mapped {
+		tmpl.ExtraExtensions = []pkix.Extension{a.mappedNames(tmpl)}
+	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, a.cert, key.Public(), a.key)
 	if err != nil {
 		a.t.Fatal(err)
@@ -117,6 +122,24 @@ func (a *Authority) Issue(o Options, names ...string) Leaf {
 		a.t.Fatal(err)
 	}
 	return Leaf{Cert: block("CERTIFICATE", der), Key: block("PRIVATE KEY", raw)}
+}
+
+// mappedNames returns the extension for the names in tmpl, with 16 bytes for every address.
+func (a *Authority) mappedNames(tmpl *x509.Certificate) pkix.Extension {
+	a.t.Helper()
+	const tagDNSName, tagIPAddress = 2, 7
+	var names []asn1.RawValue
+	for _, name := range tmpl.DNSNames {
+		names = append(names, asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: tagDNSName, Bytes: []byte(name)})
+	}
+	for _, ip := range tmpl.IPAddresses {
+		names = append(names, asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: tagIPAddress, Bytes: ip.To16()})
+	}
+	value, err := asn1.Marshal(names)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 17}, Value: value}
 }
 
 // TLS returns the leaf as a tls.Certificate.
