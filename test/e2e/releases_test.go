@@ -25,8 +25,10 @@ func readReleases(t *testing.T) (versions []string, commits map[string]string) {
 	}
 	commits = map[string]string{}
 	for line := range strings.Lines(string(text)) {
-		version, commit, _ := strings.Cut(strings.TrimSpace(line), " ")
-		versions, commits[version] = append(versions, version), commit
+		fields := strings.Fields(line)
+		version, commit := fields[0], fields[1]
+		versions = append(versions, version)
+		commits[version] = commit
 	}
 	return versions, commits
 }
