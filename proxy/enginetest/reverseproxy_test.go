@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/proxy/route"
@@ -36,7 +37,7 @@ const (
 )
 
 // comparable lists the test cases that cover plain HTTP behavior, with their descriptions for the table in the docs.
-// The other cases cover features that ReverseProxy lacks.
+// The other cases cover features that ReverseProxy lacks, or also check lbnode's counters and access log.
 var comparable = [][2]string{
 	{"get", "sequential requests, including one sent byte by byte"},
 	{"pipeline", "50 pipelined requests"},
@@ -49,8 +50,6 @@ var comparable = [][2]string{
 	{"http10", "HTTP/1.0 clients"},
 	{"truncated", "the client can detect a truncated response"},
 	{"broken_chunks", "the client can detect a response with malformed chunks"},
-	{"bytes_after_response", "extra bytes after a response are discarded"},
-	{"bad_response", "malformed responses result in 502"},
 	{"interim", "103 Early Hints"},
 	{"expect", "Expect: 100-continue"},
 	{"expect_refused", "a backend that rejects the body before it is sent"},
@@ -59,7 +58,6 @@ var comparable = [][2]string{
 	{"websocket", "a tunnel with half-close"},
 	{"websocket_client", "a WebSocket library: 1 MiB, pings, close codes"},
 	{"switch_unasked", "an unsolicited 101, or one with a wrong key, results in 502"},
-	{"keep_alive_race", "the backend closes an idle connection just as it is reused"},
 	{"forwarding", "forwarding headers and hop-by-hop headers"},
 	{"http2", "cleartext HTTP/2"},
 	{"corpus", "ambiguous requests, sent whole and byte by byte"},
@@ -91,6 +89,8 @@ func TestReverseProxy_behaves(t *testing.T) {
 	if os.Getenv(recording) == "" {
 		t.Skip("run only by TestReverseProxy_recorded with -update")
 	}
+	// ReverseProxy never responds to many of the invalid requests, and each of those takes the whole timeout.
+	testTimeout = 2 * time.Second
 	Run(t, newReverse, nil)
 }
 

@@ -27,7 +27,7 @@ import (
 // for a loaded machine.
 const TestTimeout = 2 * time.Minute
 
-const testTimeout = TestTimeout
+var testTimeout = TestTimeout
 
 // New creates an engine with one plain listener and the TLS listeners in s.
 type New func(t testing.TB, p *proxy.Proxy, s Settings) proxy.Engine
