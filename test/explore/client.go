@@ -142,7 +142,7 @@ func (c *client) dial(ctx context.Context, network, address string) (net.Conn, e
 	opened := time.Now()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: c.credentials.Address.AsSlice()}}
 	if network == "udp" {
-		dialer.LocalAddr = &net.UDPAddr{IP: c.credentials.Address.AsSlice()}
+		dialer.LocalAddr = &net.UDPAddr{IP: c.credentials.Address.AsSlice(), Port: c.lane.lab.newUDPPort()}
 	}
 	conn, err := dialer.DialContext(ctx, network, c.entry.address+address[strings.LastIndexByte(address, ':'):])
 	if err == nil {
@@ -150,6 +150,13 @@ func (c *client) dial(ctx context.Context, network, address string) (net.Conn, e
 		context.AfterFunc(c.lane.lab.clients, func() { conn.Close() })
 	}
 	return conn, err
+}
+
+// newUDPPort returns a source port below the kernel's range. The kernel may choose a port that was closed just before,
+// and a node would then continue the earlier session, even with a deleted backend (docs/reference/streams.md, "UDP sessions").
+func (l *lab) newUDPPort() int {
+	const first, count = 10000, 20000
+	return first + int(l.udpPorts.Add(1)%count)
 }
 
 func (c *client) dialQUIC(ctx context.Context, address string, tlsConfig *tls.Config, config *quic.Config) (*quic.Conn, error) {

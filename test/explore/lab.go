@@ -46,6 +46,7 @@ type lab struct {
 	history  history
 	visits   sync.Map // the requests in flight, by ID
 	serial   atomic.Int64
+	udpPorts atomic.Int64
 	// mixed is set while a node runs the previous release. Its own faults are not this version's.
 	mixed atomic.Bool
 	// upgraded is when the last node was upgraded, or nil.
