@@ -44,7 +44,6 @@ func rules() []rule {
 		{rejects: Source, check: (*Change).checkNoFiles},
 
 		{warns: operators, warn: (*adviser).adviseExposure},
-		{warns: Document, warn: (*adviser).adviseUndone},
 		{warns: operators, warn: (*adviser).adviseWaysIntoCluster},
 		{warns: operators, warn: (*adviser).adviseHiddenPaths},
 		{warns: edits | Rollback, warn: (*adviser).advisePaths},
@@ -65,5 +64,7 @@ func rules() []rule {
 		{warns: edits | Rollback, warn: (*adviser).adviseObjects},
 		{warns: edits | Rollback, warn: (*adviser).adviseIssuerZones},
 		{warns: edits | Rollback, warn: (*adviser).adviseProfileNames},
+		// This one comes last, because it could leave no room for the warnings about outages and lost protection.
+		{warns: Document, warn: (*adviser).adviseUndone},
 	}
 }

@@ -49,7 +49,15 @@ func (a *adviser) adviseUndone() {
 			guarded[index] = guarded[index] || r.Kind == state.KindNetwork || decidesAccess(fields)
 		}
 	}
+	var guards, others []uint64 // not all warnings may fit, so those about guards come first
 	for _, index := range slices.Sorted(maps.Keys(undone)) {
+		if guarded[index] {
+			guards = append(guards, index)
+		} else {
+			others = append(others, index)
+		}
+	}
+	for _, index := range slices.Concat(guards, others) {
 		const maxNamed = 5
 		what := strings.Join(undone[index][:min(len(undone[index]), maxNamed)], ", ")
 		if more := len(undone[index]) - maxNamed; more > 0 {

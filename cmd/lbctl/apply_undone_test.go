@@ -172,3 +172,22 @@ func TestApply_guessDoesNotFail(t *testing.T) {
 	w.stdin = sharedFile("aliases: [b.test]", "ann", "bob")
 	w.follow([]siteStep{{strictly, 0, texts("may undo a change")}})
 }
+
+// A response has room for ten warnings.
+func TestApply_manyUndoneChangesHideNoHarm(t *testing.T) {
+	t.Parallel()
+	original := sharedFile("", "ann", "bob")
+	for _, tt := range []struct{ lastEdit, file, want string }{
+		{"add site a.test/q", `sites: {a.test: {redirect: "https://b.test"}, b.test: {backends: ["h:1", "h:2"]}}`, "b.test/ is open"},
+		{"add site a.test/q", strings.Replace(original, `"h:1", "h:2"`, `{address: "h:1", weight: 0}`, 1), "no longer served"},
+		{"set site a.test --remove-user bob", original, "auth of frontend a.test"},
+	} {
+		w := newSharedWorld(t)
+		for i := range 10 {
+			w.must(fmt.Sprint("lbctl add site a.test/", i))
+		}
+		w.must("lbctl " + tt.lastEdit)
+		w.stdin = tt.file
+		w.follow([]siteStep{{"apply -f -", 0, texts(tt.want, "more warnings")}})
+	}
+}
