@@ -56,6 +56,8 @@ func rules() []rule {
 		{warns: Restore, warn: (*adviser).adviseRestoredVIPs},
 		{warns: operators | Unattended, warn: (*adviser).adviseOutages},
 		{warns: operators, warn: (*adviser).adviseUnchecked},
+		// These writers can bring back an old deadline. The others state one on purpose.
+		{warns: Document | Rollback | Restore, warn: (*adviser).advisePassedDeadlines},
 		{warns: operators, warn: (*adviser).adviseFiles},
 		{warns: edits | Rollback, warn: (*adviser).adviseMasks},
 		{warns: edits, warn: (*adviser).adviseEmptyAllow},

@@ -374,7 +374,9 @@ func (l *lane) rollback(s plan.Step) bool {
 		return false
 	}
 	o := l.operator(s, "%index%", fmt.Sprint(l.undo.index))
-	l.change(o, l.undone(l.undo.before, l.site), func() reply { return o.line(s.Variant().Args) })
+	old := l.lab.backendsBefore(l.undo.index)
+	send := func() reply { return o.line(s.Variant().Args) }
+	l.change(o, l.undone(l.undo.before, l.site), func() reply { return l.lab.bringBack(s, old, send) })
 	return true
 }
 

@@ -55,8 +55,11 @@ type lab struct {
 	mu         sync.Mutex
 	watchUntil time.Time // when the last timer that a step has started runs out
 
-	rotating sync.Mutex              // held while the cluster key changes
-	backup   map[plan.Lane]plan.Site // only the steps that run alone use it
+	rotating sync.Mutex // held while the cluster key changes
+
+	// Only the steps that run alone use these.
+	backup         map[plan.Lane]plan.Site
+	backupBackends []api.Backend
 }
 
 // runLab runs the plan in dir, and returns the exit code.

@@ -86,6 +86,7 @@ func (l *lab) saveBackup(s plan.Step) bool {
 	}
 	l.must(run("", "cp", "cluster.key", "backup.key"))
 	l.backup = l.sites()
+	l.backupBackends = l.storedBackends()
 	return true
 }
 
@@ -93,18 +94,18 @@ func (l *lab) restore(s plan.Step) bool {
 	if l.backup == nil {
 		return false
 	}
-	l.restoreSites(l.clusterOperator(s), s.Variant().Args, l.backup)
+	l.bringBack(s, l.backupBackends, func() reply { return l.restoreSites(l.clusterOperator(s), s.Variant().Args, l.backup) })
 	return true
 }
 
 // restoreSites runs a command that restores a backup of some sites. The other lanes lose theirs.
-func (l *lab) restoreSites(o *operator, line string, sites map[plan.Lane]plan.Site) {
+func (l *lab) restoreSites(o *operator, line string, sites map[plan.Lane]plan.Site) reply {
 	defer l.troubles.begin(loggingOut, "")(time.Second)
 	for _, lane := range l.lanes {
 		lane.restores.Add(1)
 		defer lane.restores.Add(1)
 	}
-	l.changeAll(o, line, func(lane *lane) plan.Site {
+	return l.changeAll(o, line, func(lane *lane) plan.Site {
 		site, ok := sites[lane.name]
 		if !ok {
 			site = plan.NewSite(lane.name)
