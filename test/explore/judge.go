@@ -130,7 +130,7 @@ func (c comparison) compare(site plan.Site, want plan.Outcome) *mismatch {
 		return nil
 	case want.Result == plan.Forwarded && reached:
 		return c.compareForwarded(want)
-	case reached, !c.hasResult(want):
+	case reached && !c.onlyEarlierTryForwarded(), !c.hasResult(want):
 		return c.otherOutcome(want)
 	case c.kind == call, c.kind == connection, want.Result == plan.Unserved:
 		return nil
@@ -147,6 +147,12 @@ func (c comparison) compare(site plan.Site, want plan.Outcome) *mismatch {
 		return nil
 	}
 	return c.checkErrorPage(want)
+}
+
+// onlyEarlierTryForwarded reports whether a backend has seen only a try that the client then repeated, and a version of
+// the site allows that. The response may then come from another version.
+func (c comparison) onlyEarlierTryForwarded() bool {
+	return c.lastSeen().at.Before(c.sent) && len(c.outcomes(plan.Forwarded)) > 0
 }
 
 // hasResult reports whether the response is of the kind that an outcome without a backend gives.
