@@ -49,6 +49,11 @@ func (b *h2TestClient) round(n int, block, body []byte) {
 		b.t.Fatal(err)
 	}
 	b.out = b.out[:0]
+	b.await(n)
+}
+
+// await reads until n responses have ended.
+func (b *h2TestClient) await(n int) {
 	for n > 0 {
 		if _, err := io.ReadFull(b.conn, b.buf[:http2.HeaderSize]); err != nil {
 			b.t.Fatal(err)

@@ -149,7 +149,8 @@ func TestIdle_buffers(t *testing.T) {
 		runOnLoop(l, func() {})
 	}
 	b.id += 2
-	b.round(10, block, make([]byte, 10_000)) // eleven requests are now sent, but only ten responses are read
+	b.round(10, block, make([]byte, 10_000))
+	b.await(1) // an unread response may not fit in the socket's buffers
 	held := func() (list []string) {
 		note := func(name string, b []byte) {
 			if b != nil {
