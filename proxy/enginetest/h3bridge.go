@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quic-go/quic-go"
@@ -67,6 +67,7 @@ func crossToH3(client *net.TCPConn, addr string) {
 			return
 		}
 		done := make(chan struct{})
+		var bodyEnded atomic.Bool
 		wg.Go(func() {
 			defer close(done)
 			if relayH3Response(client, stream, r.Method) != nil {
@@ -74,12 +75,13 @@ func crossToH3(client *net.TCPConn, addr string) {
 				client.Close()
 			} else if r.ContentLength != 0 {
 				// If the engine has stopped reading the body, close the connection, as the engine would with HTTP/1.1.
-				if <-stream.Context().Done(); !errors.Is(context.Cause(stream.Context()), quic.ErrStreamClosed) {
+				// It may also stop between the body's last byte and the end of the stream, which loses nothing.
+				if <-stream.Context().Done(); !bodyEnded.Load() {
 					_ = client.CloseWrite() // fails only if the client is gone
 				}
 			}
 		})
-		if sendH3Request(stream, r) != nil {
+		if sendH3Request(stream, r, &bodyEnded) != nil {
 			return
 		}
 		if _, err := in.Peek(1); err != nil {
@@ -108,8 +110,8 @@ func relayOverTCP(client *net.TCPConn, in io.Reader, r *http.Request, addr strin
 	}
 }
 
-// sendH3Request returns an error only if the client has failed to send its body.
-func sendH3Request(stream *quic.Stream, r *http.Request) error {
+// sendH3Request returns an error only if the client has failed to send its body. It sets bodyEnded once it has the whole body.
+func sendH3Request(stream *quic.Stream, r *http.Request, bodyEnded *atomic.Bool) error {
 	fields := []string{":method", r.Method, ":scheme", "https", ":path", r.RequestURI, ":authority", r.Host}
 	hop := strings.FieldsFunc(strings.ToLower(strings.Join(r.Header["Connection"], ","))+",connection,upgrade,keep-alive", func(c rune) bool { return c == ',' || c == ' ' })
 	for name, values := range r.Header {
@@ -126,6 +128,7 @@ func sendH3Request(stream *quic.Stream, r *http.Request) error {
 	_, _ = stream.Write(h3Section(fields...))
 	for buf := make([]byte, 16<<10); ; {
 		n, err := r.Body.Read(buf)
+		bodyEnded.Store(err == io.EOF)
 		if n > 0 {
 			_, _ = stream.Write(h3Frame(h3Data, buf[:n]))
 		}
