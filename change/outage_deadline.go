@@ -26,7 +26,7 @@ func (a *adviser) advisePassedDeadlines() {
 	if more := len(names) - maxNamed; more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	a.pendingNotes = append(a.pendingNotes, "the running requests and connections of these backends are closed at once, because their drain deadline has passed: "+
+	a.pendingNotes = append(a.pendingNotes, "the running requests and connections of these backends are closed immediately, because their drain deadline has passed: "+
 		list+"; to let them finish, drain the backends before this change")
 }
 

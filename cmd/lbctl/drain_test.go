@@ -7,7 +7,7 @@ import (
 
 func TestRollback_warnsOfPassedDeadline(t *testing.T) {
 	t.Parallel()
-	const warning = "closed at once"
+	const warning = "closed immediately"
 	w := newWorld(t)
 	w.stdin = `backends: [{id: a, address: "h:1", admin_state: stopped, drain: {deadline: "2020-01-01T00:00:00Z", on_deadline: close}}]`
 	w.follow([]siteStep{

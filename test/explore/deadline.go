@@ -13,7 +13,7 @@ import (
 	"github.com/lbnode/lbnode/test/explore/plan"
 )
 
-// A restore or a rollback can bring back a drain deadline that has passed, which closes a backend's connections at once
+// A restore or a rollback can bring back a drain deadline that has passed, which immediately closes a backend's connections
 // (docs/guides/drain.md, "Set a deadline").
 
 // bringBack runs a command that brings back old versions of backends. It excuses the connections that their deadlines
