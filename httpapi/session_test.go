@@ -391,6 +391,20 @@ func TestSession_staysEnded(t *testing.T) {
 	}
 }
 
+func TestSession_outlastsRestoreWithKeyFile(t *testing.T) {
+	t.Parallel()
+	h := newLoginHarness(t)
+	token := h.logIn("staff")
+	saved := h.do(http.MethodGet, "/snapshot", "", h.root).want(http.StatusOK).body
+	h.patchProvider(`{"session_lifetime":"2h"}`)
+	h.do(http.MethodPut, "/snapshot", decrypted(t, saved), h.root, noType, ofBackup).want(http.StatusOK)
+	h.wantRole(token, state.RoleViewer)
+
+	h.patchProvider(endSessions)
+	h.do(http.MethodPut, "/snapshot", decrypted(t, saved), h.root, noType, ofBackup).want(http.StatusOK)
+	h.do(http.MethodGet, "/whoami", "", bearer(token)).want(http.StatusUnauthorized)
+}
+
 func TestSession_callerCannotChooseTheKey(t *testing.T) {
 	t.Parallel()
 	h := &loginHarness{provider: oidctest.New(t), now: time.Now()}

@@ -98,7 +98,7 @@ func putSnapshot(c *call) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	v := c.latestView()
+	v := c.s.cfg.Store.View()
 	if err := c.s.revoked(c.r, c.caller); err != nil { // access may have been revoked during a slow upload
 		return response{}, err
 	}
@@ -136,7 +136,7 @@ func putSnapshot(c *call) (response, error) {
 	return response{body: out}, nil
 }
 
-// readRestoration reads the backup in the request body and prepares its objects for restoring.
+// readRestoration reads the backup in the request body, catches up with the leader, and prepares the objects for restoring.
 func (c *call) readRestoration() (*state.Restoration, *backup.Backup, error) {
 	force, err := c.params.flag(paramForce)
 	if err != nil {
@@ -165,6 +165,7 @@ func (c *call) readRestoration() (*state.Restoration, *backup.Backup, error) {
 	if err != nil {
 		return nil, nil, badBackup(err)
 	}
+	contents.KeepCiphertexts(c.latestView(), keyring)
 	r, err := state.NewRestoration(slices.Values(contents.Specs))
 	if err != nil {
 		return nil, nil, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -72,6 +73,55 @@ func TestSnapshot_saveChangeRestoreRollback(t *testing.T) {
 	}
 	if f, _ := h.store.View().Frontend("f"); f.Secret != "another" || h.do("GET", "/backends/b", "").status != http.StatusOK {
 		t.Error("the rollback did not bring back what was before the restore")
+	}
+}
+
+// decrypted returns a backup of the harness as lbctl uploads it with --key-file.
+func decrypted(t *testing.T, saved string) string {
+	t.Helper()
+	b, err := backup.Read(strings.NewReader(saved))
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyring, _ := (&apitest.Backups{Keys: []byte{1}}).Box()
+	var out strings.Builder
+	if err := b.WriteOpened(&out, keyring); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestSnapshot_restoresOnlyChangedSecrets(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name string
+		keys []byte // of the cluster at the time of the restore
+		want []string
+	}{
+		{"same key", []byte{1}, []string{"changed"}},
+		{"during a rotation", []byte{2, 1}, []string{"changed"}},
+		{"key lost", []byte{2}, []string{"changed", "company", "unchanged"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			keys := &apitest.Backups{Keys: []byte{1}}
+			h := newHarness(t, func(c *httpapi.Config) { c.Backups = keys })
+			h.do("POST", "/providers", companyProvider).want(http.StatusCreated)
+			h.do("PUT", "/notifiers/unchanged", `{"url":"https://hooks.invalid/a"}`).want(http.StatusCreated)
+			h.do("PUT", "/notifiers/changed", `{"url":"https://hooks.invalid/b"}`).want(http.StatusCreated)
+			saved := decrypted(t, h.do("GET", "/snapshot", "").body)
+			h.do("PATCH", "/notifiers/changed", `{"url":"https://hooks.invalid/c"}`).want(http.StatusOK)
+			keys.Keys = tt.keys
+
+			var got []string
+			for _, o := range h.do("PUT", "/snapshot", saved, noType, ofBackup).restored(t).Objects {
+				got = append(got, o.ID)
+			}
+			slices.Sort(got)
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("the restore changed %q, want %q", got, tt.want)
+			}
+		})
 	}
 }
 

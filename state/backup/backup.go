@@ -13,6 +13,7 @@
 package backup
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -190,6 +191,38 @@ func (b *Backup) addOpened(out *Contents, s state.Spec, keyring *seal.Keyring) e
 func (b *Backup) Specs(keyring *seal.Keyring) ([]state.Spec, error) {
 	contents, err := b.Open(keyring)
 	return contents.Specs, err
+}
+
+// KeepCiphertexts gives each secret that is unchanged in v its ciphertext from v. The state compares ciphertexts, so a
+// restore would otherwise replace the object, and end the sessions of a provider.
+func (c Contents) KeepCiphertexts(v *state.View, keyring *seal.Keyring) {
+	for i, s := range c.Specs {
+		stored := v.Get(s.Kind(), s.ObjectID())
+		if stored == nil || len(state.SecretsOf(s)) == 0 {
+			continue
+		}
+		copied, secrets := withSecrets(s)
+		_, storedSecrets := withSecrets(stored.Spec())
+		for _, secret := range secrets {
+			for _, was := range storedSecrets {
+				if secret.inState && secret.equals(was, keyring) {
+					*secret.text = *was.text
+				}
+			}
+		}
+		c.Specs[i] = copied
+	}
+}
+
+// equals reports whether two encrypted secrets have the same purpose and plaintext. One that cannot be decrypted equals
+// none, so a restore replaces it.
+func (h secretText) equals(other secretText, keyring *seal.Keyring) bool {
+	if h.purpose != other.purpose {
+		return false
+	}
+	plain, err := keyring.Open(h.purpose, *h.text)
+	otherPlain, otherErr := keyring.Open(other.purpose, *other.text)
+	return err == nil && otherErr == nil && bytes.Equal(plain, otherPlain)
 }
 
 // resealSpec returns a copy of the decrypted spec plain, with the secrets re-encrypted that the replicated state keeps
