@@ -17,8 +17,8 @@ import (
 
 func (v *visit) origin() string { return strings.TrimSuffix(v.url(), v.Path) }
 
-// login returns the client's session for the host of a visit. A restore may or may not end sessions, so clients then
-// forget theirs.
+// login returns the client's session for the host of a visit. Clients forget theirs at a restore that may or may not
+// end sessions.
 func (c *client) login(v *visit) (login, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -106,6 +106,9 @@ func (c comparison) excuse(m *mismatch) string {
 		if len(c.versions) > 1 && c.status == http.StatusBadRequest && strings.HasSuffix(c.Path, encodedName) {
 			return "a new rewrite may match its encoded slash" // docs/reference/actions.md, "Rewrites and redirects"
 		}
+		if c.Session != "" && c.askedToLogIn() && c.lane.lab.troubles.any(c.lasted(), loggingOut) {
+			return "its session was ended" // docs/guides/company-login.md, "End sessions"
+		}
 		if c.status == http.StatusBadRequest && c.poolHas(c.configured(), slices.Equal, broken) {
 			c.lane.outage.failed(c.visit)
 			return "its backends do not speak the pool's protocol" // docs/reference/fields.md, proxy_protocol
@@ -122,6 +125,11 @@ func (c comparison) excuse(m *mismatch) string {
 		}
 	}
 	return ""
+}
+
+// askedToLogIn reports whether the response is that for a visitor without a session.
+func (c comparison) askedToLogIn() bool {
+	return c.status == http.StatusFound || c.status == http.StatusUnauthorized
 }
 
 func (c comparison) excuseByNode() string {

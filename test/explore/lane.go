@@ -23,8 +23,8 @@ type lane struct {
 
 	openVerdicts openVerdicts
 
-	addresses atomic.Int64 // the number of clients so far
-	restores  atomic.Int64
+	addresses atomic.Int64              // the number of clients so far
+	restores  atomic.Int64              // counts the starts and ends of the restores that may end sessions
 	stepBegan atomic.Pointer[time.Time] // nil between the steps
 	busy      atomic.Bool               // it has steps to run
 	// changedForWorse is set once a change has refused a client that was served before.

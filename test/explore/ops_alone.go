@@ -100,10 +100,13 @@ func (l *lab) restore(s plan.Step) bool {
 
 // restoreSites runs a command that restores a backup of some sites. The other lanes lose theirs.
 func (l *lab) restoreSites(o *operator, line string, sites map[plan.Lane]plan.Site) reply {
-	defer l.troubles.begin(loggingOut, "")(time.Second)
-	for _, lane := range l.lanes {
-		lane.restores.Add(1)
-		defer lane.restores.Add(1)
+	// Once sessions have been ended, the backup may have another session key (docs/guides/company-login.md, "End sessions").
+	if l.troubles.any(ever(), loggingOut) {
+		defer l.troubles.begin(loggingOut, "")(time.Second)
+		for _, lane := range l.lanes {
+			lane.restores.Add(1)
+			defer lane.restores.Add(1)
+		}
 	}
 	return l.changeAll(o, line, func(lane *lane) plan.Site {
 		site, ok := sites[lane.name]
