@@ -106,7 +106,8 @@ func (c comparison) excuse(m *mismatch) string {
 		if len(c.versions) > 1 && c.status == http.StatusBadRequest && strings.HasSuffix(c.Path, encodedName) {
 			return "a new rewrite may match its encoded slash" // docs/reference/actions.md, "Rewrites and redirects"
 		}
-		if c.Session != "" && c.askedToLogIn() && c.lane.lab.troubles.any(c.lasted(), loggingOut) {
+		// A node with a configuration from before the end rejects the later sessions.
+		if c.Session != "" && c.askedToLogIn() && c.lane.lab.troubles.any(c.configured(), loggingOut) {
 			return "its session was ended" // docs/guides/company-login.md, "End sessions"
 		}
 		if c.status == http.StatusBadRequest && c.poolHas(c.configured(), slices.Equal, broken) {
