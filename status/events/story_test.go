@@ -387,6 +387,21 @@ func TestStory_failingChangeIsOneAlarm(t *testing.T) {
 	})
 }
 
+// The verdict on a change can outlast the repair of the backends.
+func TestStory_strayFailureWhileChangeIsBlamed(t *testing.T) {
+	t.Parallel()
+	afterMistake(t, func(t *testing.T, s *site) {
+		s.blamed = []verdict.Failure{{Changes: []uint64{7}, Severe: true, Hosts: []verdict.FailingHost{{Name: "shop.test"}}}}
+		s.run(40, fault{failing: 1})
+		s.run(35, fault{})
+		for _, backend := range []string{"a", "c"} {
+			s.requests.Backend(backend).Add(stats.Outcome{Status: http.StatusInternalServerError})
+		}
+		s.run(60, fault{})
+		s.expect(t, "started change_failing 7 critical")
+	})
+}
+
 func TestStory_rollbackDoesNotHelp(t *testing.T) {
 	t.Parallel()
 	afterMistake(t, func(t *testing.T, s *site) {

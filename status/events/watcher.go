@@ -211,16 +211,18 @@ func (r *round) followsRepair() bool {
 }
 
 // recentAlarm returns the worst level at which the clients that f concerns were reported as failing, or "". It considers
-// the open events of those clients' routes and streams, and the outages that are waiting for their end or have ended lately.
+// the open events of those clients' routes and streams and of the changes that made them fail, and the outages that are
+// waiting for their end or have ended lately.
 func (r *round) recentAlarm(f status.Finding) (level string) {
 	if r.alarmed == nil {
 		r.alarmed = map[status.Object]string{}
 		for k, e := range r.latest {
 			isOpen := e.Type == api.EventStarted
 			isEntrance := e.Kind == "route" || e.Kind == "stream"
+			isCause := status.CodeNamed(e.Code).Role == status.Cause
 			isRecent := r.Now.Sub(e.Time) < aftermath
 			if isOpen {
-				isRecent = isEntrance || !r.shown[k]
+				isRecent = isEntrance || isCause || !r.shown[k]
 			}
 			if !isRecent || !reportsFailures(e) {
 				continue
