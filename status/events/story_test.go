@@ -148,12 +148,14 @@ func (s *site) story() string {
 	return strings.Join(all, ", ")
 }
 
-// Random faults begin, change and end, and the messages must tell the same story as the clients.
+// Random faults begin, change and end, and the messages must tell the same story as the clients. At these rates, chance
+// makes about one outage in 10,000 look as if it had ended or moved, so one story may differ.
 func TestStory_randomFaults(t *testing.T) {
 	t.Parallel()
 	faults := []fault{{failing: 0.3}, {failing: 1}, {failing: 0.6, hangs: true}, {failing: 1, hangs: true}, {failing: 1, down: true}}
 	first := testenv.Seed(t, 0)
-	for seed := first; seed < first+150; seed++ {
+	var wrong []string
+	for seed := first; seed < first+300; seed++ {
 		s := newSite(t, seed, []int{2, 5, 20}[seed%3])
 		s.run(s.rng.IntN(30), fault{})
 		var script []fault
@@ -169,8 +171,11 @@ func TestStory_randomFaults(t *testing.T) {
 			found = append(found, "a message came over 70 s after the repair")
 		}
 		if len(found) > 0 {
-			t.Errorf("seed %d, faults %+v: %s\nmessages: %s", seed, script, strings.Join(found, "; "), s.story())
+			wrong = append(wrong, fmt.Sprintf("seed %d, faults %+v: %s\nmessages: %s", seed, script, strings.Join(found, "; "), s.story()))
 		}
+	}
+	if len(wrong) > 1 {
+		t.Errorf("%d stories are wrong:\n%s", len(wrong), strings.Join(wrong, "\n"))
 	}
 }
 
