@@ -175,6 +175,18 @@ func (v *visit) String() string {
 	for _, s := range v.seen() {
 		got += fmt.Sprintf(", seen by %s as %s%s", s.backend, s.host, s.path)
 	}
-	return fmt.Sprintf("the %s %s %s of %s (%s) through %s got %s, after %s", v.kind, v.Method, v.url(), v.client.name, v.Address, v.client.entry.address,
-		got, v.end.Sub(v.start).Round(time.Millisecond))
+	return fmt.Sprintf("the %s %s %s of %s (%s) through %s got %s, after %s, %s", v.kind, v.Method, v.url(), v.client.name, v.Address, v.client.entry.address,
+		got, v.end.Sub(v.start).Round(time.Millisecond), v.describeConnection())
+}
+
+// describeConnection gives the age of the visit's connection, which shows whether an old process may have had it.
+func (v *visit) describeConnection() string {
+	age := v.start.Sub(v.conn.opened).Round(time.Millisecond)
+	switch {
+	case !v.conn.opened.Before(v.start):
+		return "on a new connection"
+	case v.conn.used.IsZero():
+		return fmt.Sprintf("on an unused connection from %s before", age)
+	}
+	return fmt.Sprintf("on a used connection from %s before", age)
 }
