@@ -185,6 +185,10 @@ func (c *cluster) serve(count int) []*backend {
 	n.must(2, http.MethodPut, "/routes/all", api.RouteInput{
 		ID: "all", BackendPool: "web", Match: api.MatchInput{Path: "/"}, Timeouts: &api.TimeoutsInput{FirstByte: "2s"},
 	})
+	// Requests before the first health check fail, and five of them make a finding.
+	for _, b := range backends {
+		c.health(formTime, b.id, api.Healthy)
+	}
 	c.reach(backends, c.alive()...)
 	return backends
 }
