@@ -19,6 +19,7 @@ import (
 func testConnectTimeout(t *testing.T, mk New) {
 	log, silent := make(entries, 10), deaf(t)
 	w := newConfigured(t, mk, func(c *proxy.Config) { c.AccessLog = log }, `,"timeouts":{"connect":"3s"}`, silent)
+	w.forbidPauses("web") // the wait for a restart ends with the timeout, so it could add an attempt
 	retries := func() uint64 { return w.p.Stats().Route("r").Snapshot().Errors[stats.Retry.String()] }
 	wantCode(t, w.dial().send(get), 504, "connect_timeout")
 	if e := log.next(t); e.Status != 504 || e.Result != stats.ConnectTimeout || e.Reason != "connect_timeout" || e.Backend != "b0" || e.Attempts != 1 || retries() != 0 {
