@@ -58,6 +58,7 @@ func (l *lane) edit(s plan.Step) bool {
 	preview, send := l.sender(o, e, way, after)
 	checked := func() reply {
 		began := time.Now()
+		draining := o.poolsLosingBackends()
 		predicted := preview()
 		if predicted.unsure() {
 			l.lab.rejected(o, predicted, began)
@@ -67,7 +68,7 @@ func (l *lane) edit(s plan.Step) bool {
 		}
 		sent := time.Now()
 		r := send()
-		l.checkPreview(o, predicted, r, time.Since(sent))
+		l.checkPreview(o, predicted, r, time.Since(sent), draining)
 		l.checkAccepted(s, e, r)
 		if way == plan.Command || way == plan.Expose || way == plan.Object {
 			r = l.checkFlagWarnings(s, e, r)
@@ -224,12 +225,23 @@ func (l *lane) dashboardSender(o *operator, e plan.Edit) (preview, send func() r
 	return preview, send
 }
 
+// poolsLosingBackends returns the pools that have a backend which the cluster removes once it is drained.
+func (o *operator) poolsLosingBackends() (pools []string) {
+	all, _ := get[[]api.Backend](o.lab.calmNode(o.step.Node), "/backends?limit=1000")
+	for _, b := range all {
+		if b.AdminState == "decommissioned" {
+			pools = append(pools, b.Pool)
+		}
+	}
+	return pools
+}
+
 // shortestCheck is the shortest timeout that plans give a health check.
 const shortestCheck = 900 * time.Millisecond
 
 // checkPreview applies rule 6 to a preview: the change touches the same objects and fields, and has the same warnings.
-// took is the duration of the change.
-func (l *lane) checkPreview(o *operator, predicted, r reply, took time.Duration) {
+// took is the duration of the change, and draining is the result of poolsLosingBackends before the preview.
+func (l *lane) checkPreview(o *operator, predicted, r reply, took time.Duration, draining []string) {
 	type effects struct {
 		Objects []api.ObjectChange `json:"objects"`
 	}
@@ -252,7 +264,12 @@ func (l *lane) checkPreview(o *operator, predicted, r reply, took time.Duration)
 		return
 	}
 	want, _ := decodeReply[effects](predicted)
-	if a, b := summarize(want.Objects), summarize(made.Objects); a != b {
+	// A draining backend keeps its pool from being deleted, but it may have gone since the preview.
+	freed := func(c api.ObjectChange) bool {
+		foreseen := slices.ContainsFunc(want.Objects, func(p api.ObjectChange) bool { return p.Kind == c.Kind && p.ID == c.ID })
+		return c.Kind == "pool" && c.Effect == "deleted" && !foreseen && slices.Contains(draining, c.ID)
+	}
+	if a, b := summarize(want.Objects), summarize(slices.DeleteFunc(slices.Clone(made.Objects), freed)); a != b {
 		l.violate(v, "%s: the preview has %s, and the change %s", o.step, a, b)
 	}
 	for _, warning := range r.warnings {
