@@ -176,7 +176,9 @@ func throw(ctx context.Context, t *testing.T, network, addr string, p []byte) {
 	t.Helper()
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, network, addr)
 	if err != nil {
-		if !errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		// The socket's deadline can pass before the context's timer fires.
+		timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+		if !timedOut && ctx.Err() == nil {
 			t.Errorf("%s %s: %v", network, addr, err)
 		}
 		return
