@@ -47,7 +47,6 @@ func TestHealth_backendHangs(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	backends := c.serve(3)
-	c.nodes[0].must(200, http.MethodPatch, "/pools/web", `{"health":{"timeout":"300ms"}}`)
 	victim := backends[1]
 	l := startLoad(t, "/", c.nodes...)
 	l.more(t, 50, c.nodes...)
@@ -68,7 +67,8 @@ func TestHealth_backendHangs(t *testing.T) {
 	c.health(formTime, victim.id, api.Healthy)
 	c.reach(backends, c.nodes...)
 	l.stop()
-	l.wantAtMost(t, 2*l.workers, time.Time{}, c.nodes...)
+	// Two checks time out in over 4 s. Meanwhile, a worker can lose a request every 2 s. One more allows for a late verdict.
+	l.wantAtMost(t, 4*l.workers, time.Time{}, c.nodes...)
 	l.wantAtMost(t, 0, noticed, c.nodes...)
 }
 
@@ -77,7 +77,7 @@ func TestHealth_backendFlaps(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	backends := c.serve(3)
-	c.nodes[0].must(200, http.MethodPatch, "/pools/web", `{"health":{"interval":"100ms","timeout":"100ms","rise":1,"fall":1}}`)
+	c.nodes[0].must(200, http.MethodPatch, "/pools/web", `{"health":{"interval":"100ms","rise":1,"fall":1}}`)
 	c.same()
 	lastIndex := func() uint64 {
 		st, err := c.leader().status()
