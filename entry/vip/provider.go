@@ -129,6 +129,9 @@ func (k *Keeper) syncRoute(v *state.VIP, r *route, now time.Duration) {
 	h := k.holds[v.IP()]
 	r.holds = h != nil && h.open && h.until > now
 	if r.holds {
+		if k.routedElsewhere(v, now) {
+			r.certain = false // this node may have missed the heartbeats that reported the other's take
+		}
 		r.noteResult(k.cfg.Hook.Hold(v.IP(), k.epochOf(h, now), h.until), now)
 		return
 	}
@@ -155,6 +158,13 @@ func (k *Keeper) syncRoute(v *state.VIP, r *route, now time.Duration) {
 		r.released = true
 		k.cfg.Hook.Release(v.IP())
 	}
+}
+
+// routedElsewhere reports whether another live node says that the provider routes an address to it.
+func (k *Keeper) routedElsewhere(v *state.VIP, now time.Duration) bool {
+	return k.table.find(now, func(id string, b Beat) bool {
+		return id != k.cfg.Node && b.hookState(v.ID).routed()
+	}) != ""
 }
 
 // noteResult records the result of take on the holder.

@@ -265,6 +265,30 @@ func TestProvider_successorFails(t *testing.T) {
 	})
 }
 
+// A new holder leaves as soon as its take has succeeded, and the previous holder misses that heartbeat. When the address
+// returns to it, it must not rely on its old route.
+func TestProvider_briefSuccessor(t *testing.T) {
+	inCloud(t, func(t *testing.T, l *lab) {
+		l.patch(`{"nodes":["n3","n2","n1"]}`)
+		l.breakHooks("n2")
+		l.to("n3")
+		for route := ""; route != "n3"; l.set(func() { route = l.cloud.route }) {
+			time.Sleep(time.Millisecond)
+		}
+		l.set(func() {
+			l.deaf["n2"] = true
+			l.drains["n3"] = true
+		})
+		for l.holder() == "n3" {
+			time.Sleep(time.Millisecond)
+		}
+		l.set(func() { l.deaf["n2"] = false })
+		if got := l.served(20 * time.Second); got != "n1" {
+			t.Errorf("the provider routes to %s, want n1; the moves are %+v", got, l.recorded().Moves)
+		}
+	})
+}
+
 // The call of an interrupted move takes effect after the previous holder has taken the address back.
 func TestProvider_interruptedMove(t *testing.T) {
 	inCloud(t, func(t *testing.T, l *lab) {
