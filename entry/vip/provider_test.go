@@ -272,15 +272,22 @@ func TestProvider_briefSuccessor(t *testing.T) {
 		l.patch(`{"nodes":["n3","n2","n1"]}`)
 		l.breakHooks("n2")
 		l.to("n3")
-		for route := ""; route != "n3"; l.set(func() { route = l.cloud.route }) {
+		begun := time.Now()
+		step := func() {
+			if time.Since(begun) > time.Minute {
+				t.Fatalf("the address does not move; the moves are %+v", l.recorded().Moves)
+			}
 			time.Sleep(time.Millisecond)
+		}
+		for route := ""; route != "n3"; l.set(func() { route = l.cloud.route }) {
+			step()
 		}
 		l.set(func() {
 			l.deaf["n2"] = true
 			l.drains["n3"] = true
 		})
 		for l.holder() == "n3" {
-			time.Sleep(time.Millisecond)
+			step()
 		}
 		l.set(func() { l.deaf["n2"] = false })
 		if got := l.served(20 * time.Second); got != "n1" {
