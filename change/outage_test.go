@@ -181,6 +181,18 @@ func TestOutages_routing(t *testing.T) {
 		{"one method", "", `patch route shop {"match":{"method":"GET"}}`, "shop.test/ with the method POST"},
 		{"exact path", "", `patch route shop {"match":{"path_type":"exact"}}`, "shop.test/* are no longer served"},
 		{"priority", `put route dead {"backend_pool":"empty"}`, `patch route dead {"priority":1}`, `route "dead" takes them from route "shop"`},
+		{
+			"path widened to all hosts", `put route api {"backend_pool":"web","match":{"host":"shop.test","path":"/api"},"listeners":["office"]}`,
+			`put route api {"priority":1,"backend_pool":"wbe"}`, `shop.test/ are no longer served; route "api" takes them from route "shop"`,
+		},
+		{
+			"site and its hidden path", `put route api {"priority":-1,"backend_pool":"web","match":{"host":"shop.test","path":"/api"}}`,
+			`delete route api; delete route shop`, lost,
+		},
+		{
+			"site and its hidden header", `put route beta {"priority":-1,"backend_pool":"web","match":{"host":"shop.test","headers":{"X-Beta":"1"}}}`,
+			`delete route beta; delete route shop`, lost,
+		},
 		{"route that gets no requests", `put route first {"priority":1,"backend_pool":"other","match":{"host":"shop.test"}}`, `patch route shop {"backend_pool":"wbe"}`, ""},
 		{"other site takes all hosts", "", `put route all {"priority":1,"backend_pool":"other"}`, "serves all hosts from another pool"},
 		{"one path of all hosts", "", `put route acme {"priority":1,"backend_pool":"other","match":{"path":"/.well-known"}}`, ""},

@@ -57,7 +57,7 @@ type Survey struct {
 	c             *comparison
 	before, after *version
 	outages       []Outage
-	reported      map[outageKey]bool
+	reported      map[outageKey]example
 	ours          map[string]bool     // caches isOurs
 	within        map[string][]string // caches hostsWithin
 }
@@ -69,6 +69,12 @@ type outageKey struct {
 	entrances     string
 }
 
+// example is the sample that an Outage shows.
+type example struct {
+	index  int // in Survey.outages
+	detail int // see witness.detail
+}
+
 // NewSurvey returns a survey that stops when ctx ends, or when it has found limit outages.
 func NewSurvey(ctx context.Context, before, after *state.View, facts Facts, limit int) *Survey {
 	c := newComparison(before, after)
@@ -78,7 +84,7 @@ func NewSurvey(ctx context.Context, before, after *state.View, facts Facts, limi
 		c:        c,
 		before:   &version{c.before, newNetwork(before, facts), facts.Before},
 		after:    &version{c.after, newNetwork(after, facts), facts.After},
-		reported: map[outageKey]bool{},
+		reported: map[outageKey]example{},
 		ours:     map[string]bool{},
 		within:   map[string][]string{},
 	}
@@ -274,17 +280,28 @@ func (s *Survey) compare(w witness) {
 			key.entrances = fmt.Sprint(l.at)
 			l.Place = w.place(&l.at)
 		}
-		if s.reported[key] {
+		if _, covered := s.reported[key]; covered && w.Host != l.general {
 			continue
 		}
 		key.host = w.Host
-		if !s.reported[key] {
-			s.reported[key] = true
-			s.outages = append(s.outages, l.Outage)
-		}
+		s.record(key, w, l.Outage)
 	}
 	if len(s.outages) >= s.c.limit {
 		s.c.stopped = true
+	}
+}
+
+// record keeps one outage for each key, that of the most general sample. The samples of a route for one path may come
+// before those of the route for the whole site.
+func (s *Survey) record(key outageKey, w witness, o Outage) {
+	shown, ok := s.reported[key]
+	switch {
+	case !ok:
+		s.reported[key] = example{len(s.outages), w.detail()}
+		s.outages = append(s.outages, o)
+	case w.detail() < shown.detail:
+		s.reported[key] = example{shown.index, w.detail()}
+		s.outages[shown.index] = o
 	}
 }
 
@@ -377,6 +394,14 @@ func (w witness) url(at entrance) string {
 		host += fmt.Sprint(":", at.Number)
 	}
 	return w.scheme() + "://" + strings.ReplaceAll(host+w.Path, unused, "*")
+}
+
+// detail measures the path and the conditions of a sample. All methods other than GET count the same.
+func (w witness) detail() int {
+	if w.Method != http.MethodGet {
+		w.Method = otherMethod
+	}
+	return len(w.place(nil))
 }
 
 // place describes a request for a warning. If at is nil, it omits the scheme and the port.
