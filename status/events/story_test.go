@@ -195,6 +195,53 @@ func TestStory_lastFailureIsNoNewAlarm(t *testing.T) {
 	}
 }
 
+// One more request fails some seconds after the repair, so that one backend shows the recovery later than the other, or
+// than the route. The seeds are among the few in a thousand that bring this about.
+func TestStory_lateFailureWhileOutageEnds(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		hangs   bool
+		rate    int
+		longest int // the most seconds from the repair to the failure
+		seeds   []uint64
+	}{
+		{true, 2, 10, []uint64{324, 860, 1232, 1280, 1482, 1640}},
+		{false, 2, 14, []uint64{7233, 8859}},
+		{false, 4, 14, []uint64{7352, 8681}},
+	} {
+		for _, seed := range tt.seeds {
+			outage := fault{failing: 1, hangs: tt.hangs}
+			s := newSite(t, seed, tt.rate)
+			s.run(s.rng.IntN(5), fault{})
+			s.run(22, outage)
+			s.messages = nil
+			s.run(3+s.rng.IntN(tt.longest-2), fault{})
+			s.request(1, outage)
+			s.run(70, fault{})
+			if strings.Contains(s.story(), "started") {
+				t.Errorf("seed %d: the messages after the repair are %q", seed, s.story())
+			}
+		}
+	}
+}
+
+// A backend that keeps failing after an outage is reported, although retries hide it from the clients.
+func TestStory_backendStaysBrokenAfterOutage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, testenv.Seed(t, 1), busy)
+	s.run(30, fault{failing: 1})
+	s.messages = nil
+	for range 40 {
+		for range 10 {
+			s.requests.Backend("a").Add(stats.Outcome{Status: http.StatusBadGateway})
+		}
+		s.run(1, fault{})
+	}
+	if !strings.Contains(s.story(), "started errors a warning") {
+		t.Errorf("the messages are %q, want a warning about backend a", s.story())
+	}
+}
+
 func TestStory_crashIsRepaired(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, testenv.Seed(t, 1), 5)

@@ -81,6 +81,7 @@ type round struct {
 	// announced holds the worst level of the events that stand for the failures of each route and stream.
 	announced map[status.Object]string
 	alarmed   map[status.Object]string // see recentAlarm; nil until it is needed
+	inOutage  map[status.Object]bool   // see noteOutage
 	out       []Record
 }
 
@@ -103,7 +104,9 @@ func (w *Watcher) Observe(s Survey) []Record {
 		}
 	}
 	var absent []Record
+	r.inOutage = map[status.Object]bool{}
 	for _, e := range open {
+		r.noteOutage(e)
 		switch {
 		case r.shown[keyOf(e)]:
 		case hidden[keyOf(e)] || r.holds(e):
@@ -261,7 +264,7 @@ func (r *round) start(f status.Finding) {
 			return
 		}
 	}
-	if !r.lasted(k, change{}, code.Delay) {
+	if !r.lasted(k, change{}, r.startDelay(f)) {
 		return
 	}
 	if f.Fix == "" && f.Requests != "" {
@@ -271,6 +274,32 @@ func (r *round) start(f status.Finding) {
 		f.Text = "as seen from " + r.w.Node + ", " + f.Text
 	}
 	r.report(recordOf(f))
+}
+
+// noteOutage marks the routes and streams of an open event about failures, if it is still shown or its clients are served
+// again. Otherwise the event is being held, or is about to be replaced.
+func (r *round) noteOutage(e Record) {
+	if !reportsFailures(e) {
+		return
+	}
+	if r.shown[keyOf(e)] || FailureLevel(r.Diagnosis, e) == "" {
+		for _, entrance := range e.entrances(r.Diagnosis) {
+			r.inOutage[entrance] = true
+		}
+	}
+}
+
+// startDelay returns how long a finding must last. Backends show the end of an outage at different times, so a warning
+// about one of them also waits for as long as that end takes to be reported.
+func (r *round) startDelay(f status.Finding) time.Duration {
+	code := status.CodeNamed(f.Code)
+	if code.Role != status.Symptom || f.Kind != "backend" || f.Level != api.LevelWarning {
+		return code.Delay
+	}
+	if slices.ContainsFunc(r.Entrances(f.Object(), f.Pool), func(o status.Object) bool { return r.inOutage[o] }) {
+		return code.Delay + endAfter
+	}
+	return code.Delay
 }
 
 // end reports the end of an absent finding, once that has lasted.
