@@ -291,8 +291,8 @@ func (s *Survey) compare(w witness) {
 	}
 }
 
-// record keeps one outage for each key, that of the most general sample. The samples of a route for one path may come
-// before those of the route for the whole site.
+// record keeps one outage for each key. A more general sample, such as shop.test/, replaces an earlier one, such as
+// shop.test/api.
 func (s *Survey) record(key outageKey, w witness, o Outage) {
 	shown, ok := s.reported[key]
 	switch {
