@@ -144,9 +144,9 @@ func (a *app) reportRestart(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, outcomeWait)
 	defer cancel()
 	health, _, err := invoke(ctx, a, (*client.Client).ServiceHealth)
-	for err != nil && a.temporary(err) || err == nil && slices.Contains(health.Missing, id) {
+	for err != nil && a.temporary(err) || err == nil && !hasReported(health, id) {
 		if !sleep(ctx, a.pollPause) {
-			err = cmp.Or(err, errors.New("it does not respond"))
+			err = cmp.Or(err, errors.New("it has not reported its status"))
 			break
 		}
 		health, _, err = invoke(ctx, a, (*client.Client).ServiceHealth)
@@ -164,6 +164,12 @@ func (a *app) reportRestart(ctx context.Context, id string) error {
 		}
 	}
 	return nil
+}
+
+// hasReported reports whether health includes the traffic and the findings of a node.
+func hasReported(health api.ServiceHealth, id string) bool {
+	unchecked := slices.ContainsFunc(health.Unchecked, func(m api.MissingNode) bool { return m.Node == id })
+	return !unchecked && !slices.Contains(health.Missing, id)
 }
 
 // node returns the cluster member with the given id, or the zero value if the responding node does not know it.

@@ -34,6 +34,32 @@ func TestReload_waitsForALeader(t *testing.T) {
 	}
 }
 
+// A starting node may report its traffic before its findings. Their absence does not mean that the reload has succeeded.
+func TestReload_waitsForTheFindings(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.populate()
+	var polls atomic.Int64
+	starting := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/health" {
+			w.srv.Config.Handler.ServeHTTP(rw, r)
+			return
+		}
+		health := api.ServiceHealth{Unchecked: []api.MissingNode{{Node: "n1", Reason: "the node is starting"}}}
+		if polls.Add(1) > 1 {
+			health = api.ServiceHealth{Findings: []api.Finding{{Code: "reload_failed", ID: "n1", Text: "node n1 kept its settings"}}}
+		}
+		rw.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(rw).Encode(health); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer starting.Close()
+	if got := w.run("--api", starting.URL, "node", "reload", "n1"); got.code != 1 || !strings.Contains(got.stderr, "kept its settings") {
+		t.Errorf("got %+v, want the failure", got)
+	}
+}
+
 // A node with a virtual IP can serve its clients for the whole drain timeout before the new process takes over.
 func TestUpgrade_waitsForTheDrain(t *testing.T) {
 	t.Parallel()
