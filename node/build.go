@@ -26,7 +26,6 @@ func (n *Node) listenAPI() error {
 
 func (n *Node) buildAPI() (err error) {
 	n.buildBackups()
-	n.buildHistory()
 	n.buildStatus()
 	cfg := httpapi.DefaultConfig()
 	cfg.NodeID, cfg.Version, cfg.Logger = n.ID(), n.opts.Version, n.log

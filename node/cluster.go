@@ -48,8 +48,6 @@ func (n *Node) buildCluster() error {
 	n.buildComparison()
 	handleQuery(n.cluster, invitationsMethod, inviter{n}.own)
 	handleRequest(n.cluster, revokeMethod, n.invitations.Revoke)
-	handleQuery(n.cluster, statsMethod, apiStats{n}.Local)
-	nodeCommandMethod.Serve(n.cluster, n.serveCommand)
 	return nil
 }
 

@@ -16,13 +16,6 @@ const (
 	digestMethod   peer.Method[timeline.Digest, peer.None]      = "timeline-digest"
 )
 
-func (n *Node) buildHistory() {
-	n.history = timeline.NewHistory(n.requests, n.fsm.View, n.queued)
-	handleRequest(n.cluster, timelineMethod, n.history.Report)
-	handleRequest(n.cluster, weekMethod, n.history.Week.Report)
-	handleBroadcast(n.cluster, digestMethod, func(d timeline.Digest) error { n.history.Receive(d); return nil })
-}
-
 // runHistory records this node's traffic and sends a digest of each sampling interval to the other nodes, until ctx is
 // done.
 func (n *Node) runHistory(ctx context.Context) {

@@ -7,6 +7,7 @@ import (
 	"github.com/lbnode/lbnode/cluster"
 	"github.com/lbnode/lbnode/cluster/peer"
 	"github.com/lbnode/lbnode/stats"
+	"github.com/lbnode/lbnode/stats/timeline"
 )
 
 // Cluster methods through which nodes share data that is not in the replicated state.
@@ -23,6 +24,17 @@ const (
 	debitsTimeout = time.Second
 	loadTimeout   = 2 * time.Second
 )
+
+// servePeers registers the cluster methods that need the whole node. The cluster port opens before the node is built.
+func (n *Node) servePeers() {
+	n.monitor.Serve()
+	handleRequest(n.cluster, timelineMethod, n.history.Report)
+	handleRequest(n.cluster, weekMethod, n.history.Week.Report)
+	handleBroadcast(n.cluster, digestMethod, func(d timeline.Digest) error { n.history.Receive(d); return nil })
+	handleQuery(n.cluster, statsMethod, apiStats{n}.Local)
+	handleRequest(n.cluster, explainMethod, n.explain)
+	nodeCommandMethod.Serve(n.cluster, n.serveCommand)
+}
 
 // otherMembers selects every other member that has not left the cluster, including those that are down.
 func otherMembers(m cluster.Member) bool { return !m.Self && m.Status != "left" }

@@ -52,7 +52,6 @@ func (n *Node) buildProxy() (err error) {
 		return err
 	}
 	n.dataPath.push(func() error { n.proxy.Close(); return nil })
-	handleRequest(n.cluster, explainMethod, n.explain)
 	handleRequest(n.cluster, filesMethod, n.proxy.CheckFiles)
 	handleRequest(n.cluster, topMethod, n.proxy.Top)
 	handleBroadcast(n.cluster, debitsMethod, n.proxy.ReceiveDebits)

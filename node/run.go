@@ -93,6 +93,7 @@ func (n *Node) abandon() {
 }
 
 func (n *Node) start(ctx context.Context) error {
+	n.servePeers()
 	if err := n.engine.Start(); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/lbnode/lbnode/internal/seal"
 	"github.com/lbnode/lbnode/proxy"
 	"github.com/lbnode/lbnode/state"
+	"github.com/lbnode/lbnode/stats/timeline"
 	"github.com/lbnode/lbnode/status"
 	"github.com/lbnode/lbnode/status/degraded"
 	"github.com/lbnode/lbnode/status/history"
@@ -19,6 +20,7 @@ import (
 
 // buildStatus creates the components that report the cluster's problems and keep their history.
 func (n *Node) buildStatus() {
+	n.history = timeline.NewHistory(n.requests, n.fsm.View, n.queued)
 	directories := degraded.WatchFiles(&n.conditions, n.proxy.Files(), n.fsm.View, filepath.Join(n.cfg.DataDir, "missing-files.json"), n.log)
 	n.monitor = monitor.New(monitor.Config{
 		Cluster: n.cluster, View: n.fsm.View, History: n.history, Requests: n.requests, Signs: n.statusSigns,

@@ -79,18 +79,22 @@ type Monitor struct {
 	shared          bool   // all live nodes have this node's events
 }
 
-// New returns a monitor, and registers its methods with the cluster. The caller runs [Monitor.Watch] and [Monitor.Notify].
+// New returns a monitor. The caller calls [Monitor.Serve], and runs [Monitor.Watch] and [Monitor.Notify].
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg}
 	m.watcher = events.Watcher{Node: cfg.Cluster.ID(), Log: &m.Log}
 	m.Notifiers = notify.New(notify.Config{Node: cfg.Cluster.ID(), View: cfg.View, URL: cfg.NotifierURL, StillFails: m.stillFails, Log: cfg.Log.With("part", "notify")})
-	m.serveReports()
-	m.serveEvents()
-	m.serveBacklogs()
 	if err := m.resumeSaved(); err != nil {
 		cfg.Log.Warn("cannot load the unsent notifications of the previous process", "error", err)
 	}
 	return m
+}
+
+// Serve registers the monitor's methods with the cluster. From then on, other nodes cause calls of the functions in [Config].
+func (m *Monitor) Serve() {
+	m.serveReports()
+	m.serveEvents()
+	m.serveBacklogs()
 }
 
 // Events returns the cluster's events, oldest first. Events before completeSince may have been dropped.
