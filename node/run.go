@@ -74,20 +74,14 @@ const abandonTimeout = 5 * time.Second
 
 // abandon closes as much of a failed node as it can within abandonTimeout.
 func (n *Node) abandon() {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	closeAll := func() {
 		_ = n.api.Close() // the API's goroutine exits only when the server is closed
 		n.loops.Wait()
 		if err := n.close(); err != nil {
 			n.log.Debug("error while closing a failed node", "error", err)
 		}
-	}()
-	t := time.NewTimer(abandonTimeout)
-	defer t.Stop()
-	select {
-	case <-done:
-	case <-t.C:
+	}
+	if !finishes(abandonTimeout, closeAll) {
 		n.log.Warn("shutdown timed out; exiting without closing everything")
 	}
 }
