@@ -146,6 +146,15 @@ func cluster(t *testing.T, n int, change ...func(*Config)) []*peer {
 			t.Fatalf("Join = %d, %v", got, err)
 		}
 	}
+	for _, p := range ps[1:] {
+		if p.cfg.PushPullInterval != never {
+			continue
+		}
+		// The news of a later node may miss p, and no periodic exchange would repair that.
+		if _, err := p.Join(within(t, 10*time.Second), []string{ps[0].addr}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	eventually(t, "everyone knows everyone", func() bool {
 		for _, p := range ps {
 			if len(p.Members()) != n {
