@@ -144,7 +144,13 @@ func (a *app) reportRestart(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, outcomeWait)
 	defer cancel()
 	health, _, err := invoke(ctx, a, (*client.Client).ServiceHealth)
-	for err != nil && a.temporary(err) || err == nil && !hasReported(health, id) {
+	pending := func() bool {
+		if err != nil {
+			return a.temporary(err)
+		}
+		return !hasReported(health, id)
+	}
+	for pending() {
 		if !sleep(ctx, a.pollPause) {
 			err = cmp.Or(err, errors.New("it has not reported its status"))
 			break
