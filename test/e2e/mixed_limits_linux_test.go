@@ -23,7 +23,7 @@ import (
 // browserPatience is how long a browser waits for a connection.
 const browserPatience = 30 * time.Second
 
-// sitesInLittleMemory starts two nodes of each version with 256 MiB. One has a large configuration. The other has a
+// sitesInLittleMemory starts two kinds of nodes with 256 MiB. One has a large configuration. The other has a
 // smaller one, and is reloaded while WebSockets keep its old process running.
 func sitesInLittleMemory(t *testing.T) versionSites {
 	t.Helper()
@@ -33,10 +33,11 @@ func sitesInLittleMemory(t *testing.T) versionSites {
 	reloaded := ordinarySite("reload", reloadNode).with(early, late)
 	sites := versionSites{}
 	for _, version := range comparedVersions() {
-		sites[version] = []*mixedSite{
-			siteAmongRoutes(t, version, large, 24_000),
-			siteAmongRoutes(t, version, reloaded, 10_000),
+		// With the large configuration, the status checks of 0.5.0 can get it killed before the first client arrives.
+		if version != "0.5.0" {
+			sites[version] = append(sites[version], siteAmongRoutes(t, version, large, 24_000))
 		}
+		sites[version] = append(sites[version], siteAmongRoutes(t, version, reloaded, 10_000))
 	}
 	return sites
 }

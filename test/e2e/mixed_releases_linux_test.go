@@ -78,7 +78,7 @@ func TestMixed_noWorseThanReleases(t *testing.T) {
 	t.Run("handshakes", func(t *testing.T) { compareWithReleases(t, sitesInRush(t)) })
 }
 
-// versionSites lists the sites of each of comparedVersions, all in the same order.
+// versionSites lists the sites of each of comparedVersions. Sites with the same name are compared.
 type versionSites map[string][]*mixedSite
 
 // nodeOfVersion returns a node that has not been started.
@@ -113,12 +113,18 @@ func compareWithReleases(t *testing.T, sites versionSites) {
 	}
 	runMixed(all)
 
-	for i, s := range sites[thisVersion] {
+	for _, s := range sites[thisVersion] {
 		t.Run(s.name, func(t *testing.T) {
 			t.Logf("this version:\n%s", s.report)
 			for _, version := range comparedReleases {
-				t.Logf("%s:\n%s", version, sites[version][i].report)
-				for _, worse := range population.Worse(s.report, sites[version][i].report) {
+				i := slices.IndexFunc(sites[version], func(base *mixedSite) bool { return base.name == s.name })
+				if i < 0 {
+					t.Logf("%s does not run this scenario", version)
+					continue
+				}
+				base := sites[version][i].report
+				t.Logf("%s:\n%s", version, base)
+				for _, worse := range population.Worse(s.report, base) {
 					t.Errorf("worse than %s: %s", version, worse)
 				}
 			}
